@@ -45,6 +45,8 @@ impl Headers {
     pub(crate) fn keep(&self, name: Arc<[u8]>, header: Option<Vec<u8>>) {
         if header.as_ref().is_none_or(|header| header.len() <= LONGEST) {
             self.0.insert(name, header);
+        } else {
+            self.forget(&name);
         }
     }
 

@@ -48,6 +48,20 @@ async fn a_header_is_as_the_last_command_left_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_header_that_is_too_long_to_be_kept_replaces_one_that_is_kept() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let (entities, options) = (cluster.logs(0).unwrap().entities(), CallOptions::default());
+    for length in [1, 2, 5_000, 3, 20_000, 4] {
+        let set = entity::run(&*entities, *b"a", &options, |scope| async move {
+            scope.put(&Key::new("a", CLUSTERING), vec![0; length]).await
+        });
+        set.await.unwrap();
+        let found = entities.rows().get(&Key::new("a", CLUSTERING)).await.unwrap();
+        assert_eq!(found.unwrap().len(), length);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_who_votes_alone_knows_the_header() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let owner = cluster.logs(cluster.replicas("a")[0]).unwrap().entities();
