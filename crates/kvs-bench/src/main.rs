@@ -21,6 +21,8 @@ mod raw;
 mod report;
 mod search;
 
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -50,6 +52,14 @@ enum Command {
     Search(search::Settings),
     /// How evenly the ring places buckets, and how much moves when it changes.
     RingPlacement(placement::Settings),
+    /// Stores what clients send, and does nothing else; run by `server`.
+    #[command(hide = true)]
+    BareServer {
+        /// Where it listens.
+        address: SocketAddr,
+        /// Where its data is.
+        folder: PathBuf,
+    },
     /// Loads keys and prints the process's peak memory in bytes; run by `embedded`.
     #[command(hide = true)]
     Load {
@@ -69,6 +79,7 @@ fn main() -> ExitCode {
         Command::Move(settings) => cluster::moving::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),
+        Command::BareServer { address, folder } => cluster::bare::serve(address, &folder),
         Command::Load { engine, keys } => memory::load(engine, keys),
     };
     match done {

@@ -4,6 +4,7 @@
 //! its rounds in turn. The clients of a round are tasks of this process, each with a connection of its
 //! own to one of the nodes and one request under way.
 
+pub(crate) mod bare;
 mod counters;
 pub(crate) mod entities;
 mod etcd;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use tokio::runtime::Builder;
 
+use super::bare::BareServer;
 use super::pipeline::{self, Connection, KEY, KEYS, Load, VALUE, Words};
 use super::{ROUNDS, kvs, peers};
 use crate::Result;
@@ -77,18 +78,25 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     let time = Duration::from_secs(settings.seconds);
     for case in CASES {
         // A server for each, since feeds and strings can't share their names.
-        let servers = Servers::start(kvs::Processes::single().await?).await?;
+        let mut servers = Servers::start(kvs::Processes::single().await?).await?;
         if case.ours == GET {
             servers.fill().await?;
         }
+        if case.ours.contains(&VALUE) {
+            servers.bare = Some(BareServer::start().await?);
+        }
         for (at_once, goal) in AT_ONCE.into_iter().zip(case.goals) {
             let load = |words| Load { words, clients: CLIENTS, at_once, time };
-            let (ours, theirs) = servers.compare(load(case.ours), load(case.theirs)).await?;
+            let Speeds { ours, theirs, bare } =
+                servers.compare(load(case.ours), load(case.theirs)).await?;
             let how = if at_once == 1 { "one at a time" } else { "16 in a pipeline" };
             let what = format!("{}, {how}", case.name);
             match theirs {
                 Some(theirs) => report.compare(&what, ("redis", theirs), ours, goal),
                 None => report.add(&what, "operations/s", None, ours.per_second(), None),
+            }
+            if let Some(bare) = bare {
+                report.compare(&what, ("bare server", bare), ours, None);
             }
         }
     }
@@ -107,7 +115,7 @@ async fn mget(of: &str, nodes: kvs::Processes, time: Duration, report: &mut Repo
     servers.fill().await?;
     let words: Vec<_> = std::iter::once("MGET").chain([KEY; MGET_KEYS]).collect();
     let load = Load { words: &words, clients: 1, at_once: 1, time };
-    let (ours, theirs) = servers.compare(load, load).await?;
+    let Speeds { ours, theirs, .. } = servers.compare(load, load).await?;
     let ms = |speed: Speed| 1e3 / speed.per_second();
     let what = format!("MGET of {MGET_KEYS} keys, {of}");
     report.add(&what, "ms", Some(("at most".to_owned(), 20.0)), ms(ours), None);
@@ -148,16 +156,25 @@ async fn metrics(time: Duration, report: &mut Report) -> Result {
     Ok(())
 }
 
-/// Both sides; Redis if it is installed.
+/// How fast the [`Servers`] were.
+#[derive(Default)]
+struct Speeds {
+    ours: Speed,
+    theirs: Option<Speed>,
+    bare: Option<Speed>,
+}
+
+/// All sides: Redis if it is installed, and a bare server for writes.
 struct Servers {
     kvs: kvs::Processes,
     redis: Option<peers::RedisServer>,
+    bare: Option<BareServer>,
 }
 
 impl Servers {
     async fn start(kvs: kvs::Processes) -> Result<Self> {
         kvs.settled().await?;
-        Ok(Self { kvs, redis: peers::redis().await? })
+        Ok(Self { kvs, redis: peers::redis().await?, bare: None })
     }
 
     fn ours(&self) -> Result<SocketAddr> {
@@ -176,16 +193,19 @@ impl Servers {
         Ok(())
     }
 
-    /// Has both work in turns.
-    async fn compare(&self, ours: Load<'_>, theirs: Load<'_>) -> Result<(Speed, Option<Speed>)> {
-        let (mut kvs, mut redis) = (Speed::default(), None::<Speed>);
+    /// Has all of them work in turns.
+    async fn compare(&self, ours: Load<'_>, theirs: Load<'_>) -> Result<Speeds> {
+        let mut speeds = Speeds::default();
         for _ in 0..ROUNDS {
-            kvs.join(pipeline::run(self.ours()?, ours).await?);
+            speeds.ours.join(pipeline::run(self.ours()?, ours).await?);
             if let Some(address) = self.theirs()? {
-                redis.get_or_insert_default().join(pipeline::run(address, theirs).await?);
+                speeds.theirs.get_or_insert_default().join(pipeline::run(address, theirs).await?);
+            }
+            if let Some(bare) = &self.bare {
+                speeds.bare.get_or_insert_default().join(pipeline::run(bare.address, ours).await?);
             }
         }
-        Ok((kvs, redis))
+        Ok(speeds)
     }
 }
 

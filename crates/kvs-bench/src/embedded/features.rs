@@ -63,7 +63,7 @@ fn feeds(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, n: u64, report: &mut Repor
         })
     };
     let (theirs, ours) = in_turns(n, add_raw, add)?;
-    report.compare("feed add", ("raw batch", theirs), ours, Some(0.7));
+    report.compare("feed add", ("raw batch", theirs), ours, Some(0.85));
 
     let all_raw = |passes: Range<u64>| {
         for _ in passes {
@@ -92,7 +92,7 @@ fn feeds(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, n: u64, report: &mut Repor
     };
     let (theirs, ours) = in_turns(READINGS, all_raw, all)?;
     let name = format!("feed all, {n} entries");
-    report.compare(&name, ("raw iterator", theirs), ours, Some(0.7));
+    report.compare(&name, ("raw iterator", theirs), ours, Some(0.9));
     Ok(())
 }
 

@@ -36,7 +36,7 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
         })
     };
     let (theirs, ours) = in_turns(n, get_raw, get)?;
-    report.compare("get", ("raw get", theirs), ours, Some(0.85));
+    report.compare("get", ("raw get", theirs), ours, Some(0.95));
 
     // Sixteen bytes in all, as partition and clustering key: a batch stays in one partition.
     let batch_raw = |batches: Range<u64>| {
@@ -60,7 +60,7 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
         })
     };
     let (theirs, ours) = in_turns(n / BATCH, batch_raw, batch)?;
-    report.compare("batches of 100", ("raw batch", theirs), ours, Some(0.9));
+    report.compare("batches of 100", ("raw batch", theirs), ours, Some(0.95));
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use clap::ValueEnum;
 use kvs::Backend;
 
 use crate::Result;
-use synced::Synced;
+pub(crate) use synced::Synced;
 
 /// What is measured.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
