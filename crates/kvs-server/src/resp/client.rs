@@ -76,8 +76,13 @@ impl Client {
 
     /// What a command of it needs that waits for the store.
     pub(crate) fn call(&self) -> Call {
-        let call = Call::new(self.server.clone(), None, self.reply.protocol);
-        Call { session: self.session.clone(), watching: self.watching.clone(), ..call }
+        Call {
+            server: self.server.clone(),
+            session: self.session.clone(),
+            watching: self.watching.clone(),
+            transaction: None,
+            reply: Reply::new(self.reply.protocol),
+        }
     }
 
     /// Has replies written in this version from now on.

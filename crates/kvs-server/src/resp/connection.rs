@@ -6,11 +6,9 @@
 //! commands that are under way, and what is read while it takes no replies ([`inbox`](super::inbox)); and so is
 //! what all can together ([`memory`](super::memory)). Nobody waits for a client that doesn't read its replies.
 
-use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::mem;
 use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
@@ -155,21 +153,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Ok(())
     }
 
-    /// Waits until one more command is done, and takes in the replies that are next. Those before them are sent
+    /// Waits until more commands are done, and takes in the replies that are next. Those before them are sent
     /// if that takes its time.
     async fn advance(&mut self) -> io::Result<()> {
-        let is_done = {
-            let mut advancing = pin!(self.pipeline.advance());
-            // Most commands are done by now, and need no timer.
-            let polled = poll_fn(|cx| Poll::Ready(advancing.as_mut().poll(cx))).await;
-            match polled {
-                Poll::Ready(()) => true,
-                Poll::Pending if self.replies.is_empty() => {
-                    advancing.await;
-                    true
-                }
-                Poll::Pending => timeout(SLOW, advancing).await.is_ok(),
-            }
+        let is_done = if self.replies.is_empty() {
+            self.pipeline.advance().await;
+            true
+        } else {
+            timeout(SLOW, self.pipeline.advance()).await.is_ok()
         };
         if !is_done {
             self.send().await?;

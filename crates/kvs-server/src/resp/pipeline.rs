@@ -5,13 +5,12 @@
 //! order.
 
 use std::collections::VecDeque;
-use std::hash::{DefaultHasher, Hash, Hasher};
-use std::pin::{Pin, pin};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::slice;
 use std::task::{Context, Poll};
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::commands::{Answering, Command, Timer};
 use super::memory::{Memory, OWN_BYTES, Share, fitting};
@@ -37,11 +36,8 @@ pub(crate) enum Keys {
 impl Keys {
     /// The keys that a request names for its command. One without keys is about the connection or the server.
     pub(crate) fn of(command: Option<&Command>, request: &Request) -> Self {
-        let mut hashes = command.into_iter().flat_map(|command| command.keys(request)).map(|key| {
-            let mut hasher = DefaultHasher::new();
-            key.hash(&mut hasher);
-            hasher.finish()
-        });
+        let keys = command.into_iter().flat_map(|command| command.keys(request));
+        let mut hashes = keys.map(|key| xxh3_64(key));
         match (hashes.next(), hashes.next()) {
             (None, _) => Self::All,
             (Some(one), None) => Self::One(one),
@@ -72,9 +68,6 @@ impl Keys {
 pub(super) struct Pipeline {
     /// In the order in which they were sent.
     commands: VecDeque<UnderWay>,
-    /// The number of the first of them.
-    first: u64,
-    running: FuturesUnordered<Running>,
     /// What their requests count for.
     request_bytes: usize,
     /// How long replies have been lately.
@@ -91,7 +84,7 @@ struct UnderWay {
     /// How many of those before it have to be done first.
     waits_for: usize,
     timer: Timer,
-    /// What has not begun.
+    /// `None` once the reply is there.
     answering: Option<Answering>,
     reply: Option<Vec<u8>>,
 }
@@ -101,8 +94,6 @@ impl Pipeline {
     pub(super) fn new(memory: &Memory) -> Self {
         Self {
             commands: VecDeque::new(),
-            first: 0,
-            running: FuturesUnordered::new(),
             request_bytes: 0,
             reply_bytes: 0,
             waiting_bytes: 0,
@@ -135,32 +126,47 @@ impl Pipeline {
         let before = self.commands.iter().filter(|it| it.reply.is_none() && it.keys.meet(&keys));
         let waits_for = before.count();
         let answering = Some(answering);
-        let mut command =
-            UnderWay { keys, request_bytes, waits_for, timer, answering, reply: None };
-        let number = self.first + self.commands.len() as u64;
-        command.begin(number, &self.running);
         self.request_bytes += request_bytes;
-        self.commands.push_back(command);
+        self.commands.push_back(UnderWay {
+            keys,
+            request_bytes,
+            waits_for,
+            timer,
+            answering,
+            reply: None,
+        });
     }
 
-    /// Waits until one more command is done; at once if none is under way.
+    /// Waits until more commands are done; at once if none is under way.
     pub(super) async fn advance(&mut self) {
-        let Some((number, reply)) = self.running.next().await else { return };
-        self.reply_bytes = reply.len().max(self.reply_bytes / 2);
-        let has_room = self.share.try_grow(self.waiting_bytes + reply.len());
-        let reply = fitting(reply, has_room);
-        self.waiting_bytes += reply.len();
-        let mut numbered =
-            (self.first..).zip(&mut self.commands).skip_while(|(it, _)| *it < number);
-        let Some((_, done)) = numbered.next() else { return };
-        done.timer.stop();
-        done.reply = Some(reply);
-        for (number, later) in numbered {
-            if later.waits_for > 0 && later.keys.meet(&done.keys) {
+        poll_fn(|context| self.poll(context)).await;
+    }
+
+    /// Lets all commands go on that wait for no other. They are few, and mostly done together, so none has a waker of its own.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let mut has_advanced = !self.is_running();
+        let mut rest = self.commands.make_contiguous();
+        while let Some(command) = rest.split_off_first_mut() {
+            let Some(reply) = command.poll(context) else { continue };
+            has_advanced = true;
+            self.reply_bytes = reply.len().max(self.reply_bytes / 2);
+            let has_room = self.share.try_grow(self.waiting_bytes + reply.len());
+            self.waiting_bytes += command.reply.insert(fitting(reply, has_room)).len();
+            for later in
+                rest.iter_mut().filter(|it| it.waits_for > 0 && it.keys.meet(&command.keys))
+            {
                 later.waits_for -= 1;
-                later.begin(number, &self.running);
+            }
+            if self.waiting_bytes > BYTES_MAX {
+                // Long replies can be sent before more are made.
+                break;
             }
         }
+        if has_advanced { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    fn is_running(&self) -> bool {
+        self.commands.iter().any(|command| command.answering.is_some())
     }
 
     /// Waits for something else while the commands go on.
@@ -170,7 +176,7 @@ impl Pipeline {
             tokio::select! {
                 biased;
                 done = &mut other => return done,
-                () = self.advance(), if !self.running.is_empty() => {}
+                () = self.advance(), if self.is_running() => {}
             }
         }
     }
@@ -180,7 +186,6 @@ impl Pipeline {
         let UnderWay { request_bytes, reply, .. } =
             self.commands.pop_front_if(|first| first.reply.is_some())?;
         let reply = reply?;
-        self.first += 1;
         self.request_bytes -= request_bytes;
         self.waiting_bytes -= reply.len();
         self.share.shrink(self.waiting_bytes);
@@ -189,26 +194,13 @@ impl Pipeline {
 }
 
 impl UnderWay {
-    fn begin(&mut self, number: u64, running: &FuturesUnordered<Running>) {
-        if self.waits_for == 0
-            && let Some(answering) = self.answering.take()
-        {
-            running.push(Running { number, answering });
-        }
-    }
-}
-
-/// A command that goes on, by its number.
-struct Running {
-    number: u64,
-    answering: Answering,
-}
-
-impl Future for Running {
-    type Output = (u64, Vec<u8>);
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.answering.as_mut().poll(cx).map(|reply| (self.number, reply))
+    /// Lets the command go on, if it may; gives its reply if it is done by that.
+    fn poll(&mut self, context: &mut Context<'_>) -> Option<Vec<u8>> {
+        let answering = self.answering.as_mut().filter(|_| self.waits_for == 0)?;
+        let Poll::Ready(reply) = answering.as_mut().poll(context) else { return None };
+        self.answering = None;
+        self.timer.stop();
+        Some(reply)
     }
 }
 

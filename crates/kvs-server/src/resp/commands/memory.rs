@@ -2,7 +2,7 @@
 
 use kvs::DbaError;
 
-use super::strings::Strings;
+use super::strings;
 use super::words::{number, words_and_options};
 use super::{Answer, Refused, Request, is};
 use crate::resp::client::Call;
@@ -21,7 +21,7 @@ pub(super) async fn memory(call: &mut Call, request: Request) -> Answer {
     }
     options.end()?;
     let key_bytes = key.len();
-    match Strings::of(call).get(key).await {
+    match strings::value(call, key).await {
         Ok(Some(value)) => call.reply.count((key_bytes + value.len()) as u64),
         Ok(None) | Err(DbaError::WrongType { .. }) => call.reply.null(),
         Err(error) => return Err(error.into()),

@@ -6,7 +6,7 @@ use kvs::limits::{LimitError, VALUE_BYTES_MAX};
 use kvs::{DbaError, Raw};
 use rust_decimal::Decimal;
 
-use super::strings::Strings;
+use super::strings;
 use super::words::words;
 use super::{Answer, Refused, Request};
 use crate::limits;
@@ -26,7 +26,7 @@ async fn change(
     key: Vec<u8>,
     change: impl Fn(Option<Vec<u8>>) -> Result<Vec<u8>, Refused>,
 ) -> Result<Vec<u8>, Refused> {
-    let register = Strings::of(call).register(key);
+    let register = strings::register(call, key);
     for _ in 0..TRIES_MAX {
         let before = register.get().await?;
         let after = Raw(change(before.clone().map(|Raw(bytes)| bytes))?);
@@ -111,7 +111,7 @@ pub(super) async fn strlen(call: &mut Call, request: Request) -> Answer {
 }
 
 async fn reply_length(call: &mut Call, key: Vec<u8>) -> Answer {
-    let value = Strings::of(call).get(key).await?.unwrap_or_default();
+    let value = strings::value(call, key).await?.unwrap_or_default();
     call.reply.count(value.len() as u64);
     Ok(())
 }
@@ -121,7 +121,7 @@ pub(super) async fn getrange(call: &mut Call, request: Request) -> Answer {
     let [_, key, start, end] = words(request, "getrange")?;
     let bound = |word: &[u8]| decimal(word).ok_or_else(Refused::integer);
     let (start, end) = (bound(&start)?, bound(&end)?);
-    let value = Strings::of(call).get(key).await?.unwrap_or_default();
+    let value = strings::value(call, key).await?.unwrap_or_default();
     call.reply.bulk(part(&value, start, end));
     Ok(())
 }

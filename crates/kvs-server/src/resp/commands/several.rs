@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use kvs::{Condition, Raw};
 
-use super::strings::Strings;
+use super::strings;
 use super::words::{words, words_and_options};
 use super::{Answer, Refused, Request};
 use crate::resp::client::Call;
@@ -31,7 +31,7 @@ pub(super) async fn msetnx(call: &mut Call, request: Request) -> Answer {
     let mut values: Vec<_> = values.into_iter().collect();
     values.sort_by_key(|(_, value)| Reverse(value.len()));
     for (key, value) in values {
-        Strings::of(call).register(key).set_if(&Raw(value), Condition::Always).await?;
+        strings::register(call, key).set_if(&Raw(value), Condition::Always).await?;
     }
     call.reply.integer(1);
     Ok(())

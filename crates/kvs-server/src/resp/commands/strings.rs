@@ -23,33 +23,35 @@ use crate::serve::RedisStrings;
 /// How many records are asked for at a time.
 const RECORDS_AT_ONCE: usize = 64;
 
-/// The strings of a server, wherever they are kept, as one command sees them.
+/// The register that holds a string.
+pub(super) fn register(call: &Call, key: Vec<u8>) -> Register<Raw> {
+    call.entities().register(key).with(call.options())
+}
+
+/// A string, wherever it is kept.
+pub(super) async fn value(call: &Call, key: Vec<u8>) -> Result<Option<Vec<u8>>, DbaError> {
+    match call.server.strings {
+        RedisStrings::Ring => call.server.records.get(&key).await,
+        RedisStrings::Entity => Ok(register(call, key).get().await?.map(|Raw(bytes)| bytes)),
+    }
+}
+
+/// The strings of a server, wherever they are kept, as a command on many of them sees them.
 #[derive(Clone)]
-pub(super) struct Strings {
+struct Strings {
     server: Arc<Server>,
     transaction: Option<Executor>,
     options: CallOptions,
 }
 
 impl Strings {
-    pub(super) fn of(call: &Call) -> Self {
+    fn of(call: &Call) -> Self {
         let (server, transaction) = (call.server.clone(), call.transaction.clone());
         Self { server, transaction, options: call.options() }
     }
 
     fn entities(&self) -> &Executor {
         self.transaction.as_ref().unwrap_or_else(|| self.server.kvs.entities())
-    }
-
-    pub(super) fn register(&self, key: Vec<u8>) -> Register<Raw> {
-        self.entities().register(key).with(self.options.clone())
-    }
-
-    pub(super) async fn get(self, key: Vec<u8>) -> Result<Option<Vec<u8>>, DbaError> {
-        match self.server.strings {
-            RedisStrings::Ring => self.server.records.get(&key).await,
-            RedisStrings::Entity => Ok(self.register(key).get().await?.map(|Raw(bytes)| bytes)),
-        }
     }
 
     fn registers(&self) -> Registers<Raw> {
@@ -59,7 +61,9 @@ impl Strings {
     /// The values of many keys, in their order.
     fn values(self, keys: Vec<Vec<u8>>) -> BoxStream<'static, Option<Vec<u8>>> {
         match self.server.strings {
-            RedisStrings::Ring => self.each(keys, Self::get),
+            RedisStrings::Ring => {
+                self.each(keys, |this, key| async move { this.server.records.get(&key).await })
+            }
             RedisStrings::Entity => {
                 let values = self.registers().get(keys);
                 Box::pin(values.map(|value| Ok(value?.map(|Raw(bytes)| bytes))))
@@ -139,7 +143,7 @@ impl Strings {
 /// `GET key`
 pub(super) async fn get(call: &mut Call, request: Request) -> Answer {
     let [_, key] = words(request, "get")?;
-    let value = Strings::of(call).get(key).await?;
+    let value = value(call, key).await?;
     call.reply.bulk_or_null(value);
     Ok(())
 }
@@ -173,7 +177,7 @@ pub(super) async fn set(call: &mut Call, request: Request) -> Answer {
             return Err(Refused::syntax());
         }
     }
-    let register = Strings::of(call).register(key);
+    let register = register(call, key);
     let (expiry, of_text) = (expiry.unwrap_or_default(), limits::of_text(value.len()));
     if returning {
         let replaced = register.replace_until(&Raw(value), condition, expiry).await;
@@ -195,7 +199,7 @@ pub(super) async fn set(call: &mut Call, request: Request) -> Answer {
 /// `SETNX key value`
 pub(super) async fn setnx(call: &mut Call, request: Request) -> Answer {
     let [_, key, value] = words(request, "setnx")?;
-    let (register, of_text) = (Strings::of(call).register(key), limits::of_text(value.len()));
+    let (register, of_text) = (register(call, key), limits::of_text(value.len()));
     let is_set = match register.set_if(&Raw(value), Condition::IfAbsent).await {
         Err(DbaError::WrongType { .. }) => false,
         is_set => is_set.map_err(of_text)?,
@@ -208,7 +212,7 @@ pub(super) async fn setnx(call: &mut Call, request: Request) -> Answer {
 pub(super) async fn getset(call: &mut Call, request: Request) -> Answer {
     let [_, key, value] = words(request, "getset")?;
     let of_text = limits::of_text(value.len());
-    let before = Strings::of(call).register(key).replace(&Raw(value)).await.map_err(of_text)?;
+    let before = register(call, key).replace(&Raw(value)).await.map_err(of_text)?;
     call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
     Ok(())
 }
@@ -216,7 +220,7 @@ pub(super) async fn getset(call: &mut Call, request: Request) -> Answer {
 /// `GETDEL key`
 pub(super) async fn getdel(call: &mut Call, request: Request) -> Answer {
     let [_, key] = words(request, "getdel")?;
-    let before = Strings::of(call).register(key).take().await?;
+    let before = register(call, key).take().await?;
     call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
     Ok(())
 }
@@ -342,7 +346,7 @@ pub(super) async fn decrby(call: &mut Call, request: Request) -> Answer {
 
 async fn add(call: &mut Call, key: Vec<u8>, by: Option<i64>) -> Answer {
     let by = by.ok_or_else(Refused::integer)?;
-    let sum = Strings::of(call).register(key).increment_decimal(by).await?;
+    let sum = register(call, key).increment_decimal(by).await?;
     call.reply.integer(sum);
     Ok(())
 }
