@@ -62,6 +62,19 @@ pub trait Dba: Send + Sync + 'static {
     async fn write_with(&self, partition: &[u8], batch: Batch, options: &CallOptions)
     -> Result<()>;
 
+    /// [`write`](Self::write) without waiting. `None`, and nothing was written, if it takes more than that; or if the batch
+    /// is refused, for which `write` tells the reason.
+    ///
+    /// ```
+    /// use kvs_core::{Batch, Dba, RowKind, Store};
+    ///
+    /// let rows = Store::memory().rows(RowKind::Plain);
+    /// assert!(matches!(rows.try_write(b"cup", &Batch::new().put("final", "2:1")), Some(Ok(()))));
+    /// ```
+    fn try_write(&self, _partition: &[u8], _batch: &Batch) -> Option<Result<()>> {
+        None
+    }
+
     /// Applies batches to several partitions, all of them or none. Only stores that have all partitions in one
     /// place can do this.
     async fn write_all_with(&self, _: Vec<(Arc<[u8]>, Batch)>, _: &CallOptions) -> Result<()> {

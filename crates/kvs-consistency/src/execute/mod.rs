@@ -8,6 +8,7 @@ use std::sync::Arc;
 use kvs_core::entity::{self, Started};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
+use tokio::task::coop::consume_budget;
 
 use crate::answer::{Answer, Kept, digest};
 use crate::command::Command;
@@ -74,6 +75,20 @@ pub(crate) async fn run(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Answer, Failure> {
+    match try_start(store, &name, command, options, env) {
+        Some(started) => finish(started).await,
+        None => Box::pin(wait_and_run(store, name, command, options, env)).await,
+    }
+}
+
+/// [`run`] of a command that [can't start at once](try_start).
+pub(crate) async fn wait_and_run(
+    store: &dyn EntityStore,
+    name: Arc<[u8]>,
+    command: &Command,
+    options: &CallOptions,
+    env: &Env,
+) -> Result<Answer, Failure> {
     let digest = match options.command {
         Some(_) if !command.is_query() => digest(&command.to_bytes()?),
         _ => 0,
@@ -81,12 +96,31 @@ pub(crate) async fn run(
     finish(begin(store, name, command, digest, options, env).await).await
 }
 
+/// Starts a command if nothing has to be waited for, as for most of those that need only a header.
+pub(crate) fn try_start(
+    store: &dyn EntityStore,
+    name: &Arc<[u8]>,
+    command: &Command,
+    options: &CallOptions,
+    env: &Env,
+) -> Option<Result<Started<Answer>, Failure>> {
+    if !command.is_of_header() || options.command.is_some() {
+        return None;
+    }
+    let started = entity::try_start_with_header(store, name, options, |name, header| {
+        with_header(name, header, command, 0, env)
+    })?;
+    Some(started.map(|(kept, submitted)| (kept.answer, submitted)))
+}
+
 /// The answer, once it counts.
-async fn finish(started: Result<Started<Answer>, Failure>) -> Result<Answer, Failure> {
+pub(crate) async fn finish(started: Result<Started<Answer>, Failure>) -> Result<Answer, Failure> {
     let (answer, submitted) = started?;
     if let Some(submitted) = submitted {
         submitted.await?;
     }
+    // A loop of commands that never wait lets other tasks run all the same.
+    consume_budget().await;
     Ok(answer)
 }
 
@@ -108,14 +142,25 @@ async fn begin(
         return Box::pin(with_rows(store, name, command.clone(), digest, &options, env)).await;
     }
     let started = entity::start_with_header(store, name.clone(), &options, |name, header| {
-        let (answer, writes) = match command.apply_to_header(name, header, env) {
-            Err(failure) if failure.is_refusal() => (failure.into(), Batch::new()),
-            applied => applied?,
-        };
-        Ok::<_, Failure>((Kept::new(digest, answer), writes))
+        with_header(name, header, command, digest, env)
     });
     let (kept, submitted) = started.await?;
     Ok((kept.answer_to(&name, digest, &options)?, submitted))
+}
+
+/// Runs a command that needs the entity's header only.
+fn with_header(
+    name: &[u8],
+    header: Option<&[u8]>,
+    command: &Command,
+    digest: u64,
+    env: &Env,
+) -> Result<(Kept, Batch), Failure> {
+    let (answer, writes) = match command.apply_to_header(name, header, env) {
+        Err(failure) if failure.is_refusal() => (failure.into(), Batch::new()),
+        applied => applied?,
+    };
+    Ok((Kept::new(digest, answer), writes))
 }
 
 /// Runs a command that needs more than the entity's header.

@@ -63,7 +63,8 @@ impl Entities for Local {
         }
         let answer = match command.needs_turn() {
             true => execute::run(&*self.store, name.clone(), &command, options, &self.env).await,
-            false => command.apply(self.store.rows(), name, options, &self.env).await,
+            // As in `execute`, large futures have a place of their own.
+            false => Box::pin(command.apply(self.store.rows(), name, options, &self.env)).await,
         };
         Ok(answer.unwrap_or_else(Answer::from))
     }

@@ -60,11 +60,15 @@ impl NodeEntities {
         if !query.is_query() || !query.is_of_rows() {
             return Ok(None);
         }
-        if query.is_of_header()
-            && let Some(header) = self.store.header(name, options).await?
-        {
-            let applied = query.apply_to_header(name, header.as_deref(), &self.env);
-            return Ok(Some(applied.map_or_else(Answer::from, |(answer, _)| answer)));
+        if query.is_of_header() {
+            let header = match self.store.try_header(name, options) {
+                None => self.store.header(name, options).await?,
+                kept => kept,
+            };
+            if let Some(header) = header {
+                let applied = query.apply_to_header(name, header.as_deref(), &self.env);
+                return Ok(Some(applied.map_or_else(Answer::from, |(answer, _)| answer)));
+            }
         }
         // As in `execute`, large futures have a place of their own.
         Box::pin(self.query_rows(name, query, options)).await
@@ -188,15 +192,17 @@ impl Entities for NodeEntities {
         if let Some(answer) = self.query(name, &command, options).await? {
             return Ok(answer);
         }
-        if !self.region.is_here(name) {
-            return self.region.run(name, command, options).await;
-        }
-        let mut options = options.clone();
-        let deadline = self.region.deadline(&options);
-        options.deadline = Some(deadline);
-        let until = Instant::now() + deadline;
-        let ran = execute::run(&*self.store, name.clone(), &command, &options, &self.env);
-        let first = match ran.await {
+        let deadline = self.region.deadline(options);
+        let (mut options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
+        let (store, env) = (&*self.store, &self.env);
+        let ran = if let Some(started) = execute::try_start(store, name, &command, &options, env) {
+            execute::finish(started).await
+        } else if self.region.is_here(name) {
+            Box::pin(execute::wait_and_run(store, name.clone(), &command, &options, env)).await
+        } else {
+            return self.region.run(name, command, &options).await;
+        };
+        let first = match ran {
             Err(Failure::Dba(error)) if may_go_on(&error, &command, &options) => error,
             ran => return Ok(ran.unwrap_or_else(Answer::from)),
         };

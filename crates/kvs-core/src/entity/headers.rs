@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use async_trait::async_trait;
-use quick_cache::sync::Cache;
 
 use super::ranks::{Counts, Ranks, Writing};
-use super::{Changes, Locks, header};
-use crate::batch::{Batch, Op};
+use super::{Changes, HeaderCache, Locks, header};
+use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::env::Clock;
 use crate::error::Result;
@@ -19,17 +18,16 @@ use crate::page::Page;
 use crate::scan::Scan;
 use crate::store::Heads;
 
-/// How many headers are kept.
-const KEPT: usize = 4_096;
-/// Headers above this size are not kept, so that all of them take some MiB at most.
+/// Bytes of headers that are kept, with their names.
+const BYTES_MAX: u64 = 1 << 20;
+/// Longer headers are not kept.
 const LONGEST: usize = 256;
 
 /// The rows of entities, with the headers that were written last in memory: every command begins
 /// with its entity's header.
 pub(super) struct Headers {
     rows: Arc<dyn Dba>,
-    /// Headers by the names of their entities.
-    kept: Cache<Arc<[u8]>, Vec<u8>>,
+    kept: HeaderCache,
     counts: Counts,
     locks: Arc<Locks>,
     changes: Arc<Changes>,
@@ -40,7 +38,8 @@ impl Headers {
     /// `rows` whose writers hold the entity's lock of `locks`.
     pub(super) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>, clock: Arc<dyn Clock>) -> Self {
         let counts = Counts::new(rows.clone(), locks.clone());
-        Self { rows, kept: Cache::new(KEPT), counts, locks, changes: Arc::default(), clock }
+        let kept = HeaderCache::new(BYTES_MAX, LONGEST);
+        Self { rows, kept, counts, locks, changes: Arc::default(), clock }
     }
 
     /// The same rows by another clock.
@@ -50,12 +49,12 @@ impl Headers {
 
     /// The header of the entity `name`, if it is kept and has not ended.
     pub(super) fn kept(&self, name: &[u8]) -> Option<Vec<u8>> {
-        header::unless_expired(self.kept.get(name), || self.clock.now_ms())
+        header::unless_expired(self.kept.get(name)?, || self.clock.now_ms())
     }
 
     /// Writes to the entity `name`, whose lock the caller holds.
     pub(super) async fn write(&self, name: &Arc<[u8]>, writes: Batch) -> Result<()> {
-        let header = written(&writes);
+        let header = header_in(&writes).map(|header| header.map(<[u8]>::to_vec));
         let counting = self.counts.writing(name, &writes).await;
         let options = CallOptions::default();
         let mut writing = self.rows.write_with(name, writes, &options);
@@ -64,20 +63,35 @@ impl Headers {
             Poll::Ready(result) => result,
             Poll::Pending => {
                 // Who reads meanwhile may see the other rows already.
-                self.kept.remove(name);
+                self.kept.forget(name);
                 writing.await
             }
         };
         if let (Some(counting), Ok(())) = (counting, &result) {
             counting.finish();
         }
-        match header {
-            Header::Untouched if result.is_ok() => {}
-            Header::Set(bytes) if result.is_ok() => self.kept.insert(name.clone(), bytes),
-            _ => drop(self.kept.remove(name)),
+        self.wrote(name, header.as_ref().map(Option::as_deref), &result);
+        result
+    }
+
+    /// The same without waiting; `None` if that can't be done, and nothing was.
+    pub(super) fn try_write_in_turn(&self, name: &[u8], writes: &Batch) -> Option<Result<()>> {
+        if self.counts.has(name) {
+            return None;
+        }
+        let result = self.rows.try_write(name, writes)?;
+        self.wrote(name, header_in(writes), &result);
+        Some(result)
+    }
+
+    /// Takes note of a write that did [this](header_in) to the header.
+    fn wrote(&self, name: &[u8], header: Option<Option<&[u8]>>, result: &Result<()>) {
+        match (header, result) {
+            (None, Ok(())) => {}
+            (Some(header @ Some(_)), Ok(())) => self.kept.keep(name, header),
+            _ => self.kept.forget(name),
         }
         self.changes.tell(name);
-        result
     }
 
     /// Writes to several entities, whose locks the caller holds, all or nothing.
@@ -85,7 +99,7 @@ impl Headers {
         let mut countings = Vec::new();
         for (name, batch) in &writes {
             countings.extend(self.counts.writing(name, batch).await);
-            self.kept.remove(name);
+            self.kept.forget(name);
         }
         let names: Vec<_> = writes.iter().map(|(name, _)| name.clone()).collect();
         let written = self.rows.write_all_with(writes, &CallOptions::default()).await;
@@ -97,35 +111,23 @@ impl Headers {
 
     /// Forgets all that is kept, as somebody else has written to the rows.
     pub(super) fn forget(&self) {
-        self.kept.clear();
+        self.kept.forget_all();
         self.counts.forget();
         self.changes.tell_all();
     }
 
     /// The same for one entity.
     fn forget_one(&self, name: &[u8]) {
-        self.kept.remove(name);
+        self.kept.forget(name);
         self.counts.forget_one(name);
         self.changes.tell(name);
     }
 }
 
-/// What a batch does to the header.
-enum Header {
-    Untouched,
-    Set(Vec<u8>),
-    /// It is deleted, or too long to be kept.
-    Gone,
-}
-
-fn written(writes: &Batch) -> Header {
-    writes.ops().iter().fold(Header::Untouched, |header, op| match op {
-        Op::Put { clustering, value } if *clustering == header::CLUSTERING => {
-            if value.len() <= LONGEST { Header::Set(value.clone()) } else { Header::Gone }
-        }
-        Op::Delete { clustering } if *clustering == header::CLUSTERING => Header::Gone,
-        _ => header,
-    })
+/// The header that a batch leaves, if it changes that; `Some(None)` if it is deleted, or too long to be kept.
+fn header_in(writes: &Batch) -> Option<Option<&[u8]>> {
+    let last = writes.ops().iter().rfind(|op| *op.clustering() == header::CLUSTERING)?;
+    Some(last.value().filter(|header| header.len() <= LONGEST))
 }
 
 #[async_trait]
@@ -242,14 +244,14 @@ mod tests {
         );
         let name: Arc<[u8]> = b"e".as_slice().into();
         let key = Key::new("e", header::CLUSTERING);
-        for (value, kept) in [(vec![1; 8], 1), (vec![1; LONGEST + 1], 0), (vec![2], 1)] {
+        for (value, kept) in [(vec![1; 8], true), (vec![1; LONGEST + 1], false), (vec![2], true)] {
             let batch = Batch::new().put(header::CLUSTERING, value.clone());
             headers.write(&name, batch).await.unwrap();
-            assert_eq!(headers.kept.len(), kept);
+            assert_eq!(headers.kept(&name).is_some(), kept);
             assert_eq!(headers.get(&key).await.unwrap(), Some(value));
         }
         headers.write(&name, Batch::new().delete(header::CLUSTERING)).await.unwrap();
         assert_eq!(headers.get(&key).await.unwrap(), None);
-        assert_eq!(headers.kept.len(), 0);
+        assert_eq!(headers.kept(&name), None);
     }
 }

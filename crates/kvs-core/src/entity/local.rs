@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -22,7 +23,7 @@ use crate::options::CallOptions;
 /// [`EntityStore`] over any [`Dba`], for one process: a lock for each entity in use, and one atomic
 /// batch for each command. Clones share the locks.
 ///
-/// The headers of the 4,096 entities changed last stay in memory (if they have at most 256 bytes), so
+/// Up to 1 MiB of the headers that changed last stay in memory (if they have at most 256 bytes), so
 /// that a command needn't look for them first. So do counts of rows whose [positions](super::Ranks) were asked for.
 #[derive(Clone)]
 pub struct LocalEntities {
@@ -98,12 +99,26 @@ impl EntityStore for LocalEntities {
         self.begun(name, options, held).await
     }
 
+    fn try_begin(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
+        if options.command.is_some() || limits::check_partition(name).is_err() {
+            return None;
+        }
+        Some(Turn::new(name.clone(), None, self.locks.try_lock(name)?))
+    }
+
     fn submit(
         &self,
         turn: Turn,
         mut writes: Batch,
         result: Vec<u8>,
     ) -> BoxFuture<'static, Result<()>> {
+        if turn.command().is_none()
+            && !writes.is_empty()
+            && let Some(written) = self.rows.try_write_in_turn(&turn.name, &writes)
+        {
+            self.watches.changed(&turn.name);
+            return Box::pin(ready(written));
+        }
         let (rows, watches) = (self.rows.clone(), self.watches.clone());
         // The turn lasts until the rows are written, whatever becomes of the caller: the next
         // command reads what this one wrote.

@@ -1,31 +1,58 @@
 //! A lock for each name in use.
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::OwnedMutexGuard;
+use quick_cache::DefaultHashBuilder;
+use tokio::sync::oneshot;
+use tokio::task::coop::consume_budget;
 
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
 use crate::options::CallOptions;
 
-type Lock = Arc<tokio::sync::Mutex<()>>;
+/// The names whose locks are held, each with those who wait for it.
+type Table = HashMap<Arc<[u8]>, VecDeque<oneshot::Sender<Held>>, DefaultHashBuilder>;
 
-/// How many locks that nobody uses are kept, so that names in steady use keep theirs.
-const KEPT: usize = 1_024;
-
-/// Locks by name: those that somebody holds or awaits, and at most 1,024 others.
+/// Locks by name. One that nobody holds takes no memory.
 #[derive(Default)]
 pub struct Locks {
-    table: Mutex<HashMap<Arc<[u8]>, Lock>>,
+    table: Mutex<Table>,
 }
 
 impl Locks {
     /// Waits for the lock of `name`; waiters are served in order.
     pub async fn lock(self: &Arc<Self>, name: &Arc<[u8]>) -> Held {
-        let entry = Entry { locks: self.clone(), name: name.clone(), lock: self.entry(name) };
-        let guard = entry.lock.clone().lock_owned().await;
-        Held { _guard: guard, _entry: entry }
+        // A loop of commands that never wait lets other tasks run all the same.
+        consume_budget().await;
+        loop {
+            if let Some(held) = self.try_lock(name) {
+                return held;
+            }
+            if let Some(handed_over) = self.queue_up(name)
+                && let Ok(held) = handed_over.await
+            {
+                return held;
+            }
+        }
+    }
+
+    /// The lock of `name`, if nobody holds it.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use kvs_core::entity::Locks;
+    ///
+    /// let (locks, name) = (Arc::new(Locks::default()), Arc::from(*b"cup"));
+    /// let held = locks.try_lock(&name);
+    /// assert!(held.is_some() && locks.try_lock(&name).is_none());
+    /// ```
+    pub fn try_lock(self: &Arc<Self>, name: &Arc<[u8]>) -> Option<Held> {
+        let mut table = self.table();
+        let Entry::Vacant(free) = table.entry(name.clone()) else { return None };
+        free.insert(VecDeque::new());
+        Some(Held(Some((self.clone(), name.clone()))))
     }
 
     /// The same, but no longer than until the deadline in `options`.
@@ -48,24 +75,37 @@ impl Locks {
 
     /// Waits until everybody has let go of the locks that they hold now.
     pub async fn settled(self: &Arc<Self>) {
-        for name in self.in_use() {
+        let names: Vec<_> = self.table().keys().cloned().collect();
+        for name in names {
             drop(self.lock(&name).await);
         }
     }
 
-    /// The names whose locks somebody holds or awaits.
-    fn in_use(&self) -> Vec<Arc<[u8]>> {
-        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        let in_use = table.iter().filter(|(_, lock)| Arc::strong_count(lock) > 1);
-        in_use.map(|(name, _)| name.clone()).collect()
+    /// A place behind those who wait for the lock of `name`; `None` if that is free by now.
+    fn queue_up(&self, name: &[u8]) -> Option<oneshot::Receiver<Held>> {
+        let mut table = self.table();
+        let waiters = table.get_mut(name)?;
+        if waiters.len() == waiters.capacity() {
+            // The queue doesn't grow for those who have given up.
+            waiters.retain(|waiter| !waiter.is_closed());
+            waiters.reserve(waiters.len());
+        }
+        let (waiter, handed_over) = oneshot::channel();
+        waiters.push_back(waiter);
+        Some(handed_over)
     }
 
-    fn entry(&self, name: &Arc<[u8]>) -> Lock {
-        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        match table.get(name) {
-            Some(lock) => lock.clone(),
-            None => table.entry(name.clone()).or_default().clone(),
-        }
+    /// Who gets the lock of `name` next. If nobody does, it is free.
+    fn next(&self, name: &Arc<[u8]>) -> Option<oneshot::Sender<Held>> {
+        let mut table = self.table();
+        let (name, mut waiters) = table.remove_entry(name)?;
+        let next = waiters.pop_front()?;
+        table.insert(name, waiters);
+        Some(next)
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -83,24 +123,15 @@ pub(super) async fn within<T>(
 }
 
 /// A held lock; dropping it lets the next one in.
-pub struct Held {
-    // In this order: the guard's share of the lock goes before the entry looks who is left.
-    _guard: OwnedMutexGuard<()>,
-    _entry: Entry,
-}
+pub struct Held(Option<(Arc<Locks>, Arc<[u8]>)>);
 
-struct Entry {
-    locks: Arc<Locks>,
-    name: Arc<[u8]>,
-    lock: Lock,
-}
-
-impl Drop for Entry {
+impl Drop for Held {
     fn drop(&mut self) {
-        let mut table = self.locks.table.lock().unwrap_or_else(PoisonError::into_inner);
-        // The table's share and ours: nobody else can get one while the table is locked.
-        if table.len() > KEPT && Arc::strong_count(&self.lock) == 2 {
-            table.remove(&self.name);
+        while let Some((locks, name)) = self.0.take()
+            && let Some(next) = locks.next(&name)
+            && let Err(mut unwanted) = next.send(Self(Some((locks, name))))
+        {
+            self.0 = unwanted.0.take();
         }
     }
 }
@@ -118,14 +149,13 @@ pub async fn alone(dba: &dyn Dba, name: &Arc<[u8]>, options: &CallOptions) -> Re
 mod tests {
     use std::task::Poll;
 
+    use futures_util::FutureExt;
+    use tokio::task::unconstrained;
+
     use super::*;
 
     fn name(number: usize) -> Arc<[u8]> {
         number.to_be_bytes().as_slice().into()
-    }
-
-    fn size(locks: &Locks) -> usize {
-        locks.table.lock().unwrap().len()
     }
 
     #[tokio::test]
@@ -161,20 +191,27 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn waiters_are_served_in_order_whoever_gives_up() {
+        let (locks, name) = (Arc::new(Locks::default()), name(1));
+        let held = locks.lock(&name).await;
+        let mut waiters = [(); 4].map(|()| Box::pin(locks.lock(&name)));
+        assert!(waiters.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
+        let [before_its_turn, in_its_turn, third, mut last] = waiters;
+        drop((before_its_turn, held, in_its_turn));
+        assert!(locks.try_lock(&name).is_none() && last.as_mut().now_or_never().is_none());
+        drop(third.now_or_never().unwrap());
+        drop(last.now_or_never().unwrap());
+    }
+
+    #[tokio::test]
     async fn locks_that_nobody_uses_take_bounded_memory() {
-        let locks = Arc::new(Locks::default());
-        let mut held = Vec::new();
-        for number in 0..2 * KEPT {
-            held.push(locks.lock(&name(number)).await);
+        let (locks, name) = (Arc::new(Locks::default()), name(1));
+        let held = locks.lock(&name).await;
+        for _ in 0..1_000 {
+            assert!(unconstrained(locks.lock(&name)).now_or_never().is_none());
         }
-        assert_eq!(size(&locks), 2 * KEPT);
-        held.truncate(1);
-        assert_eq!(size(&locks), KEPT);
-        for number in 0..2 * KEPT {
-            if number > 0 {
-                drop(locks.lock(&name(number)).await);
-            }
-            assert!(size(&locks) <= KEPT);
-        }
+        assert!(locks.table()[&name].len() < 10);
+        drop(held);
+        assert!(locks.table().is_empty());
     }
 }

@@ -41,6 +41,7 @@
 //! | `0x80` and up | those that [may outlast](header::OUTLASTING) the entity |
 //! | `0xF0` and up | not an entity's, but those of a [`ledger`] |
 
+mod cache;
 mod changes;
 mod command;
 pub mod header;
@@ -72,6 +73,7 @@ use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::options::CallOptions;
 
+pub use cache::HeaderCache;
 pub use changes::{Changed, Changes};
 pub use command::CommandId;
 pub use history::RESULTS_KEPT;
@@ -94,6 +96,12 @@ pub trait EntityStore: Send + Sync + 'static {
     /// A session in `options` has seen what the command read and wrote once its outcome is known, in a
     /// store that has replicas.
     async fn begin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<Begun>;
+
+    /// [`begin`](Self::begin) without waiting. `None` if it takes more than that, as for a command with an id; or if
+    /// something is wrong, which `begin` tells.
+    fn try_begin(&self, _name: &Arc<[u8]>, _options: &CallOptions) -> Option<Turn> {
+        None
+    }
 
     /// Hands over the command that has the turn: its writes and its result, one batch. The future
     /// gives the outcome.
@@ -150,6 +158,11 @@ pub trait EntityStore: Send + Sync + 'static {
     /// `Some(None)` if there is no such entity. `None` if it takes a view or a command.
     async fn header(&self, _: &[u8], _: &CallOptions) -> Result<Option<Option<Vec<u8>>>> {
         Ok(None)
+    }
+
+    /// [`header`](Self::header) without waiting; `None` if it isn't in memory.
+    fn try_header(&self, _name: &[u8], _options: &CallOptions) -> Option<Option<Vec<u8>>> {
+        None
     }
 
     /// Keeps the rows of the entity `name` as they are now, for a reader who comes again and again while
@@ -299,8 +312,8 @@ pub type Started<T> = (T, Submitted);
 
 /// Runs `command` on the entity `name` as [`run`] does, up to the point where it is submitted.
 ///
-/// The answer counts once the future is done with `Ok`. The future has to be polled: its first poll
-/// is what hands the command over, and the next one's turn comes after that. So whoever runs many
+/// The answer counts once the future is done with `Ok`. The future has to be polled: by its first poll
+/// the command is handed over, and the next one's turn comes after that. So whoever runs many
 /// commands of one entity can let each begin while those before it are still on their way.
 pub async fn start<T, E, F>(
     store: &dyn EntityStore,
@@ -389,6 +402,40 @@ where
     };
     let (answer, writes) = command(turn.name(), header.as_deref())?;
     Ok(submit(store, turn, answer, writes, Vec::new())?)
+}
+
+/// [`start_with_header`] without waiting. `None`, and nothing was run, unless the turn is
+/// [free](EntityStore::try_begin) and the header is in memory.
+///
+/// ```
+/// use std::sync::Arc;
+/// use kvs_core::entity::{self, LocalEntities, header};
+/// use kvs_core::{Batch, CallOptions, Dba, DbaError, RowKind, Store};
+///
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+/// let (name, options) = (Arc::from(*b"cup"), CallOptions::default());
+/// let exists = |_: &[u8], found: Option<&[u8]>| Ok::<_, DbaError>((found.is_some(), Batch::new()));
+/// assert!(entity::try_start_with_header(&store, &name, &options, exists).is_none());
+///
+/// let writes = Batch::new().put(header::CLUSTERING, header::encode("counter", &1)?);
+/// entity::run(&store, *b"cup", &options, async |scope| scope.write(b"cup", writes).await).await?;
+/// assert!(matches!(entity::try_start_with_header(&store, &name, &options, exists), Some(Ok((true, _)))));
+/// # Ok::<(), DbaError>(()) }).unwrap();
+/// ```
+pub fn try_start_with_header<T, E>(
+    store: &dyn EntityStore,
+    name: &Arc<[u8]>,
+    options: &CallOptions,
+    command: impl FnOnce(&[u8], Option<&[u8]>) -> Result<(T, Batch), E>,
+) -> Option<Result<Started<T>, E>>
+where
+    T: Value,
+    E: From<DbaError>,
+{
+    let turn = store.try_begin(name, options)?;
+    let ran = command(name, store.header_of(&turn)?.as_deref());
+    Some(ran.and_then(|(answer, writes)| Ok(submit(store, turn, answer, writes, Vec::new())?)))
 }
 
 /// Submits what a command wrote, if that is needed for its answer to count.

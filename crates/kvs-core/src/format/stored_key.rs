@@ -91,7 +91,7 @@ pub fn encode_into(out: &mut Vec<u8>, kind: RowKind, partition: &[u8], clusterin
 
 /// The stored key.
 pub fn encode(kind: RowKind, partition: &[u8], clustering: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(partition.len() + clustering.len() + 3);
     encode_into(&mut out, kind, partition, clustering);
     out
 }

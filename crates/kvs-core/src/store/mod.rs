@@ -175,7 +175,10 @@ impl Store {
         work: impl Fn(&dyn Engine, Wait) -> EngineResult<T> + Send + 'static,
     ) -> Result<T> {
         match work(&*self.engine, Wait::Never) {
-            Err(EngineError::WouldBlock) => blocking(self.waiting(operation, options, work)).await,
+            Err(EngineError::WouldBlock) => {
+                // In a place of its own, so that the futures of all other calls are small.
+                Box::pin(blocking(self.waiting(operation, options, work))).await
+            }
             answer => answer.map_err(|error| self.error(operation, error)),
         }
     }
@@ -271,21 +274,23 @@ impl Store {
         self.long_writes.run(load).await.inspect_err(|_| self.disk.look_again())
     }
 
-    /// Applies all writes on the caller's thread, if that needs no waiting: neither for a sync nor for the disk.
-    fn try_write(&self, writes: &WriteSet) -> bool {
+    /// Applies all writes on the caller's thread; `None` if that needs waiting, for a sync or for the disk, or is refused.
+    fn try_write(&self, writes: &WriteSet) -> Option<Result<()>> {
         let waits = self.durability == Durability::Always
             || self.failure.reason().is_some()
             || self.look_for_room(writes.bytes(), writes.makes_room()).is_err();
         let writing = self.mark.as_ref().map(|mark| mark.try_begin());
         if waits || matches!(writing, Some(None)) {
-            return false;
+            return None;
         }
         let written = self.engine.write(writes, false, Wait::Never);
-        if !matches!(written, Err(EngineError::WouldBlock)) {
-            self.syncer.written();
-            self.syncs.written();
+        if matches!(written, Err(EngineError::WouldBlock)) {
+            return None;
         }
-        written.is_ok()
+        self.syncer.written();
+        self.syncs.written();
+        let written = written.map_err(|error| self.error("write", error));
+        Some(written.inspect_err(|_| self.disk.look_again()))
     }
 
     /// Refuses a write of so many bytes that the disk has no room for, also after the engine has given back what

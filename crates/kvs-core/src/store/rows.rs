@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::{Heads, Store};
+use super::{Heads, LONG_BYTES, Store};
 use crate::batch::Batch;
 use crate::dba::{BoxStream, Dba, Iterate};
 use crate::engine::WriteSet;
@@ -75,6 +75,21 @@ impl Rows {
         move |value| !Envelope::decode(value).is_ok_and(|it| it.is_expired(&now_ms))
     }
 
+    /// A batch as it is stored, if it is within the limits.
+    fn write_set(
+        &self,
+        partition: &[u8],
+        batch: &Batch,
+        options: &CallOptions,
+    ) -> Result<WriteSet> {
+        limits::check_partition(partition)?;
+        batch.check()?;
+        let mut writes = WriteSet::with_capacity(batch.len(), stored_bytes(partition, batch))
+            .expiring(self.expires_at_ms(options));
+        writes.batch(self.kind, partition, batch);
+        Ok(writes)
+    }
+
     async fn write_one(
         &self,
         operation: &'static str,
@@ -91,6 +106,11 @@ impl Rows {
         writes.row(self.kind, partition, clustering, value);
         self.store.write(operation, writes, options).await
     }
+}
+
+/// About how many bytes a batch has as it is stored.
+fn stored_bytes(partition: &[u8], batch: &Batch) -> usize {
+    batch.bytes() + batch.len() * (partition.len() + 3 + OVERHEAD)
 }
 
 #[async_trait]
@@ -131,16 +151,14 @@ impl Dba for Rows {
         batch: Batch,
         options: &CallOptions,
     ) -> Result<()> {
-        limits::check_partition(partition)?;
-        batch.check()?;
-        if batch.is_empty() {
-            return Ok(());
+        self.store.write("write", self.write_set(partition, &batch, options)?, options).await
+    }
+
+    fn try_write(&self, partition: &[u8], batch: &Batch) -> Option<Result<()>> {
+        if batch.is_empty() || stored_bytes(partition, batch) > LONG_BYTES {
+            return None;
         }
-        let bytes = batch.bytes() + batch.len() * (partition.len() + 3 + OVERHEAD);
-        let mut writes =
-            WriteSet::with_capacity(batch.len(), bytes).expiring(self.expires_at_ms(options));
-        writes.batch(self.kind, partition, &batch);
-        self.store.write("write", writes, options).await
+        self.store.try_write(&self.write_set(partition, batch, &CallOptions::default()).ok()?)
     }
 
     async fn write_all_with(
@@ -149,9 +167,8 @@ impl Dba for Rows {
         options: &CallOptions,
     ) -> Result<()> {
         limits::check_transaction(&batches)?;
-        let rows = batches.iter().map(|(partition, batch)| {
-            (batch.len(), batch.bytes() + batch.len() * (partition.len() + 3 + OVERHEAD))
-        });
+        let rows =
+            batches.iter().map(|(partition, batch)| (batch.len(), stored_bytes(partition, batch)));
         let (rows, bytes) = rows.fold((0, 0), |(rows, bytes), it| (rows + it.0, bytes + it.1));
         if rows == 0 {
             return Ok(());

@@ -43,7 +43,7 @@ impl StoredRows {
     /// [`write`](Self::write) for who can't wait. Says whether it was done; if not, all of the writes or none may be
     /// there, and they are to be made by `write`: it waits where this one would have to, and tells what fails.
     pub fn try_write(&self, writes: &WriteSet) -> bool {
-        self.store.try_write(writes)
+        self.store.try_write(writes).is_some_and(|written| written.is_ok())
     }
 
     /// Applies all writes or none, and waits for no sync. They are visible when this returns; as safe as

@@ -79,6 +79,11 @@ impl Counts {
         self.indexes.clear();
     }
 
+    /// Whether rows of the entity `name` are counted.
+    pub(in crate::entity) fn has(&self, name: &[u8]) -> bool {
+        self.indexes.contains_key(name)
+    }
+
     /// To be called before `writes` go to the entity `name`, by who has its turn; see [`Writing`].
     pub(in crate::entity) async fn writing(
         &self,

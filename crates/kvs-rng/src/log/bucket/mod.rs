@@ -1,13 +1,12 @@
 //! One bucket's log at this node: its core, and what is on its way around it.
 
 mod checkpoint;
-mod headers;
 mod held;
 mod overlay;
 mod unlogged;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvs_core::Outcome;
@@ -24,7 +23,6 @@ use crate::log::entry::{Epoch, Position};
 use crate::watched::Watched;
 
 pub(crate) use checkpoint::Checkpoint;
-pub(crate) use headers::Headers;
 pub use held::HELD_BYTES_MAX;
 pub(crate) use held::{HeldByAll, HeldByOne};
 pub(crate) use overlay::Overlay;
@@ -35,6 +33,8 @@ pub(crate) struct BucketLog {
     pub(crate) id: Bucket,
     state: Mutex<State>,
     pub(crate) progress: Watched<Progress>,
+    /// Whether the core serves, and is a majority by itself. Commands ask without the lock, which a write to disk may hold.
+    is_majority: AtomicBool,
     /// Commands that wait here for their turn or their outcome.
     pub(crate) commands: AtomicUsize,
     /// Who was asked last whether it owns the bucket, when, and what it said.
@@ -170,6 +170,7 @@ impl BucketLog {
             id,
             state: Mutex::new(state),
             progress: Watched::new(progress),
+            is_majority: AtomicBool::new(false),
             commands: AtomicUsize::new(0),
             said: tokio::sync::Mutex::default(),
             wake: Notify::new(),
@@ -190,7 +191,12 @@ impl BucketLog {
 
     /// Whether this node owns the bucket, and nobody else votes on it.
     pub(crate) fn serves_alone(&self) -> bool {
-        matches!(self.now().role, Role::Serving { .. }) && self.lock().core.confirms_alone(0)
+        self.is_majority.load(Ordering::SeqCst) && matches!(self.now().role, Role::Serving { .. })
+    }
+
+    /// To be called after each event of the core, before anything is done that it asks for.
+    pub(crate) fn stepped(&self, state: &State) {
+        self.is_majority.store(state.core.confirms_alone(0), Ordering::SeqCst);
     }
 
     pub(crate) fn set_role(&self, role: Role) {

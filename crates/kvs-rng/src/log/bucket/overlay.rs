@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use kvs_core::Result;
-use kvs_core::entity::header;
+use kvs_core::entity::{HeaderCache, header};
 
-use super::Headers;
 use crate::log::disk::writes::{Writes, Written};
 
 /// Over the committed rows of a bucket: what the owner has appended since, so that the next command of
@@ -42,7 +41,7 @@ impl Overlay {
 
     /// Drops the writes of all entries up to this one, which are committed and among the rows. Headers that no later
     /// entry replaces are kept.
-    pub(crate) fn drop_to(&mut self, seq: u64, headers: &Headers) -> Result<()> {
+    pub(crate) fn drop_to(&mut self, seq: u64, headers: &HeaderCache) -> Result<()> {
         while let Some((oldest, writes)) = self.order.pop_front_if(|(at, _)| *at <= seq) {
             for part in writes.parts() {
                 let entity = part.entity()?;
@@ -54,7 +53,7 @@ impl Overlay {
                     if let Some((_, value)) = rows.remove(clustering)
                         && clustering == header::CLUSTERING
                     {
-                        headers.keep(entity.into(), value);
+                        headers.keep(entity, value.as_deref());
                     }
                 })?;
                 if rows.is_empty() {
@@ -90,7 +89,7 @@ mod tests {
 
     #[test]
     fn a_later_write_outlasts_an_earlier_one() {
-        let (mut overlay, headers) = (Overlay::default(), Headers::default());
+        let (mut overlay, headers) = (Overlay::default(), HeaderCache::new(1 << 20, 100));
         let writes = |batch| Writes::new(b"e", &batch).unwrap();
         overlay.add(1, &writes(Batch::new().put("a", "1").put("b", "1"))).unwrap();
         overlay.add(2, &writes(Batch::new().delete("b"))).unwrap();

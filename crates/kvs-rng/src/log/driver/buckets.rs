@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use kvs_core::entity::HeaderCache;
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Order, Result};
 use tokio::sync::OnceCell;
@@ -9,7 +10,7 @@ use tokio::sync::OnceCell;
 use crate::hash::Bucket;
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::Layout;
-use crate::log::bucket::{BucketLog, Headers, HeldByAll, State};
+use crate::log::bucket::{BucketLog, HeldByAll, State};
 use crate::log::core::{Core, Limits, Voters};
 use crate::log::disk::format::{self, Head};
 use crate::log::disk::rows;
@@ -22,6 +23,11 @@ use crate::log::recovery::Doubts;
 const LOAD_ROWS: usize = 1_000;
 const LOAD_BYTES: usize = 8 << 20;
 
+/// Bytes of headers that a node keeps, with their names.
+pub(crate) const HEADERS_BYTES_MAX: u64 = 32 << 20;
+/// Longer headers are not kept.
+pub(crate) const HEADER_BYTES_MAX: usize = 4 << 10;
+
 /// The logs of buckets that were used since the node started.
 pub(crate) struct Buckets {
     pub(crate) node: NodeId,
@@ -31,44 +37,64 @@ pub(crate) struct Buckets {
     pub(crate) doubts: Doubts,
     pub(crate) leases: Leases,
     pub(crate) held: HeldByAll,
-    pub(crate) headers: Headers,
+    /// Committed headers. Nothing in a log writes to an entity after what is kept of it: whoever appends such an entry
+    /// has the header forgotten first, under the lock of the bucket, and it is only kept under that lock.
+    pub(crate) headers: HeaderCache,
     /// By the number of the bucket.
-    pub(crate) open: Mutex<Vec<Option<Slot>>>,
+    pub(crate) open: Mutex<Vec<Slot>>,
 }
 
-pub(crate) type Slot = Arc<OnceCell<Arc<BucketLog>>>;
+/// Where the log of a bucket is put by the first who opens it.
+pub(crate) type Opening = Arc<OnceCell<Arc<BucketLog>>>;
+
+#[derive(Default)]
+pub(crate) struct Slot {
+    opening: Option<Opening>,
+    /// What was found there: each command looks, and so waits for memory once less.
+    log: Option<Arc<BucketLog>>,
+}
+
+impl Slot {
+    fn log(&mut self) -> Option<&Arc<BucketLog>> {
+        if self.log.is_none() {
+            self.log = self.opening.as_ref()?.get().cloned();
+        }
+        self.log.as_ref()
+    }
+}
 
 impl Buckets {
-    fn open(&self) -> MutexGuard<'_, Vec<Option<Slot>>> {
+    fn open(&self) -> MutexGuard<'_, Vec<Slot>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The log of a bucket, if it is open.
     pub(crate) fn get(&self, id: Bucket) -> Option<Arc<BucketLog>> {
-        self.open().get(place(id))?.as_ref()?.get().cloned()
+        self.open().get_mut(place(id))?.log().cloned()
     }
 
     /// All that are open.
     pub(crate) fn all(&self) -> Vec<Arc<BucketLog>> {
-        self.open().iter().flatten().filter_map(|slot| slot.get().cloned()).collect()
+        self.open().iter_mut().filter_map(|slot| slot.log().cloned()).collect()
     }
 
     /// Where the log of a bucket is, or is to be put.
-    pub(super) fn slot(&self, id: Bucket) -> Slot {
+    pub(super) fn slot(&self, id: Bucket) -> Opening {
         let (mut open, place) = (self.open(), place(id));
         if open.len() <= place {
-            open.resize(place + 1, None);
+            open.resize_with(place + 1, Slot::default);
         }
-        open.get_mut(place).map(|slot| slot.get_or_insert_default().clone()).unwrap_or_default()
+        open.get_mut(place)
+            .map(|slot| slot.opening.get_or_insert_default().clone())
+            .unwrap_or_default()
     }
 
     /// The next who wants the bucket opens it again.
     pub(super) fn forget(&self, bucket: &Arc<BucketLog>) {
         let mut open = self.open();
         let Some(slot) = open.get_mut(place(bucket.id)) else { return };
-        let held = slot.as_ref().and_then(|slot| slot.get());
-        if held.is_some_and(|held| Arc::ptr_eq(held, bucket)) {
-            *slot = None;
+        if slot.log().is_some_and(|held| Arc::ptr_eq(held, bucket)) {
+            *slot = Slot::default();
         }
     }
 

@@ -10,12 +10,13 @@ mod writing;
 
 use std::sync::Arc;
 
+use kvs_core::entity::HeaderCache;
 use kvs_core::env::{Env, spawn};
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store, StoredRow};
 use tokio::sync::Notify;
 
-use super::bucket::{BucketLog, Headers, HeldByAll, State};
+use super::bucket::{BucketLog, HeldByAll, State};
 use super::core::{Action, Event, Limits};
 use super::counters::Counters;
 use super::disk::Writer;
@@ -31,7 +32,7 @@ use crate::layout::{Layout, Stage};
 use crate::pace::Pace;
 use crate::peers::{Layouts, Peers};
 use batching::Batching;
-use buckets::{Buckets, voters};
+use buckets::{Buckets, HEADER_BYTES_MAX, HEADERS_BYTES_MAX, voters};
 
 pub(crate) use ticker::about;
 
@@ -77,7 +78,7 @@ impl Driver {
             doubts,
             leases,
             held: HeldByAll::default(),
-            headers: Headers::default(),
+            headers: HeaderCache::new(HEADERS_BYTES_MAX, HEADER_BYTES_MAX),
             open: std::sync::Mutex::default(),
         };
         // With leases nobody is slow: they would have to run out before a bucket could be taken over.
@@ -197,6 +198,7 @@ impl Driver {
                 _ => None,
             };
             state.core.handle(event, &mut actions);
+            bucket.stepped(state);
             if let Some(from) = from.filter(|from| !state.core.awaits(*from)) {
                 state.asked.remove(&from);
             }

@@ -9,6 +9,7 @@ mod tail;
 mod view;
 
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -57,6 +58,9 @@ pub struct Entities {
     /// Whether the store syncs each write.
     syncs: bool,
 }
+
+/// The outcome of a command that was handed over.
+type Committing = BoxFuture<'static, Result<()>>;
 
 /// What is held for a turn.
 struct Hold {
@@ -109,25 +113,32 @@ impl Entities {
         TailRows { driver: self.driver.clone(), bucket: None }
     }
 
-    /// Hands the command over and ends its turn; then waits for the outcome, which the session has seen.
-    async fn submitted(self, turn: Turn, mut writes: Batch, result: Vec<u8>) -> Result<()> {
-        let (name, command, hold) = held(turn)?;
-        if let Some(id) = command {
-            Box::pin(history::record(&self.tail(), &name, id, result, &mut writes)).await?;
+    /// Hands a command with an id over, and its result with it.
+    async fn recorded(
+        self,
+        name: Arc<[u8]>,
+        id: CommandId,
+        hold: Box<Hold>,
+        mut writes: Batch,
+        result: Vec<u8>,
+    ) -> Result<()> {
+        history::record(&self.tail(), &name, id, result, &mut writes).await?;
+        self.hand_over(name, hold, writes).await
+    }
+
+    /// Hands a command over and ends its turn; the future gives the outcome, which the session has seen.
+    fn hand_over(&self, name: Arc<[u8]>, hold: Box<Hold>, writes: Batch) -> Committing {
+        match self.writes_alone(&hold, &writes) {
+            true => self.write_alone(name, hold, writes),
+            false => Box::pin(self.clone().logged(name, hold, writes)),
         }
-        let (hold, writes) = if self.writes_alone(&hold, &writes) {
-            let outcome = self.write_alone(name.clone(), hold, writes);
-            match outcome.await.map_err(|_closed| error::lost(Outcome::Unknown))? {
-                Some(not_written) => not_written,
-                None => return Ok(()),
-            }
-        } else {
-            (hold, writes)
-        };
+    }
+
+    /// The same by way of the log.
+    async fn logged(self, name: Arc<[u8]>, hold: Box<Hold>, writes: Batch) -> Result<()> {
         let payload = if writes.is_empty() { None } else { Some(Writes::new(&name, &writes)?) };
         drop(writes);
-        // In a place of its own, so that this future is small: thousands are under way.
-        Box::pin(self.appended(hold, payload)).await
+        self.appended(hold, payload).await
     }
 
     /// The same for a command on several entities.
@@ -144,7 +155,7 @@ impl Entities {
         writes.retain(|(_, batch)| !batch.is_empty());
         check_transaction(&writes)?;
         if !hold.beside.is_empty() {
-            return self.appended_apart(hold, &writes).await;
+            return self.appended_apart(*hold, &writes).await;
         }
         let payload = match &writes[..] {
             [] => None,
@@ -173,8 +184,8 @@ impl Entities {
         Ok(())
     }
 
-    async fn appended(self, hold: Hold, payload: Option<Writes>) -> Result<()> {
-        let Hold { bucket, epoch, until, session, _counted, held, others, .. } = hold;
+    async fn appended(&self, hold: Box<Hold>, payload: Option<Writes>) -> Result<()> {
+        let Hold { bucket, epoch, until, session, _counted, held, others, .. } = *hold;
         let (read, outcome) = {
             let mut state = bucket.lock();
             if bucket.is_dead() || state.core.serving() != Some(epoch) {
@@ -226,7 +237,7 @@ impl Entities {
             if let Some(result) = history::find(&self.tail(), &name, id).await? {
                 // It may not be committed yet, and counts once it is.
                 let turn = Turn::new(name, None, hold);
-                let confirmed = self.clone().submitted(turn, Batch::new(), Vec::new()).await;
+                let confirmed = self.submit(turn, Batch::new(), Vec::new()).await;
                 return match confirmed {
                     Ok(()) => Ok(Begun::Done(result)),
                     Err(error) if error.outcome() == Outcome::Unknown => Err(error),
@@ -264,10 +275,12 @@ async fn answered(
 }
 
 /// What is held for a turn, with the entity's name and the command's id.
-fn held(turn: Turn) -> Result<(Arc<[u8]>, Option<CommandId>, Hold)> {
+type TurnParts = (Arc<[u8]>, Option<CommandId>, Box<Hold>);
+
+fn held(turn: Turn) -> Result<TurnParts> {
     let (name, command, hold) = turn.into_parts();
     match hold.downcast::<Hold>() {
-        Ok(hold) => Ok((name, command, *hold)),
+        Ok(hold) => Ok((name, command, hold)),
         Err(_) => Err(DbaError::encode("turn", "it was given by another store")),
     }
 }
@@ -288,6 +301,19 @@ impl EntityStore for Entities {
             Some(_) => Box::pin(self.begun(name, hold, options)).await,
             None => Ok(Begun::Turn(Turn::new(name, None, hold))),
         }
+    }
+
+    fn try_begin(&self, name: &Arc<[u8]>, options: &CallOptions) -> Option<Turn> {
+        if options.command.is_some() || check_partition(name).is_err() {
+            return None;
+        }
+        // An owner that is deposed from here on refuses what is submitted under this epoch.
+        let (bucket, epoch) = self.driver.owned(name)?;
+        let (until, counted) = (until(options).ok()?, Counted::new(&bucket).ok()?);
+        let held = self.locks.try_lock(name)?;
+        let (session, others, beside) = (options.session.clone(), Vec::new(), Vec::new());
+        let hold = Hold { bucket, epoch, until, session, _counted: counted, held, others, beside };
+        Some(Turn::new(name.clone(), None, hold))
     }
 
     async fn begin_all(&self, names: BTreeSet<Arc<[u8]>>, options: &CallOptions) -> Result<Begun> {
@@ -327,7 +353,13 @@ impl EntityStore for Entities {
     }
 
     fn submit(&self, turn: Turn, writes: Batch, result: Vec<u8>) -> BoxFuture<'static, Result<()>> {
-        Box::pin(self.clone().submitted(turn, writes, result))
+        match held(turn) {
+            Ok((name, None, hold)) => self.hand_over(name, hold, writes),
+            Ok((name, Some(id), hold)) => {
+                Box::pin(self.clone().recorded(name, id, hold, writes, result))
+            }
+            Err(error) => Box::pin(ready(Err(error))),
+        }
     }
 
     fn confirms_reads(&self) -> bool {
@@ -352,12 +384,16 @@ impl EntityStore for Entities {
         Ok(header)
     }
 
+    fn try_header(&self, name: &[u8], options: &CallOptions) -> Option<Option<Vec<u8>>> {
+        view::try_header(&self.driver, name, options).inspect(|_| self.driver.counters.viewed())
+    }
+
     async fn hold(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
         let mut options = options.clone();
         options.command = None;
         // A command that does nothing: what was answered before it is committed, and this is the owner.
         if let Begun::Turn(turn) = self.begin(name.clone(), &options).await? {
-            self.clone().submitted(turn, Batch::new(), Vec::new()).await?;
+            self.submit(turn, Batch::new(), Vec::new()).await?;
         }
         moment::begin(&self.driver, &name).await
     }

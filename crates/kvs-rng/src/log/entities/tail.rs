@@ -49,8 +49,9 @@ pub(crate) fn refused<T>() -> Result<T> {
 
 /// The header of an entity as the next command sees it, if it is in memory.
 pub(super) fn header(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<Option<Vec<u8>>> {
-    let over = bucket.lock().overlay.get(name, &header::CLUSTERING);
-    let header = over.or_else(|| driver.buckets.headers.get(name))?;
+    // Nothing lies over a header that is kept.
+    let over = || bucket.lock().overlay.get(name, &header::CLUSTERING);
+    let header = driver.buckets.headers.get(name).or_else(over)?;
     Some(header::unless_expired(header, || driver.env.clock.now_ms()))
 }
 

@@ -116,15 +116,35 @@ pub(crate) async fn header(
             };
             let state = bucket.lock();
             if is_untouched(&bucket, &state, name, seq, u64::MAX) {
-                driver.buckets.headers.keep(name.into(), header.clone());
+                driver.buckets.headers.keep(name, header.as_deref());
             }
             header
         }
     };
+    Ok(Some(seen(driver, &bucket, header, options)))
+}
+
+/// The same without waiting.
+pub(crate) fn try_header(
+    driver: &Driver,
+    name: &[u8],
+    options: &CallOptions,
+) -> Option<Option<Vec<u8>>> {
+    let (bucket, _) = driver.owned(name).filter(|(bucket, _)| bucket.serves_alone())?;
+    Some(seen(driver, &bucket, driver.buckets.headers.get(name)?, options))
+}
+
+/// A committed header as its reader gets it, whose session has seen it then.
+fn seen(
+    driver: &Driver,
+    bucket: &BucketLog,
+    header: Option<Vec<u8>>,
+    options: &CallOptions,
+) -> Option<Vec<u8>> {
     if let Some(session) = &options.session {
         advance(session, bucket.id, bucket.lock().core.log().commit);
     }
-    Ok(Some(header::unless_expired(header, || driver.env.clock.now_ms())))
+    header::unless_expired(header, || driver.env.clock.now_ms())
 }
 
 /// The last entry that is committed here, and those of its writes to `name` and of the ones before that

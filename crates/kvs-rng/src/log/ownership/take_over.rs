@@ -37,6 +37,20 @@ impl Driver {
         self.bucket_in(&layout, bucket).await
     }
 
+    /// The log of the bucket that a name is in and its epoch, if [`bucket_of`](Self::bucket_of) and [`own`](Self::own) would
+    /// give them at once.
+    pub(crate) fn owned(&self, name: &[u8]) -> Option<(Arc<BucketLog>, Epoch)> {
+        let layout = self.layouts.current()?;
+        let id = layout.bucket_of(name);
+        let is_replica = layout.replicas(id).contains(&self.id);
+        let bucket = self.buckets.get(id).filter(|_| is_replica)?;
+        if self.participation.freeze.is_on() || self.participation.why_not().is_some() {
+            return None;
+        }
+        let epoch = bucket.now().serving()?;
+        Some((bucket, epoch))
+    }
+
     /// Who owns the bucket by what its log here says, if that is another node.
     pub(crate) fn other_owner(&self, bucket: &BucketLog) -> Option<NodeId> {
         let state = bucket.lock();

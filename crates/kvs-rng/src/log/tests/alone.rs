@@ -1,7 +1,7 @@
 //! Buckets without other replicas.
 
 use futures_util::future::join_all;
-use kvs_core::{Batch, Order};
+use kvs_core::{Batch, Order, Scan};
 
 use super::*;
 use crate::log::disk::format;
@@ -34,6 +34,40 @@ async fn commands_that_come_together_share_a_write() {
         // At first the buckets are taken over.
         assert!(expected == 0 || writes() == before + 1);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_that_is_read_as_of_one_moment_goes_through_its_log_beside_others() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let (entities, names) = (cluster.logs(0).unwrap().entities(), names(&cluster, 10));
+    let add = || join_all(names.iter().map(|name| cluster.add(0, name)));
+    assert_eq!(add().await, [0; 10]);
+    let (name, all) = (names[4].as_bytes(), Scan::all());
+    let moment = entities.hold(name.into(), &CallOptions::default()).await.unwrap();
+    let read = async || {
+        let page = entities.held(moment).scan(name, &all).await.unwrap();
+        page.rows().map(|row| row.value.to_vec()).collect::<Vec<_>>()
+    };
+    let before = read().await;
+    for expected in 1..4 {
+        assert_eq!(add().await, [expected; 10]);
+        assert_eq!(read().await, before);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_free_turn_at_the_owner_begins_at_once() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let (logs, name) = (cluster.logs(0).unwrap(), Arc::from(*b"a"));
+    let begin = || logs.entities().try_begin(&name, &CallOptions::default());
+    assert!(begin().is_none(), "nobody owns the bucket");
+    cluster.add(0, "a").await;
+    let turn = begin().unwrap();
+    assert!(begin().is_none());
+    drop(turn);
+    assert!(begin().is_some());
+    logs.close();
+    assert!(begin().is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -19,6 +19,9 @@ async fn set(entities: &dyn EntityStore, number: Option<u64>) {
 }
 
 async fn get(entities: &dyn EntityStore) -> Option<u64> {
+    if let Some(header) = entities.try_header(b"a", &CallOptions::default()) {
+        return header.map(|header| number(Some(header)));
+    }
     loop {
         // It isn't known while entries are trimmed that have yet to go among the rows.
         match entities.header(b"a", &CallOptions::default()).await.unwrap() {
@@ -67,6 +70,9 @@ async fn only_who_votes_alone_knows_the_header() {
     let owner = cluster.logs(cluster.replicas("a")[0]).unwrap().entities();
     set(&*owner, Some(1)).await;
     assert_eq!(owner.header(b"a", &CallOptions::default()).await.unwrap(), None);
+    // It goes among the rows, and is kept.
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(owner.try_header(b"a", &CallOptions::default()), None);
 }
 
 /// Whoever reads sees at least what was acknowledged before.
