@@ -13,6 +13,7 @@ use crate::hash::Bucket;
 use crate::holder::{Holder, HolderError};
 use crate::identity::NodeId;
 use crate::layout::Layout;
+use crate::replica::Condition;
 
 #[async_trait]
 impl Holder for Coordinator {
@@ -32,12 +33,20 @@ impl Holder for Coordinator {
         self.recovering()
     }
 
-    async fn hold_if_empty(&self, time: Duration) -> Result<bool, HolderError> {
+    async fn freeze_if_empty(&self, time: Duration) -> Result<bool, HolderError> {
         Ok(self.replica().hold_if_empty(time).await?)
     }
 
     fn release(&self) {
         self.replica().release();
+    }
+
+    async fn writes_ended(&self) {
+        self.writes_ended().await;
+    }
+
+    fn is_whole(&self) -> bool {
+        self.replica().condition() == Condition::Clean
     }
 
     async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, HolderError> {

@@ -1,4 +1,4 @@
-//! What it is to hold data of buckets: records and entities live the same life at a node.
+//! What it is to hold data of buckets: records and entities have one life cycle at a node.
 
 mod freeze;
 mod removal;
@@ -45,10 +45,16 @@ pub(crate) trait Holder: Send + Sync {
 
     /// Whether nothing is held at all; if so, nothing is written for `time`, or until
     /// [`release`](Self::release). For changes of the layout that data must not slip into.
-    async fn hold_if_empty(&self, time: Duration) -> Result<bool, HolderError>;
+    async fn freeze_if_empty(&self, time: Duration) -> Result<bool, HolderError>;
 
     /// Lets writes go on.
     fn release(&self);
+
+    /// Waits until all writes have ended that were begun at this node before.
+    async fn writes_ended(&self);
+
+    /// Whether it has all that it ever acknowledged, as far as it can tell.
+    fn is_whole(&self) -> bool;
 
     /// The buckets of which anything is held.
     async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, HolderError>;

@@ -32,12 +32,20 @@ impl Holder for Logs {
         self.catch_up()
     }
 
-    async fn hold_if_empty(&self, time: Duration) -> Result<bool, HolderError> {
+    async fn freeze_if_empty(&self, time: Duration) -> Result<bool, HolderError> {
         Ok(self.hold_if_empty(time).await?)
     }
 
     fn release(&self) {
         self.release();
+    }
+
+    async fn writes_ended(&self) {
+        self.outcomes_known().await;
+    }
+
+    fn is_whole(&self) -> bool {
+        self.take_part() && self.buckets_in_doubt() == 0
     }
 
     async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, HolderError> {

@@ -56,11 +56,11 @@ impl Item {
 pub(super) struct Adverts(Arc<Mutex<BTreeMap<NodeId, Item>>>);
 
 impl Adverts {
-    /// What the node said in this life.
-    pub(super) fn of(&self, life: &Identity) -> Option<Advert> {
+    /// What the node said in this incarnation.
+    pub(super) fn of(&self, identity: &Identity) -> Option<Advert> {
         let items = self.items();
-        let item = items.get(&life.node)?;
-        (item.incarnation == life.incarnation).then_some(item.advert)
+        let item = items.get(&identity.node)?;
+        (item.incarnation == identity.incarnation).then_some(item.advert)
     }
 
     /// Forgets what the node said.

@@ -50,7 +50,7 @@ pub(super) fn addresses(detector: &Detector) -> BTreeSet<SocketAddr> {
 pub(super) fn some_lost(detector: &Detector, random: &dyn Random) -> Vec<Identity> {
     let us = detector.identity().node;
     let lost = detector.iter_membership_state().map(|member| *member.id());
-    let lost: Vec<_> = lost.filter(|life| life.node != us).collect();
+    let lost: Vec<_> = lost.filter(|identity| identity.node != us).collect();
     let start = random.next_u64() % (lost.len().max(1) as u64);
     let start = usize::try_from(start).unwrap_or_default();
     lost.iter().cycle().skip(start).take(lost.len().min(LONELY_TRIES)).copied().collect()
@@ -58,9 +58,9 @@ pub(super) fn some_lost(detector: &Detector, random: &dyn Random) -> Vec<Identit
 
 /// Who seems to be up, this node among them.
 pub(super) fn members(detector: &Detector, adverts: &Adverts, own: Option<Advert>) -> Members {
-    let seen = |life: &Identity, state, advert| {
-        let (address, incarnation) = (life.address, life.incarnation);
-        (life.node, Seen { address, incarnation, state, advert })
+    let seen = |identity: &Identity, state, advert| {
+        let (address, incarnation) = (identity.address, identity.incarnation);
+        (identity.node, Seen { address, incarnation, state, advert })
     };
     let others = detector.iter_members().map(|member| {
         let state = match member.state() {

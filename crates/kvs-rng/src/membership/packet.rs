@@ -45,7 +45,7 @@ mod tests {
     use super::*;
     use crate::identity::Incarnation;
 
-    fn life(n: u8) -> Identity {
+    fn identity(n: u8) -> Identity {
         Identity {
             node: NodeId::from_bytes([n; 16]),
             incarnation: Incarnation(300),
@@ -55,11 +55,12 @@ mod tests {
     }
 
     fn packet(message: Message<Identity>) -> Vec<u8> {
-        let header = Header { src: life(1), src_incarnation: 2, dst: life(2), message };
+        let header = Header { src: identity(1), src_incarnation: 2, dst: identity(2), message };
         let mut bytes = postcard::to_stdvec(&header).unwrap();
         bytes.extend(2_u16.to_be_bytes());
         for n in [3, 4] {
-            bytes.extend(postcard::to_stdvec(&Member::new(life(n), 5, State::Suspect)).unwrap());
+            bytes
+                .extend(postcard::to_stdvec(&Member::new(identity(n), 5, State::Suspect)).unwrap());
         }
         bytes.extend(b"adverts");
         bytes

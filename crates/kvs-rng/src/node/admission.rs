@@ -2,7 +2,7 @@
 //!
 //! Where there is data it has to [move](Layout::apply_in_stages) when a node comes or goes. All members must know how.
 //! As long as a ring has never held any, its layout changes at once, and nodes of earlier releases can read it. The
-//! leader asks every member whether it is empty; one that is [takes no writes](super::holding) until the layout is another,
+//! leader asks every member whether it is empty; one that is [takes no writes](super::freeze) until the layout is another,
 //! so that none slips in before.
 //!
 //! A node that has lost its disk comes back as a new one at the same address. It takes the place of the
@@ -17,7 +17,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use super::holding::{EMPTY, hold};
+use super::freeze::{EMPTY, freeze};
 use super::link::Line;
 use super::methods::{self, faults};
 use super::service::Inbox;
@@ -96,9 +96,9 @@ impl Gate {
         let question = version.to_be_bytes().to_vec();
         if member.id == self.node {
             let inbox = self.inbox.upgrade().ok_or("the node ends")?;
-            return hold(&inbox, false, &question).await.map_err(|fault| fault.to_string());
+            return freeze(&inbox, false, &question).await.map_err(|fault| fault.to_string());
         }
-        let how = (Channel::Control, methods::HOLD);
+        let how = (Channel::Control, methods::FREEZE);
         let call = self.line.call(member.id, member.address, how, question, ASK_TIMEOUT);
         call.await.map_err(|error| error.to_string())
     }

@@ -12,7 +12,7 @@ use crate::transport::Fault;
 /// A message of the consensus on the layout, for [`Consensus::handle`](crate::consensus::Consensus::handle).
 pub(super) const CONSENSUS: u16 = 1;
 /// Whether the node holds no data, and the promise to take none until the layout is another.
-pub(super) const HOLD: u16 = 2;
+pub(super) const FREEZE: u16 = 2;
 /// The last write of the asking node that is known. It says which incarnation of it asks.
 pub(super) const LAST_WRITE: u16 = 3;
 

@@ -15,13 +15,11 @@ use super::service::{Inbox, part};
 use crate::consensus::Denial;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Member};
-use crate::replica::Condition;
 use crate::transport::{CallError, Channel, Fault};
 
 /// Whether this node has all that it ever acknowledged, as far as it can tell.
 pub(super) fn is_whole(inbox: &Inbox) -> Result<bool, Fault> {
-    let (replica, logs) = (part(&inbox.replica)?, part(&inbox.logs)?);
-    Ok(replica.condition() == Condition::Clean && logs.take_part() && logs.buckets_in_doubt() == 0)
+    Ok(part(&inbox.holders)?.iter().all(|holder| holder.is_whole()))
 }
 
 impl Gate {

@@ -21,10 +21,9 @@ use super::methods::{self, faults};
 use super::service::{Inbox, part};
 use super::{Node, refused};
 use crate::consensus::{Consensus, Denial, ProposeError};
-use crate::coordinator::Coordinator;
+use crate::holder::Holders;
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member, ReplicaSet, Saver};
-use crate::log::Logs;
 use crate::peers::Layouts;
 use crate::transport::{CallError, Channel, Fault};
 
@@ -89,7 +88,7 @@ impl Node {
         let others = try_join_all(others.map(|it| has_stopped(line, it, version, until)));
         let here = async {
             self.layouts.reach(version).await;
-            writes_ended(&self.logs, self.ring.coordinator()).await;
+            writes_ended(&self.holders).await;
         };
         let (others, here) = join(others, timeout_at(until, here)).await;
         let Err(late) = others.and(here.map_err(|_elapsed| me.to_owned())) else { return Ok(()) };
@@ -172,18 +171,19 @@ async fn ask(line: &Line, member: &Member, deadline: Duration) -> Result<u64, Ca
 
 /// The answer to that.
 pub(super) async fn serve(inbox: &Inbox) -> Result<Vec<u8>, Fault> {
-    let (coordinator, logs) = (part(&inbox.coordinator)?, part(&inbox.logs)?);
+    let (coordinator, holders) = (part(&inbox.coordinator)?, part(&inbox.holders)?);
     let Some(layout) = coordinator.layout() else { return methods::encode(&0_u64) };
     if layout.saver().is_some() {
-        writes_ended(logs, coordinator).await;
+        writes_ended(holders).await;
     }
     methods::encode(&layout.version())
 }
 
 /// Waits until all writes have ended that were begun at this node.
-async fn writes_ended(logs: &Logs, coordinator: &Coordinator) {
-    logs.outcomes_known().await;
-    coordinator.writes_ended().await;
+async fn writes_ended(holders: &Holders) {
+    for holder in holders.iter() {
+        holder.writes_ended().await;
+    }
 }
 
 /// Whether each bucket has a majority of its replicas without these members: then none of these can own it.

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 
-use super::holding::Held;
+use super::freeze::Held;
 use super::methods::{self, faults};
 use super::peer_incarnations::PeerIncarnations;
-use super::{collection, holding, removal, saving};
+use super::{collection, freeze, removal, saving};
 use crate::consensus::Consensus;
 use crate::coordinator::Coordinator;
 use crate::holder::Holders;
@@ -36,9 +36,9 @@ impl Service for Inbox {
     async fn call(&self, from: &Peer, method: u16, body: Vec<u8>) -> Result<Vec<u8>, Fault> {
         match method {
             methods::CONSENSUS => Ok(part(&self.consensus)?.handle(from.node, &body).await),
-            methods::HOLD => {
-                let is_timed = from.protocol == holding::FIRST_PROTOCOL;
-                holding::hold(self, is_timed, &body).await
+            methods::FREEZE => {
+                let is_timed = from.protocol == freeze::FIRST_PROTOCOL;
+                freeze::freeze(self, is_timed, &body).await
             }
             methods::ARRIVALS => methods::encode(&Arrivals::of(self).await?),
             methods::COLLECTION => collection::serve(self, &body).await,

@@ -21,7 +21,7 @@ use super::peer_incarnations::PeerIncarnations;
 use super::seeds::Seeds;
 use super::service::Inbox;
 use super::witness::Witnesses;
-use super::{Node, admission, exposed, holding, join, keeper, leaving, rest, saving};
+use super::{Node, admission, exposed, freeze, join, keeper, leaving, rest, saving};
 use crate::consensus::{self, Consensus, FoundError};
 use crate::coordinator::{Coordinator, Ring};
 use crate::hints::Hints;
@@ -177,7 +177,7 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
         coordinator.comparing(),
         coordinator.receiving(),
         Background::run(keeper),
-        Background::run(holding::watch(inbox, consensus.clone(), layouts.clone(), holders.clone())),
+        Background::run(freeze::watch(inbox, consensus.clone(), layouts.clone(), holders.clone())),
         Background::run(layouts.clone().follow()),
         Background::run(mover.run()),
         Background::run(collector.run()),

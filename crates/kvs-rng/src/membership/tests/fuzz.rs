@@ -17,7 +17,7 @@ pub(super) fn envelope() -> Envelope {
     Envelope::new("sim", &[GossipKey::derive(b"key")])
 }
 
-fn life(n: u8) -> Identity {
+fn identity(n: u8) -> Identity {
     Identity { node: id(n), incarnation: Incarnation(1), address: address(n), renewals: 0 }
 }
 
@@ -26,7 +26,7 @@ fn plain() -> Envelope {
 }
 
 fn gossip() -> Gossip {
-    Gossip::new(life(1), Timing::default(), plain(), Arc::new(SeededRandom::new(1)))
+    Gossip::new(identity(1), Timing::default(), plain(), Arc::new(SeededRandom::new(1)))
 }
 
 /// Feeds a message, and then time.
@@ -57,10 +57,10 @@ fn fuzz_packets_that_begin_well() {
         foca::Message::Gossip,
         foca::Message::Broadcast,
         foca::Message::TurnUndead,
-        foca::Message::PingReq { target: life(1), probe_number: 1 },
+        foca::Message::PingReq { target: identity(1), probe_number: 1 },
     ];
     let heads = messages.map(|message| {
-        let header = Header { src: life(2), src_incarnation: 0, dst: life(1), message };
+        let header = Header { src: identity(2), src_incarnation: 0, dst: identity(1), message };
         [&[1], postcard::to_stdvec(&header).unwrap().as_slice()].concat()
     });
     bolero::check!().with_max_len(1200).for_each(|rest: &[u8]| {

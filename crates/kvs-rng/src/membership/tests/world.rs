@@ -87,8 +87,10 @@ impl World {
     pub(super) fn start_as(&mut self, address: SocketAddr, node: NodeId, incarnation: u64) {
         let key = GossipKey::derive(b"key");
         let random = Arc::new(SeededRandom::new(self.random.next_u64()));
-        let life = Identity { node, incarnation: Incarnation(incarnation), address, renewals: 0 };
-        let mut gossip = Gossip::new(life, Timing::default(), Envelope::new("sim", &[key]), random);
+        let identity =
+            Identity { node, incarnation: Incarnation(incarnation), address, renewals: 0 };
+        let mut gossip =
+            Gossip::new(identity, Timing::default(), Envelope::new("sim", &[key]), random);
         gossip.add_seeds(self.now, [self::address(1)]);
         let side = self.places.get(&address).map_or(0, |place| place.side);
         self.places

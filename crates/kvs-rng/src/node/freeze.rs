@@ -5,7 +5,7 @@
 //! was made of that one can be agreed any more. If no other version comes, as when the leader was lost on the way, the
 //! member has one agreed in which nothing else is new.
 //!
-//! A leader of the first release knows no such change, and counts on [`HOLD`].
+//! A leader of the first release knows no such change, and counts on [`FREEZE`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::transport::Fault;
 /// The protocol version of the first release.
 pub(super) const FIRST_PROTOCOL: u16 = 1;
 /// How long another version is waited for: longer than asking all and agreeing on a join usually takes.
-const HOLD: Duration = Duration::from_secs(10);
+const FREEZE: Duration = Duration::from_secs(10);
 /// How often it is looked whether writes are held back.
 const PERIOD: Duration = Duration::from_millis(200);
 /// Writes are held back until they are [released](release).
@@ -44,7 +44,11 @@ pub(super) struct Held {
 
 /// Answers whether this node is empty, and holds writes and commands back if it is, until there is another
 /// layout than the one that is asked about.
-pub(super) async fn hold(inbox: &Inbox, is_timed: bool, question: &[u8]) -> Result<Vec<u8>, Fault> {
+pub(super) async fn freeze(
+    inbox: &Inbox,
+    is_timed: bool,
+    question: &[u8],
+) -> Result<Vec<u8>, Fault> {
     let version = question.try_into().map(u64::from_be_bytes);
     let version = version.map_err(|error| Fault::new(faults::REFUSED, error.to_string()))?;
     let holders = part(&inbox.holders)?;
@@ -52,16 +56,16 @@ pub(super) async fn hold(inbox: &Inbox, is_timed: bool, question: &[u8]) -> Resu
     // It may be a late question.
     let version = held.map_or(version, |held| held.version.max(version));
     *held = Some(Held { version, since: Instant::now(), is_timed });
-    let is_empty = hold_all(holders).await;
+    let is_empty = freeze_all(holders).await;
     if !matches!(is_empty, Ok(true)) {
         release(holders, &mut held);
     }
     Ok(vec![if is_empty.map_err(not_ready)? { EMPTY } else { HAS_DATA }])
 }
 
-async fn hold_all(holders: &Holders) -> Result<bool, HolderError> {
+async fn freeze_all(holders: &Holders) -> Result<bool, HolderError> {
     for holder in holders.iter() {
-        if !holder.hold_if_empty(NO_LIMIT).await? {
+        if !holder.freeze_if_empty(NO_LIMIT).await? {
             return Ok(false);
         }
     }
@@ -83,7 +87,7 @@ pub(super) async fn watch(
     loop {
         sleep(PERIOD).await;
         let Some(held) = *inbox.held.lock().await else { continue };
-        let newer = timeout(HOLD, layouts.reach(held.version.saturating_add(1))).await;
+        let newer = timeout(FREEZE, layouts.reach(held.version.saturating_add(1))).await;
         if newer.is_ok() || held.is_timed {
             let mut now = inbox.held.lock().await;
             // Somebody may have asked again.
@@ -92,7 +96,7 @@ pub(super) async fn watch(
             }
             continue;
         }
-        match consensus.propose(&Change::Renew { of: held.version }, HOLD).await {
+        match consensus.propose(&Change::Renew { of: held.version }, FREEZE).await {
             // There is another version, which is about to come.
             Ok(_) | Err(ProposeError::Refused { .. }) => {}
             Err(error) => tracing::warn!(version = held.version, %error,
@@ -119,14 +123,14 @@ mod tests {
             let inbox = Arc::new(Inbox::default());
             assert!(inbox.holders.set(node.holders.clone()).is_ok());
 
-            assert_eq!(hold(&inbox, is_timed, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
+            assert_eq!(freeze(&inbox, is_timed, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
             // The consensus stands still meanwhile.
-            sleep(2 * HOLD).await;
+            sleep(2 * FREEZE).await;
             assert!(!is_taken().await);
 
             let (consensus, layouts) = (node.consensus.clone(), node.layouts.clone());
             let _watch = Background::run(watch(inbox, consensus, layouts, node.holders.clone()));
-            sleep(2 * HOLD).await;
+            sleep(2 * FREEZE).await;
             assert!(is_taken().await);
             assert_eq!(node.layout().unwrap().version(), version);
         }
