@@ -161,6 +161,20 @@ proptest! {
     }
 }
 
+#[test]
+fn the_counts_of_a_million_lines_take_less_than_two_mib() {
+    let line = |n: u64| [n.wrapping_mul(0x9E37_79B9_7F4A_7C15), n].map(u64::to_be_bytes).concat();
+    let mut lines: Vec<_> = (0..1_000_000).map(line).collect();
+    lines.sort_unstable();
+    let mut index = Index::new(PREFIX, None);
+    lines.iter().for_each(|line| index.push(line));
+    index.counted(None);
+    for n in 0..50_000 {
+        assert!(index.remove(&line(n)) && index.insert(&line(1_000_000 + n)));
+    }
+    assert!(index.bytes() < 2 << 20, "{} bytes", index.bytes());
+}
+
 /// What was read of a block beside a writer may be of before or after the change.
 #[test]
 fn who_reads_a_block_beside_a_writer_learns_nothing() {

@@ -210,6 +210,59 @@ fn strings_and_hashes_are_those_of_redis() {
     });
 }
 
+/// A request that changes a string or its end. Ends are whole days away, and values have lengths around those that a node
+/// keeps in memory, or writes past its log.
+fn timed_request((kind, days, length): (u8, u8, u8)) -> String {
+    let (seconds, letter) = (i64::from(days % 9) * DAY_SECONDS, char::from(b'a' + days % 26));
+    let value = letter.to_string().repeat([1, 100, 5_000, 20_000][usize::from(length % 4)]);
+    let (ms, condition) = (1_000 * seconds, ["", "NX", "XX"][usize::from(length % 3)]);
+    match kind % 12 {
+        0 => format!("SET k {value} EX {seconds} {condition}"),
+        1 => format!("SET k {value} PX {ms} {condition}"),
+        2 => format!("SET k {value} KEEPTTL"),
+        3 => format!("SETEX k {seconds} {value}"),
+        4 => format!("PSETEX k {ms} {value}"),
+        5 => format!("GETEX k EX {}", seconds + DAY_SECONDS),
+        6 => format!("EXPIRE k {seconds} {condition}"),
+        7 => format!("PEXPIRE k {ms} {condition}"),
+        8 => format!("PEXPIREAT k {}000 {condition}", TIMES[usize::from(days) % TIMES.len()]),
+        9 => format!("APPEND k {value}"),
+        10 => "PERSIST k".to_owned(),
+        _ => format!("SET k {value}"),
+    }
+}
+
+const DAY_SECONDS: i64 = 86_400;
+
+#[test]
+fn strings_of_a_node_last_as_long_as_those_of_redis() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let Some(redis) = runtime.block_on(Redis::start()) else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let node = runtime.block_on(node_in(folder.path()));
+    let listening = runtime.block_on(start(server_of(node, RedisStrings::Entity, None)));
+    let theirs = Raw(runtime.block_on(TcpStream::connect(redis.address)).unwrap());
+    let mut servers = [runtime.block_on(Raw::connect(&listening)), theirs];
+    bolero::check!().with_type::<[(u8, u8, u8); 10]>().with_iterations(50).for_each(|seeds| {
+        let mut ask = |request: &str| {
+            servers.each_mut().map(|it| runtime.block_on(it.answers(&format!("{request}\r\n"))))
+        };
+        ask("DEL k");
+        for request in seeds.map(timed_request) {
+            for question in [&request, "GET k"] {
+                let [found, expected] = ask(question);
+                assert!(found == expected, "{request:.30}: {found:.80}, not {expected:.80}");
+            }
+            for (question, day) in [("TTL k", DAY_SECONDS), ("PTTL k", 1_000 * DAY_SECONDS)] {
+                let number = |it: String| it.lines().next().unwrap()[1..].parse::<i64>().unwrap();
+                let [found, expected] = ask(question).map(number);
+                let slack = if expected < 0 { 0 } else { day / 2 };
+                assert!((found - expected).abs() <= slack, "{question}: {found}, not {expected}");
+            }
+        }
+    });
+}
+
 /// What the first client does, or the second one, which has the keys as well.
 fn block(kind: u8, seeds: &[(u8, u8, u8, i8)]) -> (bool, String) {
     let requests = || seeds.iter().map(|seed| request(*seed) + "\r\n").collect::<String>();
