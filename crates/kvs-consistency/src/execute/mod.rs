@@ -75,7 +75,7 @@ pub(crate) async fn run(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Answer, Failure> {
-    match try_start(store, &name, command, options, env) {
+    match try_start(store, &name, command, options, env).await {
         Some(started) => finish(started).await,
         None => Box::pin(wait_and_run(store, name, command, options, env)).await,
     }
@@ -97,7 +97,7 @@ pub(crate) async fn wait_and_run(
 }
 
 /// Starts a command if nothing has to be waited for, as for most of those that need only a header.
-pub(crate) fn try_start(
+pub(crate) async fn try_start(
     store: &dyn EntityStore,
     name: &Arc<[u8]>,
     command: &Command,
@@ -107,6 +107,8 @@ pub(crate) fn try_start(
     if !command.is_of_header() || options.command.is_some() {
         return None;
     }
+    // A loop of commands that never wait lets other tasks run all the same, and overtakes none that has just done so.
+    consume_budget().await;
     let started = entity::try_start_with_header(store, name, options, |name, header| {
         with_header(name, header, command, 0, env)
     })?;
@@ -119,8 +121,6 @@ pub(crate) async fn finish(started: Result<Started<Answer>, Failure>) -> Result<
     if let Some(submitted) = submitted {
         submitted.await?;
     }
-    // A loop of commands that never wait lets other tasks run all the same.
-    consume_budget().await;
     Ok(answer)
 }
 

@@ -195,13 +195,14 @@ impl Entities for NodeEntities {
         let deadline = self.region.deadline(options);
         let (mut options, until) = (options.clone().deadline(deadline), Instant::now() + deadline);
         let (store, env) = (&*self.store, &self.env);
-        let ran = if let Some(started) = execute::try_start(store, name, &command, &options, env) {
-            execute::finish(started).await
-        } else if self.region.is_here(name) {
-            Box::pin(execute::wait_and_run(store, name.clone(), &command, &options, env)).await
-        } else {
-            return self.region.run(name, command, &options).await;
-        };
+        let ran =
+            if let Some(started) = execute::try_start(store, name, &command, &options, env).await {
+                execute::finish(started).await
+            } else if self.region.is_here(name) {
+                Box::pin(execute::wait_and_run(store, name.clone(), &command, &options, env)).await
+            } else {
+                return self.region.run(name, command, &options).await;
+            };
         let first = match ran {
             Err(Failure::Dba(error)) if may_go_on(&error, &command, &options) => error,
             ran => return Ok(ran.unwrap_or_else(Answer::from)),

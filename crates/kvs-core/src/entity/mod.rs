@@ -312,8 +312,8 @@ pub type Started<T> = (T, Submitted);
 
 /// Runs `command` on the entity `name` as [`run`] does, up to the point where it is submitted.
 ///
-/// The answer counts once the future is done with `Ok`. The future has to be polled: by its first poll
-/// the command is handed over, and the next one's turn comes after that. So whoever runs many
+/// The answer counts once the future is done with `Ok`. The future has to be polled, or the
+/// command may never be handed over; the next one's turn comes after that. So whoever runs many
 /// commands of one entity can let each begin while those before it are still on their way.
 pub async fn start<T, E, F>(
     store: &dyn EntityStore,

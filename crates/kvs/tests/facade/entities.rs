@@ -217,3 +217,12 @@ async fn a_command_from_the_future_is_refused() {
     assert!(matches!(error, DbaError::CommandAhead { .. }), "{error}");
     assert!(kvs.feed::<i32>("f").is_empty().await.unwrap());
 }
+
+#[tokio::test]
+async fn commands_that_never_wait_let_others_run_before_they_take_effect() {
+    let counter = Kvs::memory().register::<i64>("visitors");
+    let increment = || futures_util::FutureExt::now_or_never(counter.increment(1));
+    let last = std::iter::from_fn(increment).take(10_000).last().unwrap().unwrap();
+    assert!(last < 10_000);
+    assert_eq!(counter.get().await.unwrap(), Some(last));
+}

@@ -55,6 +55,15 @@ impl Group {
     }
 }
 
+/// The task that is about to write the group. If it ends with its runtime, the next command has another one come.
+struct Scheduled(Arc<Group>);
+
+impl Drop for Scheduled {
+    fn drop(&mut self) {
+        self.0.lock().is_scheduled = false;
+    }
+}
+
 impl Entities {
     /// Whether what a command wants written may go past the log.
     pub(super) fn writes_alone(&self, hold: &Hold, writes: &Batch) -> bool {
@@ -77,13 +86,12 @@ impl Entities {
             self.write_group(group);
         } else if !mem::replace(&mut group.is_scheduled, true) {
             drop(group);
-            let entities = self.clone();
+            let (entities, scheduled) = (self.clone(), Scheduled(self.group.clone()));
             spawn(async move {
                 // Who is about to add something does so first.
                 yield_now().await;
-                let mut group = entities.group.lock();
-                group.is_scheduled = false;
-                entities.write_group(group);
+                drop(scheduled);
+                entities.write_group(entities.group.lock());
             });
         }
         Box::pin(async move {

@@ -126,7 +126,7 @@ impl Entities {
         self.hand_over(name, hold, writes).await
     }
 
-    /// Hands a command over and ends its turn; the future gives the outcome, which the session has seen.
+    /// Hands a command over. Its turn ends while the future is polled, which gives the outcome; the session has seen that.
     fn hand_over(&self, name: Arc<[u8]>, hold: Box<Hold>, writes: Batch) -> Committing {
         match self.writes_alone(&hold, &writes) {
             true => self.write_alone(name, hold, writes),

@@ -71,6 +71,20 @@ async fn only_a_free_turn_at_the_owner_begins_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_runtime_that_ends_holds_up_no_writes_of_another() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let entities = cluster.logs(0).unwrap().entities();
+    assert_eq!((cluster.add(0, "a").await, cluster.add(0, "b").await), (0, 0));
+    let turn = entities.try_begin(&Arc::from(*b"a"), &CallOptions::default()).unwrap();
+    let other = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let entered = other.enter();
+    drop(entities.submit(turn, Batch::new().put([0x11], []), Vec::new()));
+    drop(entered);
+    other.shutdown_background();
+    assert_eq!(tokio::time::timeout(PATIENCE, cluster.add(0, "b")).await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn whoever_joins_has_all_that_was_written_before() {
     let cluster = Cluster::new(2, "1,1,1").await;
     for before in 0..200 {
