@@ -6,12 +6,13 @@ mod overlay;
 mod unlogged;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use kvs_core::Outcome;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -35,6 +36,10 @@ pub(crate) struct BucketLog {
     pub(crate) progress: Watched<Progress>,
     /// Whether the core serves, and is a majority by itself. Commands ask without the lock, which a write to disk may hold.
     is_majority: AtomicBool,
+    /// Whether the core [commits by writing](Core::commits_by_writing), for the same.
+    is_at_rest: AtomicBool,
+    /// The hash of the last entity whose turn a command found taken.
+    contended: AtomicU64,
     /// Commands that wait here for their turn or their outcome.
     pub(crate) commands: AtomicUsize,
     /// Who was asked last whether it owns the bucket, when, and what it said.
@@ -171,6 +176,8 @@ impl BucketLog {
             state: Mutex::new(state),
             progress: Watched::new(progress),
             is_majority: AtomicBool::new(false),
+            is_at_rest: AtomicBool::new(false),
+            contended: AtomicU64::new(0),
             commands: AtomicUsize::new(0),
             said: tokio::sync::Mutex::default(),
             wake: Notify::new(),
@@ -194,9 +201,22 @@ impl BucketLog {
         self.is_majority.load(Ordering::SeqCst) && matches!(self.now().role, Role::Serving { .. })
     }
 
+    /// Whether writes can go past the log, as far as that is known without the lock.
+    pub(crate) fn seems_at_rest(&self) -> bool {
+        self.is_at_rest.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a command has found the turn of `entity` taken, and tells whether the last one here that did so was of the
+    /// same entity. Once may be chance.
+    pub(crate) fn contend(&self, entity: &[u8]) -> bool {
+        let entity = xxh3_64(entity);
+        self.contended.swap(entity, Ordering::Relaxed) == entity
+    }
+
     /// To be called after each event of the core, before anything is done that it asks for.
     pub(crate) fn stepped(&self, state: &State) {
         self.is_majority.store(state.core.confirms_alone(0), Ordering::SeqCst);
+        self.is_at_rest.store(state.core.commits_by_writing(), Ordering::Relaxed);
     }
 
     pub(crate) fn set_role(&self, role: Role) {

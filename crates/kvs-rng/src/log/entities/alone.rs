@@ -3,6 +3,9 @@
 //! Nobody else gets their entries, and what is on this disk is committed. So their writes go among the rows without an
 //! entry, those of many commands in one write. That goes as long as nothing else of a bucket is on its way to the disk,
 //! and the store has neither to sync nor to wait. Else a command is appended to the log, as all others are.
+//!
+//! Here a command keeps its turn until it is written, so those of one entity can't share a write. In the log they can: an
+//! entity goes there when commands queue up for it.
 
 use std::cell::Cell;
 use std::mem;
@@ -38,6 +41,19 @@ struct Gathered {
     is_scheduled: bool,
     /// How many groups before them are being written.
     writing: usize,
+    /// The entity that the last write was for, if that had no other command.
+    sole: Option<Arc<[u8]>>,
+}
+
+impl Gathered {
+    /// Whether the commands are written without waiting for others.
+    fn is_complete(&self) -> bool {
+        match &self.commands[..] {
+            // Somebody sends one command after the other to this entity, and nobody came the last time.
+            [only] => self.sole.as_ref() == Some(&only.name),
+            all => all.len() >= if self.writing == 0 { COMMANDS_ENOUGH } else { COMMANDS_MAX },
+        }
+    }
 }
 
 struct Waiting {
@@ -68,7 +84,7 @@ impl Entities {
     /// Whether what a command wants written may go past the log.
     pub(super) fn writes_alone(&self, hold: &Hold, writes: &Batch) -> bool {
         let is_short = !writes.is_empty() && writes.bytes() <= BYTES_MAX;
-        !self.syncs && is_short && hold.bucket.serves_alone()
+        !self.syncs && is_short && !hold.is_contended && hold.bucket.seems_at_rest()
     }
 
     /// Writes what a command wants written to the entity `name`, and ends its turn. If that fails, the writes are
@@ -82,7 +98,7 @@ impl Entities {
         let (done, outcome) = oneshot::channel();
         let mut group = self.group.lock();
         group.commands.push(Waiting { name, hold, writes, is_written: Cell::new(false), done });
-        if group.commands.len() >= if group.writing == 0 { COMMANDS_ENOUGH } else { COMMANDS_MAX } {
+        if group.is_complete() {
             self.write_group(group);
         } else if !mem::replace(&mut group.is_scheduled, true) {
             drop(group);
@@ -116,6 +132,7 @@ impl Entities {
     fn write_group(&self, mut group: MutexGuard<'_, Gathered>) {
         let room = Vec::with_capacity(group.commands.len());
         let mut commands = mem::replace(&mut group.commands, room);
+        group.sole = if let [only] = &commands[..] { Some(only.name.clone()) } else { None };
         group.writing += 1;
         drop(group);
         // As everywhere, buckets are locked in the order of their numbers. One that was given up may be here beside the

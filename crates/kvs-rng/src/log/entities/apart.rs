@@ -73,7 +73,7 @@ impl Entities {
         hold: Hold,
         writes: &[(Arc<[u8]>, Batch)],
     ) -> Result<()> {
-        let Hold { bucket, epoch, until, session, _counted, held, others, beside } = hold;
+        let Hold { bucket, epoch, until, session, _counted, held, others, beside, .. } = hold;
         let first = Beside { bucket, epoch, _counted };
         let mut parts: BTreeMap<_, _> =
             beside.into_iter().chain([first]).map(|part| (part.bucket.id, part)).collect();

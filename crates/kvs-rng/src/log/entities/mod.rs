@@ -22,6 +22,7 @@ use kvs_core::{
     Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Outcome, Result, Session,
 };
 use tokio::sync::oneshot;
+use tokio::task::coop::{consume_budget, unconstrained};
 use tokio::time::{Instant, timeout_at};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -74,6 +75,31 @@ struct Hold {
     others: Vec<Held>,
     /// Further buckets that they are in.
     beside: Vec<Beside>,
+    /// Whether commands queue up for the entity.
+    is_contended: bool,
+}
+
+impl Hold {
+    /// What is held for one entity.
+    fn new(
+        (bucket, epoch): (Arc<BucketLog>, Epoch),
+        counted: Counted,
+        held: Held,
+        until: Instant,
+        options: &CallOptions,
+    ) -> Self {
+        Self {
+            bucket,
+            epoch,
+            until,
+            session: options.session.clone(),
+            _counted: counted,
+            held,
+            others: Vec::new(),
+            beside: Vec::new(),
+            is_contended: false,
+        }
+    }
 }
 
 /// A command that is counted at its bucket.
@@ -292,11 +318,19 @@ impl EntityStore for Entities {
         let until = until(options)?;
         let mut bucket = self.driver.bucket_of(&name).await?;
         let counted = Counted::new(&bucket)?;
-        let held = self.locks.lock(&name);
-        let held = timeout_at(until, held).await.map_err(|_elapsed| late())?;
+        // A loop of commands that never wait lets other tasks run all the same.
+        consume_budget().await;
+        let free = self.locks.try_lock(&name);
+        let is_contended = free.is_none() && bucket.contend(&name);
+        let held = match free {
+            Some(held) => held,
+            None => timeout_at(until, unconstrained(self.locks.lock(&name)))
+                .await
+                .map_err(|_elapsed| late())?,
+        };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
-        let (session, others, beside) = (options.session.clone(), Vec::new(), Vec::new());
-        let hold = Hold { bucket, epoch, until, session, _counted: counted, held, others, beside };
+        let hold =
+            Hold { is_contended, ..Hold::new((bucket, epoch), counted, held, until, options) };
         match options.command {
             Some(_) => Box::pin(self.begun(name, hold, options)).await,
             None => Ok(Begun::Turn(Turn::new(name, None, hold))),
@@ -311,8 +345,7 @@ impl EntityStore for Entities {
         let (bucket, epoch) = self.driver.owned(name)?;
         let (until, counted) = (until(options).ok()?, Counted::new(&bucket).ok()?);
         let held = self.locks.try_lock(name)?;
-        let (session, others, beside) = (options.session.clone(), Vec::new(), Vec::new());
-        let hold = Hold { bucket, epoch, until, session, _counted: counted, held, others, beside };
+        let hold = Hold::new((bucket, epoch), counted, held, until, options);
         Some(Turn::new(name.clone(), None, hold))
     }
 
@@ -330,8 +363,8 @@ impl EntityStore for Entities {
         let Some(held) = others.pop() else { return Err(late()) };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
         let beside = self.beside(apart, until).await?;
-        let session = options.session.clone();
-        let hold = Hold { bucket, epoch, until, session, _counted: counted, held, others, beside };
+        let hold =
+            Hold { others, beside, ..Hold::new((bucket, epoch), counted, held, until, options) };
         self.begun(name, hold, options).await
     }
 

@@ -37,6 +37,32 @@ async fn commands_that_come_together_share_a_write() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn commands_that_queue_up_for_one_entity_share_writes_in_their_order() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let writes = || cluster.logs(0).unwrap().counters().writes;
+    assert_eq!((cluster.add(0, "a").await, cluster.add(0, "b").await), (0, 0));
+    let before = writes();
+    let all = join_all((0..30).map(|_| cluster.add(0, "a"))).await;
+    assert_eq!(all, Vec::from_iter(1..=30));
+    assert!(writes() - before < 10, "{} writes", writes() - before);
+    assert_eq!(checkpoint::stored(&cluster, "a").await, 31);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_command_after_the_other_waits_for_nobody() {
+    let cluster = Cluster::new(1, "1,1,1").await;
+    let entities = cluster.logs(0).unwrap().entities();
+    assert_eq!((cluster.add(0, "a").await, cluster.add(0, "b").await), (0, 0));
+    for (name, is_at_once) in [(b"a", false), (b"a", true), (b"a", true), (b"b", false)] {
+        let turn = entities.try_begin(&Arc::from(*name), &CallOptions::default()).unwrap();
+        let before = cluster.logs(0).unwrap().counters().writes;
+        let submitted = entities.submit(turn, Batch::new().put([0x11], []), Vec::new());
+        assert_eq!(cluster.logs(0).unwrap().counters().writes > before, is_at_once);
+        submitted.await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_bucket_that_is_read_as_of_one_moment_goes_through_its_log_beside_others() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let (entities, names) = (cluster.logs(0).unwrap().entities(), names(&cluster, 10));
