@@ -79,7 +79,7 @@ impl Answer {
         }
     }
 
-    fn bytes(&self) -> Cow<'_, [u8]> {
+    pub(crate) fn bytes(&self) -> Cow<'_, [u8]> {
         match &self.0 {
             Form::Value(value) => {
                 let bytes = value.encoded();

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 /// Most commands of one request.
 pub(crate) const COMMANDS_MAX: usize = 1_024;
+/// How many commands are under way that don't share a request.
+pub(crate) const AT_ONCE: usize = 64;
 /// A request takes no more commands once they have this many bytes, and so do answers to queries.
 pub(crate) const BYTES_MAX: usize = 4 << 20;
 

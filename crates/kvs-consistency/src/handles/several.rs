@@ -1,6 +1,5 @@
 //! Many commands at once, each by itself.
 
-use std::iter;
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
@@ -8,12 +7,9 @@ use kvs_core::env::uncancelled;
 use kvs_core::{BoxStream, CallOptions, Value};
 
 use crate::command::Command;
-use crate::command::several::COMMANDS_MAX;
+use crate::command::several::{AT_ONCE, COMMANDS_MAX};
 use crate::failure::Failure;
 use crate::routing::Entities;
-
-/// How many commands are under way that don't share a request.
-const AT_ONCE: usize = 64;
 
 /// Runs commands, and gives their answers in their order. It does as much as is asked for, some hundred commands ahead.
 pub(crate) fn run_all<A: Value>(
@@ -36,23 +32,25 @@ async fn run_part<A: Value>(
     options: CallOptions,
 ) -> BoxStream<'static, A, Failure> {
     // A session has to see each answer before it asks on.
-    let (answers, at_once) = match options.session {
+    let (mut answers, at_once) = match options.session {
         Some(_) => (Vec::new(), 1),
         None => (place.run_elsewhere(&commands, &options).await, AT_ONCE),
     };
-    let answers = answers.into_iter().chain(iter::repeat_with(|| None));
-    let running = commands.into_iter().zip(answers).map(move |((name, command), answer)| {
+    answers.resize_with(commands.len(), || None);
+    let rest = commands.into_iter().zip(&answers).filter(|(_, answer)| answer.is_none());
+    let rest: Vec<_> = rest.map(|(command, _)| command).collect();
+    let running = stream::iter(rest).map(move |(name, command)| {
         let (place, options) = (place.clone(), options.clone());
-        async move {
-            let answer = match answer {
-                Some(answer) => answer,
-                // It holds up the entity, and goes on while nobody asks for the next answer.
-                None => {
-                    uncancelled(async move { place.run(&name, command, &options).await }).await?
-                }
-            };
-            answer.take::<A>()
-        }
+        // It holds up the entity, and goes on while nobody asks for the next answer.
+        uncancelled(async move { place.run(&name, command, &options).await })
     });
-    Box::pin(stream::iter(running).buffered(at_once))
+    // Answers that are there take no room from commands, which share round trips if they are under way together.
+    let both = (answers.into_iter(), running.buffered(at_once).boxed());
+    Box::pin(stream::unfold(both, |(mut answers, mut running)| async move {
+        let answer = match answers.next()? {
+            Some(answer) => Ok(answer),
+            None => running.next().await?,
+        };
+        Some((answer.map_err(Failure::from).and_then(|it| it.take()), (answers, running)))
+    }))
 }

@@ -41,7 +41,8 @@ pub trait Entities: Send + Sync + 'static {
     }
 
     /// Has other nodes run commands of their entities, those of one node in one request. Gives the answers in the
-    /// order of the commands; `None`, or nothing at the end, for those that are still to be [run](Self::run).
+    /// order of the commands; `None`, or nothing at the end, for those that are still to be [run](Self::run). This
+    /// node may answer queries of its own entities meanwhile.
     async fn run_elsewhere(
         &self,
         _commands: &[(Arc<[u8]>, Command)],

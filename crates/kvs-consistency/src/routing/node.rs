@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
+use futures_util::stream::{self, BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{Names, Place};
 use kvs_core::env::{Background, Env};
@@ -16,7 +17,7 @@ use super::region::EntityRegion;
 use crate::answer::Answer;
 use crate::collect::collect;
 use crate::command::Command;
-use crate::command::several::{BYTES_MAX, COMMANDS_MAX, Several};
+use crate::command::several::{AT_ONCE, BYTES_MAX, COMMANDS_MAX, Several};
 use crate::command::together::Unchanged;
 use crate::execute;
 use crate::failure::Failure;
@@ -84,7 +85,7 @@ impl NodeEntities {
         for _ in 0..VIEWS_MAX {
             let Some(view) = self.store.view(name, options).await? else { return Ok(None) };
             let (rows, defaults) = (view.rows(), CallOptions::default());
-            let applied = query.clone().apply(rows, name, &defaults, &self.env).await;
+            let applied = Box::pin(query.clone().apply(rows, name, &defaults, &self.env)).await;
             if !view.end() {
                 continue;
             }
@@ -134,6 +135,26 @@ impl NodeEntities {
             }
             Err(_) => Vec::new(),
         }
+    }
+
+    /// Answers the [first](first_answers) of the commands that are of this node's entities, if all are queries.
+    async fn ask_here(
+        &self,
+        commands: &[(Arc<[u8]>, Command)],
+        options: &CallOptions,
+    ) -> Vec<(usize, Option<Answer>)> {
+        if !commands.iter().all(|(_, command)| command.is_query()) {
+            return Vec::new();
+        }
+        let own = commands.iter().enumerate().filter(|(_, (name, _))| self.region.is_here(name));
+        let (places, queries): (Vec<_>, Vec<_>) =
+            own.map(|(place, it)| (place, it.clone())).unzip();
+        let running = stream::iter(queries).map(|(name, query)| async move {
+            let ran = self.run(&name, query, options).await;
+            ran.unwrap_or_else(|error| Failure::from(error).into())
+        });
+        let answers = first_answers(running.buffered(AT_ONCE).boxed()).await;
+        places.into_iter().zip(answers.into_iter().map(Some)).collect()
     }
 
     /// Asks the owner of the next part of the store that has entities.
@@ -226,10 +247,14 @@ impl Entities for NodeEntities {
                 nodes.entry(node).or_default().push(place);
             }
         }
-        let shared = nodes.into_values().filter(|places| places.len() > 1);
-        let asked = shared.map(|places| self.ask_together(commands, places, options));
+        nodes.retain(|_, places| places.len() > 1);
+        if nodes.is_empty() {
+            return Vec::new();
+        }
+        let asked = nodes.into_values().map(|places| self.ask_together(commands, places, options));
+        let (elsewhere, here) = join(join_all(asked), self.ask_here(commands, options)).await;
         let mut answers = vec![None; commands.len()];
-        for (place, answer) in join_all(asked).await.into_iter().flatten() {
+        for (place, answer) in elsewhere.into_iter().flatten().chain(here) {
             if let Some(slot) = answers.get_mut(place) {
                 *slot = answer;
             }
@@ -263,6 +288,21 @@ impl Entities for NodeEntities {
     }
 }
 
+/// Takes answers until they are as long as those of another node may be, or one has failed: the next ones might take as
+/// long to fail.
+async fn first_answers(mut running: BoxStream<'_, Answer>) -> Vec<Answer> {
+    let (mut answers, mut bytes) = (Vec::new(), 0);
+    while let Some(answer) = running.next().await {
+        bytes += answer.bytes().len();
+        let is_last = bytes > BYTES_MAX || answer.failure().is_some_and(|it| !it.is_refusal());
+        answers.push(answer);
+        if is_last {
+            break;
+        }
+    }
+    answers
+}
+
 /// Whether a command that came to nothing here may be tried again, here or elsewhere.
 fn may_go_on(error: &DbaError, command: &Command, options: &CallOptions) -> bool {
     match kvs_sharding::Failure::of_store(error) {
@@ -286,5 +326,20 @@ fn unknown(last: DbaError) -> DbaError {
         reason: format!("several tries have failed, the last one with: {last}"),
         outcome: Outcome::Unknown,
         is_retryable: true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn answers_are_taken_until_they_are_long_or_one_has_failed() {
+        let value = |length| Answer::value(Bytes(vec![7; length]));
+        let late = Answer::from(Failure::from(DbaError::Deadline { operation: "command" }));
+        for (second, taken) in [(value(1), 3), (value(BYTES_MAX / 2), 2), (late, 2)] {
+            let answers = stream::iter([value(BYTES_MAX / 2), second, value(1)]);
+            assert_eq!(first_answers(answers.boxed()).await.len(), taken);
+        }
     }
 }
