@@ -20,6 +20,7 @@ mod node;
 mod peers;
 mod pipeline;
 mod process;
+mod redis_benchmark;
 mod resp;
 pub(crate) mod server;
 

@@ -17,6 +17,8 @@ pub(super) type Words = &'static [&'static str];
 
 /// Stands for a key, another one each time.
 pub(super) const KEY: &str = "{key}";
+/// Stands for a number below [`KEYS`], another one each time.
+pub(super) const NUMBER: &str = "{number}";
 /// Stands for a value of 100 bytes.
 pub(super) const VALUE: &str = "{value}";
 /// How many keys there are.
@@ -24,6 +26,8 @@ pub(super) const KEYS: u64 = 100_000;
 
 /// From one key to the next, so that each has its turn, and none comes beside the one before.
 const STEP: u64 = 61_803;
+/// After so many numbers they begin anew, so not together with the keys.
+const PRIME: u64 = 99_991;
 /// How many digits a key has.
 const DIGITS: usize = 12;
 
@@ -33,6 +37,8 @@ pub(super) struct Connection {
     requests: Vec<u8>,
     /// Where the digits of keys end in them.
     keys: Vec<usize>,
+    /// The same for numbers.
+    numbers: Vec<usize>,
     commands: u64,
     replies: Vec<u8>,
     turns: Arc<AtomicU64>,
@@ -48,34 +54,40 @@ impl Connection {
     ) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let (mut requests, mut keys) = (Vec::new(), Vec::new());
+        let (mut requests, mut keys, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..commands {
             requests.extend(format!("*{}\r\n", words.len()).into_bytes());
             for word in words {
                 let content = match *word {
                     KEY => format!("key:{:0DIGITS$}", 0),
+                    NUMBER => "0".repeat(DIGITS),
                     VALUE => ".".repeat(100),
                     word => word.to_owned(),
                 };
                 requests.extend(format!("${}\r\n{content}", content.len()).into_bytes());
-                if *word == KEY {
-                    keys.push(requests.len());
+                match *word {
+                    KEY => keys.push(requests.len()),
+                    NUMBER => numbers.push(requests.len()),
+                    _ => {}
                 }
                 requests.extend(b"\r\n");
             }
         }
         let commands = u64::try_from(commands)?;
-        Ok(Self { stream, requests, keys, commands, replies: Vec::new(), turns })
+        Ok(Self { stream, requests, keys, numbers, commands, replies: Vec::new(), turns })
     }
 
     /// Sends all commands once, and waits for the replies.
     pub(super) async fn round(&mut self) -> Result {
         for end in &self.keys {
-            let mut key = self.turns.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
-            for digit in self.requests.iter_mut().take(*end).rev().take(DIGITS) {
-                *digit = b'0' + u8::try_from(key % 10)?;
-                key /= 10;
-            }
+            let key = self.turns.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
+            write_digits(&mut self.requests, *end, key);
+        }
+        for end in &self.numbers {
+            // Not by the turns: a key would get the number that it has.
+            static NUMBERS: AtomicU64 = AtomicU64::new(0);
+            let number = NUMBERS.fetch_add(STEP, Ordering::Relaxed) % PRIME;
+            write_digits(&mut self.requests, *end, number);
         }
         self.stream.write_all(&self.requests).await?;
         let mut missing = self.commands;
@@ -87,6 +99,14 @@ impl Connection {
             self.replies.drain(..taken);
         }
         Ok(())
+    }
+}
+
+/// Puts a number in the place of the digits before `end`.
+fn write_digits(requests: &mut [u8], end: usize, mut number: u64) {
+    for digit in requests.iter_mut().take(end).rev().take(DIGITS) {
+        *digit = b'0' + (number % 10) as u8;
+        number /= 10;
     }
 }
 

@@ -6,12 +6,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use tokio::runtime::Builder;
 
 use super::bare::BareServer;
-use super::pipeline::{self, Connection, KEY, KEYS, Load, VALUE, Words};
-use super::{ROUNDS, kvs, peers};
+use super::pipeline::{self, Connection, KEY, KEYS, Load, NUMBER, VALUE, Words};
+use super::{kvs, peers, redis_benchmark};
 use crate::Result;
 use crate::measure::Speed;
 use crate::report::Report;
@@ -25,11 +25,34 @@ pub(crate) struct Settings {
     /// Installs etcd and Redis from Debian's packages if they are missing.
     #[arg(long)]
     install_peers: bool,
-    /// How long each round takes; there are three of each.
-    #[arg(long, default_value = "2", value_name = "SECONDS")]
+    /// How long each round takes; there are six of each.
+    #[arg(long, default_value = "1", value_name = "SECONDS")]
     seconds: u64,
+    /// Who sends the commands.
+    #[arg(long, default_value = "built-in")]
+    client: Client,
 }
 
+#[derive(Clone, Copy, ValueEnum)]
+enum Client {
+    /// One that costs little.
+    BuiltIn,
+    /// That of Redis, which has to be installed.
+    RedisBenchmark,
+}
+
+impl Client {
+    async fn run(self, address: SocketAddr, load: Load<'_>) -> Result<Speed> {
+        match self {
+            Self::BuiltIn => pipeline::run(address, load).await,
+            // Nothing else is under way on this thread.
+            Self::RedisBenchmark => redis_benchmark::run(address, load),
+        }
+    }
+}
+
+/// How many turns each side has.
+const ROUNDS: u32 = 6;
 /// How many clients there are.
 const CLIENTS: usize = 50;
 /// How many commands each of them sends at a time.
@@ -52,15 +75,29 @@ struct Case {
 const PING: Words = &["PING"];
 const SET: Words = &["SET", KEY, VALUE];
 const GET: Words = &["GET", KEY];
+const INCR: Words = &["INCR", "counter"];
 const ADD: Words = &["FEED.ADD", KEY, VALUE];
 const XADD: Words = &["XADD", KEY, "*", "value", VALUE];
 
 /// A `PING` shows what sockets and the protocol take of the others. Adds have keys of their own: a stream is no string.
-const CASES: [Case; 4] = [
+const CASES: [Case; 7] = [
     Case { name: "PING", ours: PING, theirs: PING, goals: [None, None] },
     Case { name: "SET", ours: SET, theirs: SET, goals: [Some(0.9), Some(0.5)] },
     Case { name: "GET", ours: GET, theirs: GET, goals: [Some(1.0), Some(0.7)] },
     Case { name: "FEED.ADD to many feeds", ours: ADD, theirs: XADD, goals: [Some(0.9), Some(0.5)] },
+    Case {
+        name: "FEED.ADD to one feed",
+        ours: &["FEED.ADD", "feed", VALUE],
+        theirs: &["XADD", "feed", "*", "value", VALUE],
+        goals: [None, None],
+    },
+    Case { name: "INCR of one counter", ours: INCR, theirs: INCR, goals: [None, None] },
+    Case {
+        name: "LEADERBOARD.SET in one board",
+        ours: &["LEADERBOARD.SET", "board", KEY, NUMBER],
+        theirs: &["ZADD", "board", NUMBER, KEY],
+        goals: [None, None],
+    },
 ];
 
 /// Runs the benchmark.
@@ -82,13 +119,13 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         if case.ours == GET {
             servers.fill().await?;
         }
-        if case.ours.contains(&VALUE) {
+        if [SET, ADD].contains(&case.ours) {
             servers.bare = Some(BareServer::start().await?);
         }
         for (at_once, goal) in AT_ONCE.into_iter().zip(case.goals) {
             let load = |words| Load { words, clients: CLIENTS, at_once, time };
             let Speeds { ours, theirs, bare } =
-                servers.compare(load(case.ours), load(case.theirs)).await?;
+                servers.compare(settings.client, load(case.ours), load(case.theirs)).await?;
             let how = if at_once == 1 { "one at a time" } else { "16 in a pipeline" };
             let what = format!("{}, {how}", case.name);
             match theirs {
@@ -104,18 +141,19 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     metrics(time, report).await?;
 
     let three = kvs::Processes::start(kvs::Durability::Interval).await?;
-    mget("three nodes", three, time, report).await?;
+    mget("three nodes", three, settings, report).await?;
     let leased = kvs::Processes::leased().await?;
-    mget("three nodes with read leases", leased, time, report).await
+    mget("three nodes with read leases", leased, settings, report).await
 }
 
 /// How long it takes to read many keys at once.
-async fn mget(of: &str, nodes: kvs::Processes, time: Duration, report: &mut Report) -> Result {
+async fn mget(of: &str, nodes: kvs::Processes, settings: &Settings, report: &mut Report) -> Result {
+    let time = Duration::from_secs(settings.seconds);
     let servers = Servers::start(nodes).await?;
     servers.fill().await?;
     let words: Vec<_> = std::iter::once("MGET").chain([KEY; MGET_KEYS]).collect();
     let load = Load { words: &words, clients: 1, at_once: 1, time };
-    let Speeds { ours, theirs, .. } = servers.compare(load, load).await?;
+    let Speeds { ours, theirs, .. } = servers.compare(settings.client, load, load).await?;
     let ms = |speed: Speed| 1e3 / speed.per_second();
     let what = format!("MGET of {MGET_KEYS} keys, {of}");
     report.add(&what, "ms", Some(("at most".to_owned(), 20.0)), ms(ours), None);
@@ -194,15 +232,15 @@ impl Servers {
     }
 
     /// Has all of them work in turns.
-    async fn compare(&self, ours: Load<'_>, theirs: Load<'_>) -> Result<Speeds> {
+    async fn compare(&self, client: Client, ours: Load<'_>, theirs: Load<'_>) -> Result<Speeds> {
         let mut speeds = Speeds::default();
         for _ in 0..ROUNDS {
-            speeds.ours.join(pipeline::run(self.ours()?, ours).await?);
+            speeds.ours.join(client.run(self.ours()?, ours).await?);
             if let Some(address) = self.theirs()? {
-                speeds.theirs.get_or_insert_default().join(pipeline::run(address, theirs).await?);
+                speeds.theirs.get_or_insert_default().join(client.run(address, theirs).await?);
             }
             if let Some(bare) = &self.bare {
-                speeds.bare.get_or_insert_default().join(pipeline::run(bare.address, ours).await?);
+                speeds.bare.get_or_insert_default().join(client.run(bare.address, ours).await?);
             }
         }
         Ok(speeds)
