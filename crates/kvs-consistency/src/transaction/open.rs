@@ -28,7 +28,7 @@ pub(crate) struct Open {
     scopes: BTreeMap<Arc<[u8]>, Arc<Scope>>,
     /// Those that were hashes, or are ones now, and were changed.
     hashes: Names,
-    /// What the commands have written.
+    /// What the commands have written, each row as it was written last.
     ops: usize,
     bytes: usize,
 }
@@ -132,8 +132,9 @@ impl Open {
     }
 
     fn add(&mut self, scope: &Scope, writes: Batch) -> Result<()> {
-        self.ops += writes.len();
-        self.bytes += writes.bytes();
+        let (ops, bytes) = scope.replaced_by(&writes);
+        self.ops = (self.ops + writes.len()).saturating_sub(ops);
+        self.bytes = (self.bytes + writes.bytes()).saturating_sub(bytes);
         at_most("operations in a transaction", self.ops, TRANSACTION_OPS_MAX)?;
         at_most("bytes in a transaction", self.bytes, BATCH_BYTES_MAX)?;
         scope.add(writes);
@@ -215,4 +216,26 @@ async fn without_followers(rows: Arc<dyn Dba>, name: &[u8]) -> Result<(), TableE
 
 async fn exists(scope: &Scope, name: &[u8]) -> Result<bool> {
     Ok(scope.get(&Key::new(name, header::CLUSTERING)).await?.is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::entity::LocalEntities;
+    use kvs_core::{RowKind, Store};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_row_that_is_written_again_counts_once() {
+        let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+        let (names, options) = (Names::from([Arc::from(*b"a")]), CallOptions::default());
+        let opened = Open::begin(&store, names, &Unchanged::new(), &options).await.unwrap();
+        let Opened::Open(mut open) = opened else { panic!("it has no id") };
+        let scope = open.scope(b"a").unwrap().clone();
+        let half = |row| Batch::new().put([row], vec![7; BATCH_BYTES_MAX / 2]);
+        for _ in 0..3 {
+            open.add(&scope, half(0x10)).unwrap();
+        }
+        assert!(matches!(open.add(&scope, half(0x11)), Err(DbaError::Limit(_))));
+    }
 }

@@ -47,6 +47,23 @@ impl Scope {
         self.written().write(writes);
     }
 
+    /// How many of the rows that were written `writes` would replace, and their bytes.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{Batch, RowKind, Store, entity::Scope};
+    /// let scope = Scope::new(*b"cup", Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// scope.add(Batch::new().put("a", "one").put("b", "two"));
+    /// assert_eq!(scope.replaced_by(&Batch::new().delete("a").put("c", "three")), (1, 4));
+    /// ```
+    pub fn replaced_by(&self, writes: &Batch) -> (usize, usize) {
+        let written = self.written();
+        let replaced = writes.ops().iter().filter_map(|op| {
+            Some(op.clustering().len() + written.get(op.clustering())?.map_or(0, <[u8]>::len))
+        });
+        replaced.fold((0, 0), |(rows, all), bytes| (rows + 1, all + bytes))
+    }
+
     /// What was written, as one batch; the scope is as new afterwards.
     pub fn take(&self) -> Batch {
         std::mem::take(&mut *self.written()).into_batch()
