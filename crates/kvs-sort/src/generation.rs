@@ -42,7 +42,7 @@ pub struct Cleaned {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Generation {
     number: u64,
-    /// No row of an older generation is at or before this key.
+    /// No row of an older generation is before this key.
     swept: Vec<u8>,
 }
 
@@ -78,7 +78,7 @@ impl Generation {
     /// The batch that deletes up to `limit` rows of older generations.
     pub(crate) async fn sweep(&mut self, rows: &Rows, limit: usize) -> Result<(Batch, Cleaned)> {
         let end = self.prefix();
-        let range = (Bound::Excluded(self.swept.clone()), Bound::Excluded(end.clone()));
+        let range = (Bound::Included(self.swept.clone()), Bound::Excluded(end.clone()));
         let page = rows.scan(&Scan::range(range).limit(limit.min(CLEANUP_ROWS_MAX))).await?;
         let cleaned = Cleaned { removed: page.len() as u64, more: page.resume.is_some() };
         self.swept = match page.last() {

@@ -55,8 +55,9 @@
 //! ways not to, and the store decides which one a table takes.
 //!
 //! **The store keeps count.** Where one process alone writes, as in an embedded store, each line is a row, and
-//! counts in memory say [where it stands](kvs_core::entity::Ranks). They are made when a rank is first asked for,
-//! and take some two bytes for each line of the tables that are in use. So a new score is three small writes. Up to
+//! counts in memory say [where it stands](kvs_core::entity::Ranks). They take some two bytes for each line of the
+//! tables that are in use. The counts of larger *blocks* are stored: a block has up to some 4,000 lines, or a 256th of a
+//! table of more than a million. So a new score is four small writes. Up to
 //! 1,000 lines are not even rows: they are made of the scores, and are in memory while somebody asks for them.
 //!
 //! **The table tells.** On a cluster any replica may be asked, or become the next writer. There the
@@ -77,8 +78,8 @@
 //! | [`contains`](SortedSet::contains) | 2 rows | – |
 //! | [`first`](SortedSet::first), [`last`](SortedSet::last) | 2 rows | – |
 //! | [`range`](SortedSet::range), [`flatten`](SortedSet::flatten) | what is taken, in pages of 16 to 1,024 | – |
-//! | [`Leaderboard::set`], [`add`](Leaderboard::add), [`remove`](Leaderboard::remove) | 2 rows | 1 to 4 rows |
-//! | [`set_all`](Leaderboard::set_all) of *k* | *k* + 1 rows | *k* to 3*k* + 1 rows |
+//! | [`Leaderboard::set`], [`add`](Leaderboard::add), [`remove`](Leaderboard::remove) | 2 to 5 rows | 1 to 6 rows |
+//! | [`set_all`](Leaderboard::set_all) of *k* | *k* + 4 rows at most | *k* to 3*k* + 3 rows |
 //! | [`score`](Leaderboard::score) | 2 rows | – |
 //! | [`rank`](Leaderboard::rank) | 2 rows, and often a few lines | – |
 //! | [`at`](Leaderboard::at), [`top`](Leaderboard::top), [`around`](Leaderboard::around), [`standings`](Leaderboard::standings) | 1 or 2 rows, and the lines around that are not in memory | – |
@@ -86,7 +87,8 @@
 //! | `clear` | 1 row | 1 row |
 //! | `cleanup` of *k* rows | *k* + 1 rows | *k* + 1 rows |
 //!
-//! The first question for a rank, or for lines of the table, reads all lines once to count them.
+//! The first question for a rank or a line in a block reads that block. A change that finds a block too long reads half
+//! of it, to cut it.
 //!
 //! A table in nodes has *walks*: a small read for each level, 1 + log₁₆ *n* of them with *n* members. A
 //! rank is one walk, a new score two and the nodes that have changed.
@@ -150,9 +152,11 @@
 //! |---|---|
 //! | empty | header: type `sorted` or `leaderboard`, generation, length; what the table is made of |
 //! | `0x10`, generation, element | empty |
+//! | `0x10`, generation | counts of the blocks of lines that are rows |
 //! | `0x10`, generation, `00`, member | its score |
 //! | `0x10`, generation, `01`, level, line | node of a table in nodes: the one that begins with this line |
 //! | `0x10`, generation, `02`, line | empty: a line that is a row |
+//! | `0x10`, generation, `FF` | the lines that came and went since those counts |
 //!
 //! `clear` begins the next *generation*, which is one small write, however many rows there are. `cleanup`
 //! deletes the rows of earlier generations, a bounded number at a time.

@@ -45,7 +45,17 @@ impl Rows {
 
     /// The rows that begin with `prefix`, for [`Ranks`].
     pub(crate) fn part<'a>(&'a self, prefix: &'a [u8], by: Option<By>) -> Part<'a> {
-        Part { name: &self.name, prefix, by, in_turn: false, options: &self.options }
+        Part { name: &self.name, prefix, by, counts: None, in_turn: false, options: &self.options }
+    }
+
+    /// See [`entity::with_counts`].
+    pub(crate) async fn with_counts(
+        &self,
+        part: Part<'_>,
+        writes: Batch,
+        len: u64,
+    ) -> Result<Batch> {
+        entity::with_counts(&*self.dba, part, writes, len).await
     }
 
     /// Positions from what the store keeps count of, if it does.

@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 use super::open;
 use super::rows::{load_raw, shuffled};
 use crate::Result;
-use crate::measure::in_turns;
+use crate::measure::{in_turns, now};
 use crate::raw::{self, Engine};
 use crate::report::Report;
 
@@ -51,6 +51,16 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
         let what = format!("leaderboard top 10, {} members", board.members);
         compare(&what, QUESTIONS, &|i| board.top(i), 0.5)?;
     }
+
+    let last = runtime.block_on(large.board.at(n))?.ok_or("the table is too short")?;
+    drop((small, large, kvs));
+    let kvs = open(runtime, backend, folder.path())?;
+    let start = now();
+    if runtime.block_on(kvs.leaderboard::<u64>("large").rank(&last.member))? != Some(n) {
+        return Err("the last member has another rank after a start".into());
+    }
+    let what = format!("leaderboard first rank after a start, {n} members");
+    report.add(&what, "ms", None, start.elapsed().as_secs_f64() * 1e3, None);
     Ok(())
 }
 

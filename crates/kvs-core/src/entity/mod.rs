@@ -80,7 +80,7 @@ pub use history::RESULTS_KEPT;
 pub use local::{Loading, LocalEntities};
 pub use locks::{Held, Locks, alone};
 pub use names::{EntityName, Gone, Names, Place};
-pub use ranks::{By, Part, Ranks, Scanned};
+pub use ranks::{By, Part, Ranks, Scanned, with_counts};
 pub use scope::{Scope, lay_over};
 pub use view::View;
 pub use watches::Watches;

@@ -31,7 +31,7 @@ where
 {
     /// Sets the score of a member and gives the one before. If that is the same, nothing is written.
     ///
-    /// Two small reads, and one batch: the member's score, its old line and its new one.
+    /// Three small reads, and one batch: the member's score, its old line, its new one, and their counts.
     ///
     /// # Errors
     /// [`NotFinite`](LeaderboardError::NotFinite) if the score is infinite or no number.
@@ -243,12 +243,15 @@ where
     }
 
     async fn write(mut self) -> Result<()> {
-        let (mut batch, table) = self.order.finish()?;
+        let (mut batch, table) = self.order.finish().await?;
+        // The header's version keeps programs away that would change lines without their counts.
+        let counts = self.state.generation.prefix();
+        let has_counts = batch.ops().iter().any(|op| op.clustering() == counts);
         self.state.table = table;
         let makes_room = self.members.makes_room();
         batch.extend(self.members);
         let batch = if makes_room { batch.making_room() } else { batch };
-        if self.stored.as_ref() == Some(&self.state) {
+        if self.stored.as_ref() == Some(&self.state) && !has_counts {
             return self.board.rows.write(batch).await;
         }
         self.board.write(&self.state, batch).await

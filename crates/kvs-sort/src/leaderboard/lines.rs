@@ -1,6 +1,6 @@
 //! A table of which the store keeps count.
 
-use kvs_core::entity::{By, Ranks as _};
+use kvs_core::entity::{By, Part, Ranks as _};
 use kvs_core::{Batch, Op, Order, Result};
 
 use crate::rows::Rows;
@@ -45,24 +45,39 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// The writes that make the changes, and the number of lines after them.
-    pub(super) fn finish(mut self) -> (Batch, u64) {
+    /// Takes the writes that make the changes to the lines alone.
+    pub(super) fn take(&mut self) -> Batch {
         // A store finds places that are near each other sooner.
         self.changes.sort_by(|one, other| one.clustering().cmp(other.clustering()));
         let mut batch = Batch::new();
-        batch.extend(self.changes);
-        (batch, self.len)
+        batch.extend(self.changes.drain(..));
+        batch
+    }
+
+    /// The writes that make the changes to the lines and their counts, and the number of lines after them.
+    pub(super) async fn finish(mut self) -> Result<(Batch, u64)> {
+        let writes = self.take();
+        Ok((self.rows.with_counts(self.part(), writes, self.len).await?, self.len))
+    }
+
+    fn part(&self) -> Part<'_> {
+        // The counts are the first row of their generation, so a cleanup deletes them before any line.
+        let generation = self.prefix.split_last().map(|(_kind, generation)| generation);
+        Part {
+            counts: generation.filter(|_| self.by.is_none()),
+            ..self.rows.part(&self.prefix, self.by)
+        }
     }
 
     /// All lines, of which nobody needs the count.
     pub(super) async fn all(&self) -> Result<Vec<Vec<u8>>> {
-        let part = self.rows.part(&self.prefix, self.by);
+        let part = self.part();
         self.rows.scanned().beyond(part, &[], Order::Ascending, usize::MAX).await
     }
 
     /// How many lines lie before the one with this key.
     pub(super) async fn rank(&self, key: &[u8]) -> Result<u64> {
-        let part = self.rows.part(&self.prefix, self.by);
+        let part = self.part();
         match self.rows.ranks() {
             Some(ranks) => ranks.rank(part, key, true).await,
             None => self.rows.scanned().rank(part, key, true).await,
@@ -71,7 +86,7 @@ impl<'a> Lines<'a> {
 
     /// The key of the line with so many before it; `None` if there is none.
     pub(super) async fn select(&self, position: u64) -> Result<Option<Vec<u8>>> {
-        let part = self.rows.part(&self.prefix, self.by);
+        let part = self.part();
         match self.rows.ranks() {
             Some(ranks) => ranks.select(part, position).await,
             None => self.rows.scanned().select(part, position).await,
@@ -81,7 +96,7 @@ impl<'a> Lines<'a> {
     /// The keys of up to `n` lines beyond `key` in `order`, whether that is a line or not; the empty key is the
     /// start of the table.
     pub(super) async fn beyond(&self, key: &[u8], order: Order, n: usize) -> Result<Vec<Vec<u8>>> {
-        let part = self.rows.part(&self.prefix, self.by);
+        let part = self.part();
         match self.rows.ranks() {
             Some(ranks) => ranks.beyond(part, key, order, n).await,
             None => self.rows.scanned().beyond(part, key, order, n).await,

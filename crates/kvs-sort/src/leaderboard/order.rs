@@ -75,23 +75,23 @@ impl<'a> Order<'a> {
     }
 
     /// The writes that make the changes, and what is known of the table after them.
-    pub(super) fn finish(self) -> Result<(Batch, Table)> {
+    pub(super) async fn finish(self) -> Result<(Batch, Table)> {
         Ok(match self {
             Self::Nodes(nodes) => {
                 let (writes, shape) = nodes.finish()?;
                 (writes, Table::Nodes(shape))
             }
             Self::Lines { lines, has_nodes } => {
-                let (writes, len) = lines.finish();
+                let (writes, len) = lines.finish().await?;
                 (writes, Table::Lines { len, has_nodes })
             }
             Self::Scores { lines, has_nodes } => {
-                let (writes, len) = lines.finish();
+                let (writes, len) = lines.finish().await?;
                 (writes, Table::Scores { len, has_nodes })
             }
-            Self::Moving { nodes, lines, moved } => {
+            Self::Moving { nodes, mut lines, moved } => {
                 let (mut writes, shape) = nodes.finish()?;
-                writes.extend(lines.finish().0);
+                writes.extend(lines.take());
                 (writes, Table::Moving(shape, moved))
             }
         })

@@ -98,12 +98,25 @@ impl Schema for StateV1 {
     }
 }
 
-impl Schema for State {
+/// The same fields as today, of a table without stored counts.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StateV2(State);
+
+impl Schema for StateV2 {
     const VERSION: u32 = 2;
     type Previous = StateV1;
 
     fn migrate(StateV1 { generation, table }: StateV1) -> Self {
-        Self { generation, table: Table::Nodes(table) }
+        Self(State { generation, table: Table::Nodes(table) })
+    }
+}
+
+impl Schema for State {
+    const VERSION: u32 = 3;
+    type Previous = StateV2;
+
+    fn migrate(StateV2(state): StateV2) -> Self {
+        state
     }
 }
 
@@ -114,7 +127,8 @@ impl State {
             Table::Nodes(table) => {
                 header::encode(kind, &StateV1 { generation: self.generation.clone(), table })
             }
-            _ => header::encode(kind, &Versioned(self.clone())),
+            Table::Lines { .. } => header::encode(kind, &Versioned(self.clone())),
+            _ => header::encode(kind, &Versioned(StateV2(self.clone()))),
         }
     }
 

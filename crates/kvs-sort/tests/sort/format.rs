@@ -77,15 +77,21 @@ fn a_leaderboard_in_a_store_that_keeps_count() {
         let many: Vec<_> = (4..=1_001).map(|member| (member, 2.0)).collect();
         board.set_all(&many).await.unwrap();
         assert_eq!(stored(&*rows).await.len(), 1 + 1_001);
+        board.set(&2, -2.0).await.unwrap();
         board.set(&2, 1.0).await.unwrap();
         let stored = stored(&*rows).await;
-        assert_eq!(stored.len(), 1 + 2 * 1_001);
-        assert_eq!(stored[0], " = 010b6c6561646572626f617264010200011001e90700");
+        assert_eq!(stored.len(), 3 + 2 * 1_001);
+        assert_eq!(stored[0], " = 010b6c6561646572626f617264010300011001e90700");
+        assert_eq!(stored[1], "1000 = 01010100e907", "one block of 1,001 lines");
         let last = [
             "1000024007ffffffffffff0001 = ",
             "100002400fffffffffffff0002 = ",
             "10000280000000000000000003 = ",
+            // The hash of that row, and two changes in 26 bytes.
+            "1000ff = 0101cc8fd989cbc399d027021a\
+             01000a400fffffffffffff0002\
+             00000ac0000000000000000002",
         ];
-        assert_eq!(stored[stored.len() - 3..], last);
+        assert_eq!(stored[stored.len() - 4..], last);
     });
 }

@@ -5,6 +5,7 @@
 mod beside_a_writer;
 mod clearing;
 mod costs;
+mod counts;
 mod format;
 mod leaderboard;
 mod limits;

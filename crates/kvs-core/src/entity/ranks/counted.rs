@@ -13,18 +13,6 @@ use crate::error::Result;
 use crate::scan::Order;
 
 impl Counts {
-    /// The keys of a block, as they are stored now.
-    async fn read(&self, part: Part<'_>, block: &Unread) -> Result<Keys> {
-        let mut keys = Keys::default();
-        let add = |key: &[u8], _: &[u8]| {
-            keys.push(key);
-            true
-        };
-        let range = between(part, &block.start, block.end.as_deref());
-        self.scanned().each(part, range, Order::Ascending, usize::MAX, add).await?;
-        Ok(keys)
-    }
-
     fn learn(&self, part: Part<'_>, index: &Mutex<Index>, block: &Unread, keys: Keys) {
         if !lock(index).learn(block, keys) {
             self.forget_one(part.name);

@@ -1,24 +1,31 @@
 //! The indexes of entities whose positions were asked for lately.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 
-use super::index::{Index, Needs};
+use super::index::{Index, Needs, Unread};
+use super::keys::Keys;
 use super::scanned::{PAGE, Scanned, between};
-use super::{By, Part};
+use super::ticker::Ticker;
+use super::{By, Part, stored};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::entity::Locks;
 use crate::error::Result;
 use crate::key::Key;
-use crate::scan::Scan;
+use crate::scan::{Order, Scan};
 
 /// Memory for all indexes together.
 const BYTES_MAX: u64 = 32 << 20;
 /// What an index takes at least.
 const INDEX_BYTES: usize = 1 << 10;
+/// So often those are given up that nobody has asked for since the time before.
+const IDLE: Duration = Duration::from_secs(300);
+
+type Indexes = Cache<Arc<[u8]>, Counted, Bytes>;
 
 /// Counts of rows by entity, kept up to date by whoever writes.
 ///
@@ -26,7 +33,9 @@ const INDEX_BYTES: usize = 1 << 10;
 pub(in crate::entity) struct Counts {
     rows: Arc<dyn Dba>,
     locks: Arc<Locks>,
-    indexes: Cache<Arc<[u8]>, Counted, Bytes>,
+    indexes: Arc<Indexes>,
+    /// Gives up idle ones, once there are any. Without it they go when others need the room.
+    ticker: OnceLock<Option<Ticker>>,
 }
 
 #[derive(Clone)]
@@ -38,7 +47,11 @@ struct Counted {
 
 impl Counted {
     fn new(index: Arc<Mutex<Index>>) -> Self {
-        let bytes = INDEX_BYTES + lock(&index).bytes();
+        let bytes = {
+            let index = lock(&index);
+            // Readers without the turn add up to two bytes for each key, and can't have it weighed again.
+            INDEX_BYTES + index.bytes().max((2 * index.len()).min(BYTES_MAX / 4) as usize)
+        };
         Self { index, bytes }
     }
 }
@@ -71,7 +84,7 @@ impl Counts {
             ),
             Err(_) => Cache::with_weighter(1_024, BYTES_MAX, Bytes),
         };
-        Self { rows, locks, indexes }
+        Self { rows, locks, indexes: Arc::new(indexes), ticker: OnceLock::new() }
     }
 
     /// Forgets all counts, as somebody else has written to the rows.
@@ -161,7 +174,10 @@ impl Counts {
         part: Part<'_>,
         needs: Needs<'_>,
     ) -> Result<Arc<Mutex<Index>>> {
-        let has = |index: &Arc<Mutex<Index>>| lock(index).has(needs);
+        let has = |index: &Arc<Mutex<Index>>| {
+            let index = lock(index);
+            index.has(needs) && index.unread_for(needs).is_none()
+        };
         if let Some(index) = self.kept(part).filter(has) {
             return Ok(index);
         }
@@ -170,13 +186,46 @@ impl Counts {
             true => None,
             false => Some(self.locks.lock_with(&name, part.options).await?),
         };
-        let new = || Arc::new(Mutex::new(Index::new(part.prefix, part.by)));
-        let index = self.kept(part).unwrap_or_else(new);
-        while !has(&index) {
+        // As most answers come from what is kept, this future has a place of its own.
+        let index = Box::pin(self.count(part, needs)).await?;
+        self.indexes.insert(name, Counted::new(index.clone()));
+        self.ticker.get_or_init(|| {
+            let indexes = self.indexes.clone();
+            Ticker::start(IDLE, move || forget_idle(&indexes))
+        });
+        Ok(index)
+    }
+
+    /// Reads what `needs` say, in the entity's turn.
+    async fn count(&self, part: Part<'_>, needs: Needs<'_>) -> Result<Arc<Mutex<Index>>> {
+        let mut index = match self.kept(part) {
+            Some(index) => index,
+            None => new_index(part, stored::blocks(&*self.rows, part).await?),
+        };
+        let unread = lock(&index).unread_for(needs);
+        if let Some(block) = unread {
+            let keys = self.read(part, &block).await?;
+            if !lock(&index).learn(&block, keys) {
+                // Where counts and rows differ, the rows are right.
+                index = new_index(part, Vec::new());
+            }
+        }
+        while !lock(&index).has(needs) {
             self.count_on(part, &index).await?;
         }
-        self.indexes.insert(name, Counted::new(index.clone()));
         Ok(index)
+    }
+
+    /// The keys of a block, as they are stored now.
+    pub(super) async fn read(&self, part: Part<'_>, block: &Unread) -> Result<Keys> {
+        let mut keys = Keys::default();
+        let add = |key: &[u8], _: &[u8]| {
+            keys.push(key);
+            true
+        };
+        let range = between(part, &block.start, block.end.as_deref());
+        self.scanned().each(part, range, Order::Ascending, usize::MAX, add).await?;
+        Ok(keys)
     }
 
     /// Counts the next page of rows.
@@ -214,9 +263,30 @@ impl Counts {
 
     fn kept(&self, part: Part<'_>) -> Option<Arc<Mutex<Index>>> {
         let counted = self.indexes.get(part.name)?;
-        let is_of_part = lock(&counted.index).prefix() == part.prefix;
+        let is_of_part = {
+            let mut index = lock(&counted.index);
+            index.is_used = true;
+            index.prefix() == part.prefix
+        };
         is_of_part.then_some(counted.index)
     }
+}
+
+/// An index of `part` that begins with these blocks, or with nothing counted if there are none.
+fn new_index(part: Part<'_>, blocks: Vec<stored::Block>) -> Arc<Mutex<Index>> {
+    let mut index = Index::new(part.prefix, part.by);
+    for block in blocks {
+        index.push_block(block.start.0, block.count as usize);
+    }
+    Arc::new(Mutex::new(index))
+}
+
+/// Gives up the indexes that nobody has asked for since the last call, but for those of many rows without stored counts.
+fn forget_idle(indexes: &Indexes) {
+    indexes.retain(|_, counted| {
+        let mut index = lock(&counted.index);
+        std::mem::take(&mut index.is_used) || index.is_costly()
+    });
 }
 
 /// A write that is under way. It has to be [finished](Self::finish): dropped before, as after an error, it forgets
@@ -253,5 +323,27 @@ impl Drop for Writing<'_> {
         if !self.is_done {
             self.counts.indexes.remove(&self.name);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Ranks;
+    use super::super::tests::part;
+    use super::*;
+    use crate::{CallOptions, RowKind, Store};
+
+    #[tokio::test]
+    async fn counts_that_nobody_asks_for_take_no_memory() {
+        let counts = Counts::new(Arc::new(Store::memory().rows(RowKind::Entity)), Arc::default());
+        let options = CallOptions::default();
+        for _ in 0..3 {
+            counts.select(part(&options), 0).await.unwrap();
+            forget_idle(&counts.indexes);
+            assert_eq!(counts.indexes.len(), 1);
+        }
+        assert!(matches!(counts.ticker.get(), Some(Some(_))));
+        forget_idle(&counts.indexes);
+        assert_eq!(counts.indexes.len(), 0);
     }
 }

@@ -12,7 +12,7 @@ const KEYS_FILLED: usize = 384;
 /// Neighbours that have no more keys together become one.
 const KEYS_MERGED: usize = 256;
 
-/// Most keys of a block of which only the number is known.
+/// Most keys of a block of which only the number is known, unless stored blocks are longer.
 const KEYS_COUNTED_MAX: usize = 4_096;
 
 /// Most keys that are made of something else than the rows' own.
@@ -42,6 +42,10 @@ pub(super) struct Index {
     /// By block: how many keys there are.
     counts: Vec<u32>,
     blocks: Vec<Block>,
+    /// A block of so many keys takes too long to read.
+    counted_max: usize,
+    /// How many keys were read to count them, as no counts are stored.
+    pushed: usize,
     known_bytes: usize,
     marks_bytes: usize,
     /// The block whose keys are forgotten next.
@@ -50,6 +54,8 @@ pub(super) struct Index {
     changes: u64,
     /// Rows are being written: what is read meanwhile may have the changes or not.
     pub(super) is_writing: bool,
+    /// Whether somebody has asked for it lately.
+    pub(super) is_used: bool,
 }
 
 struct Block {
@@ -108,12 +114,35 @@ impl Index {
             starts: vec![Box::default()],
             counts: vec![0],
             blocks: vec![Block::known(Keys::default())],
+            counted_max: KEYS_COUNTED_MAX,
+            pushed: 0,
             known_bytes: 0,
             marks_bytes: 0,
             hand: 0,
             changes: 0,
             is_writing: false,
+            is_used: true,
         }
+    }
+
+    /// Adds a stored block above all others. Who adds one adds all, from the one with the empty start on.
+    pub(super) fn push_block(&mut self, start: Vec<u8>, keys: usize) {
+        if self.until.take().is_some() {
+            self.take_block(0);
+        }
+        self.add_block(self.blocks.len(), start, Content::Counted(keys));
+        self.counted_max = self.counted_max.max(keys.saturating_mul(2));
+    }
+
+    /// The block that an answer needs, if it is to be read while nobody writes: a long one or the first one, which may never
+    /// stand still for as long as that takes.
+    pub(super) fn unread_for(&self, needs: Needs<'_>) -> Option<Unread> {
+        let at = match needs {
+            Needs::Key(key) => self.block_of(key),
+            Needs::Keys(keys) => self.block_at(keys.checked_sub(1)?).0,
+        };
+        let Content::Counted(keys) = self.content(at)? else { return None };
+        (at == 0 || *keys > KEYS_MAX).then(|| self.unread(at))
     }
 
     pub(super) fn prefix(&self) -> &[u8] {
@@ -129,11 +158,21 @@ impl Index {
         self.known_bytes + self.marks_bytes + self.blocks.len() * BLOCK_BYTES
     }
 
+    /// How many keys are counted.
+    pub(super) fn len(&self) -> u64 {
+        self.before(self.blocks.len())
+    }
+
+    /// Whether it takes more to make it again than to read a block.
+    pub(super) fn is_costly(&self) -> bool {
+        self.pushed > KEYS_COUNTED_MAX
+    }
+
     /// Whether so much is counted.
     pub(super) fn has(&self, needs: Needs<'_>) -> bool {
         self.until.as_deref().is_none_or(|until| match needs {
             Needs::Key(key) => key < until,
-            Needs::Keys(keys) => self.before(self.blocks.len()) >= keys,
+            Needs::Keys(keys) => self.len() >= keys,
         })
     }
 
@@ -149,6 +188,7 @@ impl Index {
 
     /// Adds a key above all others, while they are counted.
     pub(super) fn push(&mut self, key: &[u8]) {
+        self.pushed += 1;
         let last = self.blocks.len() - 1;
         let start = match self.content(last) {
             Some(Content::Known(keys)) if keys.len() >= KEYS_FILLED => separator(keys.last(), key),
@@ -189,8 +229,8 @@ impl Index {
             }
         }
         self.forget_some();
-        let is_too_long = self.by.is_some() && self.before(self.blocks.len()) > KEYS_MADE_MAX;
-        inserted && !is_too_long && self.count(at) < KEYS_COUNTED_MAX
+        let is_too_long = self.by.is_some() && self.len() > KEYS_MADE_MAX;
+        inserted && !is_too_long && self.count(at) < self.counted_max
     }
 
     /// Counts a key less; `false` if it was not there, so that the index is wrong.
@@ -234,13 +274,7 @@ impl Index {
 
     /// The key with so many before it; `None` if there is none.
     pub(super) fn select(&self, position: u64) -> Option<Selected> {
-        let (mut at, mut before) = (0, 0);
-        for count in &self.counts {
-            if position < before + u64::from(*count) {
-                break;
-            }
-            (at, before) = (at + 1, before + u64::from(*count));
-        }
+        let (at, before) = self.block_at(position);
         Some(match self.content(at)? {
             Content::Known(keys) => {
                 let within = usize::try_from(position - before).ok()?;
@@ -322,6 +356,18 @@ impl Index {
 
     fn block_of(&self, key: &[u8]) -> usize {
         self.starts.partition_point(|start| **start <= *key).saturating_sub(1)
+    }
+
+    /// The block of the key with so many before it, and how many keys lie before that block.
+    fn block_at(&self, position: u64) -> (usize, u64) {
+        let (mut at, mut before) = (0, 0);
+        for count in &self.counts {
+            if position < before + u64::from(*count) {
+                break;
+            }
+            (at, before) = (at + 1, before + u64::from(*count));
+        }
+        (at, before)
     }
 
     fn content(&self, at: usize) -> Option<&Content> {
@@ -455,6 +501,6 @@ pub(super) fn take(keys: &Keys, edge: &[u8], order: Order, n: usize, found: &mut
 }
 
 /// The shortest key that is above `lower` and not above `upper`.
-fn separator(lower: &[u8], upper: &[u8]) -> Vec<u8> {
+pub(super) fn separator(lower: &[u8], upper: &[u8]) -> Vec<u8> {
     upper.iter().take(common(lower, upper) + 1).copied().collect()
 }

@@ -90,6 +90,8 @@ impl Keys {
         let start = self.start(at);
         let (bytes, mut ends) = (self.bytes.split_off(start), self.ends.split_off(at));
         ends.iter_mut().for_each(|end| *end -= start as u32);
+        self.bytes.shrink_to_fit();
+        self.ends.shrink_to_fit();
         Self { ends, bytes }
     }
 

@@ -6,10 +6,10 @@
 //! neighbours. Of the blocks that were read lately it knows the keys; of the others a little more than a byte for each key, which
 //! nearly always tells where the key stands in its block. Together that takes some two bytes for each row.
 //!
-//! The count is made of the rows themselves, from the first one on and as far as an answer needs it. So the first
-//! rows of a long list are there at once, and the first question for the place of the last one reads all. The count
-//! is given up when other entities need the memory, after a write that failed, and when the process ends. Nothing
-//! of it is stored.
+//! The count begins with those of larger blocks that are [stored](with_counts), and each of these is read when an answer
+//! first needs it. Where none are stored, rows are counted from the first one on, as far as an answer needs it. What is in
+//! memory is given up when nobody has asked for five to ten minutes, when other entities need the room, and after a write
+//! that failed.
 
 mod counted;
 mod counts;
@@ -18,8 +18,10 @@ mod keys;
 mod marks;
 mod scanned;
 mod scope;
+mod stored;
 #[cfg(test)]
 mod tests;
+mod ticker;
 
 use async_trait::async_trait;
 
@@ -29,6 +31,7 @@ use crate::scan::Order;
 
 pub(super) use counts::{Counts, Writing};
 pub use scanned::Scanned;
+pub use stored::with_counts;
 
 /// What a row is ordered by, made of its key (without the prefix) and its value.
 pub type By = fn(&[u8], &[u8]) -> Result<Vec<u8>>;
@@ -43,6 +46,9 @@ pub struct Part<'a> {
     /// What the rows are ordered by, if not by their keys: it then takes the place of the key. As all of them have
     /// to be in memory, this is for few; the count of more than 4,096 is given up with the next write.
     pub by: Option<By>,
+    /// The clustering key at which counts of the rows may be stored, if these are ordered by their keys. All who write such
+    /// rows do so [with their counts](with_counts).
+    pub counts: Option<&'a [u8]>,
     /// Whether the caller has the entity's turn, as a running command has.
     pub in_turn: bool,
     /// Options of the call.

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use async_trait::async_trait;
 
-use super::{By, Part, Ranks};
+use super::{By, Part, Ranks, stored};
 use crate::dba::Dba;
 use crate::error::Result;
 use crate::scan::{Order, Range, Scan, prefix_end};
@@ -12,7 +12,7 @@ use crate::scan::{Order, Range, Scan, prefix_end};
 /// How many rows are read at a time.
 pub(super) const PAGE: usize = 1_024;
 
-/// [`Ranks`] that are counted each time, by reading the rows.
+/// [`Ranks`] that are counted each time, by reading the rows: those of one block, if counts are [stored](Part::counts).
 pub struct Scanned<'a>(pub &'a dyn Dba);
 
 impl Scanned<'_> {
@@ -37,6 +37,22 @@ impl Scanned<'_> {
             scan = page.resume.map(|token| current.resume(token));
         }
         Ok(())
+    }
+
+    /// Where the last stored block begins that `is_reached`, by its start and the rows before it, and how many these are.
+    async fn skip(
+        &self,
+        part: Part<'_>,
+        is_reached: impl Fn(&[u8], u64) -> bool + Send,
+    ) -> Result<(Vec<u8>, u64)> {
+        let (mut last, mut before) = ((Vec::new(), 0), 0_u64);
+        for block in stored::blocks(self.0, part).await? {
+            if !is_reached(&block.start.0, before) {
+                break;
+            }
+            (last, before) = ((block.start.0, before), before.saturating_add(block.count));
+        }
+        Ok(last)
     }
 
     /// All rows in the order that `by` makes.
@@ -78,8 +94,8 @@ impl Ranks for Scanned<'_> {
             let sorted = self.sorted(part, by).await?;
             return Ok(sorted.partition_point(|other| other.as_slice() < key) as u64);
         }
-        let mut before = 0;
-        let range = between(part, &[], Some(key));
+        let (start, mut before) = self.skip(part, |start, _| start <= key).await?;
+        let range = between(part, &start, Some(key));
         let count = |_: &[u8], _: &[u8]| {
             before += 1;
             true
@@ -93,7 +109,8 @@ impl Ranks for Scanned<'_> {
             let sorted = self.sorted(part, by).await?;
             return Ok(usize::try_from(position).ok().and_then(|at| sorted.into_iter().nth(at)));
         }
-        let (mut before, mut selected) = (0, None);
+        let (start, mut before) = self.skip(part, |_, before| before <= position).await?;
+        let mut selected = None;
         let look = |key: &[u8], _: &[u8]| {
             if before == position {
                 selected = Some(key.to_vec());
@@ -101,7 +118,7 @@ impl Ranks for Scanned<'_> {
             before += 1;
             selected.is_none()
         };
-        self.each(part, between(part, &[], None), Order::Ascending, PAGE, look).await?;
+        self.each(part, between(part, &start, None), Order::Ascending, PAGE, look).await?;
         Ok(selected)
     }
 

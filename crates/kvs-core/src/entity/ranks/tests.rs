@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::index::{Index, Place, Selected, Unread};
+use super::index::{Index, Needs, Place, Selected, Unread};
 use super::keys::Keys;
 use super::*;
 use crate::entity::{self, LocalEntities};
@@ -16,8 +16,8 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(future)
 }
 
-fn part(options: &CallOptions) -> Part<'_> {
-    Part { name: NAME, prefix: PREFIX, by: None, in_turn: false, options }
+pub(super) fn part(options: &CallOptions) -> Part<'_> {
+    Part { name: NAME, prefix: PREFIX, by: None, counts: None, in_turn: false, options }
 }
 
 /// Changes rows in one command, and gives what `ranks` answers to all questions within it.
@@ -167,8 +167,14 @@ fn the_counts_of_a_million_lines_take_less_than_two_mib() {
     let mut lines: Vec<_> = (0..1_000_000).map(line).collect();
     lines.sort_unstable();
     let mut index = Index::new(PREFIX, None);
-    lines.iter().for_each(|line| index.push(line));
-    index.counted(None);
+    for (n, block) in lines.chunks(3_000).enumerate() {
+        index.push_block(if n == 0 { Vec::new() } else { block[0].clone() }, block.len());
+    }
+    for block in lines.chunks(3_000) {
+        let (unread, mut keys) = (index.unread_for(Needs::Key(&block[0])), Keys::default());
+        block.iter().for_each(|line| keys.push(line));
+        assert!(index.learn(&unread.unwrap(), keys));
+    }
     for n in 0..50_000 {
         assert!(index.remove(&line(n)) && index.insert(&line(1_000_000 + n)));
     }

@@ -1,0 +1,197 @@
+//! Counts that are stored beside the rows, so that nobody has to read all rows for a position.
+//!
+//! One row, the *checkpoint*, says where blocks of some thousand keys begin and how many keys each has. It is too long to be
+//! written with each change. So another row, the *journal*, has the keys that came and went since.
+//! `docs/FORMAT.md` has their bytes.
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Part;
+use super::index::separator;
+use super::scanned::{PAGE, Scanned, between};
+use crate::batch::Batch;
+use crate::codec::{Bytes, Value};
+use crate::dba::Dba;
+use crate::error::{DbaError, Result};
+use crate::key::Key;
+use crate::scan::Order;
+
+/// Most changes in the journal.
+const CHANGES_MAX: usize = 32;
+/// A block with more keys is cut at the next checkpoint…
+const KEYS_MAX: u64 = 4_096;
+/// …unless so many of its length would not hold all keys. So there are some thousand blocks at most.
+const BLOCKS: u64 = 256;
+/// What follows the key of the checkpoint in that of the journal.
+const JOURNAL: u8 = 0xFF;
+
+/// A key, and whether it is put.
+type Change<'a> = (&'a [u8], bool);
+
+/// Neighbouring keys.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Block {
+    /// No key of it is less. That of the first block is empty.
+    pub(super) start: Bytes,
+    pub(super) count: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Journal {
+    /// The hash of the checkpoint that it follows.
+    checkpoint: u64,
+    len: usize,
+    /// In one piece, as most changes only add to them.
+    changes: Bytes,
+}
+
+impl Journal {
+    fn key(counts: &[u8]) -> Vec<u8> {
+        [counts, &[JOURNAL]].concat()
+    }
+
+    async fn read(rows: &dyn Dba, part: Part<'_>, counts: &[u8]) -> Result<Option<Self>> {
+        let found = rows.get_with(&Key::new(part.name, Self::key(counts)), part.options).await?;
+        found.as_deref().map(Self::from_bytes).transpose()
+    }
+
+    fn push(&mut self, (key, is_put): Change<'_>) -> Result<()> {
+        let length = u16::try_from(key.len()).map_err(|error| DbaError::encode("key", error))?;
+        let Bytes(changes) = &mut self.changes;
+        changes.push(is_put.into());
+        changes.extend_from_slice(&length.to_be_bytes());
+        changes.extend_from_slice(key);
+        self.len += 1;
+        Ok(())
+    }
+
+    fn changes(&self) -> impl Iterator<Item = Change<'_>> {
+        let mut rest = self.changes.0.as_slice();
+        std::iter::from_fn(move || {
+            let &[is_put, high, low] = rest.split_off(..3)? else { return None };
+            Some((rest.split_off(..usize::from(u16::from_be_bytes([high, low])))?, is_put != 0))
+        })
+    }
+}
+
+/// The blocks of `part` as its rows are now. There are none if nothing is stored, or a writer came in between.
+pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>> {
+    let Some(counts) = part.counts else { return Ok(Vec::new()) };
+    let checkpoint = rows.get_with(&Key::new(part.name, counts), part.options).await?;
+    match checkpoint.zip(Journal::read(rows, part, counts).await?) {
+        Some((checkpoint, journal)) if journal.checkpoint == xxh3_64(&checkpoint) => {
+            let mut blocks = Vec::from_bytes(&checkpoint)?;
+            journal.changes().for_each(|change| count(&mut blocks, change));
+            Ok(blocks)
+        }
+        _ => Ok(Vec::new()),
+    }
+}
+
+/// Adds what keeps the [stored counts](Part::counts) of `part` right to `writes`, after which it has `len` rows. The
+/// caller has the entity's turn.
+///
+/// Rows without such counts are read once to make them, but only in a store that has [ranks](Dba::ranks): elsewhere a
+/// command may not have the time.
+///
+/// ```
+/// use std::sync::Arc;
+/// use kvs_core::entity::{LocalEntities, Part, Ranks, Scanned, with_counts};
+/// use kvs_core::{Batch, CallOptions, EntityStore, RowKind, Store};
+///
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let rows = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity))).rows();
+/// let (counts, options) = (Some(&b"counts"[..]), &CallOptions::default());
+/// let part = Part { name: b"cup", prefix: b"team/", by: None, counts, in_turn: true, options };
+/// let teams = Batch::new().put("team/a", []).put("team/b", []);
+/// rows.write(b"cup", with_counts(&*rows, part, teams, 2).await?).await?;
+/// assert_eq!(Scanned(&*rows).rank(part, b"b", true).await?, 1);
+/// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+/// ```
+///
+/// # Errors
+/// Those of reading `rows`. Nothing was written.
+pub async fn with_counts(rows: &dyn Dba, part: Part<'_>, writes: Batch, len: u64) -> Result<Batch> {
+    let Some(counts) = part.counts else { return Ok(writes) };
+    if len == 0 {
+        return Ok(writes.delete(counts).delete(Journal::key(counts)));
+    }
+    let changes: Vec<Change<'_>> = writes
+        .ops()
+        .iter()
+        .filter_map(|op| Some((op.clustering().strip_prefix(part.prefix)?, op.value().is_some())))
+        .collect();
+    let (writes, journal) = match Journal::read(rows, part, counts).await? {
+        None if rows.ranks().is_none() => return Ok(writes),
+        Some(mut journal) if journal.len.saturating_add(changes.len()) <= CHANGES_MAX => {
+            changes.into_iter().try_for_each(|change| journal.push(change))?;
+            (writes, journal)
+        }
+        _ => {
+            let bytes = Box::pin(checkpoint(rows, part, &changes, len)).await?;
+            let journal =
+                Journal { checkpoint: xxh3_64(&bytes), len: 0, changes: Bytes::default() };
+            (writes.put(counts, bytes), journal)
+        }
+    };
+    Ok(writes.put(Journal::key(counts), journal.to_bytes()?))
+}
+
+/// The checkpoint after `changes`, which are not among the rows yet and leave `len` of them.
+async fn checkpoint(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    changes: &[Change<'_>],
+    len: u64,
+) -> Result<Vec<u8>> {
+    let mut stored = blocks(rows, part).await?;
+    if stored.is_empty() {
+        let more: i64 = changes.iter().map(|(_, is_put)| step(*is_put)).sum();
+        stored.push(Block { count: len.saturating_add_signed(-more), ..Block::default() });
+    }
+    let most = KEYS_MAX.max(len / BLOCKS);
+    let mut blocks = Vec::<Block>::with_capacity(stored.len());
+    for block in stored {
+        match blocks.last_mut() {
+            Some(last) if last.count.saturating_add(block.count) <= most / 2 => {
+                last.count += block.count
+            }
+            _ if block.count > most => blocks.extend(cut(rows, part, block, most).await?),
+            _ => blocks.push(block),
+        }
+    }
+    changes.iter().for_each(|change| count(&mut blocks, *change));
+    blocks.to_bytes()
+}
+
+/// Cuts blocks of half of `most` keys from the front of one, until no more than `most` are left.
+async fn cut(rows: &dyn Dba, part: Part<'_>, mut rest: Block, most: u64) -> Result<Vec<Block>> {
+    let range = between(part, &rest.start.0, None);
+    let (mut blocks, mut count, mut last) = (Vec::new(), 0, Vec::new());
+    let visit = |key: &[u8], _: &[u8]| {
+        if count == most / 2 {
+            let start = std::mem::replace(&mut rest.start, Bytes(separator(&last, key)));
+            blocks.push(Block { start, count });
+            rest.count -= std::mem::take(&mut count);
+        }
+        count += 1;
+        key.clone_into(&mut last);
+        rest.count > most
+    };
+    Scanned(rows).each(part, range, Order::Ascending, PAGE, visit).await?;
+    blocks.push(rest);
+    Ok(blocks)
+}
+
+/// Counts a key more or less.
+fn count(blocks: &mut [Block], (key, is_put): Change<'_>) {
+    let at = blocks.partition_point(|block| *block.start.0 <= *key).saturating_sub(1);
+    if let Some(block) = blocks.get_mut(at) {
+        block.count = block.count.saturating_add_signed(step(is_put));
+    }
+}
+
+fn step(is_put: bool) -> i64 {
+    if is_put { 1 } else { -1 }
+}
