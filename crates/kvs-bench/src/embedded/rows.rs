@@ -3,9 +3,6 @@
 use std::ops::Range;
 
 use kvs::{Backend, Batch, Dba, Key};
-use kvs_core::RowKind;
-use kvs_core::format::envelope::Envelope;
-use kvs_core::format::stored_key;
 use tokio::runtime::Runtime;
 
 use super::open;
@@ -40,18 +37,6 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
     };
     let (theirs, ours) = in_turns(n, get_raw, get)?;
     report.compare("get", ("raw get", theirs), ours, Some(0.95));
-
-    // Stored rows are five bytes longer, so that other shares of them lie in the write buffer and in each table.
-    let same_folder = tempfile::tempdir()?;
-    let same = raw::open(Engine::under(backend), same_folder.path())?;
-    let stored = |i| stored_key::encode(RowKind::Plain, &key(i), &[]);
-    (0..n).try_for_each(|i| same.put(&stored(i), &Envelope::new(&value(i)).encode()))?;
-    let get_same =
-        |mut keys: Range<u64>| keys.try_for_each(|i| same.get(&stored(shuffled(i, n))).map(drop));
-    // Our side has read them once, too.
-    get_same(0..n)?;
-    let (theirs, ours) = in_turns(n, get_same, get)?;
-    report.compare("get", ("raw get of the same rows", theirs), ours, None);
 
     // Sixteen bytes in all, as partition and clustering key: a batch stays in one partition.
     let batch_raw = |batches: Range<u64>| {
