@@ -80,10 +80,10 @@ async fn nothing_is_applied_after_a_command_that_could_not_run() {
     assert!(step.commit().await.unwrap_err().to_string().contains("not one of the names"));
     assert_eq!(kvs.register::<i64>("a").get().await.unwrap(), None);
 
-    let step = kvs.transaction(["a"]).await.unwrap();
+    let step = kvs.transaction(["a", "b"]).await.unwrap();
     let large = Raw(vec![0_u8; 15 << 20].to_bytes().unwrap());
     step.register("a").set(&large).await.unwrap();
-    assert!(step.register("a").set(&large).await.is_err());
+    assert!(step.register("b").set(&large).await.is_err());
     assert!(step.commit().await.is_err());
     assert_eq!(kvs.type_of("a").await.unwrap(), None);
 }
