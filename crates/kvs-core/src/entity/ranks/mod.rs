@@ -8,8 +8,8 @@
 //!
 //! The count begins with those of larger blocks that are [stored](with_counts), and each of these is read when an answer
 //! first needs it. Where none are stored, rows are counted from the first one on, as far as an answer needs it. What is in
-//! memory is given up when nobody has asked for five to ten minutes, when other entities need the room, and after a write
-//! that failed.
+//! memory is given up when other entities need the room, and after a write that failed. It also goes when nobody has asked for
+//! five to ten minutes, unless more than 4,096 rows without stored counts had to be read for it.
 
 mod counted;
 mod counts;
