@@ -74,10 +74,12 @@ impl Tuning {
         let mut options = Options::default();
         options.set_block_based_table_factory(&blocks);
         options.set_compression_type(DBCompressionType::Lz4);
-        options.set_write_buffer_size(self.write_buffer_bytes);
+        // One half is filled while the other is flushed.
+        options.set_write_buffer_size(self.write_buffer_bytes / 2);
         options.set_db_write_buffer_size(self.write_buffer_bytes);
         // Most keys that are written are new, and most that are read have left the write buffer long ago.
-        options.set_memtable_prefix_bloom_ratio(0.05);
+        // The filters of all column families, empty ones too, count towards the size above.
+        options.set_memtable_prefix_bloom_ratio(0.02);
         options.set_memtable_whole_key_filtering(true);
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
         options.set_manifest_preallocation_size(64 << 10);
@@ -259,7 +261,7 @@ impl Engine for RocksDb {
                 None => batch.delete_cf(family, key),
             }
         }
-        let before = db.latest_sequence_number();
+        let before = sync.then(|| db.latest_sequence_number());
         db.write_opt(batch, options).map_err(|error| {
             let is_full = error.as_ref().contains("No space left on device");
             self.is_full.fetch_or(is_full, Ordering::Relaxed);
@@ -268,7 +270,7 @@ impl Engine for RocksDb {
         if self.is_full.load(Ordering::Relaxed) {
             self.is_full.store(false, Ordering::Relaxed);
         }
-        if sync {
+        if let Some(before) = before {
             // Each write has a number, and these have greater ones than those before.
             self.folder.synced(before + writes.len() as u64);
         }
@@ -427,6 +429,14 @@ mod tests {
 
     use super::*;
     use crate::engine::tests::put;
+
+    #[test]
+    fn filters_leave_the_write_buffer_to_writes() {
+        let (folder, tuning) = (tempfile::tempdir().unwrap(), Tuning::default());
+        let empty = RocksDb::open(folder.path(), tuning).unwrap();
+        let taken = empty.stats().write_buffer_bytes.unwrap();
+        assert!(taken < tuning.write_buffer_bytes as u64 / 10, "{taken}");
+    }
 
     #[test]
     fn rows_that_are_read_once_take_no_room_in_the_cache() {
