@@ -40,6 +40,10 @@ const COMPILE: &str = "ROCKSDB_COMPILE";
 /// That of releases by RocksDB's own makefile.
 const OPT_LEVEL: u8 = 2;
 
+/// Functions may be inlined, as nobody replaces those of an archive; and there are no counters by thread, which the store
+/// doesn't read.
+const FLAGS: &str = "-fno-semantic-interposition -DNPERF_CONTEXT";
+
 /// Compiles RocksDB if this machine has none yet, tells cargo where it is, and gives its folder; none
 /// if cargo is to find or to compile one by itself.
 pub(super) fn ready(metadata: &Metadata) -> Result<Option<PathBuf>> {
@@ -79,7 +83,7 @@ fn name(source: &Source) -> String {
     let mut hasher = DefaultHasher::new();
     let compiler = sh::ask(cxx::command().arg("--version"));
     let flags = ["CXX", "CXXFLAGS", "RUSTFLAGS", "ROCKSDB_CXX_STD"].map(env::var_os);
-    (env::consts::ARCH, compiler, flags, &source.features, source::CRC32C, OPT_LEVEL)
+    (env::consts::ARCH, compiler, flags, &source.features, source::CRC32C, OPT_LEVEL, FLAGS)
         .hash(&mut hasher);
     format!("rocksdb-{}-{:016x}", source.version, hasher.finish())
 }
@@ -107,10 +111,13 @@ fn compile(source: &Source, folder: &Path) -> Result {
     }
     source.arrange(&part, OPT_LEVEL).map_err(failed)?;
     let build = ["build", "--quiet", "--offline", "--target-dir", "target"];
-    sh::run(cargo(build).current_dir(&part)).map_err(|error| match error {
-        Error::Message(why) => Error::Message(format!("{why}\n\n{OTHERWISE}")),
-        other => other,
-    })?;
+    let flags = format!("{FLAGS} {}", env::var("CXXFLAGS").unwrap_or_default());
+    sh::run(cargo(build).current_dir(&part).env("CXXFLAGS", flags)).map_err(
+        |error| match error {
+            Error::Message(why) => Error::Message(format!("{why}\n\n{OTHERWISE}")),
+            other => other,
+        },
+    )?;
     fs::create_dir_all(folder).map_err(failed)?;
     fs::rename(part.join(ARCHIVE), folder.join(ARCHIVE)).map_err(failed)?;
     fs::remove_dir_all(&part).map_err(failed)

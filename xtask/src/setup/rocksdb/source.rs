@@ -2,8 +2,8 @@
 //!
 //! The crate `librocksdb-sys` brings some 340 source files and compiles each by itself. Most of
 //! that time goes into the same headers and templates, again and again. A copy of the crate gets
-//! another list of files, each of which includes many of the original ones; all else, the flags for
-//! each system among it, is left to the crate's own build script.
+//! another list of files, each of which includes many of the original ones; the flags for
+//! each system are left to the crate's own build script.
 
 use std::fs;
 use std::io;
