@@ -9,8 +9,9 @@ use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 use super::index::{Index, Needs, Unread};
 use super::keys::Keys;
 use super::scanned::{PAGE, Scanned, between};
+use super::stored::{Block, Stored};
 use super::ticker::Ticker;
-use super::{By, Part, stored};
+use super::{By, Part};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::entity::Locks;
@@ -200,7 +201,7 @@ impl Counts {
     async fn count(&self, part: Part<'_>, needs: Needs<'_>) -> Result<Arc<Mutex<Index>>> {
         let mut index = match self.kept(part) {
             Some(index) => index,
-            None => new_index(part, stored::blocks(&*self.rows, part).await?),
+            None => new_index(part, Stored::read(&*self.rows, part).await?.blocks()?),
         };
         let unread = lock(&index).unread_for(needs);
         if let Some(block) = unread {
@@ -273,10 +274,10 @@ impl Counts {
 }
 
 /// An index of `part` that begins with these blocks, or with nothing counted if there are none.
-fn new_index(part: Part<'_>, blocks: Vec<stored::Block>) -> Arc<Mutex<Index>> {
+fn new_index(part: Part<'_>, blocks: Vec<Block<'_>>) -> Arc<Mutex<Index>> {
     let mut index = Index::new(part.prefix, part.by);
     for block in blocks {
-        index.push_block(block.start.0, block.count as usize);
+        index.push_block(block.start.into_owned(), block.count as usize);
     }
     Arc::new(Mutex::new(index))
 }
