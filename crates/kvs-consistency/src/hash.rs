@@ -285,7 +285,7 @@ impl Fields {
     pub(crate) async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         let Some(mut held) = self.load().await? else { return Ok(false) };
         let now_ms = self.clock.now_ms();
-        let end_ms = expiry.end_ms(held.end_ms, now_ms);
+        let end_ms = expiry.end_ms(held.end_ms, || now_ms);
         let is_met = condition.is_met(held.end_ms, end_ms);
         if is_met && end_ms.is_some_and(|end_ms| end_ms <= now_ms) {
             self.clear(None).await?;

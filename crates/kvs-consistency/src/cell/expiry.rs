@@ -21,13 +21,17 @@ pub enum Expiry {
 
 impl Expiry {
     /// The end, in milliseconds since 1970 UTC, of what would have ended at `before_ms`.
-    pub(crate) fn end_ms(self, before_ms: Option<u64>, now_ms: u64) -> Option<u64> {
+    pub(crate) fn end_ms(
+        self,
+        before_ms: Option<u64>,
+        now_ms: impl FnOnce() -> u64,
+    ) -> Option<u64> {
         match self {
             Self::Never => None,
             Self::Kept => before_ms,
             Self::After(time) => {
                 let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-                Some(now_ms.saturating_add(ms))
+                Some(now_ms().saturating_add(ms))
             }
             Self::AtMs(end_ms) => Some(end_ms),
         }

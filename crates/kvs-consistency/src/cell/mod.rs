@@ -101,7 +101,7 @@ impl<'a> Cell<'a> {
             Condition::IfAbsent => self.held.is_none(),
             Condition::IfPresent => self.held.is_some(),
         };
-        let end_ms = || expiry.end_ms(self.end_ms(), self.clock.now_ms());
+        let end_ms = || expiry.end_ms(self.end_ms(), || self.clock.now_ms());
         is_met.then(|| self.write(Some(value), end_ms())).transpose()
     }
 
@@ -112,7 +112,7 @@ impl<'a> Cell<'a> {
         condition: ExpiryCondition,
     ) -> Result<Option<Batch>> {
         let Some(Held { value, end_ms }) = self.held else { return Ok(None) };
-        let end_after_ms = expiry.end_ms(end_ms, self.clock.now_ms());
+        let end_after_ms = expiry.end_ms(end_ms, || self.clock.now_ms());
         if !condition.is_met(end_ms, end_after_ms) {
             return Ok(None);
         }

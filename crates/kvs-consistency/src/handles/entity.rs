@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use kvs_core::{CallOptions, Dba, Value};
 
 use crate::command::Command;
@@ -41,8 +42,12 @@ impl Entity {
     }
 
     /// Runs `command` where the entity is.
-    pub(crate) async fn run<A: Value>(&self, command: Command) -> Result<A, Failure> {
-        self.place.run(&self.name, command, &self.options).await?.take()
+    pub(crate) fn run<A: Value>(
+        &self,
+        command: Command,
+    ) -> impl Future<Output = Result<A, Failure>> {
+        // An `async fn` would keep room for the command, and thousands are under way.
+        self.place.run(&self.name, command, &self.options).map(|answer| answer?.take())
     }
 
     /// The committed rows, if they are in this process. Lists are read from there, and each item is decoded

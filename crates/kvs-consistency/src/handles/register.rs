@@ -210,8 +210,8 @@ impl<T: Value> Register<T> {
         Ok(self.run(RegisterCommand::Increment { by, integers }).await?)
     }
 
-    async fn run<A: Value>(&self, command: RegisterCommand) -> Result<A, Failure> {
-        self.entity.run(Command::Register(command)).await
+    fn run<A: Value>(&self, command: RegisterCommand) -> impl Future<Output = Result<A, Failure>> {
+        self.entity.run(Command::Register(command))
     }
 }
 

@@ -90,6 +90,27 @@ impl Rows {
         Ok(writes)
     }
 
+    async fn read(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
+        key.check()?;
+        let stored = stored_key::encode(self.kind, key.partition(), key.clustering());
+        let found = self
+            .store
+            .run("get", options, move |engine, wait| {
+                let mut found = None;
+                engine.get(&stored, wait, &mut |value| {
+                    found = Some(
+                        Envelope::decode(value)
+                            .map(|envelope| (envelope.expires_at_ms, envelope.payload.to_vec())),
+                    );
+                })?;
+                Ok(found)
+            })
+            .await?;
+        let Some((expires_at_ms, value)) = found.transpose()? else { return Ok(None) };
+        let expired = expires_at_ms.is_some_and(|at| at <= self.now_ms()());
+        Ok((!expired).then_some(value))
+    }
+
     async fn write_one(
         &self,
         operation: &'static str,
@@ -116,24 +137,12 @@ fn stored_bytes(partition: &[u8], batch: &Batch) -> usize {
 #[async_trait]
 impl Dba for Rows {
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
-        key.check()?;
-        let stored = stored_key::encode(self.kind, key.partition(), key.clustering());
-        let found = self
-            .store
-            .run("get", options, move |engine, wait| {
-                let mut found = None;
-                engine.get(&stored, wait, &mut |value| {
-                    found = Some(
-                        Envelope::decode(value)
-                            .map(|envelope| (envelope.expires_at_ms, envelope.payload.to_vec())),
-                    );
-                })?;
-                Ok(found)
-            })
-            .await?;
-        let Some((expires_at_ms, value)) = found.transpose()? else { return Ok(None) };
-        let expired = expires_at_ms.is_some_and(|at| at <= self.now_ms()());
-        Ok((!expired).then_some(value))
+        self.read(key, options).await
+    }
+
+    // The trait's own would put one boxed future into another.
+    async fn get(&self, key: &Key) -> Result<Option<Vec<u8>>> {
+        self.read(key, &CallOptions::default()).await
     }
 
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
