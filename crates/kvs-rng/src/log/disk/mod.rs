@@ -1,6 +1,8 @@
 //! What the logs of a node have on disk: the formats, the one writer, and the rows as of one entry.
 
 mod changes;
+#[cfg(test)]
+mod fixtures;
 pub(crate) mod format;
 mod fuzzy;
 pub(crate) mod rows;

@@ -282,3 +282,62 @@ impl Snapshots {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use kvs_core::engine::WriteSet;
+    use kvs_core::{Batch, Store};
+    use tokio::time::advance;
+
+    use super::super::fixtures::bucket;
+    use super::super::format::Head;
+    use super::super::writes::Writes;
+    use super::*;
+    use crate::log::entry::Epoch;
+
+    fn position() -> Position {
+        Position::new(Epoch::none(), 1)
+    }
+
+    #[tokio::test]
+    async fn a_page_has_the_rows_as_they_were() {
+        let (snapshots, bucket) = (Snapshots::new(Store::memory().raw()), bucket(1));
+        let apply = async |batch: Batch| {
+            let apply = vec![Writes::new(b"cup", &batch).unwrap()];
+            let changes = Changes { apply, ..Changes::new(&bucket, Head::default()) };
+            snapshots.keep(&changes).await.unwrap();
+            let mut writes = WriteSet::default();
+            changes.add_to(&mut writes).unwrap();
+            snapshots.rows.write(writes).await.unwrap();
+        };
+        let to = NodeId::from_bytes([2; 16]);
+        let begin = || snapshots.begin(&bucket, For::Replica(to), position(), Vec::new());
+        let page = async || snapshots.page(&bucket, to, position(), 0).await.unwrap().unwrap().0;
+
+        apply(Batch::new().put("a", "1").put("b", "1")).await;
+        begin();
+        let before = page().await;
+        assert_eq!(before.len(), 2);
+        for value in ["2", "3"] {
+            apply(Batch::new().put("a", value).delete("b").put("c", value)).await;
+            assert_eq!(page().await, before);
+        }
+        begin();
+        assert_ne!(page().await, before);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_more_replica_waits_until_another_rests() {
+        let snapshots = Snapshots::new(Store::memory().raw());
+        let (to, most) = (NodeId::from_bytes([2; 16]), REPLICAS_MAX as u32);
+        let begins = |id| {
+            snapshots.begin(&bucket(id), For::Replica(to), position(), Vec::new());
+            snapshots.is_running(Bucket(id))
+        };
+        assert!((0..most).all(begins) && !begins(most));
+        advance(REST).await;
+        assert!(begins(most));
+        advance(IDLE_MAX).await;
+        assert!(!snapshots.is_running(Bucket(most)));
+    }
+}

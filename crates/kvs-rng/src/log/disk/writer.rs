@@ -299,16 +299,8 @@ impl Writer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::{Incarnation, NodeId};
     use crate::log::bucket::Role;
-    use crate::log::core::{Core, Durable, Voters};
-
-    fn bucket(id: u32) -> Arc<BucketLog> {
-        let node = NodeId::from_bytes([1; 16]);
-        let voters = Voters::new(1, [node]);
-        let core = Core::new(node, Incarnation(1), Durable::default(), voters.clone());
-        Arc::new(BucketLog::new(Bucket(id), core, voters, Head::default()))
-    }
+    use crate::log::disk::fixtures::bucket;
 
     fn change(bucket: &Arc<BucketLog>, number: u64) -> Work {
         let head = Head { commit: number, ..Head::default() };
