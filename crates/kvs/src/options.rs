@@ -130,7 +130,7 @@ impl Options {
         Self { cache_bytes, ..self }
     }
 
-    /// Bytes of writes collected in memory before they are sorted to disk (`rocksdb` and `fjall`).
+    /// Most bytes of writes collected in memory before they are sorted to disk (`rocksdb` and `fjall`).
     /// On a small file system less is used.
     #[must_use]
     pub fn write_buffer_bytes(self, write_buffer_bytes: usize) -> Self {

@@ -124,7 +124,7 @@ impl Default for Timing {
     }
 }
 
-/// How long a member that is down is remembered. While it is, this very life of it can't come back,
+/// How long a member that is down is remembered. While it is, this very identity of it can't come back,
 /// and it is tried again and again.
 const REMEMBERED: Duration = Duration::from_hours(24);
 

@@ -28,7 +28,7 @@
 //! The first byte says the version. n is at most 1400.
 //!
 //! Sealing does not stop an old datagram of the same cluster from being sent again. Verdicts carry the
-//! identity they are about, so an old one has no effect on a later life; an old answer may make a dead
+//! identity they are about, so an old one has no effect on a later incarnation; an old answer may make a dead
 //! node seem up for a while. Nothing is decided on that alone.
 
 use std::fmt;

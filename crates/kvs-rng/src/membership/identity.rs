@@ -6,22 +6,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::{Incarnation, NodeId};
 
-/// One life of a node, as the failure detector sees it.
+/// A running node, as the failure detector sees it.
 ///
 /// # The node's id names a member, not its address
-/// A node may come back at another address; it is the same member all the same, and the newer life
+/// A node may come back at another address; it is the same member all the same, and the newer incarnation
 /// takes the older one's place at once. And an address may change hands: when a disk was wiped, a new
 /// node answers where an old one was. Were members named by their addresses, the two nodes would pass
-/// for two lives of one, and which of them won would mean nothing.
+/// for two incarnations of one, and which of them won would mean nothing.
 ///
 /// The price: an address alone is not enough to join, since nobody knows yet which node lives there.
 /// [`Message::Knock`](super::message::Message::Knock) asks.
 ///
-/// # Which life wins
+/// # Which identity wins
 /// The fields are declared in the order in which they decide. The incarnation counts the starts on
 /// the node's disk, so the process started last wins. Two processes with one incarnation only exist
 /// when a data folder was copied; the higher address wins, for no better reason than that everybody
-/// then picks the same, whatever the loser does. Renewals come last: they tell the lives of one
+/// then picks the same, whatever the loser does. Renewals come last: they tell the identities of one
 /// process apart, and can't be used to outbid another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Identity {

@@ -38,7 +38,7 @@
 //!   does so at a limited pace; between two returns it hears nobody, and what it sees stands still.
 //!
 //! # The parts
-//! `identity`: who a member is, and which of its lives wins. `datagram`: bytes on the wire. `message`:
+//! `identity`: who a member is, and which of its identities wins. `datagram`: bytes on the wire. `message`:
 //! what they say. `detector`: foca's part. `gossip`: the protocol as a state machine. `service`: that
 //! machine on a network.
 

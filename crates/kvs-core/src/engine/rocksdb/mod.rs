@@ -49,7 +49,7 @@ const READS_BETWEEN_LOOKS: u32 = 4_096;
 pub struct Tuning {
     /// Bytes of uncompressed blocks kept for reads. More is faster up to the size of the data.
     pub block_cache_bytes: usize,
-    /// Bytes of writes collected before they go to a sorted file, over all column families.
+    /// Bytes of writes collected before they go to a sorted file, over all column families. One family collects half of it.
     pub write_buffer_bytes: usize,
     /// Whether it counts what it does, as cache hits: see [`EngineStats`]. Costs each call a little.
     pub counts: bool,

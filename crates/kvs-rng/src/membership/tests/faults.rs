@@ -286,7 +286,7 @@ fn adverts_reach_everybody_and_newcomers_and_survive_loss() {
         world.start(newcomer);
         world.act(address(newcomer), |gossip, now| gossip.advertise(now, advert(newcomer, 3)));
         world.until(LIMIT, all_know(newcomer, 3));
-        // What the last life said is not taken for what this one says.
+        // What the last incarnation said is not taken for what this one says.
         world.stop(newcomer);
         world.start(newcomer);
         world.until(LIMIT, |world| {

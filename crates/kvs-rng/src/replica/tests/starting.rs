@@ -156,7 +156,7 @@ async fn a_closed_replica_refuses() {
 async fn an_old_folder_is_found_by_the_key_that_is_written() {
     let store = Store::memory();
     let replica = open(&store, 1).await;
-    // As an earlier life of the node left it, whose counter is gone.
+    // As an earlier incarnation of the node left it, whose counter is gone.
     let mut versions = Versions::default();
     let write = Sibling::new(Dot::new(id(1), 9), Timestamp::from_ms(NOW_MS), "early");
     versions.write(write, None).unwrap();
