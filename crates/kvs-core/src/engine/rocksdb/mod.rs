@@ -433,8 +433,12 @@ mod tests {
     #[test]
     fn filters_leave_the_write_buffer_to_writes() {
         let (folder, tuning) = (tempfile::tempdir().unwrap(), Tuning::default());
-        let empty = RocksDb::open(folder.path(), tuning).unwrap();
-        let taken = empty.stats().write_buffer_bytes.unwrap();
+        let db = RocksDb::open(folder.path(), tuning).unwrap();
+        // RocksDB tells the memory of a column family from its first write on.
+        for kind in RowKind::ALL {
+            put(&db, &[kind as u8], b"").unwrap();
+        }
+        let taken = db.stats().write_buffer_bytes.unwrap();
         assert!(taken < tuning.write_buffer_bytes as u64 / 10, "{taken}");
     }
 
