@@ -24,8 +24,8 @@ mod writer;
 
 use std::fmt;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::error::{DbaError, Result};
 use round_trip::{Rewritten, Trace};
@@ -78,23 +78,12 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Value for T {
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        decode(bytes)
+        let (version, body) = split_version::<T>(bytes)?;
+        if version != FIRST_VERSION {
+            return Err(newer::<T>(version, FIRST_VERSION));
+        }
+        body_from_bytes(body)
     }
-}
-
-/// [`Value::from_bytes`], also of a type that borrows from the bytes.
-pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
-    let (version, body) = split_version::<T>(bytes)?;
-    if version != FIRST_VERSION {
-        return Err(newer::<T>(version, FIRST_VERSION));
-    }
-    body_from_bytes(body)
-}
-
-/// [`Value::to_bytes`] of a type of this crate, which may borrow, and is known to read back.
-pub(crate) fn encode_unchecked<T: Serialize>(value: &T) -> Result<Vec<u8>> {
-    postcard::to_extend(value, vec![TAG_POSTCARD, FIRST_VERSION as u8])
-        .map_err(|error| DbaError::encode(std::any::type_name::<T>(), error))
 }
 
 /// Appends what follows the version.
@@ -127,11 +116,11 @@ fn split_version<T>(bytes: &[u8]) -> Result<(u32, &[u8])> {
     postcard::take_from_bytes(rest).map_err(|error| DbaError::decode(what, error))
 }
 
-fn body_from_bytes<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T> {
+fn body_from_bytes<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
     read(body).map_err(|error| DbaError::decode(std::any::type_name::<T>(), error))
 }
 
-fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Error> {
+fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
     match postcard::take_from_bytes(body)? {
         (value, []) => Ok(value),
         (_, rest) => Err(Error(format!("{} bytes are left over", rest.len()))),

@@ -70,17 +70,10 @@ impl WriteSet {
     /// Adds all of `batch`, to rows of one partition.
     pub fn batch(&mut self, kind: RowKind, partition: &[u8], batch: &Batch) {
         self.makes_room = batch.makes_room() && (self.is_empty() || self.makes_room());
-        let start = self.bytes.len();
-        let mut prefix_end = None;
+        let prefix = stored_key::encode(kind, partition, &[]);
         for op in batch.ops() {
             let key = |bytes: &mut Vec<u8>| {
-                match prefix_end {
-                    Some(end) => bytes.extend_from_within(start..end),
-                    None => {
-                        stored_key::encode_into(bytes, kind, partition, &[]);
-                        prefix_end = Some(bytes.len());
-                    }
-                }
+                bytes.extend_from_slice(&prefix);
                 bytes.extend_from_slice(op.clustering());
             };
             let value = op.value().map(|value| self.envelope(kind, op.clustering(), value));

@@ -9,9 +9,8 @@ use quick_cache::{DefaultHashBuilder, OptionsBuilder, Weighter};
 use super::index::{Index, Needs, Unread};
 use super::keys::Keys;
 use super::scanned::{PAGE, Scanned, between};
-use super::stored::{Block, Stored};
 use super::ticker::Ticker;
-use super::{By, Part};
+use super::{By, Part, stored};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::entity::Locks;
@@ -201,7 +200,7 @@ impl Counts {
     async fn count(&self, part: Part<'_>, needs: Needs<'_>) -> Result<Arc<Mutex<Index>>> {
         let mut index = match self.kept(part) {
             Some(index) => index,
-            None => new_index(part, Stored::read(&*self.rows, part).await?.blocks()?),
+            None => new_index(part, stored::blocks(&*self.rows, part).await?),
         };
         let unread = lock(&index).unread_for(needs);
         if let Some(block) = unread {
@@ -274,10 +273,10 @@ impl Counts {
 }
 
 /// An index of `part` that begins with these blocks, or with nothing counted if there are none.
-fn new_index(part: Part<'_>, blocks: Vec<Block<'_>>) -> Arc<Mutex<Index>> {
+fn new_index(part: Part<'_>, blocks: Vec<stored::Block>) -> Arc<Mutex<Index>> {
     let mut index = Index::new(part.prefix, part.by);
     for block in blocks {
-        index.push_block(block.start.into_owned(), block.count as usize);
+        index.push_block(block.start.0, block.count as usize);
     }
     Arc::new(Mutex::new(index))
 }

@@ -4,8 +4,7 @@ use std::ops::Bound;
 
 use async_trait::async_trait;
 
-use super::stored::Stored;
-use super::{By, Part, Ranks};
+use super::{By, Part, Ranks, stored};
 use crate::dba::Dba;
 use crate::error::Result;
 use crate::scan::{Order, Range, Scan, prefix_end};
@@ -47,12 +46,11 @@ impl Scanned<'_> {
         is_reached: impl Fn(&[u8], u64) -> bool + Send,
     ) -> Result<(Vec<u8>, u64)> {
         let (mut last, mut before) = ((Vec::new(), 0), 0_u64);
-        for block in Stored::read(self.0, part).await?.blocks()? {
-            if !is_reached(&block.start, before) {
+        for block in stored::blocks(self.0, part).await? {
+            if !is_reached(&block.start.0, before) {
                 break;
             }
-            (last, before) =
-                ((block.start.into_owned(), before), before.saturating_add(block.count));
+            (last, before) = ((block.start.0, before), before.saturating_add(block.count));
         }
         Ok(last)
     }

@@ -4,8 +4,6 @@
 //! written with each change. So another row, the *journal*, has the keys that came and went since.
 //! `docs/FORMAT.md` has their bytes.
 
-use std::borrow::Cow;
-
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -13,7 +11,7 @@ use super::Part;
 use super::index::separator;
 use super::scanned::{PAGE, Scanned, between};
 use crate::batch::Batch;
-use crate::codec::{self, Bytes, Value};
+use crate::codec::{Bytes, Value};
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
 use crate::key::Key;
@@ -33,10 +31,9 @@ type Change<'a> = (&'a [u8], bool);
 
 /// Neighbouring keys.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Block<'a> {
+pub(super) struct Block {
     /// No key of it is less. That of the first block is empty.
-    #[serde(borrow)]
-    pub(super) start: Cow<'a, [u8]>,
+    pub(super) start: Bytes,
     pub(super) count: u64,
 }
 
@@ -78,23 +75,17 @@ impl Journal {
     }
 }
 
-/// A checkpoint and the journal that follows it, unless nothing is stored or a writer came in between.
-pub(super) struct Stored(Option<(Vec<u8>, Journal)>);
-
-impl Stored {
-    pub(super) async fn read(rows: &dyn Dba, part: Part<'_>) -> Result<Self> {
-        let Some(counts) = part.counts else { return Ok(Self(None)) };
-        let checkpoint = rows.get_with(&Key::new(part.name, counts), part.options).await?;
-        let both = checkpoint.zip(Journal::read(rows, part, counts).await?);
-        Ok(Self(both.filter(|(checkpoint, journal)| journal.checkpoint == xxh3_64(checkpoint))))
-    }
-
-    /// The blocks with all changes counted; none without a checkpoint.
-    pub(super) fn blocks(&self) -> Result<Vec<Block<'_>>> {
-        let Some((checkpoint, journal)) = &self.0 else { return Ok(Vec::new()) };
-        let mut blocks: Vec<_> = codec::decode(checkpoint)?;
-        journal.changes().for_each(|change| count(&mut blocks, change));
-        Ok(blocks)
+/// The blocks of `part` as its rows are now. There are none if nothing is stored, or a writer came in between.
+pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>> {
+    let Some(counts) = part.counts else { return Ok(Vec::new()) };
+    let checkpoint = rows.get_with(&Key::new(part.name, counts), part.options).await?;
+    match checkpoint.zip(Journal::read(rows, part, counts).await?) {
+        Some((checkpoint, journal)) if journal.checkpoint == xxh3_64(&checkpoint) => {
+            let mut blocks = Vec::from_bytes(&checkpoint)?;
+            journal.changes().for_each(|change| count(&mut blocks, change));
+            Ok(blocks)
+        }
+        _ => Ok(Vec::new()),
     }
 }
 
@@ -154,14 +145,13 @@ async fn checkpoint(
     changes: &[Change<'_>],
     len: u64,
 ) -> Result<Vec<u8>> {
-    let stored = Stored::read(rows, part).await?;
-    let mut stored = stored.blocks()?;
+    let mut stored = blocks(rows, part).await?;
     if stored.is_empty() {
         let more: i64 = changes.iter().map(|(_, is_put)| step(*is_put)).sum();
         stored.push(Block { count: len.saturating_add_signed(-more), ..Block::default() });
     }
     let most = KEYS_MAX.max(len / BLOCKS);
-    let mut blocks = Vec::<Block<'_>>::with_capacity(stored.len());
+    let mut blocks = Vec::<Block>::with_capacity(stored.len());
     for block in stored {
         match blocks.last_mut() {
             Some(last) if last.count.saturating_add(block.count) <= most / 2 => {
@@ -172,21 +162,16 @@ async fn checkpoint(
         }
     }
     changes.iter().for_each(|change| count(&mut blocks, *change));
-    codec::encode_unchecked(&blocks)
+    blocks.to_bytes()
 }
 
 /// Cuts blocks of half of `most` keys from the front of one, until no more than `most` are left.
-async fn cut<'a>(
-    rows: &dyn Dba,
-    part: Part<'_>,
-    mut rest: Block<'a>,
-    most: u64,
-) -> Result<Vec<Block<'a>>> {
-    let range = between(part, &rest.start, None);
+async fn cut(rows: &dyn Dba, part: Part<'_>, mut rest: Block, most: u64) -> Result<Vec<Block>> {
+    let range = between(part, &rest.start.0, None);
     let (mut blocks, mut count, mut last) = (Vec::new(), 0, Vec::new());
     let visit = |key: &[u8], _: &[u8]| {
         if count == most / 2 {
-            let start = std::mem::replace(&mut rest.start, separator(&last, key).into());
+            let start = std::mem::replace(&mut rest.start, Bytes(separator(&last, key)));
             blocks.push(Block { start, count });
             rest.count -= std::mem::take(&mut count);
         }
@@ -200,8 +185,8 @@ async fn cut<'a>(
 }
 
 /// Counts a key more or less.
-fn count(blocks: &mut [Block<'_>], (key, is_put): Change<'_>) {
-    let at = blocks.partition_point(|block| *block.start <= *key).saturating_sub(1);
+fn count(blocks: &mut [Block], (key, is_put): Change<'_>) {
+    let at = blocks.partition_point(|block| *block.start.0 <= *key).saturating_sub(1);
     if let Some(block) = blocks.get_mut(at) {
         block.count = block.count.saturating_add_signed(step(is_put));
     }
@@ -218,9 +203,9 @@ mod tests {
     #[test]
     fn the_format_of_a_checkpoint_is_held_still() {
         let stored = b"\x01\x01\x02\x00\x07\x02a\xFF\xAC\x02";
-        let blocks: Vec<Block<'_>> = codec::decode(stored).unwrap();
-        let read: Vec<_> = blocks.iter().map(|block| (&*block.start, block.count)).collect();
+        let blocks: Vec<Block> = Vec::from_bytes(stored).unwrap();
+        let read: Vec<_> = blocks.iter().map(|block| (&*block.start.0, block.count)).collect();
         assert_eq!(read, [(&b""[..], 7), (b"a\xFF", 300)]);
-        assert_eq!(codec::encode_unchecked(&blocks).unwrap(), stored);
+        assert_eq!(blocks.to_bytes().unwrap(), stored);
     }
 }
