@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
 use std::ops::ControlFlow;
+use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use super::over::{self, is_over};
-use super::{Engine, EngineResult, Visit, Wait, WriteSet};
+use super::{Engine, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet, expiry};
 use crate::scan::{Order, Range, is_empty};
 
 /// The memory engine.
@@ -19,8 +19,10 @@ use crate::scan::{Order, Range, is_empty};
 pub struct Memory {
     // A writer that panics leaves the map whole: poisoning carries no news.
     rows: RwLock<Arc<Rows>>,
-    /// The last key that was looked at for rows whose time is over, if writers look for them.
+    /// The last key that was checked for expiry, if writers sweep.
     swept: Option<Mutex<Vec<u8>>>,
+    // Keeps the engine unwind-safe: a panic can't leave a horizon half changed.
+    horizon: AssertUnwindSafe<ExpiryHorizon>,
 }
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -29,20 +31,20 @@ type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 const SWEPT_FOR_EACH: usize = 2;
 
 impl Memory {
-    /// An engine that drops rows whose time is over, by the clock of the system, while others are written. Otherwise they
+    /// An engine that drops expired rows while other rows are written. Otherwise they
     /// stay until it is [compacted](Engine::compact).
     pub fn sweeping() -> Self {
         Self { swept: Some(Mutex::default()), ..Self::default() }
     }
 
-    /// Drops those whose time is over among so many of the next rows.
+    /// Drops the expired ones among the next `count` rows.
     fn sweep(&self, rows: &mut Rows, count: usize) {
         let Some(swept) = &self.swept else { return };
         let mut last = swept.lock().unwrap_or_else(PoisonError::into_inner);
-        let next = rows.range::<[u8], _>((Excluded(last.as_slice()), Excluded(over::END)));
+        let next = rows.range::<[u8], _>((Excluded(last.as_slice()), Excluded(expiry::END)));
         let next: Vec<_> = next.take(count).collect();
         let end = next.last().filter(|_| next.len() == count).map(|(key, _)| key.to_vec());
-        let gone = next.into_iter().filter(|(key, value)| is_over(key, value));
+        let gone = next.into_iter().filter(|(key, value)| self.horizon.may_drop(key, value));
         let gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
         gone.iter().for_each(|key| drop(rows.remove(key)));
         // Behind the last one it begins anew.
@@ -108,9 +110,13 @@ impl Engine for Memory {
         Ok(())
     }
 
+    fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        Some(&self.horizon.0)
+    }
+
     fn compact(&self) -> EngineResult<()> {
         let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
-        Arc::make_mut(&mut rows).retain(|key, value| !is_over(key, value));
+        Arc::make_mut(&mut rows).retain(|key, value| !self.horizon.may_drop(key, value));
         Ok(())
     }
 }
@@ -134,7 +140,8 @@ mod tests {
             }
         }
         let left = all(&memory).unwrap();
-        let of_those_that_end = left.iter().filter(|(key, value)| is_over(key, value)).count();
+        let of_those_that_end =
+            left.iter().filter(|(key, value)| memory.horizon.may_drop(key, value)).count();
         assert!(of_those_that_end < 1_000, "{of_those_that_end} are left");
         assert_eq!(left.len() - of_those_that_end, 2_000);
     }

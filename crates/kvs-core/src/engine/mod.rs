@@ -34,7 +34,7 @@ pub mod leveldb;
 pub mod rocksdb;
 
 #[allow(dead_code, reason = "each engine needs a part of it")]
-mod over;
+mod expiry;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -48,6 +48,7 @@ use std::time::Duration;
 use crate::error::Outcome;
 use crate::scan::{Order, Range};
 
+pub use expiry::ExpiryHorizon;
 pub use stats::EngineStats;
 pub use write_set::WriteSet;
 
@@ -169,6 +170,11 @@ pub trait Engine: Send + Sync + 'static {
     /// What it tells of itself. Cheap, and without waiting for the disk.
     fn stats(&self) -> EngineStats {
         EngineStats::default()
+    }
+
+    /// The time up to which it drops expired rows; `None` if it never drops any.
+    fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        None
     }
 
     /// Rewrites the data without what was deleted or overwritten.

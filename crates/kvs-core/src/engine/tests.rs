@@ -310,6 +310,29 @@ fn rows_whose_time_is_over_are_gone_after_a_compaction() {
 }
 
 #[test]
+fn the_store_of_a_node_drops_expired_rows_only_up_to_the_limit_it_is_given() {
+    let envelope = |ms: u64| Envelope { expires_at_ms: Some(ms), payload: b"v" }.encode();
+    for open in engines() {
+        let folder = tempdir().unwrap();
+        put(&*open(folder.path()).unwrap(), &[RowKind::Meta as u8, b'n'], b"node").unwrap();
+        let engine = open(folder.path()).unwrap();
+        put(&*engine, b"\x02early", &envelope(10)).unwrap();
+        put(&*engine, b"\x02late", &envelope(20)).unwrap();
+        let kept_by_a_compaction = || {
+            // Something new to merge, or an engine may leave its files as they are.
+            put(&*engine, b"\x02f", &Envelope::new(b"v").encode()).unwrap();
+            engine.compact().unwrap();
+            [&b"\x02early"[..], b"\x02late"].map(|key| get(&*engine, key).unwrap().is_some())
+        };
+        assert_eq!(kept_by_a_compaction(), [true, true], "{}", engine.name());
+        engine.expiry_horizon().unwrap().set_limit(Some(19));
+        assert_eq!(kept_by_a_compaction(), [false, true], "{}", engine.name());
+        engine.expiry_horizon().unwrap().set_limit(None);
+        assert_eq!(kept_by_a_compaction(), [false, false], "{}", engine.name());
+    }
+}
+
+#[test]
 fn a_second_handle_is_refused() {
     for open in engines() {
         let folder = with_a_store(open);

@@ -26,7 +26,9 @@ use async_trait::async_trait;
 
 use crate::dba::{Compact, Ready};
 use crate::engine::memory::Memory;
-use crate::engine::{Engine, EngineError, EngineResult, EngineStats, Wait, WriteSet};
+use crate::engine::{
+    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Wait, WriteSet,
+};
 use crate::entity::Locks;
 use crate::env::{Env, blocking};
 use crate::error::{DbaError, Result};
@@ -141,6 +143,11 @@ impl Store {
     /// What the engine underneath tells of itself.
     pub fn engine_stats(&self) -> EngineStats {
         self.engine.stats()
+    }
+
+    /// The time up to which the engine drops expired rows; `None` if it never drops any.
+    pub fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        self.engine.expiry_horizon()
     }
 
     /// The room on the disk of its folder; `None` if it has none, or the system doesn't tell.

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use fjall::{AbstractTree, Keyspace, PersistMode, Snapshot};
 
-use super::Tuning;
-use crate::engine::{EngineError, EngineResult, EngineStats, WriteSet};
+use super::{Tuning, filter};
+use crate::engine::{EngineError, EngineResult, EngineStats, ExpiryHorizon, WriteSet};
 use crate::format::stored_key::RowKind;
 
 /// Writers wait from this many sealed memtables of a keyspace on; with one more, fjall has them wait.
@@ -32,8 +33,13 @@ pub(super) struct Database {
 
 impl Database {
     /// Opens the database in `data`, or creates it.
-    pub(super) fn open(data: &Path, tuning: &Tuning) -> fjall::Result<Self> {
-        let database = tuning.database(data).open()?;
+    pub(super) fn open(
+        data: &Path,
+        tuning: &Tuning,
+        horizon: &ExpiryHorizon,
+    ) -> fjall::Result<Self> {
+        let filters = Arc::new(filter::by_keyspace(horizon.clone()));
+        let database = tuning.database(data).with_compaction_filter_factories(filters).open()?;
         let keyspace = |kind: RowKind| database.keyspace(kind.name(), || tuning.keyspace());
         let keyspaces = RowKind::ALL.into_iter().map(|kind| Ok((kind, keyspace(kind)?)));
         Ok(Self { keyspaces: keyspaces.collect::<fjall::Result<_>>()?, database })

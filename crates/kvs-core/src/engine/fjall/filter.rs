@@ -1,32 +1,40 @@
-//! Dropping rows whose time is over as tables are merged.
+//! The compaction filter that drops expired rows.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use fjall::compaction::filter::{
     CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
 };
 
-use crate::engine::over::{self, is_over};
+use crate::engine::{ExpiryHorizon, expiry};
 
-/// The filter of the keyspace `name`, if it needs one.
-pub(super) fn of_keyspace(name: &str) -> Option<Arc<dyn Factory>> {
-    over::KINDS.iter().any(|kind| kind.name() == name).then(|| Arc::new(Over) as Arc<dyn Factory>)
+/// Assigns the filter to the keyspaces whose rows can expire.
+pub(super) fn by_keyspace(
+    horizon: ExpiryHorizon,
+) -> impl Fn(&str) -> Option<Arc<dyn Factory>> + Send + Sync {
+    move |name| {
+        let expires = expiry::KINDS.iter().any(|kind| kind.name() == name);
+        expires.then(|| Arc::new(Expired(AssertUnwindSafe(horizon.clone()))) as Arc<dyn Factory>)
+    }
 }
 
-struct Over;
+/// A horizon is a clock and an atomic number, which a panic can't leave half changed.
+struct Expired(AssertUnwindSafe<ExpiryHorizon>);
 
-impl Factory for Over {
+impl Factory for Expired {
     fn name(&self) -> &str {
-        "over"
+        "expired"
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Self)
+        Box::new(Self(AssertUnwindSafe(self.0.clone())))
     }
 }
 
-impl CompactionFilter for Over {
+impl CompactionFilter for Expired {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
-        Ok(if is_over(item.key(), &item.value()?) { Verdict::Remove } else { Verdict::Keep })
+        let may_drop = self.0.may_drop(item.key(), &item.value()?);
+        Ok(if may_drop { Verdict::Remove } else { Verdict::Keep })
     }
 }

@@ -37,7 +37,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, TryLockError, TryLockResult};
 use fjall::compaction::Leveled;
 use fjall::{DatabaseBuilder, Iter, KeyspaceCreateOptions, PersistMode, Readable};
 
-use super::{Engine, EngineError, EngineResult, EngineStats, Visit, Wait, WriteSet};
+use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
 use crate::env::open_files_max;
 use crate::error::Result;
 use crate::format::stored_key::RowKind;
@@ -76,7 +76,9 @@ impl Tuning {
             .cache_size(self.cache_bytes)
             .max_cached_files(Some((open_files_max() / 4).clamp(16, CACHED_FILES_MAX)))
             .max_journaling_size(journals_bytes)
-            .with_compaction_filter_factories(Arc::new(filter::of_keyspace))
+            .with_compaction_filter_factories(Arc::new(filter::by_keyspace(
+                ExpiryHorizon::default(),
+            )))
     }
 
     /// The options of every keyspace in it.
@@ -107,6 +109,7 @@ pub struct Fjall {
     turns: Turns,
     tuning: Tuning,
     load: Load,
+    horizon: ExpiryHorizon,
     // Last, so that the lock is held until the database is closed.
     folder: Folder,
 }
@@ -138,11 +141,12 @@ impl Fjall {
         {
             return Err(folder.problem("a file of fjall is missing", missing));
         }
-        let (database, next) = open_database(&folder, &tuning)?;
+        let horizon = ExpiryHorizon::opening();
+        let (database, next) = open_database(&folder, &tuning, &horizon)?;
         folder.ready()?;
         let load = Load::default();
         load.measure(&database);
-        Ok(Self {
+        let engine = Self {
             database: RwLock::new(Some(database)),
             written: AtomicU64::new(next),
             is_full: AtomicBool::new(false),
@@ -151,8 +155,11 @@ impl Fjall {
             turns: Turns::default(),
             tuning,
             load,
+            horizon,
             folder,
-        })
+        };
+        engine.horizon.opened(&engine);
+        Ok(engine)
     }
 
     /// Does `work` on the database.
@@ -197,9 +204,13 @@ fn at_once<T>(lock: TryLockResult<T>) -> EngineResult<T> {
 
 /// Opens the database, if it has all that was synced. Gives the number after that of the last batch in its
 /// journals.
-fn open_database(folder: &Folder, tuning: &Tuning) -> Result<(Database, u64)> {
+fn open_database(
+    folder: &Folder,
+    tuning: &Tuning,
+    horizon: &ExpiryHorizon,
+) -> Result<(Database, u64)> {
     let next = mend_journals(folder)?;
-    let database = Database::open(folder.data(), tuning)
+    let database = Database::open(folder.data(), tuning, horizon)
         .map_err(|error| folder.problem("fjall can't open its data", error))?;
     // fjall syncs what it finds.
     folder.synced(next);
@@ -377,6 +388,10 @@ impl Engine for Fjall {
     fn stats(&self) -> EngineStats {
         // While it is closed to give back room there is nothing to tell.
         self.with(Wait::Never, |database| Ok(database.stats())).unwrap_or_default()
+    }
+
+    fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        Some(&self.horizon)
     }
 
     fn compact(&self) -> EngineResult<()> {

@@ -41,7 +41,7 @@ impl Fjall {
         self.is_full.store(true, Ordering::Release);
         *database = None;
         let (opened, next) =
-            open_database(&self.folder, &self.tuning).map_err(EngineError::read)?;
+            open_database(&self.folder, &self.tuning, &self.horizon).map_err(EngineError::read)?;
         self.load.measure(&opened);
         self.load.unreleased_bytes.store(0, Ordering::Relaxed);
         *database = Some(opened);
@@ -115,8 +115,8 @@ impl Fjall {
         *database = None;
         self.written.store(0, Ordering::Relaxed);
         let emptied = database::empty_journals(self.folder.data());
-        let opened =
-            Database::open(self.folder.data(), &self.tuning).map_err(EngineError::write)?;
+        let opened = Database::open(self.folder.data(), &self.tuning, &self.horizon)
+            .map_err(EngineError::write)?;
         self.load.measure(&opened);
         *database = Some(opened);
         self.is_full.store(false, Ordering::Release);

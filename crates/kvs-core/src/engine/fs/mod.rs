@@ -49,8 +49,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::over::{self, is_over};
-use super::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet};
+use super::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet, expiry};
 use crate::error::Result;
 use crate::scan::{EVERYTHING, Order, Range, is_empty};
 use crate::store::Folder;
@@ -62,6 +61,7 @@ use files::{FileError, Files};
 pub struct Fs {
     files: Files,
     index: RwLock<Index>,
+    horizon: ExpiryHorizon,
     // Last, so that the lock is held until nothing is written any more.
     folder: Folder,
 }
@@ -85,7 +85,10 @@ impl Fs {
             .and_then(|()| files.load())
             .map_err(|error| folder.problem("its files can't be used", error))?;
         folder.ready()?;
-        Ok(Self { files, index: RwLock::new(Index { keys, failure: None }), folder })
+        let index = RwLock::new(Index { keys, failure: None });
+        let engine = Self { files, index, horizon: ExpiryHorizon::opening(), folder };
+        engine.horizon.opened(&engine);
+        Ok(engine)
     }
 
     /// The index, for reading, with no write half done.
@@ -234,13 +237,17 @@ impl Engine for Fs {
         Ok(())
     }
 
-    /// Removes rows whose time is over. A row that is gone has no file.
+    fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        Some(&self.horizon)
+    }
+
+    /// Removes the files of expired rows.
     fn compact(&self) -> EngineResult<()> {
         let mut index = self.index_alone()?;
         let mut removed = WriteSet::default();
-        for key in index.keys.range::<[u8], _>((Included(over::FIRST), Excluded(over::END))) {
+        for key in index.keys.range::<[u8], _>((Included(expiry::FIRST), Excluded(expiry::END))) {
             let mut look = |value: &[u8]| {
-                if is_over(key, value) {
+                if self.horizon.may_drop(key, value) {
                     removed.stored(key, None);
                 }
             };

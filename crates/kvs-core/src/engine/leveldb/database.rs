@@ -28,7 +28,7 @@ use rusty_leveldb::{CompressorId, DB, DBIterator, LdbIterator, Options, WriteBat
 use super::Failure;
 use super::disk::{self, Disk, DiskEnv, LogPlace};
 use super::keys::between;
-use crate::engine::over::{self, is_over};
+use crate::engine::{ExpiryHorizon, expiry};
 
 /// A part of a scan ends after this many rows.
 const PART_ROWS_MAX: usize = 256;
@@ -172,9 +172,9 @@ impl Database {
     }
 
     /// Merges all tables, and drops what was deleted or overwritten, and rows whose time is over.
-    pub(super) fn compact(&mut self) -> Result<(), Failure> {
+    pub(super) fn compact(&mut self, horizon: &ExpiryHorizon) -> Result<(), Failure> {
         let scan = self.begin_scan()?;
-        let deleted = self.delete_over(scan);
+        let deleted = self.delete_expired(scan, horizon);
         self.end_scan(scan);
         deleted?;
         self.reopen(false)?;
@@ -186,12 +186,12 @@ impl Database {
         Ok(())
     }
 
-    fn delete_over(&mut self, scan: ScanId) -> Result<(), Failure> {
-        let mut rest = Some(over::FIRST.to_vec());
+    fn delete_expired(&mut self, scan: ScanId, horizon: &ExpiryHorizon) -> Result<(), Failure> {
+        let mut rest = Some(expiry::FIRST.to_vec());
         while let Some(from) = rest.take() {
-            let part = self.first(scan, &from, Some(over::END))?;
+            let part = self.first(scan, &from, Some(expiry::END))?;
             let (mut deletes, mut bytes) = (WriteBatch::default(), 0);
-            for (key, _) in part.rows.iter().filter(|(key, value)| is_over(key, value)) {
+            for (key, _) in part.rows.iter().filter(|(key, value)| horizon.may_drop(key, value)) {
                 deletes.delete(key);
                 bytes += key.len();
             }

@@ -39,7 +39,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rusty_leveldb::WriteBatch;
 
-use super::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet};
+use super::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet};
 use crate::error::Result;
 use crate::scan::{EVERYTHING, Order, Range, half_open, is_empty};
 use crate::store::Folder;
@@ -58,6 +58,7 @@ pub struct LevelDb {
     write_buffer_bytes: usize,
     /// Bytes of all tables.
     tables_bytes: Arc<AtomicU64>,
+    horizon: ExpiryHorizon,
     // Last, so that the lock is held until the database is closed.
     folder: Folder,
 }
@@ -85,7 +86,10 @@ impl LevelDb {
             Owner::start(move || Database::open(data, is_new, write_buffer_bytes, measured))
                 .map_err(|error| folder.problem("LevelDB can't open its data", error))?;
         folder.ready()?;
-        Ok(Self { owner, write_buffer_bytes, tables_bytes, folder })
+        let horizon = ExpiryHorizon::opening();
+        let engine = Self { owner, write_buffer_bytes, tables_bytes, horizon, folder };
+        engine.horizon.opened(&engine);
+        Ok(engine)
     }
 
     /// Visits the rows of a range, part by part.
@@ -217,11 +221,16 @@ impl Engine for LevelDb {
         self.tables_bytes.load(Ordering::Relaxed)
     }
 
+    fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        Some(&self.horizon)
+    }
+
     fn compact(&self) -> EngineResult<()> {
         // What the log holds becomes a table first.
         let needed = self.working_bytes() + 2 * self.write_buffer_bytes as u64;
         self.folder.check_free(needed).map_err(EngineError::read)?;
-        self.owner.ask(Database::compact).map_err(EngineError::write)
+        let horizon = self.horizon.clone();
+        self.owner.ask(move |database| database.compact(&horizon)).map_err(EngineError::write)
     }
 }
 

@@ -20,8 +20,7 @@ use rocksdb::{
     ErrorKind, Options,
 };
 
-use crate::engine::over::{self, is_over};
-use crate::engine::{EngineError, EngineResult, Wait};
+use crate::engine::{EngineError, EngineResult, ExpiryHorizon, Wait, expiry};
 use crate::error::{DbaError, Result};
 use crate::format::stored_key::RowKind;
 use crate::store::Folder;
@@ -32,6 +31,7 @@ pub(super) struct Database {
     /// The same as it was when the disk was full, until it is open to write.
     readable: Mutex<Option<Arc<DB>>>,
     options: Options,
+    pub(super) horizon: ExpiryHorizon,
     /// Held by who opens it to write.
     opening: Mutex<()>,
 }
@@ -54,24 +54,30 @@ impl Deref for ToRead<'_> {
 }
 
 impl Database {
-    pub(super) fn open(options: Options, folder: &Folder) -> Result<Self> {
-        match open(options.clone(), folder) {
-            Ok(db) => Ok(Self::new(Some(db), None, options)),
+    pub(super) fn open(options: Options, horizon: ExpiryHorizon, folder: &Folder) -> Result<Self> {
+        match open(options.clone(), &horizon, folder) {
+            Ok(db) => Ok(Self::new(Some(db), None, options, horizon)),
             Err(DbaError::DiskFull { .. }) if !folder.is_new() => {
                 let mut to_read = options.clone();
                 to_read.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
                 let db = open_to_read(&to_read, folder)?;
-                Ok(Self::new(None, Some(db), options))
+                Ok(Self::new(None, Some(db), options, horizon))
             }
             Err(error) => Err(error),
         }
     }
 
-    fn new(writable: Option<DB>, readable: Option<DB>, options: Options) -> Self {
+    fn new(
+        writable: Option<DB>,
+        readable: Option<DB>,
+        options: Options,
+        horizon: ExpiryHorizon,
+    ) -> Self {
         Self {
             writable: writable.map_or_else(OnceLock::new, OnceLock::from),
             readable: Mutex::new(readable.map(Arc::new)),
             options,
+            horizon,
             opening: Mutex::default(),
         }
     }
@@ -104,7 +110,8 @@ impl Database {
         }
         let _opening = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
         if self.writable().is_none() {
-            let db = open(self.options.clone(), folder).map_err(EngineError::read)?;
+            let db =
+                open(self.options.clone(), &self.horizon, folder).map_err(EngineError::read)?;
             // Nobody else sets it.
             let _ = self.writable.set(db);
             let readable = self.readable.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -120,7 +127,7 @@ impl Database {
 }
 
 /// Opens the database to write, if it has all that was synced.
-fn open(mut options: Options, folder: &Folder) -> Result<DB> {
+fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Result<DB> {
     let problem = |error| folder.problem("RocksDB can't open its data", error);
     let data = folder.data();
     if data.join("CURRENT").exists() && !has_log(data) {
@@ -128,12 +135,12 @@ fn open(mut options: Options, folder: &Folder) -> Result<DB> {
     }
     options.set_wal_recovery_mode(DBRecoveryMode::AbsoluteConsistency);
     options.set_track_and_verify_wals_in_manifest(true);
-    let opened = match DB::open_cf_descriptors(&options, data, families(&options)) {
+    let opened = match DB::open_cf_descriptors(&options, data, families(&options, horizon)) {
         Err(error) if lacks_logs(&error) => {
             folder.check_synced(None)?;
             options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
             options.set_track_and_verify_wals_in_manifest(false);
-            DB::open_cf_descriptors(&options, data, families(&options))
+            DB::open_cf_descriptors(&options, data, families(&options, horizon))
         }
         Err(error) if error.kind() == ErrorKind::Corruption => {
             options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
@@ -143,7 +150,7 @@ fn open(mut options: Options, folder: &Folder) -> Result<DB> {
             if folder.knows_synced() {
                 folder.breaks_off(&error);
             }
-            DB::open_cf_descriptors(&options, data, families(&options))
+            DB::open_cf_descriptors(&options, data, families(&options, horizon))
         }
         opened => opened,
     };
@@ -156,7 +163,8 @@ fn open(mut options: Options, folder: &Folder) -> Result<DB> {
 
 /// Opens what there is before the log breaks off, if it does, and changes nothing.
 fn open_to_read(options: &Options, folder: &Folder) -> Result<DB> {
-    let db = DB::open_cf_descriptors_read_only(options, folder.data(), families(options), false)
+    let families = families(options, &ExpiryHorizon::opening());
+    let db = DB::open_cf_descriptors_read_only(options, folder.data(), families, false)
         .map_err(|error| folder.problem("RocksDB can't open its data", error))?;
     folder.check_synced(Some(db.latest_sequence_number()))?;
     Ok(db)
@@ -164,21 +172,22 @@ fn open_to_read(options: &Options, folder: &Folder) -> Result<DB> {
 
 /// A column family for each kind of rows. The default one is always there, and empty. With its own options
 /// RocksDB would wait for room for its usual write buffer, 64 MiB, before it goes on after a full disk.
-fn families(options: &Options) -> Vec<ColumnFamilyDescriptor> {
+fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescriptor> {
     let names = RowKind::ALL.map(RowKind::name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
     let family = |name| {
         let mut options = options.clone();
-        if over::KINDS.iter().any(|kind| kind.name() == name) {
-            options.set_compaction_filter("over", drop_over);
+        if expiry::KINDS.iter().any(|kind| kind.name() == name) {
+            let horizon = horizon.clone();
+            options.set_compaction_filter("expired", move |_level, key: &[u8], value: &[u8]| {
+                match horizon.may_drop(key, value) {
+                    true => CompactionDecision::Remove,
+                    false => CompactionDecision::Keep,
+                }
+            });
         }
         ColumnFamilyDescriptor::new(name, options)
     };
     names.map(family).collect()
-}
-
-/// Has RocksDB drop rows whose time is over as it merges tables.
-fn drop_over(_level: u32, key: &[u8], value: &[u8]) -> CompactionDecision {
-    if is_over(key, value) { CompactionDecision::Remove } else { CompactionDecision::Keep }
 }
 
 /// Whether a database was not opened because one of several logs is gone, or shorter than it was when it was
@@ -208,7 +217,7 @@ mod tests {
         let options = Tuning::default().options();
         // As on a full disk.
         let readable = open_to_read(&options, &folder).unwrap();
-        let database = Database::new(None, Some(readable), options);
+        let database = Database::new(None, Some(readable), options, ExpiryHorizon::default());
         let ToRead::Readable(reading) = database.to_read().unwrap() else { panic!("it is open") };
         assert!(matches!(database.to_write(Wait::Never, &folder), Err(EngineError::WouldBlock)));
         database.to_write(Wait::Allowed, &folder).unwrap();

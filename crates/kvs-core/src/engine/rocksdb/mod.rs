@@ -23,7 +23,7 @@ use rocksdb::{
     Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
 };
 
-use super::{Engine, EngineError, EngineResult, EngineStats, Visit, Wait, WriteSet};
+use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
@@ -135,14 +135,14 @@ impl RocksDb {
         let tables = Tables::new(folder.data(), options.clone()).map_err(|error| {
             folder.problem("what is left of new tables can't be removed", error)
         })?;
-        let database = Database::open(options, &folder)?;
+        let database = Database::open(options, ExpiryHorizon::opening(), &folder)?;
         folder.ready()?;
 
         let mut write_at_once = WriteOptions::default();
         write_at_once.set_no_slowdown(true);
         let mut write_synced = WriteOptions::default();
         write_synced.set_sync(true);
-        Ok(Self {
+        let engine = Self {
             database,
             tables,
             counts,
@@ -155,7 +155,9 @@ impl RocksDb {
             working_bytes,
             is_full: AtomicBool::new(false),
             folder,
-        })
+        };
+        engine.database.horizon.opened(&engine);
+        Ok(engine)
     }
 
     fn walk_range(
@@ -338,6 +340,10 @@ impl Engine for RocksDb {
             |_closed| EngineStats::default(),
             |db| stats::of(&db, self.counts.as_ref()),
         )
+    }
+
+    fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        Some(&self.database.horizon)
     }
 
     fn compact(&self) -> EngineResult<()> {
