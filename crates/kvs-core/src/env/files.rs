@@ -5,8 +5,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// More are of no use to anybody.
 const OPEN_FILES_MAX: u64 = 1 << 20;
 
-/// How many files and connections the process may have open at a time. Whoever opens many takes a share of
-/// them: tables a quarter, clients a half.
+/// How many files and connections the process may have open at a time. Engine tables take up to a quarter of
+/// them, Redis clients half, and HTTP clients an eighth.
 pub fn open_files_max() -> usize {
     let most = getrlimit(Resource::Nofile).current.unwrap_or(OPEN_FILES_MAX);
     usize::try_from(most.min(OPEN_FILES_MAX)).unwrap_or(usize::MAX)

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket, lookup_host};
 
 /// A two-way stream of bytes.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {}
@@ -59,6 +59,31 @@ pub trait Datagrams: Send + Sync + 'static {
     fn address(&self) -> io::Result<SocketAddr>;
 }
 
+/// Connections that may wait to be accepted. The kernel caps this (`net.core.somaxconn` on Linux).
+const BACKLOG: u32 = 16_384;
+
+/// Listens at `address` with a long accept queue.
+///
+/// [`TcpListener::bind`] queues only 128 connections. When more clients connect at once, the rest
+/// wait a second or more for a retransmission.
+///
+/// ```
+/// # tokio::runtime::Builder::new_current_thread().enable_io().build()?.block_on(async {
+/// let listener = kvs_core::env::net::bind(([127, 0, 0, 1], 0).into())?;
+/// assert_ne!(listener.local_addr()?.port(), 0);
+/// # Ok::<(), std::io::Error>(()) })
+/// ```
+///
+/// # Errors
+/// The address is in use or not local.
+pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    // Lets a restarted node bind while its old connections are in TIME_WAIT.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
 /// The operating system's network.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sockets;
@@ -66,7 +91,7 @@ pub struct Sockets;
 #[async_trait]
 impl Network for Sockets {
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
-        Ok(Box::new(TcpListener::bind(address).await?))
+        Ok(Box::new(bind(address)?))
     }
 
     async fn connect(&self, address: SocketAddr) -> io::Result<BoxByteStream> {
@@ -114,5 +139,25 @@ impl Datagrams for UdpSocket {
 
     fn address(&self) -> io::Result<SocketAddr> {
         self.local_addr()
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_burst_of_connections_fits_into_the_accept_queue() {
+        let cap = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
+        let listener = Sockets.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
+        let mut waiting = Vec::new();
+        // Nothing is accepted, so a connection beyond the queue would never complete.
+        for _ in 0..cap.trim().parse::<usize>().unwrap().min(300) {
+            let connect = TcpStream::connect(listener.address().unwrap());
+            let connected = tokio::time::timeout(Duration::from_secs(30), connect).await;
+            waiting.push(connected.expect("the queue is full").unwrap());
+        }
     }
 }

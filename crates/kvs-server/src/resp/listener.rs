@@ -37,7 +37,7 @@ pub(crate) struct Listening {
 /// # Errors
 /// The address can't be listened at.
 pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Result<Listening> {
-    let listener = TcpListener::bind(address).await?;
+    let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     server.share_scripts();
     let task = env::spawn(accept(listener, address, server.clone()));
