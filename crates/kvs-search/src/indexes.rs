@@ -106,6 +106,15 @@ impl Indexes {
         directory.strip_prefix(DIRECTORIES)
     }
 
+    /// Makes `files` read-only while the directory holds the index `name`. For handles that are given to users.
+    #[doc(hidden)]
+    pub fn protect(name: &str, files: Files) -> Files {
+        files.reserved_by(
+            LIST,
+            format!("the search index {name:?}; drop the index to remove its files"),
+        )
+    }
+
     /// Whether there is an index in `files`.
     pub async fn exists(files: &Files) -> Result<bool> {
         Ok(newest(files).await?.is_some())

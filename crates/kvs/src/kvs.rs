@@ -430,7 +430,20 @@ impl Kvs {
     }
 
     /// The files in the directory `dir`.
+    ///
+    /// The directory `search/<name>` is read-only while it holds the search index `<name>`: changes fail with
+    /// [`FileError::Reserved`](crate::FileError::Reserved).
     pub fn files(&self, dir: impl Into<Vec<u8>>) -> Files {
+        let dir = dir.into();
+        #[cfg(feature = "search")]
+        if let Some(index) = crate::search::index_in(&dir) {
+            return kvs_search::Indexes::protect(index, self.index_files(index));
+        }
+        self.unprotected_files(dir)
+    }
+
+    /// [`files`](Self::files) without the protection of search indexes.
+    pub(crate) fn unprotected_files(&self, dir: impl Into<Vec<u8>>) -> Files {
         let chunks: Arc<dyn Dba> = match &self.form {
             Form::Embedded { store, .. } => Arc::new(store.rows(RowKind::Chunk)),
             #[cfg(any(feature = "cluster", feature = "client"))]

@@ -54,6 +54,22 @@ impl Mode {
     }
 }
 
+/// Identifies the content of a file: a replaced file has a new id, and an append changes the size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Revision {
+    pub(super) id: FileId,
+    pub(super) size: u64,
+}
+
+impl Revision {
+    async fn check(self, directory: &Directory, name: &str) -> Result<()> {
+        match directory.file(name).await? {
+            Some(file) if (file.id, file.size) == (self.id, self.size) => Ok(()),
+            _ => Err(FileError::Replaced { name: name.to_owned() }),
+        }
+    }
+}
+
 /// What a directory is asked. New ones come at the end.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Step {
@@ -93,6 +109,17 @@ pub(super) enum Step {
         now_ms: u64,
         dropping: Vec<String>,
     },
+    /// [`Commit`](Self::Commit), if the file is still as `seen`.
+    CommitIfUnchanged {
+        name: String,
+        seen: Revision,
+        mode: Mode,
+        staged: Extent,
+        file: FileId,
+        now_ms: u64,
+    },
+    /// [`Delete`](Self::Delete), if the file is still as `seen`.
+    DeleteIfUnchanged { name: String, seen: Revision },
 }
 
 /// What a directory answers.
@@ -148,7 +175,9 @@ impl DirectoryCommand {
             | Step::AbandonOverdue { .. }
             | Step::Delete { .. }
             | Step::Forget { .. }
-            | Step::CommitIf { .. } => false,
+            | Step::CommitIf { .. }
+            | Step::CommitIfUnchanged { .. }
+            | Step::DeleteIfUnchanged { .. } => false,
         }
     }
 
@@ -161,6 +190,19 @@ impl DirectoryCommand {
 }
 
 impl Step {
+    /// The file that this step writes or deletes, or starts an upload for.
+    pub(super) fn changed_file(&self) -> Option<&str> {
+        match self {
+            Self::Begin { name, .. }
+            | Self::Commit { name, .. }
+            | Self::Delete { name }
+            | Self::CommitIf { name, .. }
+            | Self::CommitIfUnchanged { name, .. }
+            | Self::DeleteIfUnchanged { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
     async fn apply(self, directory: &Directory) -> Result<Found> {
         Ok(match self {
             Self::Begin { name, mode, run, now_ms } => {
@@ -246,6 +288,14 @@ impl Step {
                 }
                 commit(directory, &name, Mode::Replace, Some(staged), file, now_ms).await?
             }
+            Self::CommitIfUnchanged { name, seen, mode, staged, file, now_ms } => {
+                seen.check(directory, &name).await?;
+                commit(directory, &name, mode, Some(staged), file, now_ms).await?
+            }
+            Self::DeleteIfUnchanged { name, seen } => {
+                seen.check(directory, &name).await?;
+                Found::Whether(delete(directory, &name).await?)
+            }
         })
     }
 }
@@ -325,6 +375,7 @@ mod tests {
         let chunk_bytes = NonZeroU32::new(1_024).unwrap();
         let extent = Extent { run: id, bytes: 300, chunk_bytes };
         let staged = Some(extent.clone());
+        let seen = Revision { id, size: 9 };
         let with = |before: &[u8], after: &[u8]| [before, &sevens, after].concat();
         vec![
             (
@@ -353,13 +404,25 @@ mod tests {
                 Step::CommitIf {
                     name: name(),
                     expected: None,
-                    staged: extent,
+                    staged: extent.clone(),
                     file: id,
                     now_ms: 3,
                     dropping: vec!["b".to_owned()],
                 },
                 with(&with(&[13, 1, b'a', 0], &[0xAC, 2, 0x80, 8]), &[3, 1, 1, b'b']),
             ),
+            (
+                Step::CommitIfUnchanged {
+                    name: name(),
+                    seen,
+                    mode: Mode::Append,
+                    staged: extent,
+                    file: id,
+                    now_ms: 3,
+                },
+                with(&with(&with(&[14, 1, b'a'], &[9, 0]), &[0xAC, 2, 0x80, 8]), &[3]),
+            ),
+            (Step::DeleteIfUnchanged { name: name(), seen }, with(&[15, 1, b'a'], &[9])),
         ]
     }
 

@@ -77,12 +77,21 @@ pub enum FileError {
         name: String,
     },
 
-    /// The name has another file than the one that was to be replaced. Nothing changed; final for the id that was
-    /// expected. Who read the file anew may try with the id that it has by then.
-    #[error("{name:?} is not replaced: it was replaced, made or deleted by somebody else")]
+    /// A conditional write found that the file is not the expected one. Nothing changed; read the file again
+    /// before retrying.
+    #[error("{name:?} was created, changed or deleted by another writer; nothing was changed")]
     Replaced {
         /// The file.
         name: String,
+    },
+
+    /// The directory holds the files of a search index, which only the index may change. Nothing changed; final.
+    #[error("{name:?} can't be changed: this directory is reserved for {owner}")]
+    Reserved {
+        /// The file.
+        name: String,
+        /// What the directory belongs to.
+        owner: String,
     },
 
     /// The store failed before an upload was complete. The file is as it was; whether to retry is as

@@ -91,11 +91,13 @@ mod access;
 mod chunks;
 mod cleanup;
 mod command;
+mod conditional;
 mod directory;
 mod draft;
 mod error;
 mod open;
 mod orphans;
+mod reserved;
 mod rows;
 pub mod source;
 #[cfg(test)]

@@ -98,7 +98,7 @@ impl Kvs {
     /// # Errors
     /// [`SearchError::OtherFields`] if the index has other fields.
     pub async fn index<T>(&self, name: &str, fields: &Fields) -> Result<Index<T>> {
-        let files = self.files(Indexes::directory(name));
+        let files = self.index_files(name);
         Ok(self.indexes.open(name, files, Some(fields)).await?)
     }
 
@@ -136,7 +136,7 @@ impl Kvs {
         fields: &Fields,
         table: &str,
     ) -> Result<Index<T>> {
-        let files = self.files(Indexes::directory(name));
+        let files = self.index_files(name);
         let index = self.indexes.open_following(name, files, fields, table).await?;
         // Whoever asks first brings in what there is.
         index.len().await?;
@@ -175,17 +175,23 @@ impl Kvs {
         name: &str,
         schema: &HashSchema,
     ) -> Result<Index<serde_json::Value>> {
-        let files = self.files(Indexes::directory(name));
+        let files = self.index_files(name);
         let index = self.indexes.open_hashes(name, files, schema).await?;
         // Whoever asks first brings in what there is.
         index.len().await?;
         Ok(index)
     }
 
+    /// The files of the index `name`. Unlike [`files`](Self::files), this handle can change them.
+    #[doc(hidden)]
+    pub fn index_files(&self, name: &str) -> Files {
+        self.unprotected_files(Indexes::directory(name))
+    }
+
     /// Does what a client asks of the full-text index `name`, by [`search::Request`](Request).
     #[doc(hidden)]
     pub async fn answer_search(&self, name: &str, request: Request) -> Answer {
-        let files = self.files(Indexes::directory(name));
+        let files = self.index_files(name);
         self.indexes.carry_out(name, files, request).await
     }
 
@@ -194,7 +200,7 @@ impl Kvs {
     /// # Errors
     /// [`SearchError::NoIndex`] if there is none.
     pub async fn existing_index<T>(&self, name: &str) -> Result<Index<T>> {
-        let files = self.files(Indexes::directory(name));
+        let files = self.index_files(name);
         Ok(self.indexes.open(name, files, None).await?)
     }
 
@@ -211,12 +217,12 @@ impl Kvs {
     /// # Ok::<(), kvs::Error>(()) }).unwrap();
     /// ```
     pub async fn indexes(&self) -> Result<Vec<String>> {
-        names(self.entities(), |directory| self.files(directory)).await
+        names(self.entities(), |directory| self.unprotected_files(directory)).await
     }
 
     /// Removes the full-text index `name`, and tells whether there was one.
     pub async fn remove_index(&self, name: &str) -> Result<bool> {
-        let files = self.files(Indexes::directory(name));
+        let files = self.index_files(name);
         Ok(self.indexes.remove(name, &files).await?)
     }
 }

@@ -1,6 +1,7 @@
 //! Files, seen from outside, and what they leave in the store.
 
 mod basics;
+mod conditional;
 mod crash;
 mod model;
 mod overtaken;

@@ -44,3 +44,36 @@ async fn files_are_stored_and_read_in_parts() {
         assert!(error.contains(expected), "{request:?}: {error}");
     }
 }
+
+#[cfg(feature = "search")]
+#[tokio::test]
+async fn the_files_of_an_index_are_read_only() {
+    let listening = start(server(None)).await;
+    let mut redis = client(&format!("redis://{}/", listening.address())).await.unwrap();
+    let mut ask = async |request: &str| {
+        let words: Vec<_> = request.split(' ').collect();
+        cmd(words[0]).arg(&words[1..]).query_async::<Value>(&mut redis).await
+    };
+    ask("FT.CREATE i SCHEMA t TEXT").await.unwrap();
+    for request in [
+        "FILE.DEL search/i list",
+        "FILE.PUT search/i list x",
+        "FILE.PUT search/i other x",
+        "FILE.APPEND search/i list x",
+        "FILE.COPY search/i list copy",
+        // This would look like a damaged index.
+        "FILE.PUT search/new list x",
+    ] {
+        let error = ask(request).await.unwrap_err().to_string();
+        assert!(error.contains("is reserved for the search index"), "{request}: {error}");
+    }
+    for request in ["DEL search/i", "SET search/i x", "RENAME search/i other"] {
+        assert!(ask(request).await.is_err(), "{request}");
+    }
+    assert_ne!(ask("FILE.STAT search/i list").await.unwrap(), Value::Nil);
+    // A directory that holds no index is an ordinary one.
+    assert_eq!(ask("FILE.PUT search/results today x").await.unwrap(), Value::Int(1));
+    assert_eq!(ask("FILE.DEL search/results today").await.unwrap(), Value::Int(1));
+    ask("FLUSHALL").await.unwrap();
+    assert_eq!(ask("FILE.STAT search/i list").await.unwrap(), Value::Nil);
+}

@@ -137,7 +137,7 @@ async fn an_index_can_be_made_that_others_have_just_dropped() {
     raw.says(create, "+OK\r\n").await;
     raw.says("FT.SEARCH i *\r\n", "*1\r\n:0\r\n").await;
     // This process has a copy still.
-    assert!(kvs.files("search/i").delete("list").await.unwrap());
+    assert!(kvs.index_files("i").delete("list").await.unwrap());
     raw.says(create, "+OK\r\n").await;
     raw.says(create, "-Index already exists\r\n").await;
 }
