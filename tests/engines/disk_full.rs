@@ -145,6 +145,21 @@ fn open(engine: Engine, folder: &Path) -> (Store, Rows) {
     (store, rows)
 }
 
+/// Monitoring compares `free` with `reserve`, and a large write is refused before `free` falls below what the engine needs.
+#[tokio::test]
+async fn the_reported_reserve_includes_a_refused_write() {
+    let Some(disk) = Disk::mount(32) else { return };
+    let (store, rows) = open(Engine::Fjall, &disk.store());
+    let is_full = || store.disk_room().is_some_and(|room| room.free < room.reserve);
+    assert!(!is_full());
+    let error = rows.put(&key(0), vec![7; 15 << 20]).await.unwrap_err();
+    assert!(matches!(error, DbaError::DiskFull { .. }), "{error}");
+    rows.put(&key(0), vec![7]).await.unwrap();
+    assert!(is_full());
+    disk.grow(128);
+    assert!(!is_full());
+}
+
 async fn is_refused_and_then_goes_on(engine: Engine) {
     let Some(disk) = Disk::mount(32) else { return };
     let folder = disk.store();

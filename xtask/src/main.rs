@@ -31,7 +31,7 @@ mod check_model;
 mod ci;
 mod cluster;
 mod demo;
-mod first_release;
+mod releases;
 mod setup;
 mod sh;
 mod sim;

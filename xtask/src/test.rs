@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::process::Command;
 
 use crate::cargo::{Metadata, cargo};
-use crate::first_release;
+use crate::releases::{self, RELEASES};
 use crate::setup::{self, libraries};
 use crate::sh::{self, Error, Result};
 
@@ -33,9 +33,11 @@ pub(crate) fn run(args: &[OsString]) -> Result {
         Err(Error::Exit(_)) => Some("see above".to_owned()),
     };
     let is_given = |word: &str| args.iter().any(|arg| arg == word);
-    // Only the tests of the server need it, and it takes long to build.
+    // Only the tests of the server need them, and they take long to build.
     if is_given(THOROUGH) && (is_given("kvs-server") || !is_given("-p")) {
-        test.env(first_release::PROGRAM, first_release::ready(&metadata)?);
+        for (commit, variable) in RELEASES {
+            test.env(variable, releases::ready(&metadata, commit)?);
+        }
     }
     sh::run(test.args(for_cargo(args)))?;
     if args.iter().all(|arg| arg == THOROUGH) {

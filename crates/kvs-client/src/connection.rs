@@ -346,6 +346,14 @@ impl Connection {
         self.write(&cmd("RING.CANCEL")).await
     }
 
+    /// Raises the feature level of the ring to the latest one that the server supports.
+    ///
+    /// # Errors
+    /// See [`ClientError`]. The server refuses while a member is down or runs an older release.
+    pub async fn upgrade_ring(&self) -> Result<()> {
+        self.write(&cmd("RING.UPGRADE")).await
+    }
+
     /// The server's time, in milliseconds since 1970.
     ///
     /// # Errors

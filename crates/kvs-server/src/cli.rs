@@ -211,6 +211,8 @@ impl Command {
             #[cfg(feature = "server")]
             Self::Ring(RingCommand::Cancel) => "ring cancel",
             #[cfg(feature = "server")]
+            Self::Ring(RingCommand::Upgrade) => "ring upgrade",
+            #[cfg(feature = "server")]
             Self::Ring(RingCommand::RecoverVoters { .. }) => "ring recover-voters",
             #[cfg(feature = "server")]
             Self::Serve(_) => "serve",

@@ -25,6 +25,9 @@ pub(crate) struct RingStatus {
     /// The version of the layout, which grows with each change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) layout_version: Option<u64>,
+    /// The feature level of the ring.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) level: Option<u16>,
     /// How many replicas there are of each key, and how many of them have to answer.
     pub(crate) quorum: QuorumStatus,
     /// What the ring can do now.
@@ -205,6 +208,12 @@ pub(crate) struct MemberStatus {
     /// How many writes the node that answers keeps for it until it is back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) hints: Option<u64>,
+    /// The version of its release, if it is up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) version: Option<String>,
+    /// The highest feature level that its release supports, if it is up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) level: Option<u16>,
 }
 
 /// How a member does, in the opinion of the node that answers.

@@ -22,7 +22,8 @@ pub struct DiskRoom {
     pub total: u64,
     /// What is free on it.
     pub free: u64,
-    /// What the store leaves free so that it can go on working: writes are refused below that.
+    /// The free space below which writes are refused: what the engine needs to keep working, plus the size of the largest
+    /// refused write for as long as that write would still be refused.
     pub reserve: u64,
 }
 
@@ -33,13 +34,15 @@ pub(super) struct DiskReserve {
     unchecked: AtomicU64,
     /// What the engine needed to merge when it was last asked.
     working_bytes: AtomicU64,
+    /// The space above the reserve that the largest refused write needed.
+    refused_bytes: AtomicU64,
 }
 
 impl DiskReserve {
     pub(super) fn new(folder: Option<&Path>) -> Self {
         let unchecked = AtomicU64::new(CHECK_EVERY_BYTES);
-        let working_bytes = AtomicU64::new(0);
-        Self { folder: folder.map(Path::to_owned), unchecked, working_bytes }
+        let (working_bytes, refused_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
+        Self { folder: folder.map(Path::to_owned), unchecked, working_bytes, refused_bytes }
     }
 
     /// The data folder, if there is one.
@@ -51,6 +54,10 @@ impl DiskReserve {
     pub(super) fn room(&self) -> Option<DiskRoom> {
         let space = Space::of(self.folder.as_ref()?)?;
         let reserve = space.reserve(self.working_bytes.load(Ordering::Relaxed));
+        if space.free >= reserve + self.refused_bytes.load(Ordering::Relaxed) {
+            self.refused_bytes.store(0, Ordering::Relaxed);
+        }
+        let reserve = reserve + self.refused_bytes.load(Ordering::Relaxed);
         Some(DiskRoom { total: space.total, free: space.free, reserve })
     }
 
@@ -90,6 +97,7 @@ impl DiskReserve {
         let Some(space) = Space::of(path) else { return Ok(false) };
         let reserve = reserve(space);
         if space.free < reserve + 2 * bytes {
+            self.refused_bytes.fetch_max(2 * bytes, Ordering::Relaxed);
             return Err(DbaError::DiskFull { path: path.clone(), free: space.free, reserve });
         }
         Ok(true)

@@ -8,7 +8,7 @@ use super::Consensus;
 use super::config::{RaftId, Snapshot, Vote};
 use super::format;
 use super::machine::State;
-use super::wire::{Answer, Body, Refusal, Request, SnapshotMessage};
+use super::wire::{Answer, Body, Refusal, Request, SnapshotMessage, Update};
 use crate::identity::NodeId;
 
 impl Consensus {
@@ -44,7 +44,14 @@ impl Consensus {
                 check_sender(from, &message.vote)?;
                 self.install(*message).await?
             }
-            Body::Propose(message) => Answer::Propose(self.proposer.serve(message).await),
+            Body::Propose(message) => {
+                let update = Update::Change(&message.change);
+                Answer::Propose(self.proposer.serve(update, &message).await)
+            }
+            Body::Upgrade(message) => {
+                let update = Update::Upgrade(&message.change);
+                Answer::Propose(self.proposer.serve(update, &message).await)
+            }
             Body::Layout => {
                 Answer::Layout(self.published.layout().map(|layout| Box::new((*layout).clone())))
             }

@@ -71,7 +71,7 @@ use self::runtime::SeamRuntime;
 use self::steward::Steward;
 use self::wire::{Answer, Body, Proposed};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout};
+use crate::layout::{Change, Layout, Level};
 
 pub use config::ConsensusConfig;
 pub(crate) use disk::{Disk, PATIENCE};
@@ -189,10 +189,28 @@ impl Consensus {
         change: &Change,
         deadline: Duration,
     ) -> Result<Arc<Layout>, ProposeError> {
+        self.update(wire::Update::Change(change), deadline).await
+    }
+
+    /// Raises the feature level to the latest one, which all members of version `of` of the layout support.
+    pub(crate) async fn upgrade(
+        &self,
+        of: u64,
+        deadline: Duration,
+    ) -> Result<Arc<Layout>, ProposeError> {
+        let upgrade = wire::Upgrade { of, level: Level::LATEST };
+        self.update(wire::Update::Upgrade(&upgrade), deadline).await
+    }
+
+    async fn update(
+        &self,
+        update: wire::Update<'_>,
+        deadline: Duration,
+    ) -> Result<Arc<Layout>, ProposeError> {
         if let Some(reason) = self.status().stopped {
             return Err(ProposeError::Stopped(reason));
         }
-        outcome(self.proposer.propose(change, deadline).await)
+        outcome(self.proposer.propose(update, deadline).await)
     }
 
     /// Whether a change of the layout waits until data has moved for another one; known to the leader.

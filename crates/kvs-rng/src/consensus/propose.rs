@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::config::{Decision, Proposal, Raft};
 use super::network::Caller;
 use super::published::Published;
-use super::wire::{Answer, Body, ProposeMessage, Proposed};
+use super::wire::{Answer, ProposeMessage, Proposed, Update};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, LayoutError};
 
@@ -99,14 +99,14 @@ impl Proposer {
     }
 
     /// Makes a change, wherever the leader is, within `deadline`.
-    pub(crate) async fn propose(&self, change: &Change, deadline: Duration) -> Proposed {
+    pub(crate) async fn propose(&self, update: Update<'_>, deadline: Duration) -> Proposed {
         let until = Instant::now() + deadline.min(DEADLINE_MAX);
         for attempt in 0.. {
             let left = until.saturating_duration_since(Instant::now());
-            let mut proposed = self.attempt(change, left, true).await;
+            let mut proposed = self.attempt(update, left, true).await;
             if let (Proposed::NoLeader, Some(helper)) = (&proposed, self.helper(attempt)) {
                 let left = until.saturating_duration_since(Instant::now());
-                proposed = self.pass_on(change, left, helper, true).await;
+                proposed = self.pass_on(update, left, helper, true).await;
             }
             let left = until.saturating_duration_since(Instant::now());
             match proposed {
@@ -159,12 +159,16 @@ impl Proposer {
     }
 
     /// Serves another node's proposal.
-    pub(crate) async fn serve(&self, message: ProposeMessage) -> Proposed {
+    pub(crate) async fn serve<T>(
+        &self,
+        update: Update<'_>,
+        message: &ProposeMessage<T>,
+    ) -> Proposed {
         let deadline = Duration::from_millis(message.deadline_ms).min(DEADLINE_MAX);
-        self.attempt(&message.change, deadline, message.pass_on).await
+        self.attempt(update, deadline, message.pass_on).await
     }
 
-    async fn attempt(&self, change: &Change, deadline: Duration, pass_on: bool) -> Proposed {
+    async fn attempt(&self, update: Update<'_>, deadline: Duration, pass_on: bool) -> Proposed {
         let Ok(_room) = self.room.try_acquire() else { return Proposed::Busy };
         let (leader, address) = {
             let metrics = self.raft.metrics();
@@ -174,7 +178,7 @@ impl Proposer {
             (leader.0, peer.map(|peer| peer.address))
         };
         if leader == self.id {
-            return self.lead(change, deadline).await;
+            return self.lead(update, deadline).await;
         }
         let layout = self.published.layout();
         let member = layout.as_ref().and_then(|layout| layout.member(leader));
@@ -184,18 +188,18 @@ impl Proposer {
         if !pass_on {
             return Proposed::NoLeader;
         }
-        self.pass_on(change, deadline, (leader, address), false).await
+        self.pass_on(update, deadline, (leader, address), false).await
     }
 
     /// Lets another node make a change, or pass it on again.
     async fn pass_on(
         &self,
-        change: &Change,
+        update: Update<'_>,
         deadline: Duration,
         (node, address): (NodeId, SocketAddr),
         again: bool,
     ) -> Proposed {
-        let message = Body::Propose(ProposeMessage::new(change, deadline, again));
+        let message = update.request(deadline, again);
         match self.caller.call(Some(node), address, message, deadline).await {
             Ok(Answer::Propose(proposed)) => proposed,
             Err(error) if error.not_served() => Proposed::NoLeader,
@@ -205,9 +209,9 @@ impl Proposer {
     }
 
     /// Makes a change as the leader.
-    async fn lead(&self, change: &Change, deadline: Duration) -> Proposed {
+    async fn lead(&self, update: Update<'_>, deadline: Duration) -> Proposed {
         let submitted = AtomicBool::new(false);
-        match timeout(deadline, self.decide(change, &submitted)).await {
+        match timeout(deadline, self.decide(update, &submitted)).await {
             Ok(proposed) => proposed,
             Err(_) if submitted.load(Ordering::SeqCst) => {
                 Proposed::Unknown("a majority of the voters did not answer in time".to_owned())
@@ -216,7 +220,7 @@ impl Proposer {
         }
     }
 
-    async fn decide(&self, change: &Change, submitted: &AtomicBool) -> Proposed {
+    async fn decide(&self, update: Update<'_>, submitted: &AtomicBool) -> Proposed {
         let _turn = self.turn.lock().await;
         loop {
             match self.raft.ensure_linearizable().await {
@@ -234,39 +238,20 @@ impl Proposer {
                 let reason = "there is no layout to change yet".to_owned();
                 return Proposed::Refused { reason, layout: None };
             };
-            let refused = |reason| {
-                let layout = Some(Box::new((*layout).clone()));
-                Proposed::Refused { reason, layout }
+            let (next, has_waited) = match update {
+                Update::Change(change) => match self.changed(&layout, change).await {
+                    Ok(changed) => changed,
+                    Err(answer) => return answer,
+                },
+                Update::Upgrade(upgrade) => match layout.upgraded(upgrade.of, upgrade.level) {
+                    Ok(next) => (next, false),
+                    Err(error) => return refused(&layout, error),
+                },
             };
-            if self.is_of_saver(&layout, change) {
-                return Proposed::Applied(Box::new((*layout).clone()));
-            }
-            // What makes no sense is not asked about.
-            let at_once = match layout.apply(change) {
-                Err(error) if error != LayoutError::Moving => return refused(error.to_string()),
-                at_once => at_once,
-            };
-            let moves = self.admission.admit_moving(&layout, change).await;
-            let has_waited = moves == Ok(true);
-            let next = match moves {
-                Ok(false) => at_once,
-                Ok(true) => layout.apply_in_stages(change),
-                Err(Denial::Refused(reason)) => return refused(reason),
-                Err(Denial::NotNow(reason)) => return Proposed::NotNow(reason),
-            };
-            let next = match next {
-                Ok(next) => Box::new(next),
-                Err(error) if error.is_passing() => {
-                    if error == LayoutError::Joint {
-                        self.waits(Some(Instant::now()));
-                    }
-                    return Proposed::NotNow(error.to_string());
-                }
-                Err(error) => return refused(error.to_string()),
-            };
+            let next = Box::new(next);
             // What nobody could read would stop the consensus of all.
             if let Err(error) = Layout::decode(&next.encode()) {
-                return refused(error.to_string());
+                return refused(&layout, error);
             }
             let proposal = Proposal { base: Some(layout.version()), next: next.clone() };
             submitted.store(true, Ordering::SeqCst);
@@ -285,4 +270,35 @@ impl Proposer {
             }
         }
     }
+
+    /// The layout after `change`, and whether data moves for it; or the answer, if there is nothing to vote on.
+    async fn changed(&self, layout: &Layout, change: &Change) -> Result<(Layout, bool), Proposed> {
+        if self.is_of_saver(layout, change) {
+            return Err(Proposed::Applied(Box::new(layout.clone())));
+        }
+        // An invalid change is refused before any member is asked about it.
+        let at_once = match layout.apply(change) {
+            Err(error) if error != LayoutError::Moving => return Err(refused(layout, error)),
+            at_once => at_once,
+        };
+        let moves = match self.admission.admit_moving(layout, change).await {
+            Ok(moves) => moves,
+            Err(Denial::Refused(reason)) => return Err(refused(layout, reason)),
+            Err(Denial::NotNow(reason)) => return Err(Proposed::NotNow(reason)),
+        };
+        match if moves { layout.apply_in_stages(change) } else { at_once } {
+            Ok(next) => Ok((next, moves)),
+            Err(error) if error.is_passing() => {
+                if error == LayoutError::Joint {
+                    self.waits(Some(Instant::now()));
+                }
+                Err(Proposed::NotNow(error.to_string()))
+            }
+            Err(error) => Err(refused(layout, error)),
+        }
+    }
+}
+
+fn refused(layout: &Layout, reason: impl ToString) -> Proposed {
+    Proposed::Refused { reason: reason.to_string(), layout: Some(Box::new(layout.clone())) }
 }

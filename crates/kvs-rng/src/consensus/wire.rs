@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::{RaftId, SnapshotMeta, Types, Vote};
 use crate::identity::ClusterId;
-use crate::layout::{Change, Layout};
+use crate::layout::{Change, Layout, Level};
 
 /// A request, and the cluster its sender is of, if of any yet.
 #[derive(Debug, Serialize, Deserialize)]
@@ -29,6 +29,34 @@ pub(crate) enum Body {
     Propose(ProposeMessage),
     /// The newest layout, please.
     Layout,
+    /// A higher feature level to propose. Only sent when every member has confirmed that it supports the level.
+    Upgrade(ProposeMessage<Upgrade>),
+}
+
+/// Raises the feature level, provided that the layout still has version `of`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Upgrade {
+    pub(crate) of: u64,
+    pub(crate) level: Level,
+}
+
+/// What a node asks the leader to do with the layout.
+#[derive(Clone, Copy)]
+pub(crate) enum Update<'a> {
+    Change(&'a Change),
+    Upgrade(&'a Upgrade),
+}
+
+impl Update<'_> {
+    /// The request of a sender that waits for `deadline`.
+    pub(crate) fn request(self, deadline: Duration, pass_on: bool) -> Body {
+        match self {
+            Self::Change(change) => Body::Propose(ProposeMessage::new(change, deadline, pass_on)),
+            Self::Upgrade(upgrade) => {
+                Body::Upgrade(ProposeMessage::new(upgrade, deadline, pass_on))
+            }
+        }
+    }
 }
 
 /// A snapshot on its way.
@@ -43,8 +71,8 @@ pub(crate) struct SnapshotMessage {
 
 /// A change on its way to the leader.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct ProposeMessage {
-    pub(crate) change: Box<Change>,
+pub(crate) struct ProposeMessage<T = Change> {
+    pub(crate) change: Box<T>,
     /// How long the receiver may take.
     pub(crate) deadline_ms: u64,
     /// Whether the receiver may pass it on. A change is passed on once, so it can't go in circles.
@@ -55,9 +83,9 @@ pub(crate) struct ProposeMessage {
 /// there is little time.
 const ANSWER_TIME: Duration = Duration::from_millis(500);
 
-impl ProposeMessage {
+impl<T: Clone> ProposeMessage<T> {
     /// A change for a sender that waits for `deadline`.
-    pub(crate) fn new(change: &Change, deadline: Duration, pass_on: bool) -> Self {
+    pub(crate) fn new(change: &T, deadline: Duration, pass_on: bool) -> Self {
         let deadline = deadline - ANSWER_TIME.min(deadline / 4);
         let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
         Self { change: Box::new(change.clone()), deadline_ms, pass_on }
@@ -73,7 +101,7 @@ pub(crate) enum Answer {
     Vote(VoteResponse<RaftId>),
     /// To [`Body::Snapshot`]: the highest vote the receiver knows.
     Snapshot(Vote),
-    /// To [`Body::Propose`].
+    /// To [`Body::Propose`] and [`Body::Upgrade`].
     Propose(Proposed),
     /// To [`Body::Layout`].
     Layout(Option<Box<Layout>>),

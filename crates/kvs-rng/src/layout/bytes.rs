@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::moving::{Moving, Stage};
-use super::{Collection, Layout, LayoutError, Member, Quorum, Saver, Table};
+use super::{Collection, Layout, LayoutError, Level, Member, Quorum, Saver, Table};
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
 
@@ -23,11 +23,13 @@ const HAS_MOVED: u32 = 1 << 16;
 const HAS_COLLECTED: u32 = 1 << 17;
 /// The same, if writing was ever stopped.
 const HAS_STOPPED: u32 = 1 << 18;
+/// The same, if the feature level is above the base level.
+const HAS_LEVEL: u32 = 1 << 19;
 /// The fields of a layout that has all of them, and those that are always there.
-const FIELDS: usize = 11;
+const FIELDS: usize = 12;
 const FIELDS_MIN: usize = 8;
 
-/// The first version of the bytes, frozen: the last three fields are there only if the virtual nodes say so.
+/// The first version of the bytes, frozen: the last four fields are there only if the virtual nodes say so.
 pub(super) struct LayoutV1 {
     cluster: ClusterId,
     name: String,
@@ -41,6 +43,7 @@ pub(super) struct LayoutV1 {
     moves: Option<MovesV1>,
     collects: Option<CollectsV1>,
     stops: Option<StopsV1>,
+    level: Option<Level>,
 }
 
 /// When writing stopped, and for whom.
@@ -80,6 +83,7 @@ impl Serialize for LayoutV1 {
             (self.moves.is_some(), HAS_MOVED),
             (self.collects.is_some(), HAS_COLLECTED),
             (self.stops.is_some(), HAS_STOPPED),
+            (self.level.is_some(), HAS_LEVEL),
         ];
         let flags = flags.into_iter().filter_map(|(is, flag)| is.then_some(flag));
         let count = FIELDS_MIN + flags.clone().count();
@@ -101,6 +105,9 @@ impl Serialize for LayoutV1 {
         }
         if let Some(stops) = &self.stops {
             fields.serialize_element(stops)?;
+        }
+        if let Some(level) = &self.level {
+            fields.serialize_element(level)?;
         }
         fields.end()
     }
@@ -139,7 +146,9 @@ impl<'de> Visitor<'de> for Fields {
         let collects = if has_collected { Some(next(&mut fields)?) } else { None };
         let has_stopped = virtual_nodes & HAS_STOPPED != 0;
         let stops = if has_stopped { Some(next(&mut fields)?) } else { None };
-        let virtual_nodes = virtual_nodes & !HAS_MOVED & !HAS_COLLECTED & !HAS_STOPPED;
+        let has_level = virtual_nodes & HAS_LEVEL != 0;
+        let level = if has_level { Some(next(&mut fields)?) } else { None };
+        let virtual_nodes = virtual_nodes & !(HAS_MOVED | HAS_COLLECTED | HAS_STOPPED | HAS_LEVEL);
         Ok(LayoutV1 {
             cluster,
             name,
@@ -152,6 +161,7 @@ impl<'de> Visitor<'de> for Fields {
             moves,
             collects,
             stops,
+            level,
         })
     }
 }
@@ -217,6 +227,7 @@ impl From<Layout> for LayoutV1 {
             moves,
             collects,
             stops,
+            level: (layout.level > Level::BASE).then_some(layout.level),
         }
     }
 }
@@ -237,10 +248,14 @@ impl TryFrom<LayoutV1> for Layout {
             moves,
             collects,
             stops,
+            level,
         } = bytes;
         let refused = |detail: &str| LayoutError::Decode { detail: detail.to_owned() };
         if !members.is_sorted_by(|a, b| a.id < b.id) {
             return Err(refused("its members are out of order"));
+        }
+        if level == Some(Level::BASE) {
+            return Err(refused("it names the base level, which is never written"));
         }
         let members = members.into_iter().map(|member| (member.id, member)).collect();
         let buckets = hashing.buckets() as usize;
@@ -280,6 +295,7 @@ impl TryFrom<LayoutV1> for Layout {
             collection,
             stopped,
             saver,
+            level: level.unwrap_or(Level::BASE),
         };
         layout.check()?;
         let fits = |table: &Table| {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use thiserror::Error;
 
 use super::quorum::QuorumError;
-use super::{MEMBERS_MAX, NAME_LEN_MAX, VIRTUAL_NODES_MAX};
+use super::{Level, MEMBERS_MAX, NAME_LEN_MAX, VIRTUAL_NODES_MAX};
 use crate::hash::{Bucket, HashingError};
 use crate::identity::NodeId;
 
@@ -165,6 +165,16 @@ pub enum LayoutError {
     VirtualNodes {
         /// What was given.
         virtual_nodes: u32,
+    },
+
+    /// This release doesn't support the feature level.
+    #[error(
+        "the ring is at feature level {level}, and this release only supports levels up to {}: run a newer release",
+        Level::LATEST
+    )]
+    Level {
+        /// The level of the ring.
+        level: Level,
     },
 
     /// The hashing can't be.

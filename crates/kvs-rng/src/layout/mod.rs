@@ -33,6 +33,7 @@ mod collection;
 mod error;
 pub mod figures;
 mod forecast;
+mod level;
 mod member;
 mod moving;
 mod needed;
@@ -57,6 +58,7 @@ pub use change::Change;
 pub use collection::Collection;
 pub use error::LayoutError;
 pub use forecast::{Forecast, Prospect};
+pub use level::Level;
 pub use member::{Member, NAME_LEN_MAX, WEIGHT_DEFAULT, WEIGHT_MAX};
 pub use moving::{Progress, ReplicaSet, Stage};
 pub use needed::Needed;
@@ -96,6 +98,7 @@ pub struct Layout {
     /// The version with which writing stopped last; 0 if it never did.
     stopped: u64,
     saver: Option<Arc<Saver>>,
+    level: Level,
 }
 
 /// What a node holds.
@@ -108,7 +111,7 @@ pub struct Share {
 }
 
 impl Layout {
-    /// The first layout of a new cluster, version 1, with one member.
+    /// The first layout of a new cluster, version 1, with one member and at the latest [`Level`].
     ///
     /// `hashing` and `virtual_nodes` (1 to 1024) are fixed for the cluster's life. Whether a weak
     /// quorum is wanted is for the caller to ask ([`Quorum::check`]).
@@ -139,6 +142,7 @@ impl Layout {
             collection: None,
             stopped: 0,
             saver: None,
+            level: Level::LATEST,
         };
         layout.check()?;
         Ok(layout)
@@ -194,8 +198,19 @@ impl Layout {
         usize::from(self.quorum.n).min(self.members.len().saturating_sub(self.leaving().count()))
     }
 
-    /// What those who run the ring have to know, if there is something wrong with how it is set up.
+    /// How many replicas each key lacks because the ring has fewer members than N.
+    pub fn replicas_missing(&self) -> usize {
+        usize::from(self.quorum.n) - self.copies()
+    }
+
+    /// A warning for operators, if the ring is set up in a way that risks data or availability.
     pub fn warning(&self) -> Option<&'static str> {
+        if self.replicas_missing() > 0 {
+            return Some(
+                "the ring has fewer members than N, so every key has too few replicas and the next failure may stop \
+                 writes: add a node, or lower N with `kvs ring quorum`",
+            );
+        }
         let is_alone = self.quorum.n == 1 && self.members.len() > 1;
         is_alone.then_some(
             "N is 1: each record is on one node only, and lost with its disk; \
@@ -226,6 +241,9 @@ impl Layout {
     fn check(&self) -> Result<(), LayoutError> {
         if self.name.is_empty() || self.name.len() > NAME_LEN_MAX {
             return Err(LayoutError::ClusterName);
+        }
+        if !(Level::BASE..=Level::LATEST).contains(&self.level) {
+            return Err(LayoutError::Level { level: self.level });
         }
         let virtual_nodes = self.virtual_nodes;
         if !(1..=VIRTUAL_NODES_MAX).contains(&virtual_nodes) {

@@ -23,7 +23,7 @@ use super::methods::{self, faults};
 use super::service::Inbox;
 use crate::consensus::{Admission, Denial};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Member};
+use crate::layout::{Change, Layout, Level, Member};
 use crate::transport::handshake::{Cause, HandshakeError};
 use crate::transport::{CallError, Channel, ConnectError};
 
@@ -180,7 +180,7 @@ impl Gate {
             return Ok(false);
         }
         check_serves(layout, change)?;
-        if !layout.has_moved() {
+        if layout.level() == Level::BASE && !layout.has_moved() {
             self.check_releases(layout, change).await?;
         }
         Ok(true)

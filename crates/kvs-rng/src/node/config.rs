@@ -12,7 +12,7 @@ use super::collector::CollectionPace;
 use crate::consensus::{self, ConsensusConfig};
 use crate::coordinator::TRANSFER_RATE;
 use crate::hash::Hashing;
-use crate::layout::{Quorum, VIRTUAL_NODES_DEFAULT, WEIGHT_DEFAULT};
+use crate::layout::{Level, Quorum, VIRTUAL_NODES_DEFAULT, WEIGHT_DEFAULT};
 use crate::log::core::Limits;
 use crate::membership::{GossipKey, Timing};
 use crate::transport::Security;
@@ -57,6 +57,9 @@ pub struct NodeConfig {
     pub hashing: Option<Hashing>,
     /// Places of each node on the ring; *when founding*, default 128.
     pub virtual_nodes: Option<u32>,
+    /// The feature level of a ring that this node founds; ignored otherwise. Default [`Level::LATEST`]. Only at
+    /// [`Level::BASE`] can nodes of older releases join.
+    pub level: Level,
     /// The zone the node is in; replicas are spread over zones. Default none.
     pub zone: String,
     /// Its share of the data, compared with that of others. Default 100.
@@ -123,6 +126,7 @@ impl NodeConfig {
             allow_weak_quorum: false,
             hashing: None,
             virtual_nodes: None,
+            level: Level::LATEST,
             zone: String::new(),
             weight: WEIGHT_DEFAULT,
             resolver: Arc::new(LastWriteWins),

@@ -9,7 +9,7 @@ use super::layouts::Published;
 use super::peer_incarnations::PeerIncarnations;
 use crate::holder::Holders;
 use crate::identity::NodeId;
-use crate::layout::Layout;
+use crate::layout::{Layout, Level};
 use crate::membership::{Advert, Membership};
 use crate::peers::Layouts;
 use crate::transport::Transport;
@@ -17,8 +17,10 @@ use crate::transport::Transport;
 /// How often the parts are looked at.
 const PERIOD: Duration = Duration::from_millis(200);
 
-/// The first protocol version of nodes that can read a layout whose names have groups, one whose data has moved, one
-/// whose deleted records were collected, and one under which writing was stopped.
+/// The first protocol version that supports [`Level::V2`].
+const PROTOCOL_OF_LEVEL_2: u16 = 6;
+/// At the base level the layout's contents decide. These are the first protocol versions that can read a layout with groups,
+/// after a rebalance, after garbage collection, and after a write pause.
 const PROTOCOL_OF_GROUPS: u16 = 2;
 const PROTOCOL_OF_MOVES: u16 = 3;
 const PROTOCOL_OF_COLLECTIONS: u16 = 4;
@@ -26,6 +28,9 @@ const PROTOCOL_OF_STOPS: u16 = 5;
 
 /// The lowest protocol version that a node of this layout has to speak.
 pub(super) fn protocol_of(layout: &Layout) -> u16 {
+    if layout.level() >= Level::V2 {
+        return PROTOCOL_OF_LEVEL_2;
+    }
     if layout.has_stopped() {
         return PROTOCOL_OF_STOPS;
     }
@@ -70,7 +75,7 @@ pub(super) async fn keep(
             }
             let others = layout.members().values().filter(|member| member.id != node);
             membership.add_seeds(others.map(|member| member.address).collect());
-            tracing::info!(%node, version = layout.version(), members = layout.members().len(), "layout");
+            tracing::info!(%node, version = layout.version(), members = layout.members().len(), level = %layout.level(), "layout");
             if let Some(warning) = layout.warning() {
                 tracing::warn!(%node, "{warning}");
             }

@@ -27,6 +27,9 @@ pub(super) const WHOLE: u16 = 6;
 /// Which layout the node goes by, once what was written under earlier ones has ended if nothing is written any more.
 pub(super) const STOPPED: u16 = 7;
 
+/// Which release the node runs, and the highest feature level that it supports.
+pub(super) const RELEASE: u16 = 8;
+
 /// Faults, as the answers of [`Service`](super::service::Service) carry them.
 pub(super) mod faults {
     /// The node is starting or ending. It may be asked again.

@@ -60,6 +60,7 @@ mod service;
 mod start;
 mod status;
 mod stopped;
+mod upgrade;
 mod witness;
 
 use std::net::SocketAddr;
@@ -89,6 +90,7 @@ pub use health::Unready;
 pub use methods::COLLECTION;
 pub use status::{MemberStatus, RingState, Status};
 pub use stopped::StoppedNode;
+pub use upgrade::Release;
 
 /// How long a change of the layout may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -113,6 +115,7 @@ pub struct Node {
     logs: Logs,
     holders: Holders,
     health: health::Health,
+    releases: upgrade::KnownReleases,
     _closing: start::Closing,
     _background: Vec<Background>,
 }

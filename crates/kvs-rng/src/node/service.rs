@@ -8,6 +8,7 @@ use tokio::sync::Mutex;
 use super::freeze::Held;
 use super::methods::{self, faults};
 use super::peer_incarnations::PeerIncarnations;
+use super::upgrade::Release;
 use super::{collection, freeze, removal, saving};
 use crate::consensus::Consensus;
 use crate::coordinator::Coordinator;
@@ -43,6 +44,7 @@ impl Service for Inbox {
             methods::ARRIVALS => methods::encode(&Arrivals::of(self).await?),
             methods::COLLECTION => collection::serve(self, &body).await,
             methods::STOPPED => saving::serve(self).await,
+            methods::RELEASE => methods::encode(&Release::current()),
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
                 let (replica, incarnations) = (part(&self.replica)?, part(&self.incarnations)?);

@@ -21,7 +21,7 @@ use super::peer_incarnations::PeerIncarnations;
 use super::seeds::Seeds;
 use super::service::Inbox;
 use super::witness::Witnesses;
-use super::{Node, admission, exposed, freeze, join, keeper, leaving, rest, saving};
+use super::{Node, admission, exposed, freeze, join, keeper, leaving, rest, saving, upgrade};
 use crate::consensus::{self, Consensus, FoundError};
 use crate::coordinator::{Coordinator, Ring};
 use crate::hints::Hints;
@@ -221,6 +221,10 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
     }
     let announcement = Announcement { consensus: consensus.clone(), layouts: layouts.clone(), me };
     background.extend(announcement.tell().await?);
+    if held.is_some() {
+        upgrade::upgrade_if_only_member(id, &consensus, &layouts).await;
+        background.push(Background::run(upgrade::watch(id, consensus.clone(), layouts.clone())));
+    }
 
     let ring = Ring::new(coordinator, config.resolver);
     let health = Health {
@@ -245,6 +249,7 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
         logs,
         holders,
         health,
+        releases: upgrade::KnownReleases::default(),
         _closing: closing,
         _background: background,
     })
@@ -327,7 +332,8 @@ async fn found(
         config.virtual_nodes(),
         config.quorum.unwrap_or_default(),
         me,
-    )?;
+    )?
+    .with_level(config.level);
     let founded = consensus.found(layout).await;
     // A start that crashed may have got as far as that.
     let existing = consensus.layout().borrow().clone();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::Node;
 use crate::identity::{ClusterId, Incarnation, NodeId};
-use crate::layout::{Layout, Member, Progress, Quorum, Saver, Share, Stage};
+use crate::layout::{Layout, Level, Member, Progress, Quorum, Saver, Share, Stage};
 use crate::membership::State;
 use crate::replica::Condition;
 
@@ -27,6 +27,8 @@ pub struct Status {
     pub layout_version: u64,
     /// Its digest: nodes that show the same version and digest have the same layout.
     pub layout_digest: u64,
+    /// The feature level.
+    pub level: Level,
     /// Replicas, and how many of them a write and a read need.
     pub quorum: Quorum,
     /// What is wrong with how the ring is set up, if anything is.
@@ -118,6 +120,7 @@ impl Node {
             cluster_name: layout.name().to_owned(),
             layout_version: layout.version(),
             layout_digest: layout.digest(),
+            level: layout.level(),
             quorum: layout.quorum(),
             warning: layout.warning(),
             buckets: layout.hashing().buckets(),

@@ -14,4 +14,5 @@ mod recovering;
 mod refused;
 mod saving;
 mod support;
+mod upgrade;
 mod wiped;

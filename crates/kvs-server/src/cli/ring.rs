@@ -48,6 +48,11 @@ pub(crate) enum RingCommand {
     /// What has arrived stays there, everything else stays where it was. A node that was to leave stays a member. If the
     /// number of copies was to change, or the quorum, what has arrived goes back.
     Cancel,
+    /// Raises the ring's feature level after the last node was upgraded
+    ///
+    /// Until then new features between nodes stay off, and any node can be rolled back to the older release. Afterwards
+    /// older releases are refused. Every member must be up.
+    Upgrade,
     /// DANGER: makes the stopped node in --data-dir the only voter on the layout
     ///
     /// For one node only, and only when a majority of the voters is lost for good: never when they

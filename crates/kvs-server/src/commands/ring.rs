@@ -26,6 +26,7 @@ pub(crate) async fn run(command: RingCommand, place: &Place, out: &mut Output) -
         }
         RingCommand::Place(change) => set_place(&place.connect, change, out).await,
         RingCommand::Cancel => cancel(&place.connect, out).await,
+        RingCommand::Upgrade => upgrade(&place.connect, out).await,
         RingCommand::RecoverVoters { majority_is_lost_for_good } => {
             recover_voters(&place.store, majority_is_lost_for_good, out).await
         }
@@ -149,6 +150,13 @@ async fn cancel(connect: &ConnectArgs, out: &mut Output) -> Result {
     out.line(text.to_owned(), &json!({ "moving": moving }))
 }
 
+async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
+    let server = connect.open_one(ANSWER_MAX).await?;
+    server.upgrade_ring().await?;
+    let level = ask_status(&server).await?.get("level").cloned().unwrap_or_default();
+    out.line(format!("the ring is at feature level {level}"), &json!({ "level": level }))
+}
+
 async fn ask_status(server: &Connection) -> Result<Value> {
     let json = server.ring_status().await?;
     Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
@@ -165,9 +173,11 @@ async fn status(connect: &ConnectArgs, out: &mut Output) -> Result {
     status.members.sort_by(|a, b| a.name.cmp(&b.name));
     out.columns(None, [Left, Left], about(&status))?;
     out.plain("")?;
-    let header =
-        ["NAME", "ID", "ADDRESS", "ZONE", "WEIGHT", "STATE", "ROLE", "BUCKETS", "SHARE", "HINTS"];
-    let alignments = [Left, Left, Left, Left, Right, Left, Left, Right, Right, Right];
+    let header = [
+        "NAME", "ID", "ADDRESS", "ZONE", "WEIGHT", "STATE", "ROLE", "BUCKETS", "SHARE", "HINTS",
+        "VERSION",
+    ];
+    let alignments = [Left, Left, Left, Left, Right, Left, Left, Right, Right, Right, Left];
     out.columns(Some(header), alignments, status.members.iter().map(row))
 }
 
@@ -179,9 +189,17 @@ fn about(status: &RingStatus) -> Vec<[String; 2]> {
         (name, id) => name.clone().or(id.clone()),
     };
     let layout = status.layout_version.map(|version| format!("version {version}"));
+    let level = status.level.map(|level| {
+        let supported = status.members.iter().map(|member| member.level).min().flatten();
+        match supported.filter(|supported| *supported > level) {
+            Some(higher) => format!("{level}; `kvs ring upgrade` raises it to {higher}"),
+            None => level.to_string(),
+        }
+    });
     let lines = [
         ("cluster", cluster),
         ("layout", layout),
+        ("level", level),
         ("buckets", status.buckets.map(|buckets| buckets.to_string())),
         ("groups", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
         ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
@@ -196,7 +214,7 @@ fn about(status: &RingStatus) -> Vec<[String; 2]> {
     lines.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?])).collect()
 }
 
-fn row(member: &MemberStatus) -> [String; 10] {
+fn row(member: &MemberStatus) -> [String; 11] {
     let text = |text: Option<&str>| text.filter(|text| !text.is_empty()).unwrap_or("-").to_owned();
     [
         text(Some(&member.name)),
@@ -213,6 +231,10 @@ fn row(member: &MemberStatus) -> [String; 10] {
         number(member.buckets),
         member.share.map_or("-".to_owned(), |share| format!("{:.1}%", 100.0 * share)),
         number(member.hints),
+        match (&member.version, member.level) {
+            (Some(version), Some(level)) => format!("{version} (level {level})"),
+            _ => text(None),
+        },
     ]
 }
 

@@ -55,6 +55,8 @@ fn ring_and_records() -> Vec<Route> {
         .asked("/v1/ring/members/n2")
         .sent(r#"{"weight":200,"zone":"cellar"}"#),
         Route::delete("/v1/ring/moving", "Stops a change for which data is moving", ring::cancel),
+        Route::post("/v1/ring/upgrade", "Raises the feature level after the last node was upgraded", ring::upgrade)
+            .answered(204, ""),
         Route::get(
             "/v1/ring/plan",
             "Tells what a change would move: a member that leaves or gets another place, or another quorum; nothing changes",

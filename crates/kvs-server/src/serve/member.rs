@@ -1,11 +1,12 @@
 //! What the ports tell of this node and its ring.
 
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use futures_util::future::{BoxFuture, FutureExt};
 use kvs::Kvs;
-use kvs::cluster::{self, Condition, State, Status};
+use kvs::cluster::{self, Condition, NodeId, Release, State, Status};
 use kvs::env::blocking;
 use serde_json::{Value, json};
 
@@ -86,7 +87,7 @@ impl Node for Member {
             let Some(node) = self.0.node() else { return Value::Null };
             let Some(status) = node.status().await else { return Value::Null };
             let entities = Some(EntityStatus::from(node.logs()));
-            json!(RingStatus { entities, ..ring(&status) })
+            json!(RingStatus { entities, ..ring(&status, &node.releases().await) })
         }
         .boxed()
     }
@@ -97,13 +98,14 @@ fn is_flawed(status: &Status) -> bool {
     status.condition != Condition::Clean || status.logs_in_doubt > 0
 }
 
-fn ring(status: &Status) -> RingStatus {
+fn ring(status: &Status, releases: &BTreeMap<NodeId, Release>) -> RingStatus {
     let copies: u32 = status.members.iter().map(|member| member.share.replicas).sum();
     RingStatus {
         node: Some(status.node.to_string()),
         cluster_name: Some(status.cluster_name.clone()),
         cluster_id: Some(status.cluster.to_string()),
         layout_version: Some(status.layout_version),
+        level: Some(status.level.number()),
         quorum: QuorumStatus {
             n: status.quorum.n.into(),
             w: status.quorum.w.into(),
@@ -119,7 +121,11 @@ fn ring(status: &Status) -> RingStatus {
         warning: status.warning.map(str::to_owned),
         buckets: Some(status.buckets),
         groups: Some(status.has_groups),
-        members: status.members.iter().map(|it| member(status, it, copies)).collect(),
+        members: status
+            .members
+            .iter()
+            .map(|it| member(status, it, copies, releases.get(&it.id)))
+            .collect(),
         entities: None,
     }
 }
@@ -141,7 +147,12 @@ fn moving(status: &Status) -> Option<MovingStatus> {
     })
 }
 
-fn member(status: &Status, member: &cluster::MemberStatus, copies: u32) -> MemberStatus {
+fn member(
+    status: &Status,
+    member: &cluster::MemberStatus,
+    copies: u32,
+    release: Option<&Release>,
+) -> MemberStatus {
     let is_recovering = member.id == status.node && is_flawed(status);
     let state = match member.state {
         _ if is_recovering => MemberState::Recovering,
@@ -166,5 +177,7 @@ fn member(status: &Status, member: &cluster::MemberStatus, copies: u32) -> Membe
         buckets: Some(member.share.replicas),
         share: Some(f64::from(member.share.replicas) / f64::from(copies.max(1))),
         hints: Some(member.hints),
+        version: release.map(|release| release.version.clone()),
+        level: release.map(|release| release.level.number()),
     }
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::client::Client;
+use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::until;
 
@@ -48,10 +49,27 @@ fn a_node_that_waits_says_so() {
 }
 
 /// `kvs ring` with these words.
-fn ring(door: SocketAddr, words: &[&str]) -> Output {
+pub(crate) fn ring(door: SocketAddr, words: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
     command.arg("ring").args(words).args(["--connect", &door.to_string()]);
     command.env_remove("KVS_PASSWORD_FILE").output().unwrap()
+}
+
+#[test]
+fn a_ring_with_fewer_members_than_replicas_is_warned_of() {
+    let mut cluster = Cluster::start(2, &[]);
+    let door = cluster.doors()[0];
+    let status = || String::from_utf8(ring(door, &["status"]).stdout).unwrap();
+    let warning = "fewer members than N";
+    assert!(status().contains(warning), "{}", status());
+
+    let mut node = cluster.newcomer("n2", &[]);
+    node.start();
+    cluster.add(node);
+    cluster.wait_for_all();
+    assert!(!status().contains(warning), "{}", status());
+    let versions = || (status().matches(" (level 2)").count() == 3).then_some(());
+    until(status, versions);
 }
 
 #[test]

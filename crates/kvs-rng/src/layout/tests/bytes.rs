@@ -20,6 +20,7 @@ fn tiny() -> Layout {
     let hashing = Hashing::new(32, 4).unwrap().without_groups();
     let cluster = ClusterId::from_bytes([9; 16]);
     let layout = Layout::found(cluster, "tiny", hashing, 8, quorum("2,2,1"), first).unwrap();
+    let layout = layout.with_level(Level::BASE);
     let layout = layout.apply(&Change::Join(member(2, "b", 100))).unwrap();
     let layout = layout.apply(&Change::Join(member(3, "b", 200))).unwrap();
     let third = Member { address: "[::1]:4343".parse().unwrap(), ..member(3, "b", 200) };
@@ -36,6 +37,29 @@ fn old_bytes_are_read() {
     let next = tiny().apply(&Change::Leave(NodeId::from_bytes([1; 16]))).unwrap();
     assert!(!Layout::decode(&next.encode()).unwrap().hashing().has_groups());
     assert_eq!(tiny().digest(), xxhash_rust::xxh3::xxh3_64(&bytes));
+}
+
+/// Flag 2^19 in the number of virtual nodes announces the level, which is the last field.
+#[test]
+fn the_level_keeps_its_bytes() {
+    let (old, new) = (tiny().encode(), tiny().with_level(Level::V2).encode());
+    let flag = old.iter().zip(&new).position(|(old, new)| old != new).unwrap();
+    assert_eq!(new, [&old[..flag], &[0x88, 0x80, 0x20], &old[flag + 1..], &[2]].concat());
+    assert_eq!(Layout::decode(&new).unwrap().level(), Level::V2);
+    let with_level = |level| Layout::decode(&[&new[..new.len() - 1], &[level]].concat());
+    assert!(with_level(0).is_err() && with_level(1).is_err());
+    assert!(with_level(100).unwrap_err().to_string().contains("run a newer release"));
+}
+
+#[test]
+fn the_level_only_rises_and_only_for_the_members_that_were_asked() {
+    let of = tiny().version();
+    assert_eq!(tiny().upgraded(of - 1, Level::V2), Err(LayoutError::Outdated { of: of - 1 }));
+    let upgraded = tiny().upgraded(of, Level::V2).unwrap();
+    assert_eq!((upgraded.version(), upgraded.level()), (of + 1, Level::V2));
+    assert_eq!(upgraded.upgraded(of + 1, Level::BASE), Err(LayoutError::Unchanged));
+    let next = upgraded.apply(&Change::Leave(NodeId::from_bytes([1; 16]))).unwrap();
+    assert_eq!(next.level(), Level::V2);
 }
 
 /// What a node of another release proposes is understood: a variant keeps its number.

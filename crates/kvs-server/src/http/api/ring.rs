@@ -99,6 +99,11 @@ pub(in crate::http) async fn cancel(Store(kvs): Store) -> Answer {
     answer(node(&kvs)?.cancel().await)
 }
 
+/// Raises the feature level.
+pub(in crate::http) async fn upgrade(Store(kvs): Store) -> Answer {
+    answer(node(&kvs)?.upgrade().await)
+}
+
 fn node(kvs: &Kvs) -> Result<&Node, Refused> {
     kvs.node().ok_or_else(|| Refused::bad("this server has no ring"))
 }

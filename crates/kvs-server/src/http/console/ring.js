@@ -102,6 +102,7 @@ export function show(view) {
       ...(moving ? [["Moving", progress(moving)]] : []),
       ["Quorum", `${ring.quorum.n},${ring.quorum.w},${ring.quorum.r}`],
       ["Layout", `version ${ring.layout_version}, ${ring.buckets} buckets`],
+      ["Feature level", ring.members.every((member) => member.level > ring.level) ? `${ring.level}; kvs ring upgrade raises it` : String(ring.level)],
       ["Disk here", `${bytes(figure("kvs_disk_free_bytes") ?? 0)} of ${bytes(figure("kvs_disk_size_bytes") ?? 0)} free`],
       ["Memory here", bytes(figure("kvs_process_resident_memory_bytes") ?? 0)],
     ];
@@ -117,10 +118,11 @@ export function show(view) {
         member.role ?? "", `${((member.share ?? 0) * 100).toFixed(1)} %`, String(member.hints ?? 0),
         curve(loads, is_here ? `${last(loads).toFixed(0)} commands/s` : `${bytes(last(loads))}/s`),
         curve(latencies, `${last(latencies).toFixed(2)} ms`), member.address ?? "",
+        member.version ? `${member.version} (level ${member.level})` : "",
       ];
     });
     update(members, make("div", { class: "panel" }, make("h2", {}, "Members"),
-      table(["Name", "State", "Role", "#Share", "#Hints", "Load", "Latency", "Address"], rows)));
+      table(["Name", "State", "Role", "#Share", "#Hints", "Load", "Latency", "Address", "Version"], rows)));
   };
   return { refresh };
 }

@@ -53,6 +53,12 @@ pub(super) async fn cancel(call: &mut Call, _request: Request) -> Answer {
     answer(call, changed)
 }
 
+/// `RING.UPGRADE`
+pub(super) async fn upgrade(call: &mut Call, _request: Request) -> Answer {
+    let changed = node(call)?.upgrade().await;
+    answer(call, changed)
+}
+
 /// `RING.WRITES STOP id who`, `RING.WRITES KEEP id`, `RING.WRITES RESUME id`
 pub(super) async fn writes(call: &mut Call, request: Request) -> Answer {
     let ([_, step, id], mut options) = words_and_options(request, "ring.writes")?;

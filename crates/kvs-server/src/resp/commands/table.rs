@@ -263,6 +263,7 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("RING.REMOVE", "node [ACCEPT-LOSS]", -2, ADMIN, NO_KEYS, "ring", "Takes a node out of the ring at once that is gone for good.", stored!(ring::remove)),
     command("RING.SCAN", "key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]", -2, READ, ONE_KEY, "ring", "Gives the rows of a record's partition in order.", stored!(rows::scan)),
     command("RING.STATUS", "", 1, FAST, NO_KEYS, "ring", "Tells about the ring and its members, as JSON.", stored!(info::ring_status)),
+    command("RING.UPGRADE", "", 1, ADMIN, NO_KEYS, "ring", "Raises the feature level of the ring after its last node was upgraded.", stored!(ring::upgrade)),
     command("RING.WRITE", "key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value|DELETE row…]", -2, WRITE, ONE_KEY, "ring", "Writes and removes rows of a record's partition in one step.", stored!(rows::write)),
     command("RING.WRITES", "STOP id who|KEEP id|RESUME id", -2, REMOVE, NO_KEYS, "ring", "Has nothing written while the ring is saved.", stored!(ring::writes)),
     command("SCAN", "cursor [MATCH pattern] [COUNT count] [TYPE type]", -2, READ, NO_KEYS, "generic", "Gives some keys, and where to go on.", stored!(keyspace::scan)),
@@ -340,6 +341,7 @@ mod tests {
             "RING.PLACE",
             "RING.QUORUM",
             "RING.REMOVE",
+            "RING.UPGRADE",
         ];
         assert_eq!(names, expected);
     }

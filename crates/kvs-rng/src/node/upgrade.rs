@@ -1,0 +1,170 @@
+//! Raises the ring's [feature level](Level), and finds out which release each member runs.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use serde::{Deserialize, Serialize};
+use tokio::time::{sleep, timeout};
+
+use super::admission::ASK_TIMEOUT;
+use super::layouts::Published;
+use super::link::Line;
+use super::methods::{self, faults};
+use super::{CHANGE_TIMEOUT, ENTER_MAX, Node, refused};
+use crate::consensus::{Consensus, ProposeError};
+use crate::identity::{Incarnation, NodeId};
+use crate::layout::{Layout, Level, Member};
+use crate::peers::Layouts;
+use crate::transport::{CallError, Channel};
+
+/// How often an upgrade starts again because the layout changed while the members were asked.
+const ATTEMPTS_MAX: usize = 20;
+/// How often a ring below the latest level checks whether it has shrunk to one node.
+const CHECK_PERIOD: Duration = Duration::from_secs(5);
+
+/// The release that a node runs. See [`Node::releases`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Release {
+    /// The version of its crates.
+    pub version: String,
+    /// The highest feature level that it supports.
+    pub level: Level,
+}
+
+impl Release {
+    pub(super) fn current() -> Self {
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), level: Level::LATEST }
+    }
+
+    /// The releases that don't know the question. They all have the same version.
+    fn without_levels() -> Self {
+        Self { version: "0.1.0".to_owned(), level: Level::BASE }
+    }
+}
+
+/// The last answer of each member. It is valid until the member restarts.
+#[derive(Default)]
+pub(super) struct KnownReleases(Mutex<BTreeMap<NodeId, (Incarnation, Release)>>);
+
+impl KnownReleases {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Incarnation, Release)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Node {
+    /// Raises the ring's feature level to [`Level::LATEST`]. Call it after the last node was upgraded: from then on no node
+    /// can be rolled back to an older release. Does nothing if the ring is at that level already.
+    ///
+    /// ```
+    /// use kvs_core::Store;
+    /// use kvs_rng::layout::Level;
+    /// use kvs_rng::node::{Node, NodeConfig};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// let node = Node::start(&Store::memory(), NodeConfig::new("ada", "127.0.0.1:0".parse()?)).await?;
+    /// assert_eq!(node.releases().await[&node.id()].level, Level::LATEST);
+    /// assert_eq!(node.upgrade().await?.level(), Level::LATEST);
+    /// # node.shutdown().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`ProposeError::Refused`] if a member is down or runs an older release; others if there is no consensus.
+    pub async fn upgrade(&self) -> Result<Arc<Layout>, ProposeError> {
+        let line = Line::new(&self.transport, &self.membership);
+        let mut layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
+        for _ in 0..ATTEMPTS_MAX {
+            if layout.level() < Level::LATEST {
+                let others = layout.members().values().filter(|member| member.id != self.id);
+                try_join_all(others.map(|member| check_supports_latest(&line, member))).await?;
+                layout = match self.consensus.upgrade(layout.version(), CHANGE_TIMEOUT).await {
+                    Err(ProposeError::Refused { layout: Some(newer), .. }) if newer != layout => {
+                        newer
+                    }
+                    upgraded => upgraded?,
+                };
+            }
+            if layout.level() == Level::LATEST {
+                let _ = timeout(ENTER_MAX, self.layouts.reach(layout.version())).await;
+                return Ok(layout);
+            }
+        }
+        let reason = "the layout keeps changing: try again when the rebalance has finished";
+        Err(ProposeError::NotNow(reason.to_owned()))
+    }
+
+    /// The release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an example.
+    pub async fn releases(&self) -> BTreeMap<NodeId, Release> {
+        let Some(layout) = self.layout() else { return BTreeMap::new() };
+        let line = &Line::new(&self.transport, &self.membership);
+        let up = &self.membership.members();
+        let cached = &self.releases.lock().clone();
+        let others = layout.members().values().filter(|member| member.id != self.id);
+        let answers = others.map(|member| async move {
+            let incarnation = up.get(&member.id)?.incarnation;
+            let release = match cached.get(&member.id) {
+                Some((asked, release)) if *asked == incarnation => release.clone(),
+                _ => ask(line, member).await.ok()?,
+            };
+            Some((member.id, (incarnation, release)))
+        });
+        let known: BTreeMap<_, _> = join_all(answers).await.into_iter().flatten().collect();
+        self.releases.lock().clone_from(&known);
+        let others = known.into_iter().map(|(id, (_, release))| (id, release));
+        others.chain([(self.id, Release::current())]).collect()
+    }
+}
+
+async fn check_supports_latest(line: &Line, member: &Member) -> Result<(), ProposeError> {
+    let name = &member.name;
+    match ask(line, member).await {
+        Ok(release) if release.level >= Level::LATEST => Ok(()),
+        Ok(Release { level, .. }) => Err(refused(format!(
+            "{name} runs a release that only supports feature level {level}: upgrade that node first"
+        ))),
+        Err(error) => Err(refused(format!(
+            "{name} must confirm that it supports feature level {}, and does not answer ({error}): start it, or remove it \
+             if it is gone for good",
+            Level::LATEST
+        ))),
+    }
+}
+
+async fn ask(line: &Line, member: &Member) -> Result<Release, String> {
+    let how = (Channel::Control, methods::RELEASE);
+    match line.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT).await {
+        Ok(answer) => methods::decode(&answer).map_err(|error| error.to_string()),
+        Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
+            Ok(Release::without_levels())
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Upgrades the ring if `node` is its only member, since there is no other node to wait for.
+pub(super) async fn upgrade_if_only_member(
+    node: NodeId,
+    consensus: &Consensus,
+    layouts: &Published,
+) {
+    let Some(layout) = layouts.current() else { return };
+    if layout.level() == Level::LATEST || !layout.members().keys().eq([&node]) {
+        return;
+    }
+    match consensus.upgrade(layout.version(), ENTER_MAX).await {
+        Ok(upgraded) => drop(timeout(ENTER_MAX, layouts.reach(upgraded.version())).await),
+        Err(error) => tracing::warn!(%node, %error, "the feature level was not raised yet"),
+    }
+}
+
+/// Repeats [`upgrade_if_only_member`] until the ring is at the latest level.
+pub(super) async fn watch(node: NodeId, consensus: Arc<Consensus>, layouts: Arc<Published>) {
+    while layouts.current().is_none_or(|layout| layout.level() < Level::LATEST) {
+        sleep(CHECK_PERIOD).await;
+        upgrade_if_only_member(node, &consensus, &layouts).await;
+    }
+}

@@ -1,0 +1,29 @@
+//! The binaries of earlier releases, which tests upgrade a ring from.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::cargo::{Metadata, cargo};
+use crate::sh::{self, Result};
+
+/// The commit of each release, and the variable that tells tests where its binary is.
+pub(crate) const RELEASES: [(&str, &str); 2] =
+    [("cb22eda", "KVS_FIRST_RELEASE"), ("cb0a297", "KVS_SECOND_RELEASE")];
+
+/// Builds a release from the repository's history, unless that was done before, and returns the path of its binary.
+pub(crate) fn ready(metadata: &Metadata, commit: &str) -> Result<PathBuf> {
+    // Inside the workspace, so that cargo finds the same RocksDB for it.
+    let source = metadata.workspace_root.join("target/releases").join(commit);
+    let binary = source.join("target/debug").join(format!("kvs{}", std::env::consts::EXE_SUFFIX));
+    if binary.exists() {
+        return Ok(binary);
+    }
+    if !source.join("Cargo.toml").exists() {
+        let mut git = Command::new("git");
+        git.current_dir(&metadata.workspace_root).args(["worktree", "add", "--force", "--detach"]);
+        sh::run(git.arg(&source).arg(commit))?;
+    }
+    let mut build = cargo(["build", "--package", "kvs-server", "--bin", "kvs", "--target-dir"]);
+    sh::run(build.arg(source.join("target")).current_dir(&source))?;
+    Ok(binary)
+}
