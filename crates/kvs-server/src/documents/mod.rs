@@ -1,9 +1,11 @@
 //! Files of records: JSON, JSON Lines or CSV, as editors, spreadsheets and public sources write them.
 //!
 //! - [`shape`]: a text to records, of whichever kind is sought. [`cells`]: which cells of a table are numbers.
+//!   [`quotes`]: unclosed quotation marks.
 //! - Here: the documents of `kvs table put` and `kvs index put`, each with its key.
 
 mod cells;
+mod quotes;
 mod shape;
 
 use std::collections::HashSet;
@@ -107,7 +109,7 @@ impl Sought for Keyed<'_> {
         self.0.iter().all(|name| names.contains(&name.as_str()))
     }
 
-    /// A row of another length has a separator too many, or a quotation mark that isn't closed.
+    /// Refuses a row with more or fewer cells than the header has.
     fn check(&self, columns: &StringRecord, row: &StringRecord, _: u8) -> Result<(), String> {
         let unnamed = row.iter().enumerate().find(|(at, cell)| {
             !cell.is_empty() && columns.get(*at).is_none_or(|name| name.trim().is_empty())
@@ -156,6 +158,13 @@ mod tests {
     }
 
     #[test]
+    fn quotation_marks_that_lose_no_rows_are_accepted() {
+        let text = "id,note\n1,5\" TV\n2,\"a\n\"\"b\"\"\"\n3,\"Kit\" Marlow\n4,\"\"\n5,\"x\ny\"";
+        let (documents, _) = read(text.as_bytes(), "id").unwrap();
+        assert_eq!((documents.len(), &documents[1]["note"]), (5, &json!("a\n\"b\"")));
+    }
+
+    #[test]
     fn what_is_wrong_is_told_with_its_place_and_without_the_document() {
         for (text, problem) in [
             ("", "it is empty"),
@@ -167,7 +176,12 @@ mod tests {
             ("id,name,name\n7,Saka,Saka\n", "two columns are called \"name\""),
             ("id,name\n7,Saka,Arsenal\n", "line 2: \"Arsenal\" is in a column without a name"),
             ("id,name\n7\n", "line 2: it has 1 cells, not 2"),
-            ("id,name\n\"7,Saka\n41,Rice\n", "line 2: it has 1 cells, not 2"),
+            ("id,name\n\"7,Saka\n41,Rice\n", "line 2: a quotation mark isn't closed"),
+            ("id,note\n1,fit\n2,\"out\n3,fit\n", "line 3: a quotation mark isn't closed"),
+            ("id;note\r\n1;\"out \"\"\r\n2;fit", "line 2: a quotation mark isn't closed"),
+            ("id,note\n1,\"out\n2,fit\n3,\"fit\"\n", "line 2: a quotation mark isn't closed"),
+            ("id,note\n1,\"a\nb\"\n2,\"cut of", "line 4: a quotation mark isn't closed"),
+            ("id,\"note\n1,fit\n", "line 1: a quotation mark isn't closed"),
             ("id,name\r\n1,a\r\n2\r\n", "line 3: it has 1 cells, not 2"),
             ("id,name\r1,a\r2\r", "line 3: it has 1 cells, not 2"),
             ("Players\n\n\nid,name\n\n1,\"a\r\nb\"\n\r\n2\n", "line 9: it has 1 cells, not 2"),

@@ -5,6 +5,7 @@ use std::fmt;
 use csv::{ReaderBuilder, StringRecord};
 use serde_json::{Deserializer, Map, Value};
 
+use super::quotes;
 use crate::json;
 
 /// How many lines may stand above the names of a table's columns.
@@ -160,6 +161,12 @@ fn table(text: &str, sought: &impl Sought) -> Option<Result<Found, String>> {
             return Some(Err(format!("two columns are called {name:?}")));
         }
         let mut lines = Lines { text: text.as_bytes(), counted: 0, line: 1 };
+        if let Some(at) = quotes::unclosed(text.as_bytes(), delimiter) {
+            let place = Place::Line(lines.of(at as u64));
+            return Some(Err(format!(
+                "{place}: a quotation mark isn't closed; close it, or quote the cell and double the mark"
+            )));
+        }
         let mut is_first = true;
         let record = |row: csv::Result<StringRecord>| {
             let row = row.map_err(|problem| problem.to_string())?;
