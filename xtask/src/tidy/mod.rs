@@ -8,6 +8,7 @@ use std::fmt;
 use crate::sh::{Error, Result};
 
 mod architecture;
+mod compat;
 mod docs;
 mod inheritance;
 mod layers;
@@ -24,6 +25,7 @@ use workspace::Workspace;
 /// The rules, in the order of this page's modules.
 const RULES: &[fn(&Workspace) -> Vec<Violation>] = &[
     architecture::check,
+    compat::check,
     docs::check,
     inheritance::check,
     modules::check,

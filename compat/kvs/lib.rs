@@ -1,0 +1,3 @@
+//! The former name of the package `kvs-store`, whose library is also called `kvs`.
+
+pub use kvs::*;
