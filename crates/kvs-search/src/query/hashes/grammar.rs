@@ -3,7 +3,8 @@
 //! ```text
 //! any      = all { "|" all }
 //! all      = { { "-" | "~" } one [ "=>" "{" "$weight:" number "}" ] }
-//! one      = "(" any ")" | "*" | word | '"' words '"' | "@" name { "|" name } ":" value
+//! one      = "(" any ")" | "*" | [ "*" ] term [ "*" ] | "@" name { "|" name } ":" value
+//! term     = word | "$" parameter | '"' words '"' | "'" words "'"
 //! value    = "{" tag { "|" tag } "}" | "[" number number "]" | one
 //! ```
 //!
@@ -14,7 +15,7 @@ use tantivy::query::Occur;
 use tantivy::query_grammar::{UserInputAst, UserInputLeaf};
 
 use super::HashQuery;
-use super::leaves::{self, End, Word};
+use super::leaves::{self, End, WILDCARDS, Word};
 use crate::error::{Result, SearchError};
 use crate::hashes::{Attribute, AttributeKind, HashSchema};
 use crate::query::{QUERY_DEPTH_MAX, character, refused};
@@ -192,7 +193,8 @@ impl<'a> Parser<'a> {
         let mut last = None;
         for option in said.split(';').map(str::trim).filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once(':').unwrap_or((option, ""));
-            let weight = value.trim().parse::<f64>().ok().filter(|weight| *weight >= 0.0);
+            let value = self.parameter(value.trim().to_owned())?;
+            let weight = value.parse::<f64>().ok().filter(|weight| *weight >= 0.0);
             match (name.trim(), weight) {
                 ("$weight", Some(weight)) => last = Some(weight),
                 ("$weight", None) => return Err(self.refused("$weight is no number")),
@@ -230,7 +232,7 @@ impl<'a> Parser<'a> {
             self.at += 1;
             return Ok((UserInputLeaf::All.into(), false));
         }
-        let is_phrase = rest.starts_with('"');
+        let is_phrase = opening_quote(rest).is_some();
         let word = self.word()?;
         let is_stop_word = match &word {
             Word::Exact(word) => {
@@ -261,23 +263,38 @@ impl<'a> Parser<'a> {
             (AttributeKind::Numeric, _) => {
                 Err(self.refused(format!("{} has numbers and no words", attribute.name())))
             }
+            (AttributeKind::Tag { .. }, Word::Affix { text, .. }) if text.contains(WILDCARDS) => {
+                Err(self.refused("a part of a tag can't contain *, ? or ~"))
+            }
             _ => Ok(leaves::word(attribute, word, is_verbatim)),
         });
         Ok(leaves::any(found.collect::<Result<_>>()?))
     }
 
+    /// Reads the text up to the closing `quote`.
+    fn quoted(&mut self, quote: &str) -> Result<String> {
+        self.expect(quote)?;
+        let (text, _) = self.take_until(|rest| rest.starts_with(quote));
+        self.expect(quote)?;
+        Ok(text)
+    }
+
     fn word(&mut self) -> Result<Word> {
-        if self.takes("\"") {
-            let (phrase, _) = self.take_until(|rest| rest.starts_with('"'));
-            self.expect("\"")?;
-            return Ok(Word::Exact(self.parameter(phrase)?));
+        let rest = self.rest();
+        if let Some(quote) = opening_quote(rest.strip_prefix('*').unwrap_or(rest)) {
+            let (any_before, text) = (self.takes("*"), self.quoted(quote)?);
+            return Ok(match (any_before, self.takes("*")) {
+                (false, false) => Word::Exact(self.parameter(text)?),
+                (any_before, any_after) => Word::Affix { any_before, text, any_after },
+            });
         }
-        if self.takes("w'") {
-            let (pattern, _) = self.take_until(|rest| rest.starts_with('\''));
-            self.expect("'")?;
+        if let Some(quote) =
+            rest.get(1..2).filter(|_| rest.starts_with("w'") || rest.starts_with("w\""))
+        {
+            self.at += 1;
+            let pattern = self.quoted(quote)?;
             return Ok(Word::Wild(self.parameter(pattern)?));
         }
-        let rest = self.rest();
         let letters = rest.len() - rest.trim_start_matches('%').len();
         let like = rest.get(letters..).and_then(|rest| rest.split('%').next());
         if letters > 0 && like.is_some_and(|word| !word.is_empty() && !word.contains(' ')) {
@@ -301,10 +318,29 @@ impl<'a> Parser<'a> {
         self.plain_or_wild(word, &plain)
     }
 
-    /// A word whose letters at these places had no backslash.
+    /// Interprets the `*` and `$` of an unquoted word. `plain` has the offsets of its unescaped characters.
     fn plain_or_wild(&self, word: String, plain: &[usize]) -> Result<Word> {
-        let is_wild = word.match_indices('*').any(|(at, _)| plain.contains(&at));
-        Ok(if is_wild { Word::Wild(word) } else { Word::Exact(self.parameter(word)?) })
+        let unescaped = |sign: char| {
+            let found = word.match_indices(sign).map(|(at, _)| at);
+            found.filter(|at| plain.binary_search(at).is_ok()).collect::<Vec<_>>()
+        };
+        let stars = unescaped('*');
+        let dollar = unescaped('$').first().copied().filter(|_| !self.query.parameters.is_empty());
+        let any_before = stars.first() == Some(&0);
+        let any_after = stars.last().is_some_and(|at| at + 1 == word.len());
+        let (start, end) = (usize::from(any_before), word.len() - usize::from(any_after));
+        match (dollar, stars.is_empty()) {
+            (Some(0), true) => Ok(Word::Exact(self.parameter(word)?)),
+            (_, true) => Ok(Word::Exact(word)),
+            (None, false) => Ok(Word::Wild(word)),
+            (Some(at), false) if at == start => {
+                let text = self.parameter(word.get(start..end).unwrap_or_default().to_owned())?;
+                Ok(Word::Affix { any_before, text, any_after })
+            }
+            (Some(_), false) => {
+                Err(self.refused("a parameter can't be part of a pattern; use $p*, *$p or w'$p'"))
+            }
+        }
     }
 
     /// What the text stands for, if it is the name of a parameter.
@@ -363,9 +399,8 @@ impl<'a> Parser<'a> {
         let (number, _) = self.take_until(|rest| {
             rest.starts_with(char::is_whitespace) || rest.starts_with(ENDS_WORD)
         });
-        let (Some(number), Some(attribute)) = (self.number(&number)?, within.first()) else {
-            return Err(self.refused("it can't be compared with infinity"));
-        };
+        let number = self.number(&number)?;
+        let attribute = within.first().ok_or_else(|| self.refused("an attribute is missing"))?;
         let attribute = self.numeric(attribute)?;
         let (first, last) = match operator {
             ">=" => (End::Included(number), End::Open),
@@ -414,7 +449,9 @@ impl<'a> Parser<'a> {
     /// One of the tags between braces.
     fn tag(&mut self, within: &Within<'a>) -> Result<UserInputAst> {
         self.skip_space();
-        let word = if self.rest().starts_with(['"', '%']) || self.rest().starts_with("w'") {
+        let rest = self.rest();
+        let is_quoted = opening_quote(rest.strip_prefix(['*', 'w']).unwrap_or(rest)).is_some();
+        let word = if is_quoted || rest.starts_with('%') || rest.starts_with("w'") {
             let word = self.word()?;
             self.skip_space();
             word
@@ -432,19 +469,42 @@ impl<'a> Parser<'a> {
             None => (text, false),
         };
         Ok(match self.number(text)? {
-            None => End::Open,
-            Some(number) if is_excluded => End::Excluded(number),
-            Some(number) => End::Included(number),
+            number if is_excluded => End::Excluded(number),
+            number => End::Included(number),
         })
     }
 
-    /// A number; `None` if it is infinite.
-    fn number(&self, text: &str) -> Result<Option<f64>> {
+    /// A number, infinity, or a parameter, each with an optional sign.
+    fn number(&self, text: &str) -> Result<f64> {
+        let (sign, text) = match text.split_at_checked(1) {
+            Some(("-", name)) if name.starts_with('$') => (-1.0, name),
+            Some(("+", name)) if name.starts_with('$') => (1.0, name),
+            _ => (1.0, text),
+        };
         let text = self.parameter(text.to_owned())?;
         match text.parse::<f64>() {
             Ok(number) if number.is_nan() => Err(self.refused("it is compared with no number")),
-            Ok(number) => Ok(Some(number).filter(|number| number.is_finite())),
+            Ok(number) => Ok(sign * number),
             Err(_) => Err(self.refused(format!("{text:?} is no number"))),
+        }
+    }
+}
+
+/// The quotation mark that `text` starts with, if any.
+///
+/// An apostrophe counts only if the next one ends a word, so that `'t Hooft M'gladbach` remains three words.
+fn opening_quote(text: &str) -> Option<&'static str> {
+    if text.starts_with('"') {
+        return Some("\"");
+    }
+    let mut letters = text.strip_prefix('\'')?.chars();
+    loop {
+        match letters.next()? {
+            '\\' => _ = letters.next(),
+            '\'' => {
+                return letters.next().is_none_or(|next| !next.is_alphanumeric()).then_some("'");
+            }
+            _ => {}
         }
     }
 }

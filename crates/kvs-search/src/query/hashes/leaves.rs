@@ -7,6 +7,9 @@ use tantivy::query_grammar::{
 use crate::fields::KEY;
 use crate::hashes::{Attribute, AttributeKind};
 
+/// The characters that have a meaning in a pattern.
+pub(super) const WILDCARDS: [char; 3] = ['*', '?', '~'];
+
 /// A word, or several next to each other.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Word {
@@ -14,6 +17,8 @@ pub(super) enum Word {
     Exact(String),
     /// In which `*` stands for any letters and `?` for one.
     Wild(String),
+    /// A prefix, suffix or infix, taken literally.
+    Affix { any_before: bool, text: String, any_after: bool },
     /// In which so many letters may be others.
     Like(String, usize),
 }
@@ -52,6 +57,12 @@ pub(super) fn word(attribute: &Attribute, word: &Word, is_verbatim: bool) -> Use
             any([as_it_is].into_iter().chain(in_stems).collect())
         }
         Word::Wild(pattern) => literal(name, pattern.clone(), Delimiter::None),
+        Word::Affix { any_before, text, any_after } => {
+            let star = |is_there: &bool| if *is_there { "*" } else { "" };
+            // In a text they are punctuation, which separates words.
+            let text = text.replace(WILDCARDS, " ");
+            literal(name, [star(any_before), &text, star(any_after)].concat(), Delimiter::None)
+        }
         Word::Like(word, letters) => literal(name, format!("{word}~{letters}"), Delimiter::None),
     };
     match attribute.kind {
@@ -68,6 +79,14 @@ pub(super) fn weighted(found: UserInputAst, weight: f64) -> UserInputAst {
 /// A number in a range.
 pub(super) fn range(attribute: &Attribute, first: End, last: End) -> UserInputAst {
     let field = attribute.name().to_owned();
+    // Indexed numbers are finite.
+    let is =
+        |end, infinity: f64| matches!(end, End::Included(at) | End::Excluded(at) if at == infinity);
+    if is(first, f64::INFINITY) || is(last, f64::NEG_INFINITY) {
+        return nothing();
+    }
+    let first = if is(first, f64::NEG_INFINITY) { End::Open } else { first };
+    let last = if is(last, f64::INFINITY) { End::Open } else { last };
     if (first, last) == (End::Open, End::Open) {
         return UserInputLeaf::Exists { field }.into();
     }

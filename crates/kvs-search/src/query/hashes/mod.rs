@@ -28,13 +28,14 @@ pub const HASH_QUERY_BYTES_MAX: usize = 64 << 10;
 /// | `austria wien` | with both words, or others with their stems, in any of the texts |
 /// | `köln \| mainz`, `köln -mainz` | with one of them; with one and without the other |
 /// | `köln ~mainz` | with the first one; those that have the other, too, come first |
-/// | `"austria wien"` | with these words next to each other |
+/// | `"austria wien"`, `'austria wien'` | with these words next to each other |
 /// | `sal*`, `*burg`, `*zbu*`, `w'm?ller'` | with words that begin, end or look like that |
 /// | `%salzbrug%`, `%%salzbrug%%` | with words in which one letter, or two, are others, missing or too many |
 /// | `@home:köln`, `@home\|away:(köln \| mainz)` | with this in some attributes |
 /// | `@division:{serie a \| la liga}` | with one of these tags |
 /// | `@score:[5 +inf]`, `@score:[(5 8]`, `@score>5` | with a number in a range; `(` leaves out the number itself |
 /// | `(köln \| mainz)=>{$weight: 2}` | as said, and it counts twice as much |
+/// | `$p`, `$p*`, `@score:[-$p $p]` | by the value of the [parameter](Self::parameters) `p` |
 /// | `*` | all |
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
