@@ -5,8 +5,8 @@ use crate::access::Access;
 use crate::resp::client::Client;
 use crate::resp::reply::Protocol;
 
-/// The Redis whose protocol this is, as clients choose what to use by it.
-pub(super) const REDIS_VERSION: &str = "7.4.0";
+/// The announced Redis version. Clients choose commands by it, and 7.4 would promise TTLs on hash fields.
+pub(super) const REDIS_VERSION: &str = "7.2.0";
 
 /// `PING [message]`
 pub(super) fn ping(client: &mut Client, request: &[Vec<u8>]) -> Answer {

@@ -210,8 +210,7 @@ pub(super) async fn persist(call: &mut Call, request: Request) -> Answer {
 
 /// `TTL key`
 pub(super) async fn ttl(call: &mut Call, request: Request) -> Answer {
-    // A second that has begun counts from its half on, as in Redis.
-    tell(call, request, "ttl", |it| Some((ms(it.left?) + 500) / 1_000)).await
+    tell(call, request, "ttl", |it| it.left.map(ms).map(seconds)).await
 }
 
 /// `PTTL key`
@@ -221,12 +220,17 @@ pub(super) async fn pttl(call: &mut Call, request: Request) -> Answer {
 
 /// `EXPIRETIME key`
 pub(super) async fn expiretime(call: &mut Call, request: Request) -> Answer {
-    tell(call, request, "expiretime", |it| Some(it.end_ms? / 1_000)).await
+    tell(call, request, "expiretime", |it| it.end_ms.map(seconds)).await
 }
 
 /// `PEXPIRETIME key`
 pub(super) async fn pexpiretime(call: &mut Call, request: Request) -> Answer {
     tell(call, request, "pexpiretime", |it| it.end_ms).await
+}
+
+/// Rounds to the nearest second, as Redis does.
+fn seconds(ms: u64) -> u64 {
+    ms.saturating_add(500) / 1_000
 }
 
 fn ms(time: Duration) -> u64 {

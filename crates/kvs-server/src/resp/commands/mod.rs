@@ -19,6 +19,7 @@ mod keyspace;
 mod latency;
 mod leaderboard;
 mod memory;
+mod multi_key;
 mod order;
 mod parts;
 mod reading;

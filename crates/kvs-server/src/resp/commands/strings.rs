@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures_util::stream::{self, StreamExt};
+use futures_util::stream::{self, StreamExt, TryStreamExt};
 use kvs::entities::{Command, Entities as _, Executor};
 use kvs::{BoxStream, CallOptions, Condition, DbaError, Expiry, Raw, Register, Registers};
 
 use super::keyspace::type_name;
 use super::whole::ANSWER_BYTES_MAX;
 use super::words::{words, words_and_options};
-use super::{Answer, Refused, Request, expiry, records};
+use super::{Answer, Refused, Request, expiry, multi_key, records};
 use crate::limits;
 use crate::resp::client::Call;
 use crate::resp::request::decimal;
@@ -234,37 +234,21 @@ pub(super) async fn mset(call: &mut Call, request: Request) -> Answer {
         let value = words.next().ok_or_else(|| Refused::arity("mset"))?;
         values.insert(key, value);
     }
-    let is_one = values.len() == 1;
-    let mut set = Strings::of(call).set(values)?.enumerate();
-    while let Some((done, is_set)) = set.next().await {
-        is_set.map_err(|error| midway(error, is_one, &format!("{done} keys were set")))?;
-    }
+    multi_key::check(values.keys())?;
+    let set = Strings::of(call).set(values)?.map_ok(|()| true);
+    multi_key::count_changes(set, "set").await?;
     call.reply.simple("OK");
     Ok(())
-}
-
-/// The error of a command on several keys, of which some are `done`.
-fn midway(error: DbaError, is_one: bool, done: &str) -> Refused {
-    let Refused(error) = error.into();
-    if is_one {
-        return Refused(error);
-    }
-    Refused(format!("UNKNOWN {done}, and others may be; of one of them: {error}"))
 }
 
 /// `DEL key [key …]`: also of feeds, sorted sets and leaderboards.
 pub(super) async fn del(call: &mut Call, request: Request) -> Answer {
     // Each once, however often it is named.
     let keys: BTreeSet<_> = request.into_iter().skip(1).collect();
-    let is_one = keys.len() == 1;
-    let mut removed = Strings::of(call).remove(keys.into_iter().collect());
-    let mut count = 0;
-    while let Some(was_there) = removed.next().await {
-        let was_there =
-            was_there.map_err(|error| midway(error, is_one, &format!("{count} keys were deleted")));
-        count += i64::from(was_there?);
-    }
-    call.reply.integer(count);
+    multi_key::check(&keys)?;
+    let removed = Strings::of(call).remove(keys.into_iter().collect());
+    let count = multi_key::count_changes(removed, "deleted").await?;
+    call.reply.count(count);
     Ok(())
 }
 

@@ -81,7 +81,7 @@ async fn what_a_server_tells_about_itself() {
     for protocol in ["resp2", "resp3"] {
         let mut redis = connect(&listening, "", protocol).await;
         let info: InfoDict = cmd("INFO").query_async(&mut redis).await.unwrap();
-        assert_eq!(info.get::<String>("redis_version").unwrap(), "7.4.0");
+        assert_eq!(info.get::<String>("redis_version").unwrap(), "7.2.0");
         assert_eq!(info.get::<String>("kvs_version").unwrap(), env!("CARGO_PKG_VERSION"));
         assert!(info.get::<u64>("used_memory").unwrap() > 0 || !cfg!(target_os = "linux"));
         assert_eq!(info.get::<u64>("blocked_clients").unwrap(), 0);

@@ -171,7 +171,7 @@ async fn resp3_has_its_own_types() {
     let mut raw = Raw::connect(&listening).await;
     let version = env!("CARGO_PKG_VERSION");
     let hello = format!(
-        "%8\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n$11\r\nkvs_version\r\n\
+        "%8\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.2.0\r\n$11\r\nkvs_version\r\n\
          ${}\r\n{version}\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n$5\r\n\
          proto\r\n:3\r\n$2\r\nid\r\n:1\r\n$7\r\nmodules\r\n*0\r\n",
         version.len()

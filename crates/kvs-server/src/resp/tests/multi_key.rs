@@ -1,0 +1,25 @@
+//! Errors of commands that change several keys.
+
+use super::*;
+
+#[tokio::test]
+async fn certain_refusals_are_not_unknown() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    raw.answers("HSET g f v\r\nHSET h f v\r\nSET a old\r\nFILE.PUT directory f v\r\n").await;
+    let long = "k".repeat(1_025);
+    for (request, reply, value) in [
+        (format!("MSET a new {long} v"), "-ERR ", "old"),
+        ("MSET a new \"\" v".to_owned(), "-ERR ", "old"),
+        (format!("DEL a {long}"), "-ERR ", "old"),
+        (format!("UNLINK a {long}"), "-ERR ", "old"),
+        ("MSET g v h v".to_owned(), "-WRONGTYPE ", "old"),
+        ("DEL absent directory".to_owned(), "-WRONGTYPE ", "old"),
+        ("MSET a new h v z v".to_owned(), "-PARTIAL 2 keys were set", "new"),
+        ("DEL directory z".to_owned(), "-PARTIAL 1 keys were deleted", "new"),
+    ] {
+        let said = raw.answers(&format!("{request}\r\n")).await;
+        assert!(said.starts_with(reply), "{request}: {said}");
+        raw.says("GET a\r\n", format!("$3\r\n{value}\r\n")).await;
+    }
+}
