@@ -29,7 +29,10 @@ impl Entities for RemoteEntities {
         command: Vec<u8>,
         options: &CallOptions,
     ) -> Result<Answer> {
-        let is_query = Command::from_bytes(&command)?.is_query();
+        let (is_query, holds_locks) = match Command::from_bytes(&command)? {
+            Command::Lease(lease) => (lease.is_query(), lease.holds_locks()),
+            command => (command.is_query(), false),
+        };
         let id = OnceLock::new();
         // Once there is a connection: by the servers' time.
         let new_id = || options.command.unwrap_or_else(|| CommandId::new(self.0.env()));
@@ -39,12 +42,16 @@ impl Entities for RemoteEntities {
         let ask = |server: Connection| async move {
             let answer = Answer::from_bytes(server.execute(name, command, id()).await?);
             match answer.failure() {
-                Some(failure) if failure.is_retryable() => {
+                // After a conflict only the whole transaction can be retried.
+                Some(failure) if failure.is_retryable() && !failure.is_conflict() => {
                     Err(Problem::from(DbaError::from(failure)))
                 }
                 _ => Ok(answer),
             }
         };
-        self.0.insist(options, again, ask).await
+        match holds_locks {
+            true => self.0.insist_holding_locks(options, again, ask).await,
+            false => self.0.insist(options, again, ask).await,
+        }
     }
 }

@@ -13,7 +13,7 @@ use crate::clock::ServersClock;
 use crate::link::ANSWER_MAX;
 use crate::{Address, ClientError, Connection, Link};
 
-/// How many requests are under way at once, each on a connection of its own.
+/// How many requests are under way at once, each on a connection of its own. Open transactions have as many again.
 pub const CONNECTIONS_MAX: usize = 16;
 /// How long a request is tried: a cluster that has lost a node has long chosen new owners by then.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -36,6 +36,8 @@ pub struct Servers {
     env: Env,
     clock: Arc<ServersClock>,
     turns: Semaphore,
+    /// Reserved for transactions that hold locks, for which the requests in `turns` may be waiting.
+    lock_holders: Semaphore,
     /// Links that nobody uses now.
     idle: Mutex<Vec<Link>>,
     /// How many links were made.
@@ -64,6 +66,7 @@ impl Servers {
             env: Env { clock: clock.clone(), random: env.random },
             clock,
             turns: Semaphore::new(CONNECTIONS_MAX),
+            lock_holders: Semaphore::new(CONNECTIONS_MAX),
             idle: Mutex::default(),
             made: AtomicUsize::new(0),
         }
@@ -216,11 +219,37 @@ impl Servers {
     where
         F: Future<Output = Result<T, Problem>>,
     {
+        self.insist_within(&self.turns, options, again, ask).await
+    }
+
+    /// [`insist`](Self::insist) for a step of a transaction that holds locks.
+    pub(crate) async fn insist_holding_locks<T, F>(
+        &self,
+        options: &CallOptions,
+        again: Again,
+        ask: impl Fn(Connection) -> F,
+    ) -> Result<T, DbaError>
+    where
+        F: Future<Output = Result<T, Problem>>,
+    {
+        self.insist_within(&self.lock_holders, options, again, ask).await
+    }
+
+    async fn insist_within<T, F>(
+        &self,
+        turns: &Semaphore,
+        options: &CallOptions,
+        again: Again,
+        ask: impl Fn(Connection) -> F,
+    ) -> Result<T, DbaError>
+    where
+        F: Future<Output = Result<T, Problem>>,
+    {
         // None is beyond what a clock can tell.
         let deadline = Instant::now().checked_add(options.deadline.unwrap_or(PATIENCE));
         let turn = match deadline {
-            Some(deadline) => timeout_at(deadline, self.turns.acquire()).await.ok(),
-            None => Some(self.turns.acquire().await),
+            Some(deadline) => timeout_at(deadline, turns.acquire()).await.ok(),
+            None => Some(turns.acquire().await),
         };
         let Some(_turn) = turn else { return Err(DbaError::Deadline { operation: "request" }) };
         let mut link = self.link();

@@ -50,6 +50,11 @@ impl Failure {
         }
     }
 
+    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Dba(error) if error.is_conflict())
+    }
+
     /// Whether the same command may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {

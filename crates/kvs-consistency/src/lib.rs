@@ -86,6 +86,7 @@ pub use command::Command;
 pub use command::feed::{FeedCommand, FeedEntry, FeedPage};
 pub use command::hash::HashCommand;
 pub use command::leaderboard::LeaderboardCommand;
+pub use command::lease::LeaseCommand;
 pub use command::ledger::LedgerCommand;
 pub use command::register::{RegisterChange, RegisterCommand};
 pub use command::several::Several;

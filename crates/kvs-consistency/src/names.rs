@@ -4,7 +4,7 @@ use std::iter;
 
 use futures_util::future::join_all;
 use kvs_core::codec::Bytes;
-use kvs_core::entity::{EntityName, Names, Place};
+use kvs_core::entity::{EntityName, KeyCount, Names, Place};
 use kvs_core::{BoxStream, Result, stream};
 
 use crate::command::Command;
@@ -79,6 +79,34 @@ impl Executor {
             }
         }
         Ok((names, next, read))
+    }
+
+    /// Counts all entities, and those with a TTL. Reads every entity's header, but transfers no names.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let entities = Executor::local(Arc::new(store), Env::system());
+    /// entities.register::<u64>("visitors").set(&7).await?;
+    /// let count = entities.count().await?;
+    /// assert_eq!((count.keys, count.expiring), (1, 0));
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Fails on a cluster below feature level 2.
+    pub async fn count(&self) -> Result<KeyCount> {
+        let (mut total, mut next) = (KeyCount::default(), Some(Place::default()));
+        while let Some(place) = next {
+            let page: KeyCount = self.entity(ANY).run(Command::Count { place }).await?;
+            total.keys += page.keys;
+            total.expiring += page.expiring;
+            next = page.next;
+        }
+        Ok(total)
     }
 
     /// A page of [`names`](Self::names): at most `limit` of them, from `place` on.

@@ -116,8 +116,11 @@ pub enum DbaError {
         limit_ms: u64,
     },
 
-    /// An entity that was watched was changed, or may have been. Not applied; to be read and begun anew.
-    #[error("{name:?} was changed since it was watched, or may have been; nothing was done")]
+    /// A [conflict](Self::is_conflict): an entity of a transaction was changed concurrently, or may have been. Not
+    /// applied; the whole transaction may be retried.
+    #[error(
+        "conflict: {name:?} was changed concurrently, or may have been; nothing was done; retry the transaction"
+    )]
     Changed {
         /// The entity's name.
         name: String,
@@ -283,10 +286,25 @@ impl DbaError {
         }
     }
 
-    /// Whether the same call may succeed later.
+    /// Whether a transaction lost against a concurrent change. Nothing was applied, and running the whole transaction
+    /// again may succeed. Every later command of that transaction, and its commit, report the same conflict.
+    ///
+    /// ```
+    /// let error = kvs_core::DbaError::Changed { name: "goals".to_owned() };
+    /// assert!(error.is_conflict() && error.is_retryable());
+    /// ```
+    pub fn is_conflict(&self) -> bool {
+        match self {
+            Self::Halfway { source, .. } => source.is_conflict(),
+            error => matches!(error, Self::Changed { .. }),
+        }
+    }
+
+    /// Whether the same call may succeed later. Inside a transaction, retry the whole transaction.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Deadline { .. }
+            | Self::Changed { .. }
             | Self::DiskFull { .. }
             | Self::Quorum { .. }
             | Self::NotOwner { .. } => true,

@@ -95,6 +95,18 @@ impl Error {
         }
     }
 
+    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    pub fn is_conflict(&self) -> bool {
+        match self {
+            Self::Dba(error) => error.is_conflict(),
+            Self::Leaderboard(error) => error.is_conflict(),
+            Self::Table(error) => error.is_conflict(),
+            Self::Register(error) => error.is_conflict(),
+            Self::File(error) => error.is_conflict(),
+            _ => false,
+        }
+    }
+
     /// Whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {

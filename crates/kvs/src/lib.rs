@@ -32,7 +32,7 @@
 //! | tables | records by key, and by indexes on their fields | [`Kvs::table`] |
 //! | hashes | values by the names of their fields, as in Redis | [`Kvs::hash`] |
 //! | registers | single values in one order: compare and set, count | [`Kvs::register`], [`Kvs::increment`] |
-//! | transactions | several of these, changed in one step | [`Kvs::transaction`] |
+//! | transactions | several of these, changed in one step | [`Kvs::transact`], [`Kvs::transaction`] |
 //! | files | in chunks, by name, in directories | [`Kvs::files`] |
 //! | full-text indexes | documents by their words and fields | `Kvs::index` (feature `search`, on by default) |
 //! | archives | the whole store in one zip file | [`Kvs::save`], [`Kvs::load`] |
@@ -98,6 +98,7 @@ mod loading;
 mod options;
 #[cfg(feature = "search")]
 pub mod search;
+mod transact;
 mod versions;
 
 #[cfg(feature = "cluster")]

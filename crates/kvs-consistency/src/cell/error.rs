@@ -41,6 +41,11 @@ impl RegisterError {
         }
     }
 
+    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Dba(error) if error.is_conflict())
+    }
+
     /// Whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {

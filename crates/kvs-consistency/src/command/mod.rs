@@ -13,6 +13,7 @@
 pub(crate) mod feed;
 pub(crate) mod hash;
 pub(crate) mod leaderboard;
+pub(crate) mod lease;
 pub(crate) mod ledger;
 pub(crate) mod register;
 pub(crate) mod several;
@@ -38,6 +39,7 @@ use crate::limits::COMMAND_BYTES_MAX;
 use feed::FeedCommand;
 use hash::HashCommand;
 use leaderboard::LeaderboardCommand;
+use lease::LeaseCommand;
 use ledger::LedgerCommand;
 use register::RegisterCommand;
 use several::Several;
@@ -110,6 +112,14 @@ pub enum Command {
     Ledger(LedgerCommand),
     /// Of all rows of an entity, whatever it is.
     Whole(WholeCommand),
+    /// A step of a remote transaction that holds its locks. Needs feature level 2.
+    Lease(LeaseCommand),
+    /// Counts the entities on a page of [`Names`](Self::Names): a [`KeyCount`](kvs_core::entity::KeyCount). Needs
+    /// feature level 2.
+    Count {
+        /// Where the page starts.
+        place: Place,
+    },
 }
 
 impl Command {
@@ -143,9 +153,14 @@ impl Command {
         }
     }
 
-    /// Whether these are the bytes of [`Names`](Self::Names), if of any command.
-    pub(crate) fn is_names(bytes: &[u8]) -> bool {
-        matches!(bytes, [VERSION, 12, ..])
+    /// Whether these bytes encode [`Names`](Self::Names) or [`Count`](Self::Count), if they are valid.
+    pub(crate) fn is_listing(bytes: &[u8]) -> bool {
+        matches!(bytes, [VERSION, 12 | 19, ..])
+    }
+
+    /// Whether these bytes encode a [`Lease`](Self::Lease), if they are valid.
+    pub(crate) fn is_lease(bytes: &[u8]) -> bool {
+        matches!(bytes, [VERSION, 18, ..])
     }
 
     /// Whether it only reads: it needs no command id, and may be answered from committed rows.
@@ -164,6 +179,8 @@ impl Command {
             Self::Hash(command) => command.is_query(),
             Self::Ledger(command) => command.is_query(),
             Self::Whole(command) => command.is_query(),
+            Self::Lease(command) => command.is_query(),
+            Self::Count { .. } => true,
         }
     }
 
@@ -177,6 +194,8 @@ impl Command {
                 | Self::Together(_)
                 | Self::Names { .. }
                 | Self::Several(_)
+                | Self::Lease(_)
+                | Self::Count { .. }
         )
     }
 
@@ -195,7 +214,7 @@ impl Command {
             Self::Feed(FeedCommand::Page { limit, .. })
             | Self::Sorted(SortedCommand::Page { limit, .. }) => *limit > 1,
             Self::Hold | Self::At { .. } | Self::Watch | Self::Together(_) | Self::Whole(_) => true,
-            Self::Names { .. } | Self::Several(_) => true,
+            Self::Names { .. } | Self::Several(_) | Self::Count { .. } => true,
             Self::Hash(command) if command.is_of_many() => true,
             command => !command.is_query(),
         }
@@ -268,7 +287,9 @@ impl Command {
             | Self::Watch
             | Self::Together(_)
             | Self::Names { .. }
-            | Self::Several(_) => {
+            | Self::Several(_)
+            | Self::Lease(_)
+            | Self::Count { .. } => {
                 return Err(DbaError::decode("command", "it is not one of an entity's rows").into());
             }
             Self::Become { .. } => {
@@ -581,6 +602,19 @@ mod tests {
                 whole(WholeCommand::Add { load: 300, rows: vec![(field(), entry())] }),
                 vec![1, 17, 5, 0xAC, 2, 1, 1, b'f', 3, 1, 1, 7],
             ),
+            (
+                Command::Lease(LeaseCommand::Acquire(Together::default())),
+                vec![1, 18, 0, 0, 0, 0, 0],
+            ),
+            (
+                Command::Lease(LeaseCommand::Step { id: 300, step: Together::default() }),
+                vec![1, 18, 1, 0xAC, 2, 0, 0, 0, 0],
+            ),
+            (Command::Lease(LeaseCommand::Release { id: 300 }), vec![1, 18, 2, 0xAC, 2]),
+            (
+                Command::Count { place: Place { part: 300, after: vec![8] } },
+                vec![1, 19, 0xAC, 2, 1, 8],
+            ),
         ]
     }
 
@@ -589,7 +623,9 @@ mod tests {
         for (command, bytes) in fixture() {
             assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
             assert_eq!(Command::from_bytes(&bytes).unwrap(), command);
-            assert_eq!(Command::is_names(&bytes), matches!(command, Command::Names { .. }));
+            let is_listing = matches!(command, Command::Names { .. } | Command::Count { .. });
+            assert_eq!(Command::is_listing(&bytes), is_listing);
+            assert_eq!(Command::is_lease(&bytes), matches!(command, Command::Lease(_)));
             command.check().unwrap();
             for cut in 0..bytes.len() {
                 assert!(Command::from_bytes(&bytes[..cut]).is_err(), "{command:?} cut to {cut}");
@@ -603,7 +639,7 @@ mod tests {
         /// Whatever comes is a command or an error, and what is read is written again.
         #[test]
         fn any_bytes_are_read_or_refused(
-            kind in 0..18_u8, bytes in prop::collection::vec(any::<u8>(), 0..40),
+            kind in 0..20_u8, bytes in prop::collection::vec(any::<u8>(), 0..40),
         ) {
             let bytes = [&[VERSION, kind][..], &bytes].concat();
             if let Ok(command) = Command::from_bytes(&bytes) {

@@ -14,7 +14,7 @@ use crate::answer::{Answer, Kept, digest};
 use crate::command::Command;
 use crate::failure::Failure;
 use crate::ledger;
-use crate::limits::page_items;
+use crate::limits::{PAGE_ITEMS_MAX, page_items};
 use crate::transaction;
 
 /// Runs a command on the entity `name`, whose rows are in `scope`, and gives its answer: a value as it
@@ -197,6 +197,10 @@ async fn with_rows(
         Command::Names { prefix, place, limit } => {
             let names = store.names(&prefix.0, &place, page_items(limit), options);
             return Ok((Answer::value(names.await?), None));
+        }
+        Command::Count { place } => {
+            let count = store.count(&place, page_items(PAGE_ITEMS_MAX), options);
+            return Ok((Answer::value(count.await?), None));
         }
         Command::Ledger(command) if !command.is_query() => {
             let answer = Box::pin(command.run(store, name, options, env)).await?;

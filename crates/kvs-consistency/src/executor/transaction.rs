@@ -2,15 +2,24 @@
 
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use kvs_core::{CallOptions, Result};
+use kvs_core::env::Env;
+use kvs_core::{CallOptions, DbaError, Result};
+use tokio::time::sleep;
 
 use super::Executor;
 use crate::answer::Answer;
 use crate::command::Command;
 use crate::routing::Entities;
 use crate::transaction::{OpenTransaction, refused};
+
+/// Most attempts of [`Executor::transact`].
+const ATTEMPTS_MAX: u32 = 100;
+/// The range of the back-off between attempts, in milliseconds. It doubles after each conflict.
+const BACK_OFF_MS_MIN: u64 = 4;
+const BACK_OFF_MS_MAX: u64 = 500;
 
 /// Commands on several entities, of which all are applied when it is [committed](Self::commit), or none.
 ///
@@ -22,9 +31,10 @@ use crate::transaction::{OpenTransaction, refused};
 /// go through its own handles: a command on one of its entities through the store, or another transaction in the
 /// same task, would wait for it, and it for them.
 ///
-/// On a cluster of several nodes all its entities have to be in one bucket ([`Apart`](kvs_core::DbaError::Apart)). If another
-/// node owns them, nobody waits: if somebody else changes one of them before it is committed, it fails as
-/// [`Changed`](kvs_core::DbaError::Changed), and is to be begun anew.
+/// On a cluster of several nodes all its entities have to be in one bucket ([`Apart`](kvs_core::DbaError::Apart)). If
+/// another process owns them, it holds the locks for up to 2 seconds between commands and 10 seconds in total. After that,
+/// after a failover, and on a cluster below feature level 2, a concurrent change makes the transaction fail with a
+/// [conflict](kvs_core::DbaError::is_conflict). [`Executor::transact`] retries those.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -92,6 +102,65 @@ impl Transaction {
     /// The store's. If one of the commands could not be run for such a reason, nothing is applied.
     pub async fn commit(self) -> Result<()> {
         self.place.commit().await
+    }
+}
+
+impl Executor {
+    /// Runs `body` in a [`Transaction`] on `names`, and commits it if `body` returns `Ok`.
+    ///
+    /// After a [conflict](DbaError::is_conflict) it backs off for a random time, drawn from `env`, and runs `body` again in
+    /// a new transaction, up to 100 times. So `body` should have no effects outside of the transaction.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{CallOptions, DbaError, RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let entities = Executor::local(Arc::new(store), Env::system());
+    /// let (options, env) = (CallOptions::default(), Env::system());
+    /// let moved = entities.transact(["draft", "news"], &options, &env, |step| async move {
+    ///     step.rename("draft", "news").await
+    /// });
+    /// assert!(!moved.await?);
+    /// # Ok::<(), DbaError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// The error of `body`, after which nothing is applied; any error of the store but a conflict; or the last conflict.
+    pub async fn transact<T, E, F>(
+        &self,
+        names: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+        options: &CallOptions,
+        env: &Env,
+        mut body: impl FnMut(Arc<Transaction>) -> F,
+    ) -> Result<T, E>
+    where
+        E: From<DbaError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        let names: Vec<Vec<u8>> = names.into_iter().map(Into::into).collect();
+        let (mut attempts, mut back_off_ms) = (1, BACK_OFF_MS_MIN);
+        loop {
+            let step = Arc::new(self.transaction(names.clone(), options).await?);
+            let (error, is_conflict) = match body(step.clone()).await {
+                Ok(value) => match step.place.commit().await {
+                    Ok(()) => return Ok(value),
+                    Err(error) => {
+                        let is_conflict = error.is_conflict();
+                        (error.into(), is_conflict)
+                    }
+                },
+                // The caller's error type may hide the conflict.
+                Err(error) => (error, step.place.has_conflict().await),
+            };
+            if !is_conflict || attempts == ATTEMPTS_MAX {
+                return Err(error);
+            }
+            drop(step);
+            sleep(Duration::from_millis(1 + env.random.next_u64() % back_off_ms)).await;
+            (attempts, back_off_ms) = (attempts + 1, (back_off_ms * 2).min(BACK_OFF_MS_MAX));
+        }
     }
 }
 

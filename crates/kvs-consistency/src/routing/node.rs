@@ -7,16 +7,18 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
-use kvs_core::entity::{Names, Place};
+use kvs_core::entity::{KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, Consistency, DbaError, EntityStore, Outcome, Result};
-use tokio::time::{Instant, sleep};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entities::Entities;
 use super::region::EntityRegion;
 use crate::answer::Answer;
 use crate::collect::collect;
 use crate::command::Command;
+use crate::command::lease::LeaseCommand;
 use crate::command::several::{AT_ONCE, BYTES_MAX, COMMANDS_MAX, Several};
 use crate::command::together::Unchanged;
 use crate::execute;
@@ -26,6 +28,9 @@ use crate::transaction::{self, OpenTransaction};
 /// How often a query is run anew because a command has changed its entity meanwhile. Then it goes to the
 /// owner.
 const VIEWS_MAX: usize = 3;
+/// Most requests for a lease that a node has in flight. Well below the calls that it may have in flight to another node,
+/// so that waiting transactions leave capacity for the ones that they wait for.
+const ACQUIRING_MAX: usize = 32;
 
 /// Entities of a cluster, at one of its nodes.
 ///
@@ -36,6 +41,7 @@ pub struct NodeEntities {
     region: EntityRegion,
     store: Arc<dyn EntityStore>,
     env: Env,
+    acquiring: Semaphore,
     _collecting: Background,
 }
 
@@ -48,7 +54,8 @@ impl NodeEntities {
             Ok(())
         };
         let collect = collect(Arc::downgrade(&store), env.clone(), pause);
-        Self { region, store, env, _collecting: Background::run(collect) }
+        let acquiring = Semaphore::new(ACQUIRING_MAX);
+        Self { region, store, env, acquiring, _collecting: Background::run(collect) }
     }
 
     /// Answers a query from the rows of this node; `None` if they won't do.
@@ -179,6 +186,45 @@ impl NodeEntities {
             Err(failure) => failure.into(),
         })
     }
+
+    /// Like [`names`](Self::names), but counts them.
+    async fn count(&self, place: Place, options: &CallOptions) -> Result<Answer> {
+        self.check_upgraded("counting keys")?;
+        let Some((part, name)) = self.store.part(place.part).await? else {
+            return Ok(Answer::value(KeyCount::default()));
+        };
+        let place = if part == place.part { place } else { Place::part(part) };
+        let answer = self.region.run(&name.into(), Command::Count { place }, options).await?;
+        let mut count: KeyCount = answer.take()?;
+        count.next.get_or_insert(Place::part(part.saturating_add(1)));
+        Ok(Answer::value(count))
+    }
+
+    /// Sends a lease command through the region, whose handler has the leases, even if the owner is this node.
+    async fn lease(
+        &self,
+        name: &Arc<[u8]>,
+        command: LeaseCommand,
+        options: &CallOptions,
+    ) -> Result<Answer> {
+        let until = Instant::now() + self.region.deadline(options);
+        let _permit = if command.holds_locks() {
+            None
+        } else {
+            self.check_upgraded("a lease")?;
+            let permit = timeout_at(until, self.acquiring.acquire()).await;
+            Some(permit.map_err(|_elapsed| DbaError::Deadline { operation: "transaction" })?)
+        };
+        let options = options.clone().deadline(until.saturating_duration_since(Instant::now()));
+        self.region.run(name, Command::Lease(command), &options).await
+    }
+
+    fn check_upgraded(&self, operation: &'static str) -> Result<()> {
+        match self.store.is_upgraded() {
+            true => Ok(()),
+            false => Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" }),
+        }
+    }
 }
 
 #[async_trait]
@@ -189,7 +235,7 @@ impl Entities for NodeEntities {
         command: Vec<u8>,
         options: &CallOptions,
     ) -> Result<Answer> {
-        if Command::is_names(&command) {
+        if Command::is_listing(&command) || Command::is_lease(&command) {
             return self.run(name, Command::from_bytes(&command)?, options).await;
         }
         if options.consistency != Consistency::Linearizable
@@ -207,8 +253,13 @@ impl Entities for NodeEntities {
         options: &CallOptions,
     ) -> Result<Answer> {
         command.check()?;
-        if let Command::Names { prefix, place, limit } = command {
-            return Box::pin(self.names(prefix, place, limit, options)).await;
+        match command {
+            Command::Names { prefix, place, limit } => {
+                return Box::pin(self.names(prefix, place, limit, options)).await;
+            }
+            Command::Count { place } => return Box::pin(self.count(place, options)).await,
+            Command::Lease(command) => return Box::pin(self.lease(name, command, options)).await,
+            _ => {}
         }
         if let Some(answer) = self.query(name, &command, options).await? {
             return Ok(answer);

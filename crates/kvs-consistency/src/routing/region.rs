@@ -12,8 +12,9 @@ use super::entities::Entities;
 use super::session;
 use crate::answer::Answer;
 use crate::command::Command;
-use crate::execute::start;
+use crate::execute::{finish, start};
 use crate::failure::Failure;
+use crate::transaction::Leases;
 
 /// The name of the region of all entities.
 pub const REGION: &str = "entities";
@@ -42,12 +43,27 @@ pub type EntityRegion = Region<Raw, Raw>;
 pub struct EntityHandler {
     store: Arc<dyn EntityStore>,
     env: Env,
+    leases: Leases,
 }
 
 impl EntityHandler {
     /// Commands run on the entities in `store`.
     pub fn new(store: Arc<dyn EntityStore>, env: Env) -> Self {
-        Self { store, env }
+        Self { store, env, leases: Leases::default() }
+    }
+
+    /// Runs a lease command outside of the mailbox, which transactions on other entities share.
+    fn lease(&self, message: Vec<u8>, call: &Call) -> Handled<Raw> {
+        let (leases, store, env) = (self.leases.clone(), self.store.clone(), self.env.clone());
+        let (name, mut options) = (call.entity().clone(), call.options());
+        Handled::Later(Box::pin(async move {
+            let (command, session) = session::command(&message);
+            options.session.clone_from(&session);
+            match finish(leases.start(&*store, &name, command, options, &env).await).await {
+                Ok(answer) => Ok(Raw(session::reply(answer, session.as_ref()))),
+                Err(failure) => replied(failure),
+            }
+        }))
     }
 }
 
@@ -61,6 +77,9 @@ impl Handler for EntityHandler {
 
     async fn handle(&self, (): &mut (), Raw(message): Raw, call: &Call) -> Handled<Raw> {
         let (command, session) = session::command(&message);
+        if Command::is_lease(command) {
+            return self.lease(message, call);
+        }
         let mut options = call.options();
         options.session.clone_from(&session);
         let name = call.entity().clone();

@@ -1,26 +1,34 @@
 //! Transactions on entities whose owner is elsewhere.
 //!
-//! The owner keeps nothing of them. For each command it is sent all those before, too, runs them anew, and tells
-//! only what the last one answers. With the last step it applies them. Each step is refused if somebody else has
-//! changed one of the entities since the first one (Kung and Robinson, *On Optimistic Methods for Concurrency
-//! Control*, 1981), so the answers are those that the commands have in the end.
+//! Each step sends all commands so far. The owner runs them from scratch and returns the last one's reply; the final step
+//! applies them. A step is refused if one of the entities has changed since the first one (Kung and Robinson, *On
+//! Optimistic Methods for Concurrency Control*, 1981), so the replies are the ones that the commit makes true.
+//!
+//! To prevent such conflicts, the first step asks the owner to hold the entities' locks under a lease
+//! (`transaction/leases.rs`). Older servers refuse that, and the transaction is then purely optimistic.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::codec::Bytes;
+use kvs_core::env::spawn;
 use kvs_core::limits::at_most;
 use kvs_core::{CallOptions, DbaError, Result, Value};
+use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
 use super::entities::Entities;
 use crate::answer::Answer;
 use crate::command::Command;
+use crate::command::lease::{Granted, LeaseCommand};
 use crate::command::together::{Seen, Together, Unchanged, bytes};
 use crate::transaction::{Names, OpenTransaction, failed, refused};
 
 /// Most commands: what they cost grows with the square of their number.
 const COMMANDS_MAX: usize = 1_000;
+/// How long releasing a lease is tried. By then it has expired.
+const RELEASE_MAX: Duration = Duration::from_secs(2);
 
 /// Begins a transaction on entities that `entities` leads to.
 pub(crate) async fn begin_elsewhere(
@@ -39,17 +47,27 @@ pub(crate) async fn begin_elsewhere(
         unchanged: unchanged.iter().map(|(name, watched)| (bytes(name), *watched)).collect(),
         ..Together::default()
     };
-    let mut remote = Remote { entities, first, options, state: Mutex::default() };
-    let seen: Seen = remote.send(sent.clone()).await?;
-    let sent = Together { unchanged: seen.watched, ..sent };
-    remote.state = Mutex::new(State { sent, failed: None });
+    let mut remote =
+        Remote { entities, address: first, lease: None, options, state: Mutex::default() };
+    let acquire = Command::Lease(LeaseCommand::Acquire(sent.clone()));
+    let seen: Seen = match remote.ask(acquire).await {
+        Ok(Granted { id, address, seen }) => {
+            (remote.lease, remote.address) = (Some(id), address.0.into());
+            seen
+        }
+        Err(error) if error.is_retryable() => return Err(error),
+        // There are no leases there. If the transaction itself is at fault, this fails too.
+        Err(_) => remote.send(sent.clone()).await?,
+    };
+    remote.state.get_mut().sent = Together { unchanged: seen.watched, ..sent };
     Ok(Arc::new(remote))
 }
 
 struct Remote {
     entities: Arc<dyn Entities>,
-    /// Of its entities, the one that the steps are sent to.
-    first: Arc<[u8]>,
+    /// The name that steps are sent to.
+    address: Arc<[u8]>,
+    lease: Option<u64>,
     options: CallOptions,
     state: Mutex<State>,
 }
@@ -60,12 +78,21 @@ struct State {
     sent: Together,
     /// Why it can't be committed.
     failed: Option<DbaError>,
+    /// Whether the commit has succeeded, which ends the lease.
+    is_committed: bool,
 }
 
 impl Remote {
-    async fn send<A: Value>(&self, together: Together) -> Result<A> {
-        let command = Command::Together(together);
-        Ok(self.entities.run(&self.first, command, &self.options).await?.take()?)
+    async fn ask<A: Value>(&self, command: Command) -> Result<A> {
+        Ok(self.entities.run(&self.address, command, &self.options).await?.take()?)
+    }
+
+    async fn send<A: Value>(&self, step: Together) -> Result<A> {
+        let command = match self.lease {
+            Some(id) => Command::Lease(LeaseCommand::Step { id, step }),
+            None => Command::Together(step),
+        };
+        self.ask(command).await
     }
 
     async fn next(&self, sent: &mut Together, name: &[u8], command: &Command) -> Result<Answer> {
@@ -84,9 +111,11 @@ impl Remote {
 impl OpenTransaction for Remote {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
         let mut state = self.state.lock().await;
-        let State { sent, failed } = &mut *state;
-        if failed.is_some() {
-            return Err(refused("it is over"));
+        let State { sent, failed, .. } = &mut *state;
+        match failed {
+            Some(error) if error.is_conflict() => return Err(self::failed(error)),
+            Some(_) => return Err(refused("it is over")),
+            None => {}
         }
         let ran = self.next(sent, name, &command).await;
         if let Err(error) = &ran {
@@ -104,6 +133,25 @@ impl OpenTransaction for Remote {
             return Err(error);
         }
         let sent = std::mem::take(&mut state.sent);
-        self.send(Together { is_last: true, ..sent }).await
+        self.send::<()>(Together { is_last: true, ..sent }).await?;
+        state.is_committed = true;
+        Ok(())
+    }
+
+    async fn has_conflict(&self) -> bool {
+        self.state.lock().await.failed.as_ref().is_some_and(DbaError::is_conflict)
+    }
+}
+
+impl Drop for Remote {
+    /// Releases the lease in the background. If that fails, it expires.
+    fn drop(&mut self) {
+        let Some(id) = self.lease else { return };
+        if !self.state.get_mut().is_committed && Handle::try_current().is_ok() {
+            let (entities, address) = (self.entities.clone(), self.address.clone());
+            let release = Command::Lease(LeaseCommand::Release { id });
+            let options = CallOptions::default().deadline(RELEASE_MAX);
+            spawn(async move { drop(entities.run(&address, release, &options).await) });
+        }
     }
 }

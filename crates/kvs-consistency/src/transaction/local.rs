@@ -68,12 +68,15 @@ impl OpenTransaction for Local {
     }
 }
 
-/// The error for a transaction of which a command could not be run.
+/// The error of a transaction in which a command could not be run. A conflict keeps its form.
 pub(crate) fn failed(error: &DbaError) -> DbaError {
+    if let DbaError::Changed { name } = error {
+        return DbaError::Changed { name: name.clone() };
+    }
     DbaError::Ring {
         operation: "a transaction",
         reason: format!("one of its commands failed: {error}"),
         outcome: Outcome::NotApplied,
-        is_retryable: error.is_retryable() || matches!(error, DbaError::Changed { .. }),
+        is_retryable: error.is_retryable(),
     }
 }

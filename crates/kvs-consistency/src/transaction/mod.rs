@@ -1,5 +1,6 @@
 //! Commands on several entities in one step, where these are.
 
+mod leases;
 mod local;
 mod open;
 mod together;
@@ -13,6 +14,7 @@ use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 use crate::answer::Answer;
 use crate::command::Command;
 use crate::command::together::{Unchanged, Watched};
+pub(crate) use leases::Leases;
 pub(crate) use local::{begin, failed};
 pub(crate) use open::directory_stays;
 use open::{Open, Opened};
@@ -29,6 +31,11 @@ pub trait OpenTransaction: Send + Sync + 'static {
 
     /// Applies all that its commands have written, in one step.
     async fn commit(&self) -> Result<()>;
+
+    /// Whether one of its commands has met a [conflict](DbaError::is_conflict).
+    async fn has_conflict(&self) -> bool {
+        false
+    }
 }
 
 /// What is there of an entity, for [`Watch`](Command::Watch).

@@ -51,7 +51,18 @@ impl Open {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Opened> {
-        let turn = match store.begin_all(names.clone(), options).await? {
+        let begun = store.begin_all(names.clone(), options).await?;
+        Self::of(store, begun, names, unchanged).await
+    }
+
+    /// Like [`begin`](Self::begin), for a caller that already holds the locks.
+    pub(super) async fn of(
+        store: &dyn EntityStore,
+        begun: Begun,
+        names: Names,
+        unchanged: &Unchanged,
+    ) -> Result<Opened> {
+        let turn = match begun {
             Begun::Turn(turn) => turn,
             Begun::Done(result) => return Ok(Opened::Done(result)),
         };
@@ -161,6 +172,11 @@ impl Open {
             }
         }
         Ok(true)
+    }
+
+    /// Discards the writes and returns the locks.
+    pub(super) fn into_turn(self) -> Turn {
+        self.turn
     }
 
     /// Throws away what was written. What was read counts once the future, if there is one, is done.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::Started;
+use kvs_core::entity::{Started, Turn};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, EntityStore, Result, Value};
 
@@ -18,7 +18,25 @@ fn name(bytes: &Bytes) -> Arc<[u8]> {
     bytes.0.as_slice().into()
 }
 
-/// Runs one step at the owner.
+/// The result of a step.
+pub(super) enum Stepped {
+    /// It was the commit.
+    Last(Started<Answer>),
+    /// More steps follow. The transaction still holds its locks.
+    Open(Seen, Open),
+}
+
+impl Stepped {
+    /// Releases the locks and returns the reply.
+    pub(super) fn unlock(self, store: &dyn EntityStore) -> Started<Answer> {
+        match self {
+            Self::Last(started) => started,
+            Self::Open(seen, open) => (Answer::value(seen), open.forget(store)),
+        }
+    }
+}
+
+/// Runs one step at the owner, and holds no locks afterwards.
 pub(crate) async fn start(
     store: &dyn EntityStore,
     together: Together,
@@ -26,15 +44,31 @@ pub(crate) async fn start(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
+    Ok(step(store, None, together, digest, options, env).await?.unlock(store))
+}
+
+/// Runs one step at the owner. It waits for the locks of its entities unless `turn` holds them.
+pub(super) async fn step(
+    store: &dyn EntityStore,
+    turn: Option<Turn>,
+    together: Together,
+    digest: u64,
+    options: &CallOptions,
+    env: &Env,
+) -> Result<Stepped, Failure> {
     let Together { names, unchanged, commands, is_last } = together;
     let names: Names = names.iter().map(name).collect();
     let first = names.first().cloned().unwrap_or_default();
     let unchanged = unchanged.iter().map(|(entity, watched)| (name(entity), *watched)).collect();
-    let mut open = match Open::begin(store, names, &unchanged, options).await? {
+    let begun = match turn {
+        Some(turn) => store.resume(turn, options).await?,
+        None => store.begin_all(names.clone(), options).await?,
+    };
+    let mut open = match Open::of(store, begun, names, &unchanged).await? {
         Opened::Open(open) => open,
         Opened::Done(result) => {
             let kept = Kept::from_bytes(&result)?;
-            return Ok((kept.answer_to(&first, digest, options)?, None));
+            return Ok(Stepped::Last((kept.answer_to(&first, digest, options)?, None)));
         }
     };
     let mut last = None;
@@ -45,11 +79,10 @@ pub(crate) async fn start(
     if is_last {
         let answer = Answer::value(());
         let kept = Kept::new(digest, answer.clone()).to_bytes()?;
-        return Ok((answer, open.submit(store, kept, env).await?));
+        return Ok(Stepped::Last((answer, open.submit(store, kept, env).await?)));
     }
     let watched = open.watch(store).await?;
     let watched = watched.iter().map(|(name, watched)| (bytes(name), *watched)).collect();
     let answer = last.map(|answer| Bytes(answer.into_bytes()));
-    let confirmed = open.forget(store);
-    Ok((Answer::value(Seen { answer, watched }), confirmed))
+    Ok(Stepped::Open(Seen { answer, watched }, open))
 }

@@ -128,3 +128,76 @@ async fn no_transaction_is_done_in_part() {
         assert!((done..=done + unknown).contains(&found), "{done}, {unknown}, {found}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn transactions_of_all_nodes_wait_for_each_other() {
+    let cluster = Cluster::new(3).await;
+    // Two groups of tasks, which together exceed the calls that one node may have in flight to another.
+    let (names, options) = (&cluster.neighbours(4), &CallOptions::default());
+    let tasks = (0..450).map(async |task| {
+        let names = &names[task % 2 * 2..][..2];
+        let step = cluster.entities(task % 3).transaction(names.to_vec(), options).await.unwrap();
+        let eid = step.feed::<usize>(&*names[0]).add(&task).await.unwrap();
+        let count = step.register::<i64>(&*names[1]).increment(1).await.unwrap();
+        step.commit().await.unwrap();
+        assert_eq!(eid.0, count.unsigned_abs());
+        (task % 2, count)
+    });
+    let counts = futures_util::future::join_all(tasks).await;
+    assert_eq!(std::collections::BTreeSet::from_iter(counts).len(), 450);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_remote_transaction_blocks_others_for_a_limited_time() {
+    let cluster = Cluster::new(3).await;
+    let replicas = cluster.replicas("count");
+    let (owner, other) = (cluster.entities(replicas[0]), cluster.entities(replicas[1]));
+    let (count, options) = (owner.register::<i64>("count"), CallOptions::default());
+    count.set(&0).await.unwrap();
+    let begin = async || {
+        let step = other.transaction(["count"], &options).await.unwrap();
+        step.register::<i64>("count").increment(100).await.unwrap();
+        step
+    };
+    let impatient = count.clone().with(options.clone().deadline(Duration::from_millis(500)));
+
+    // Dropping it releases the locks at once.
+    let step = begin().await;
+    assert!(impatient.increment(1).await.is_err());
+    drop(step);
+    assert_eq!(impatient.increment(1).await.unwrap(), 1);
+
+    // An idle one loses them, and conflicts if the entity changes then.
+    let step = begin().await;
+    assert_eq!(count.increment(1).await.unwrap(), 2);
+    assert!(step.commit().await.unwrap_err().is_conflict());
+
+    // Otherwise it still commits.
+    let step = begin().await;
+    sleep(Duration::from_secs(60)).await;
+    step.commit().await.unwrap();
+    assert_eq!(count.get().await.unwrap(), Some(102));
+
+    // A busy one loses them too, in the end.
+    let step = begin().await;
+    for _ in 0..11 {
+        sleep(Duration::from_secs(1)).await;
+        step.register::<i64>("count").get().await.unwrap();
+    }
+    assert_eq!(impatient.increment(1).await.unwrap(), 103);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_sees_its_remote_transaction() {
+    let cluster = Cluster::new(3).await;
+    let replicas = cluster.replicas(FEED);
+    let feed = |n: usize| cluster.entities(replicas[n]).feed::<u64>(FEED);
+    feed(0).add(&1).await.unwrap();
+    sleep(Duration::from_secs(60)).await;
+    cluster.cut(replicas[2]);
+    let options = of(&Session::new());
+    let step = cluster.entities(replicas[1]).transaction([FEED], &options).await.unwrap();
+    step.feed::<u64>(FEED).add(&2).await.unwrap();
+    step.commit().await.unwrap();
+    assert!(feed(2).with(options).len().await.is_err(), "this replica lacks the commit");
+}

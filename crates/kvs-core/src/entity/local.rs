@@ -12,7 +12,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use super::headers::Headers;
 use super::locks::{Locks, within};
 use super::watches::Watches;
-use super::{Begun, EntityStore, Gone, Names, Place, Turn, history, ledger};
+use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Turn, history, ledger};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::env::{Clock, SystemClock, uncancelled};
@@ -181,6 +181,14 @@ impl EntityStore for LocalEntities {
         }
         let heads = self.rows.heads(prefix, &place.after, limit).await?;
         Names::of(&heads, 0, 0, self.clock.now_ms())
+    }
+
+    async fn count(&self, place: &Place, limit: usize, _: &CallOptions) -> Result<KeyCount> {
+        if place.part > 0 {
+            return Ok(KeyCount::default());
+        }
+        let heads = self.rows.heads(&[], &place.after, limit).await?;
+        KeyCount::of(&heads, 0, 0, self.clock.now_ms())
     }
 
     async fn gone(&self, place: &Place, limit: usize) -> Result<Gone> {

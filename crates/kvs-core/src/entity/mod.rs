@@ -79,7 +79,7 @@ pub use command::CommandId;
 pub use history::RESULTS_KEPT;
 pub use local::{Loading, LocalEntities};
 pub use locks::{Held, Locks, alone};
-pub use names::{EntityName, Gone, Names, Place};
+pub use names::{EntityName, Gone, KeyCount, Names, Place};
 pub use ranks::{By, Part, Ranks, Scanned, with_counts};
 pub use scope::{Scope, lay_over};
 pub use view::View;
@@ -126,6 +126,24 @@ pub trait EntityStore: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<()>> {
         let error = DbaError::Unsupported { operation: "a transaction", on: "in this store" };
         Box::pin(std::future::ready(Err(error)))
+    }
+
+    /// Transfers a turn that an earlier call began to the call with these `options`, without releasing its locks. The
+    /// command id, deadline and session apply as in [`begin`](Self::begin).
+    async fn resume(&self, _turn: Turn, _options: &CallOptions) -> Result<Begun> {
+        Err(DbaError::Unsupported { operation: "resuming a transaction", on: "in this store" })
+    }
+
+    /// A name that applications are unlikely to use, and that has the same owner as `name`. `None` if this store can't
+    /// [`resume`](Self::resume) a turn.
+    fn neighbour(&self, _name: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Whether the store is part of a cluster at feature level 2 or higher, whose nodes all know the commands of that
+    /// level.
+    fn is_upgraded(&self) -> bool {
+        false
     }
 
     /// Notes that somebody wants to know later whether the entity `name` [is unchanged](Self::is_unchanged) since:
@@ -191,6 +209,11 @@ pub trait EntityStore: Send + Sync + 'static {
         _options: &CallOptions,
     ) -> Result<Names> {
         Err(DbaError::Unsupported { operation: "listing names", on: "on this store" })
+    }
+
+    /// Counts the entities on a page of [`names`](Self::names).
+    async fn count(&self, _place: &Place, _limit: usize, _: &CallOptions) -> Result<KeyCount> {
+        Err(DbaError::Unsupported { operation: "counting keys", on: "on this store" })
     }
 
     /// The first part of the store from `from` on that may have entities, and a name that lies there: the owner

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::header;
 use crate::error::Result;
 use crate::format::envelope::Envelope;
-use crate::format::stored_key;
+use crate::format::{ending, stored_key};
 use crate::store::Heads;
 
 /// How long an entity is over before it counts as gone: by the clock of its next owner it may last that much longer.
@@ -55,7 +55,7 @@ impl Names {
         let mut names = Vec::with_capacity(heads.rows.len());
         for row in &heads.rows {
             let envelope = Envelope::decode(&row.value)?;
-            if !envelope.is_expired(|| now_ms) && !header::has_ended(envelope.payload, now_ms) {
+            if is_live(&envelope, now_ms) {
                 names.push(EntityName {
                     name: name(&row.key)?,
                     kind: header::kind(envelope.payload)?,
@@ -81,6 +81,39 @@ impl Names {
         let after = heads.next.as_deref().map(|key| name(key, front)).transpose()?;
         Ok((names, after.map(|after| Place { part, after })))
     }
+}
+
+/// The number of entities on one page of [`Names`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyCount {
+    /// All entities that have not expired.
+    pub keys: u64,
+    /// Those of them that have a TTL.
+    pub expiring: u64,
+    /// Where the next page starts; `None` after the last one.
+    pub next: Option<Place>,
+}
+
+impl KeyCount {
+    /// Counts the entities that [`Names::of`] lists.
+    pub fn of(heads: &Heads, front: usize, part: u32, now_ms: u64) -> Result<Self> {
+        let after = heads.next.as_deref().map(|key| name(key, front)).transpose()?;
+        let mut count = Self { next: after.map(|after| Place { part, after }), ..Self::default() };
+        for row in &heads.rows {
+            let envelope = Envelope::decode(&row.value)?;
+            if is_live(&envelope, now_ms) {
+                count.keys += 1;
+                count.expiring += u64::from(ending::split(envelope.payload).0.is_some());
+            }
+        }
+        Ok(count)
+    }
+}
+
+/// Whether the entity with this header has not expired.
+fn is_live(header: &Envelope<'_>, now_ms: u64) -> bool {
+    !header.is_expired(|| now_ms) && !header::has_ended(header.payload, now_ms)
 }
 
 /// Names of entities that are gone, and where to go on; `None` if there are no more.

@@ -113,6 +113,11 @@ impl FileError {
         }
     }
 
+    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Dba(error) | Self::Upload(error) if error.is_conflict())
+    }
+
     /// Whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {

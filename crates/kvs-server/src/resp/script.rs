@@ -22,7 +22,7 @@ use super::commands::{Handler, Refused, ended, find};
 use super::reply::{Protocol, Reply};
 use super::request::Request;
 use super::server::Server;
-use super::store::{may_go_on, told};
+use super::store::told;
 
 /// The name of the region.
 const REGION: &str = "redis";
@@ -177,8 +177,8 @@ impl Script {
         ended(server, &mut reply, committed.and_then(|committed| committed.map_err(Refused::from)))
     }
 
-    /// Executes the commands from here on keys of another node. That one keeps nothing of the transaction, and so
-    /// somebody else may change a key meanwhile. All of it is done anew then, as long as there is `patience`.
+    /// Executes the commands from here on keys of another node. Such a transaction can conflict, and is retried for
+    /// up to `patience`.
     async fn execute_from_here(
         self,
         server: &Arc<Server>,
@@ -191,7 +191,7 @@ impl Script {
             let committed = self.clone().write(server, options, &mut reply).await;
             if let Ok(Err(error)) = &committed
                 && error.outcome() == Outcome::NotApplied
-                && may_go_on(error)
+                && error.is_retryable()
                 && Instant::now() < end
             {
                 // It may also be that the owner takes no writes.

@@ -55,12 +55,7 @@ pub(crate) fn error_reply(error: &DbaError) -> String {
     if let DbaError::Apart { .. } = error {
         return format!("CROSSSLOT Keys in request don't hash to the same slot: {error}");
     }
-    told(error, error.outcome(), may_go_on(error))
-}
-
-/// Whether the same may succeed later, if it is begun anew.
-pub(crate) fn may_go_on(error: &DbaError) -> bool {
-    error.is_retryable() || matches!(error, DbaError::Changed { .. })
+    told(error, error.outcome(), error.is_retryable())
 }
 
 /// An error as an error reply, by what it left behind.

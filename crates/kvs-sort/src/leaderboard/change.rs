@@ -25,6 +25,23 @@ struct Change {
     after: f64,
 }
 
+/// Adds to a score; `None` if rounding loses `delta` entirely, or alters a sum of 64-bit integers.
+fn sum(score: f64, delta: f64) -> Option<f64> {
+    let sum = score + delta;
+    let integer = |number: f64| {
+        (number.fract() == 0.0 && number.abs() <= i64::MAX as f64).then_some(number as i128)
+    };
+    let is_lost = delta != 0.0 && sum == score;
+    let is_miscounted =
+        integer(score).zip(integer(delta)).is_some_and(|(a, b)| a + b != sum as i128);
+    (!is_lost && !is_miscounted).then_some(sum)
+}
+
+/// A member's ordered bytes for an error message, without the terminator of a string.
+fn shown(member: &[u8]) -> String {
+    member.strip_suffix(&[0x00, 0x01]).unwrap_or(member).escape_ascii().to_string()
+}
+
 impl<M> Leaderboard<M>
 where
     M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -36,7 +53,7 @@ where
     /// # Errors
     /// [`NotFinite`](LeaderboardError::NotFinite) if the score is infinite or no number.
     pub async fn set(&self, member: &M, score: f64) -> Result<Option<f64>, LeaderboardError> {
-        Ok(self.change(member, |_| score).await?.before)
+        Ok(self.change(member, |_, _| Ok(score)).await?.before)
     }
 
     /// Adds to the score of a member, 0 if it has none, and gives the sum. Costs what
@@ -47,8 +64,18 @@ where
     ///
     /// # Errors
     /// [`NotFinite`](LeaderboardError::NotFinite) if the sum is infinite or no number.
+    /// [`Inexact`](LeaderboardError::Inexact) if rounding would leave the score unchanged, or alter a sum of 64-bit
+    /// integers. Other sums are rounded as usual for `f64`.
     pub async fn add(&self, member: &M, delta: f64) -> Result<f64, LeaderboardError> {
-        let change = self.change(member, |before| before.unwrap_or_default() + delta);
+        let change = self.change(member, |member, before| {
+            let score = before.unwrap_or_default();
+            sum(score, delta).ok_or_else(|| LeaderboardError::Inexact {
+                name: self.rows.name().escape_ascii().to_string(),
+                member: shown(member),
+                score,
+                delta,
+            })
+        });
         Ok(change.await?.after)
     }
 
@@ -152,13 +179,13 @@ where
     async fn change(
         &self,
         member: &M,
-        change: impl FnOnce(Option<f64>) -> f64,
+        change: impl FnOnce(&[u8], Option<f64>) -> Result<f64, LeaderboardError>,
     ) -> Result<Change, LeaderboardError> {
         let member = checked(ordered::to_key(member)?)?;
         let _turn = self.rows.turn().await?;
         let stored = self.state().await?;
         let before = self.score_in(stored.as_ref(), &member).await?;
-        let after = self.finite(&member, change(before))?;
+        let after = self.finite(&member, change(&member, before)?)?;
         let change = Change { before, after };
         if before != Some(after) {
             let mut draft = self.draft(stored).await?;
@@ -174,11 +201,9 @@ where
             // Adding 0 makes 0 of -0.
             return Ok(score + 0.0);
         }
-        // A string ends with a mark that says nothing to a reader.
-        let shown = member.strip_suffix(&[0x00, 0x01]).unwrap_or(member);
         Err(LeaderboardError::NotFinite {
             name: self.rows.name().escape_ascii().to_string(),
-            member: shown.escape_ascii().to_string(),
+            member: shown(member),
             score,
         })
     }

@@ -18,6 +18,22 @@ pub enum LeaderboardError {
         score: f64,
     },
 
+    /// Rounding would lose the addition, or miscount whole numbers. Not applied; final.
+    #[error(
+        "leaderboard {name:?}: the score of {member:?}, {score} + {delta}, would be rounded to {}; a score holds \
+         15 digits, so scale the scores down; nothing was changed", score + delta
+    )]
+    Inexact {
+        /// The leaderboard.
+        name: String,
+        /// The member, as in [`NotFinite`](Self::NotFinite).
+        member: String,
+        /// The member's score.
+        score: f64,
+        /// What was to be added.
+        delta: f64,
+    },
+
     /// The store failed.
     #[error(transparent)]
     Dba(#[from] DbaError),
@@ -27,15 +43,20 @@ impl LeaderboardError {
     /// Whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
-            Self::NotFinite { .. } => Outcome::NotApplied,
+            Self::NotFinite { .. } | Self::Inexact { .. } => Outcome::NotApplied,
             Self::Dba(error) => error.outcome(),
         }
+    }
+
+    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Dba(error) if error.is_conflict())
     }
 
     /// Whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::NotFinite { .. } => false,
+            Self::NotFinite { .. } | Self::Inexact { .. } => false,
             Self::Dba(error) => error.is_retryable(),
         }
     }

@@ -77,6 +77,9 @@ async fn apply(board: &Leaderboard<String>, model: &mut Model, change: Change) {
                     model.insert(member, sum);
                 }
                 Err(LeaderboardError::NotFinite { score, .. }) => assert_eq!(score, sum),
+                Err(LeaderboardError::Inexact { score, .. }) => {
+                    assert!(score == sum || sum.abs() >= 2_f64.powi(53), "{score} + {delta}");
+                }
                 Err(error) => panic!("{error}"),
             }
         }
@@ -162,6 +165,27 @@ fn zero_has_no_sign() {
         assert_eq!(board.score(&member).await.unwrap().map(f64::to_bits), Some(0));
         assert_eq!(board.top(1).await.unwrap()[0].score.to_bits(), 0);
         assert_eq!(board.add(&member, -0.0).await.unwrap().to_bits(), 0);
+    });
+}
+
+#[test]
+fn additions_are_not_lost_to_rounding() {
+    block_on(async {
+        let (board, member, limit) = (board(rows(), 1), "ann".to_owned(), 2_f64.powi(53));
+        for (score, delta) in
+            [(limit, 1.0), (-limit, -1.0), (limit, 3.0), (1.0, limit), (1.0, 1e-20)]
+        {
+            board.set(&member, score).await.unwrap();
+            let error = board.add(&member, delta).await.unwrap_err();
+            assert!(matches!(error, LeaderboardError::Inexact { .. }), "{error}");
+            assert_eq!(board.score(&member).await.unwrap(), Some(score));
+        }
+        for (score, delta) in
+            [(limit - 1.0, 1.0), (limit, 2.0), (limit, 0.0), (0.1, 0.2), (1e300, 1e299)]
+        {
+            board.set(&member, score).await.unwrap();
+            assert_eq!(board.add(&member, delta).await.unwrap(), score + delta);
+        }
     });
 }
 

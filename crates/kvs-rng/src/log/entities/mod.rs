@@ -16,7 +16,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use kvs_core::entity::{Begun, Gone, Held, Locks, Names, Place, Turn, View, Watches, history};
+use kvs_core::entity::{
+    Begun, Gone, Held, KeyCount, Locks, Names, Place, Turn, View, Watches, history,
+};
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
     Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Outcome, Result, Session,
@@ -26,6 +28,7 @@ use tokio::task::coop::{consume_budget, unconstrained};
 use tokio::time::{Instant, timeout_at};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::layout::Level;
 use crate::log::bucket::{Answer, BucketLog, State};
 use crate::log::core::Event;
 use crate::log::disk::writes::Writes;
@@ -377,6 +380,21 @@ impl EntityStore for Entities {
         Box::pin(self.clone().all_submitted(turn, writes, result))
     }
 
+    async fn resume(&self, turn: Turn, options: &CallOptions) -> Result<Begun> {
+        let (name, _, hold) = held(turn)?;
+        let hold = Hold { until: until(options)?, session: options.session.clone(), ..*hold };
+        self.begun(name, hold, options).await
+    }
+
+    fn neighbour(&self, name: &[u8]) -> Option<Vec<u8>> {
+        let hashing = self.driver.layouts.current()?.hashing();
+        Some(names::name_in(hashing.bucket(name), hashing))
+    }
+
+    fn is_upgraded(&self) -> bool {
+        self.driver.layouts.current().is_some_and(|layout| layout.level() >= Level::V2)
+    }
+
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {
         Some(self.watches.watch(name) ^ self.era(name)?)
     }
@@ -439,6 +457,10 @@ impl EntityStore for Entities {
         options: &CallOptions,
     ) -> Result<Names> {
         self.driver.names(prefix, place, limit, until(options)?).await
+    }
+
+    async fn count(&self, place: &Place, limit: usize, options: &CallOptions) -> Result<KeyCount> {
+        self.driver.count_keys(place, limit, until(options)?).await
     }
 
     async fn part(&self, from: u32) -> Result<Option<(u32, Vec<u8>)>> {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use kvs_core::entity::{Gone, Names, Place};
+use kvs_core::entity::{Gone, KeyCount, Names, Place};
+use kvs_core::store::Heads;
 use kvs_core::{Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
@@ -37,6 +38,29 @@ impl Driver {
         limit: usize,
         until: Instant,
     ) -> Result<Names> {
+        let heads = self.headers(prefix, place, limit, until).await?;
+        Names::of(&heads, rows::PREFIX, place.part, self.env.clock.now_ms())
+    }
+
+    /// Counts the entities on a page of [`names`](Self::names).
+    pub(crate) async fn count_keys(
+        self: &Arc<Self>,
+        place: &Place,
+        limit: usize,
+        until: Instant,
+    ) -> Result<KeyCount> {
+        let heads = self.headers(&[], place, limit, until).await?;
+        KeyCount::of(&heads, rows::PREFIX, place.part, self.env.clock.now_ms())
+    }
+
+    /// A page of the bucket's committed entity headers.
+    async fn headers(
+        self: &Arc<Self>,
+        prefix: &[u8],
+        place: &Place,
+        limit: usize,
+        until: Instant,
+    ) -> Result<Heads> {
         let id = Bucket(place.part);
         let is_ours = |layout: Arc<Layout>| layout.replicas(id).contains(&self.id);
         if !self.layouts.current().is_some_and(is_ours) {
@@ -69,7 +93,7 @@ impl Driver {
             }
             // A snapshot that was put in place meanwhile has taken the rows away.
             if bucket.now().generation == generation {
-                return Names::of(&heads, rows::PREFIX, place.part, self.env.clock.now_ms());
+                return Ok(heads);
             }
         }
     }

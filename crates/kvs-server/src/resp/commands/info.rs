@@ -108,8 +108,10 @@ fn keyspace(server: &Server) -> Lines {
         RedisStrings::Entity => server.keys.count(&server.kvs, &server.env),
         RedisStrings::Ring => None,
     };
-    // Tools expect more than one value here. In Redis' words a time to live of 0 isn't known.
-    count.map(|count| ("db0", format!("keys={count},avg_ttl=0"))).into_iter().collect()
+    let Some(count) = count else { return Lines::new() };
+    let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
+    // In Redis an average TTL of 0 means that it is unknown.
+    vec![("db0", format!("keys={}{expires},avg_ttl=0", count.keys))]
 }
 
 /// What this node has done for entities; nothing without a cluster.

@@ -1,5 +1,7 @@
 //! What may be done with a password that only allows to read.
 
+use kvs::entities::Command as Encoded;
+
 use super::Request;
 use super::table::Command;
 
@@ -9,7 +11,9 @@ pub(super) fn only_reads(command: &Command, request: &Request) -> bool {
     match command.name {
         // What typed clients send is told apart by what it is.
         "ENTITY.EXEC" => {
-            kvs::entities::Command::from_bytes(encoded()).is_ok_and(|command| command.is_query())
+            // A lease changes nothing, but blocks writers.
+            let reads = |it: Encoded| it.is_query() && !matches!(it, Encoded::Lease(_));
+            Encoded::from_bytes(encoded()).is_ok_and(reads)
         }
         #[cfg(feature = "search")]
         "SEARCH.EXEC" => {

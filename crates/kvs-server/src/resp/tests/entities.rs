@@ -449,3 +449,25 @@ async fn who_watches_a_feed_waits_for_news() {
     answer::<String>(redis, "MULTI").await;
     refused(redis, &["FEED.WATCH f 0"], "can't be a part of a transaction").await;
 }
+
+#[tokio::test]
+async fn expiretime_rounds_to_the_nearest_second() {
+    let listening = start(server(None)).await;
+    let redis = &mut connect(&listening).await;
+    for (ms, seconds) in
+        [(9_000_000_000_499_u64, 9_000_000_000), (9_000_000_000_500, 9_000_000_001)]
+    {
+        answer::<String>(redis, &format!("SET k v PXAT {ms}")).await;
+        assert_eq!(answer::<u64>(redis, "EXPIRETIME k").await, seconds);
+    }
+}
+
+#[tokio::test]
+async fn an_addition_that_a_score_would_lose_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let kvs = node_in(folder.path()).await;
+    let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+    let redis = &mut connect(&listening).await;
+    answer::<String>(redis, "LEADERBOARD.ADD cup ann 9007199254740992").await;
+    refused(redis, &["LEADERBOARD.ADD cup ann 1"], "would be rounded to 9007199254740992").await;
+}

@@ -109,6 +109,9 @@ async fn a_scan_gives_all_that_is_there_all_the_while() {
         for name in &names {
             pipe.cmd("SET").arg(name).arg("v").ignore();
         }
+        for name in names.iter().take(7) {
+            pipe.cmd("EXPIRE").arg(name).arg(86_400).ignore();
+        }
         pipe.cmd("FEED.ADD").arg("feed").arg("entry").ignore();
         let () = pipe.query_async(&mut redis).await.unwrap();
 
@@ -122,6 +125,7 @@ async fn a_scan_gives_all_that_is_there_all_the_while() {
         while !info.contains("\r\ndb0:keys=3001,") {
             info = redis::cmd("INFO").arg("keyspace").query_async(&mut redis).await.unwrap();
         }
+        assert!(info.contains("keys=3001,expires=7,avg_ttl=0"), "{info}");
         let any: String = redis::cmd("RANDOMKEY").query_async(&mut redis).await.unwrap();
         assert!(any == "feed" || names.contains(&any), "{any}");
 

@@ -6,12 +6,16 @@ mod entities;
 mod files;
 #[cfg(feature = "search")]
 mod ft;
+#[cfg(feature = "search")]
+mod ft_grammar;
 mod keyspace;
 mod limits;
+mod multi_key;
 mod nodes;
 mod pipelines;
 mod raw;
 mod remote;
+mod remote_transactions;
 #[cfg(feature = "search")]
 mod search;
 mod stalls;

@@ -1,0 +1,120 @@
+//! Locks that an owner holds for remote transactions between their steps.
+//!
+//! A lease makes other commands wait, as they do for a local transaction, so the remote one doesn't conflict. It expires
+//! quickly, because its holder may have crashed. Correctness never depends on it: every step carries all earlier commands
+//! and is validated, so a transaction that has lost its lease continues optimistically.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::{Started, Turn};
+use kvs_core::env::{Background, Env};
+use kvs_core::{CallOptions, DbaError, EntityStore};
+use tokio::time::{Instant, sleep_until};
+
+use super::together::{self, Stepped};
+use crate::answer::{Answer, digest};
+use crate::command::Command;
+use crate::command::lease::{Granted, LeaseCommand};
+use crate::failure::Failure;
+
+/// How long a lease lasts after a step. Shorter than a command's default deadline, so that waiting commands succeed.
+const IDLE_MAX: Duration = Duration::from_secs(2);
+/// How long a lease lasts in total.
+const AGE_MAX: Duration = Duration::from_secs(10);
+/// Most leases of a node. Further transactions run optimistically.
+const LEASES_MAX: usize = 65_536;
+
+/// The leases of one node, by id.
+#[derive(Clone, Default)]
+pub(crate) struct Leases(Arc<Mutex<Table>>);
+
+/// Each lease with the task that expires it.
+type Table = BTreeMap<u64, (Lease, Background)>;
+
+struct Lease {
+    turn: Turn,
+    /// The entities that `turn` locks.
+    names: Vec<Bytes>,
+    granted: Instant,
+}
+
+impl Leases {
+    /// Runs an encoded [`LeaseCommand`] that was sent to the entity `name`.
+    pub(crate) async fn start(
+        &self,
+        store: &dyn EntityStore,
+        name: &[u8],
+        encoded: &[u8],
+        mut options: CallOptions,
+        env: &Env,
+    ) -> Result<Started<Answer>, Failure> {
+        let Command::Lease(command) = Command::from_bytes(encoded)? else {
+            return Err(DbaError::decode("command", "it is not about a lease").into());
+        };
+        if command.is_query() {
+            options.command = None;
+        }
+        let digest = digest(encoded);
+        match command {
+            LeaseCommand::Acquire(step) => {
+                let address = store.neighbour(name).map(Bytes);
+                let address = address
+                    .ok_or(DbaError::Unsupported { operation: "a lease", on: "in this store" })?;
+                let names = step.names.clone();
+                match together::step(store, None, step, digest, &options, env).await? {
+                    Stepped::Open(seen, open) => {
+                        let id = env.random.next_u64();
+                        self.keep(
+                            id,
+                            Lease { turn: open.into_turn(), names, granted: Instant::now() },
+                        );
+                        Ok((Answer::value(Granted { id, address, seen }), None))
+                    }
+                    last => Ok(last.unlock(store)),
+                }
+            }
+            LeaseCommand::Step { id, step } => {
+                let lease = self.take(id).filter(|lease| lease.names == step.names);
+                let (turn, terms) = lease.map(|it| (it.turn, (it.names, it.granted))).unzip();
+                match (together::step(store, turn, step, digest, &options, env).await?, terms) {
+                    (Stepped::Open(seen, open), Some((names, granted))) => {
+                        self.keep(id, Lease { turn: open.into_turn(), names, granted });
+                        Ok((Answer::value(seen), None))
+                    }
+                    (stepped, _) => Ok(stepped.unlock(store)),
+                }
+            }
+            LeaseCommand::Release { id } => {
+                drop(self.take(id));
+                Ok((Answer::value(()), None))
+            }
+        }
+    }
+
+    /// Holds the locks until the next step takes them or the lease expires.
+    fn keep(&self, id: u64, lease: Lease) {
+        let expiry = (Instant::now() + IDLE_MAX).min(lease.granted + AGE_MAX);
+        let leases = Arc::downgrade(&self.0);
+        // Locked first, so that the task can't look for the lease before it is there.
+        let mut table = self.table();
+        if table.len() < LEASES_MAX {
+            let expire = Background::run(async move {
+                sleep_until(expiry).await;
+                drop(leases.upgrade().and_then(|leases| Self(leases).take(id)));
+            });
+            table.insert(id, (lease, expire));
+        }
+    }
+
+    fn take(&self, id: u64) -> Option<Lease> {
+        let removed = self.table().remove(&id);
+        removed.map(|(lease, _)| lease)
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
