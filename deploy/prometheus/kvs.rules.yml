@@ -41,6 +41,13 @@ groups:
         annotations:
           summary: "{{ $value }} buckets of feeds, leaderboards and the like have no owner, seen from {{ $labels.instance }}"
           manual: docs/OPERATIONS.md#too-few-nodes-are-up
+      - alert: KvsTooFewMembers
+        expr: max by (job) (kvs_ring_replicas_missing) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The ring has fewer members than N, so every key has too few replicas"
+          manual: docs/OPERATIONS.md#the-ring-has-fewer-members-than-n
       - alert: KvsMemberDown
         expr: max by (job, name) (kvs_ring_member_up) == 0
         for: 5m
@@ -101,6 +108,12 @@ groups:
         annotations:
           summary: "One command of a hundred takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
           manual: docs/OPERATIONS.md#commands-are-slow
+      - alert: KvsOverloaded
+        expr: increase(kvs_redis_commands_shed_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded and refuses commands"
+          manual: docs/OPERATIONS.md#a-node-is-overloaded
       - alert: KvsClientsRefused
         expr: 'increase(kvs_redis_connections_total{outcome="refused"}[5m]) > 0'
         labels: { severity: warning }

@@ -17,6 +17,7 @@ use tokio::io::{self, AsyncRead, AsyncWrite, AsyncWriteExt, WriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use super::admission::Admission;
 use super::client::Client;
 use super::commands::{self, Timer};
 use super::inbox::Inbox;
@@ -59,6 +60,7 @@ where
     let mut connection = Connection {
         inbox,
         pipeline: Pipeline::new(&client.server.memory),
+        admission: Admission::default(),
         replies: Vec::new(),
         writer,
         client,
@@ -84,6 +86,7 @@ where
 struct Connection<S> {
     inbox: Inbox<S>,
     pipeline: Pipeline,
+    admission: Admission,
     /// The replies that wait to be sent.
     replies: Vec<u8>,
     writer: WriteHalf<S>,
@@ -144,7 +147,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.advance().await?;
         }
         let timer = Timer::start(command);
+        let cost = self.admission.begin(&self.client, command, &request, bytes);
         let answering = commands::begin(&mut self.client, command, request);
+        let answering = cost.admit(&self.client.server, answering);
         if mem::take(&mut self.client.was_wrong) {
             sleep(WRONG_PAUSE).await;
         }
@@ -166,6 +171,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             self.send().await?;
         }
         while let Some((bytes, reply)) = self.pipeline.next_reply() {
+            self.admission.finish(&reply);
             let has_room = self.inbox.settle(bytes, self.replies.len() + reply.len());
             let mut reply = fitting(reply, has_room);
             if self.replies.is_empty() && reply.len() > self.replies.capacity() {

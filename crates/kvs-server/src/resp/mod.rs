@@ -7,6 +7,7 @@
 //!   [`pipeline`]: its commands that are under way. [`client`]: who it is.
 //!   [`server`]: what clients share; [`memory`]: and how much of that; [`keys`]: how many keys it has.
 //!   [`listener`]: taking them in and letting them go.
+//! - [`admission`]: limits on the commands that run at once.
 //! - [`script`]: the commands of a transaction, at the owner of their keys.
 //!
 //! # Errors
@@ -25,12 +26,13 @@
 //! Strings are entities by default: commands on one key have one order, `INCR` and `SET … NX` mean what
 //! they mean in Redis, and a majority of the key's replicas has to be there. With `redis_strings = ring`
 //! they are records on a store that takes writes in any order, and what needs an order is refused by
-//! name. `RING.*` always speak to the ring. A command on several keys is not atomic across them. Commands of a
+//! name. `RING.*` always speak to the ring. `MSET` and `DEL` are not atomic across their keys. Commands of a
 //! pipeline on one key are executed in order; those on others go on side by side.
 //!
 //! Values of strings and records are bytes, as they come. Feeds, sorted sets and leaderboards hold texts,
 //! as those of the command line do.
 
+mod admission;
 mod client;
 mod commands;
 mod connection;

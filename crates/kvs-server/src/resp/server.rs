@@ -10,6 +10,7 @@ use kvs::Kvs;
 use kvs::env::{Env, open_files_max};
 use tokio::sync::watch;
 
+use super::admission::Budgets;
 use super::client::{Client, Seen};
 use super::keys::Keys;
 use super::memory::Memory;
@@ -50,6 +51,8 @@ pub(crate) struct Server {
     pub(crate) random_after: Mutex<Vec<u8>>,
     /// What clients may hold together.
     pub(crate) memory: Memory,
+    /// Limits the commands that run at once.
+    pub(crate) budgets: Budgets,
     /// Most clients at a time that have not given the password. For one more the oldest is disconnected.
     pub(crate) strangers_max: usize,
     /// Most clients at a time.
@@ -101,6 +104,7 @@ impl Server {
             keys: Keys::default(),
             random_after: Mutex::default(),
             memory: Memory::default(),
+            budgets: Budgets::default(),
             strangers_max: clients_max / 2,
             clients_max,
             scripts: OnceLock::new(),

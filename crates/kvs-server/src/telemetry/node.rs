@@ -29,6 +29,8 @@ pub(super) async fn look(kvs: Option<&Kvs>) {
     let coordinator = node.ring().coordinator();
     gauge!("kvs_ring_buckets_out_of_reach").set(coordinator.buckets_out_of_reach() as f64);
     let layout = coordinator.layout();
+    gauge!("kvs_ring_replicas_missing")
+        .set(layout.as_ref().map_or(0, |it| it.replicas_missing()) as f64);
     let collection = layout.as_ref().and_then(|layout| layout.collection());
     gauge!("kvs_ring_buckets_collecting").set(collection.map_or(0, |it| it.buckets.len()) as f64);
     counter!("kvs_ring_hints_dropped_total").absolute(coordinator.hints().dropped().await);

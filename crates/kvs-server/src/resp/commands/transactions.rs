@@ -33,6 +33,11 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
+    /// The size of the queued requests.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Adds a command that may be executed.
     fn add(&mut self, command: &Command, request: Request) -> Answer {
         // Nobody can be alone with all keys, and nobody else could write what a command waits for. Chunks of files are

@@ -66,6 +66,34 @@ async fn between_requests_a_client_has_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_overloaded_node_sheds_large_commands_and_serves_small_ones() {
+    const SHED: &str = "-UNAVAILABLE not applied: this node is overloaded";
+    async fn reply(stream: &mut BufReader<DuplexStream>, request: &str) -> String {
+        let mut line = String::new();
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.read_line(&mut line).await.unwrap();
+        line
+    }
+    let server = Arc::new(server(None));
+    let stream = &mut BufReader::new(connect_to(&server).0);
+    assert_eq!(reply(stream, "GET k\r\n").await, "$-1\r\n");
+
+    let budgets = [&server.budgets.reads, &server.budgets.writes];
+    let taken = budgets.map(|it| it.try_acquire_many(it.available_permits() as u32).unwrap());
+    assert!(reply(stream, &set(100_000)).await.starts_with(SHED));
+    assert!(reply(stream, "MGET a b\r\n").await.starts_with(SHED));
+    assert_eq!(reply(stream, "GET k\r\n").await, "$-1\r\n", "the write was not applied");
+    assert_eq!(reply(stream, "PING\r\n").await, "+PONG\r\n");
+
+    let release = async {
+        sleep(Duration::from_secs(1)).await;
+        drop(taken);
+    };
+    let request = set(100_000);
+    assert_eq!(tokio::join!(reply(stream, &request), release).0, "+OK\r\n");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_request_has_to_be_whole_in_time() {
     let (mut stream, task) = connect(server(None));
     // Each has its own time, also if a part of the next comes with it.

@@ -1,0 +1,187 @@
+//! Admission control: bounds the work that a node has in flight for its clients.
+//!
+//! A command holds several copies of its data while it runs, on this node and on the owners of its keys. If all commands
+//! started at once, an overloaded ring would run out of memory and finish none of them before its deadline. So a command first
+//! reserves bytes from a node-wide budget. It waits in line for at most [`WAIT_MAX`], and is then refused without having run.
+//!
+//! - A write reserves the size of its request.
+//! - A read reserves the expected size of its reply. That size is unknown until the read has run, so it is predicted
+//!   from the connection's recent replies. The first read with each command reserves the largest possible reply. Reads that
+//!   are expected to be small reserve nothing and never wait.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use kvs::cluster::Node;
+use kvs::limits::VALUE_BYTES_MAX;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::client::Client;
+use super::commands::{Answering, Command};
+use super::memory::OWN_BYTES;
+use super::request::Request;
+use super::server::Server;
+
+/// Bytes of replies that are being assembled, for all connections.
+const READ_BYTES: usize = 128 << 20;
+/// Bytes of writes that are being executed, for all connections. This is half of what may wait for one peer, so replication
+/// keeps up.
+const WRITE_BYTES: usize = 32 << 20;
+/// A smaller write counts as this size, which limits the writes in flight to 8,192.
+const WRITE_BYTES_MIN: usize = 4 << 10;
+/// The largest reply to a read of several keys.
+const REPLY_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
+/// How long a command waits for its reservation.
+const WAIT_MAX: Duration = Duration::from_secs(4);
+/// How long the first read of one key keeps its reservation. Most likely a slower read is waiting for a failed node, and it
+/// must not block the reads of other keys.
+const GUESS_LEASE: Duration = Duration::from_millis(500);
+
+const OVERLOADED: &[u8] = b"-UNAVAILABLE not applied: this node is overloaded; retry later, with fewer or smaller requests \
+    at a time\r\n";
+
+/// The budgets of a node, with a permit for each byte.
+#[derive(Debug)]
+pub(crate) struct Budgets {
+    pub(super) reads: Semaphore,
+    pub(super) writes: Semaphore,
+}
+
+impl Default for Budgets {
+    fn default() -> Self {
+        Self { reads: Semaphore::new(READ_BYTES), writes: Semaphore::new(WRITE_BYTES) }
+    }
+}
+
+/// What a command reserves before it runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cost {
+    Free,
+    Write(usize),
+    Read(usize),
+    /// A read of at most one key whose reply may have any size.
+    Guess,
+}
+
+impl Cost {
+    /// Runs `command` once its reservation is granted, or replies that the node is overloaded.
+    pub(super) fn admit(self, server: &Arc<Server>, mut command: Answering) -> Answering {
+        let (bytes, is_write) = match self {
+            Self::Free => return command,
+            Self::Write(bytes) => (bytes, true),
+            Self::Read(bytes) => (bytes, false),
+            Self::Guess => (VALUE_BYTES_MAX, false),
+        };
+        let server = server.clone();
+        Box::pin(async move {
+            let budget = if is_write { &server.budgets.writes } else { &server.budgets.reads };
+            let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
+            let Ok(Ok(reservation)) = timeout(WAIT_MAX, budget.acquire_many(permits)).await else {
+                server.counters.errors.fetch_add(1, Ordering::Relaxed);
+                metrics::counter!("kvs_redis_errors_total").increment(1);
+                metrics::counter!("kvs_redis_commands_shed_total").increment(1);
+                return OVERLOADED.to_vec();
+            };
+            if self == Self::Guess {
+                match timeout(GUESS_LEASE, &mut command).await {
+                    Ok(reply) => return reply,
+                    Err(_elapsed) => drop(reservation),
+                }
+            }
+            command.await
+        })
+    }
+}
+
+/// Estimates the costs of one connection's commands.
+#[derive(Default)]
+pub(super) struct Admission {
+    /// The recent reply size per key, for each read command that has been answered.
+    per_key: Vec<(&'static str, usize)>,
+    /// For each request in flight, in order: the command and its number of keys, if it is a read.
+    pending: VecDeque<Option<(&'static str, usize)>>,
+    /// Whether the ring had other members at the start of the current batch of requests.
+    has_peers: bool,
+}
+
+impl Admission {
+    /// Records the start of a request of `bytes`, and returns its cost.
+    pub(super) fn begin(
+        &mut self,
+        client: &Client,
+        command: Option<&'static Command>,
+        request: &Request,
+        bytes: usize,
+    ) -> Cost {
+        if self.pending.is_empty() {
+            let layout = client.server.kvs.node().and_then(Node::layout);
+            self.has_peers = layout.is_some_and(|layout| layout.members().len() > 1);
+        }
+        let written = match (command.filter(|_| client.authenticated), &client.transaction) {
+            (Some(command), Some(queue)) if command.name == "EXEC" => Some(queue.bytes()),
+            (Some(command), None) if command.flags.contains(&"write") => Some(bytes),
+            (Some(command), None)
+                if command.is_about_data() && !command.flags.contains(&"blocking") =>
+            {
+                return self.begin_read(command, request);
+            }
+            _ => None,
+        };
+        self.pending.push_back(None);
+        // Small writes can only overload a node that has to replicate or forward them.
+        let written = written.filter(|bytes| self.has_peers || *bytes >= WRITE_BYTES_MIN);
+        written.map_or(Cost::Free, |bytes| Cost::Write(bytes.clamp(WRITE_BYTES_MIN, WRITE_BYTES)))
+    }
+
+    fn begin_read(&mut self, command: &'static Command, request: &Request) -> Cost {
+        let keys = command.keys(request).count().max(1);
+        self.pending.push_back(Some((command.name, keys)));
+        match self.per_key.iter().find(|(name, _)| *name == command.name) {
+            None if keys == 1 => Cost::Guess,
+            None => Cost::Read(REPLY_BYTES_MAX),
+            Some((_, bytes)) if bytes.saturating_mul(keys) <= OWN_BYTES => Cost::Free,
+            Some((_, bytes)) => Cost::Read(bytes.saturating_mul(keys).min(REPLY_BYTES_MAX)),
+        }
+    }
+
+    /// Records the reply to the oldest request in flight. An error says nothing about the size of the data.
+    pub(super) fn finish(&mut self, reply: &[u8]) {
+        let Some((command, keys)) = self.pending.pop_front().flatten() else { return };
+        if reply.starts_with(b"-") {
+            return;
+        }
+        let bytes = reply.len().div_ceil(keys);
+        match self.per_key.iter_mut().find(|(name, _)| *name == command) {
+            Some((_, recent)) => *recent = bytes.max(*recent / 2),
+            None => self.per_key.push((command, bytes)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::commands::find;
+    use super::*;
+
+    fn cost(sizes: &mut Admission, request: &str, reply: &[u8]) -> Cost {
+        let request: Request = request.split(' ').map(Vec::from).collect();
+        let cost = sizes.begin_read(find(&request[0]).unwrap(), &request);
+        sizes.finish(reply);
+        cost
+    }
+
+    #[test]
+    fn a_read_costs_what_the_last_replies_to_its_command_predict() {
+        let (sizes, large) = (&mut Admission::default(), vec![b'*'; 2 << 20]);
+        assert_eq!(cost(sizes, "GET a", b"$-1\r\n"), Cost::Guess);
+        assert_eq!(cost(sizes, "GET a", b"$-1\r\n"), Cost::Free);
+        assert_eq!(cost(sizes, "MGET a b", OVERLOADED), Cost::Read(REPLY_BYTES_MAX));
+        assert_eq!(cost(sizes, "MGET a b", &large), Cost::Read(REPLY_BYTES_MAX));
+        assert_eq!(cost(sizes, "MGET a b c", b"*0\r\n"), Cost::Read(3 << 20));
+        assert_eq!(cost(sizes, "MGET a b", b"*0\r\n"), Cost::Read(1 << 20));
+        assert_eq!(cost(sizes, "GET a", &large), Cost::Free);
+    }
+}
