@@ -166,8 +166,8 @@ impl Kvs {
     pub async fn cluster(config: ClusterConfig) -> Result<Self> {
         let ClusterConfig { dir, storage, node } = config;
         let store = kvs_core::env::blocking(move || open_store(&storage, &dir)).await?;
-        let env = node.env.clone();
         let node = Node::start(&store, node).await?;
+        let env = node.env().clone();
         let sharding = Sharding::new(node.owners(), env.clone(), Config::default());
         let entities = entities(&node, &sharding, &env);
         Ok(Self::of_cluster(node, sharding, entities, store.copies(), env))

@@ -8,6 +8,18 @@ pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since 1970 UTC. May jump, in either direction.
     fn now_ms(&self) -> u64;
 
+    /// A time that has certainly passed, for deciding to delete expired data. On a ring, other nodes have confirmed it, so it
+    /// lags behind [`now_ms`](Self::now_ms) and may be 0.
+    ///
+    /// ```
+    /// use kvs_core::env::{Clock, ManualClock};
+    ///
+    /// assert_eq!(ManualClock::new(1_000).confirmed_ms(), 1_000);
+    /// ```
+    fn confirmed_ms(&self) -> u64 {
+        self.now_ms()
+    }
+
     /// Time since some fixed moment. Never goes back.
     fn monotonic(&self) -> Duration;
 

@@ -65,9 +65,10 @@ impl Question {
                 let Estimate { rows, ended, minters } = estimate;
                 Said::Estimated { rows, ended, minters }
             }
-            Self::Mark => {
-                Said::Marked { writes: replica.mark().await, now_ms: coordinator.now_ms() }
-            }
+            Self::Mark => Said::Marked {
+                writes: replica.mark().await,
+                now_ms: part(&inbox.clock)?.system_ms(),
+            },
             Self::Compare => Said::Compared(coordinator.compared().await.map_err(not_ready)?),
             Self::Remove => {
                 Said::Removed(replica.remove_collected(REMOVAL).await.map_err(not_ready)?)

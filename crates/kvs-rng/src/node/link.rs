@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::watch;
 
-use super::methods;
+use super::{methods, relay};
 use crate::consensus::{self, LinkError};
 use crate::coordinator::message;
 use crate::identity::NodeId;
@@ -33,7 +33,7 @@ impl Line {
         self.seen.borrow().get(&node).map(|seen| seen.address)
     }
 
-    /// Asks `to`, which is at `known` unless it has said otherwise since.
+    /// Calls `to`, which is at `known` unless gossip has seen it elsewhere. Uses a relay if the direct link is cut.
     pub(super) async fn call(
         &self,
         to: NodeId,
@@ -42,7 +42,14 @@ impl Line {
         body: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, CallError> {
-        let target = Target { id: Some(to), address: self.address(to).unwrap_or(known) };
+        let address = self.address(to).unwrap_or(known);
+        if let Some(via) = self.transport.relay_to(to) {
+            let how = (channel, method);
+            // Boxed, so that the futures of direct calls stay small.
+            return Box::pin(relay::call(&self.transport, via, (to, address), how, body, deadline))
+                .await;
+        }
+        let target = Target { id: Some(to), address };
         self.transport.call(target, channel, method, body, deadline).await
     }
 }

@@ -30,6 +30,13 @@ pub(super) const STOPPED: u16 = 7;
 /// Which release the node runs, and the highest feature level that it supports.
 pub(super) const RELEASE: u16 = 8;
 
+/// What the node's system clock shows.
+pub(super) const CLOCK: u16 = 9;
+/// A request to forward to another member, which the caller can't connect to.
+pub const RELAY: u16 = 10;
+/// A request that the caller forwards for another member.
+pub(super) const RELAYED: u16 = 11;
+
 /// Faults, as the answers of [`Service`](super::service::Service) carry them.
 pub(super) mod faults {
     /// The node is starting or ending. It may be asked again.

@@ -52,8 +52,11 @@ mod mover;
 mod moving;
 mod own_incarnations;
 mod peer_incarnations;
+mod relay;
 mod removal;
 mod rest;
+mod ring_clock;
+mod routes;
 mod saving;
 mod seeds;
 mod service;
@@ -67,7 +70,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::env::{Background, blocking};
+use kvs_core::env::{Background, Env, blocking};
 use kvs_core::{Compact, DbaError, EntityStore, Store};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -87,7 +90,7 @@ pub use config::{NodeConfig, READ_LEASE};
 pub use error::NodeError;
 pub use exposed::Exposed;
 pub use health::Unready;
-pub use methods::COLLECTION;
+pub use methods::{COLLECTION, RELAY};
 pub use status::{MemberStatus, RingState, Status};
 pub use stopped::StoppedNode;
 pub use upgrade::Release;
@@ -106,6 +109,7 @@ const DRAIN: Duration = Duration::from_secs(5);
 pub struct Node {
     id: NodeId,
     store: Store,
+    env: Env,
     transport: Transport,
     membership: Arc<Membership>,
     consensus: Arc<Consensus>,
@@ -164,6 +168,22 @@ impl Node {
     /// What went over the wire between this node and each other one, in the order of their ids.
     pub fn traffic(&self) -> Vec<(NodeId, PeerCounters)> {
         self.transport.counters()
+    }
+
+    /// The node's time and randomness. Use this clock for expiry: while the system clock is off from that of most other
+    /// members, it shows their time.
+    ///
+    /// ```
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # use kvs_rng::node::{Node, NodeConfig};
+    /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// let node = Node::start(&kvs_core::Store::memory(), config).await?;
+    /// let clock = &node.env().clock;
+    /// assert!(clock.confirmed_ms() <= clock.now_ms());
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn env(&self) -> &Env {
+        &self.env
     }
 
     /// The store underneath, which tells of its engine and its disk.

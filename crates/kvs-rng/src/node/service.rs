@@ -8,6 +8,8 @@ use tokio::sync::Mutex;
 use super::freeze::Held;
 use super::methods::{self, faults};
 use super::peer_incarnations::PeerIncarnations;
+use super::relay::{self, Relay};
+use super::ring_clock::RingClock;
 use super::upgrade::Release;
 use super::{collection, freeze, removal, saving};
 use crate::consensus::Consensus;
@@ -23,6 +25,8 @@ use crate::transport::{Fault, Peer, Service};
 #[derive(Default)]
 pub(super) struct Inbox {
     pub(super) consensus: OnceLock<Arc<Consensus>>,
+    pub(super) clock: OnceLock<Arc<RingClock>>,
+    pub(super) relay: OnceLock<Relay>,
     pub(super) replica: OnceLock<Replica>,
     pub(super) incarnations: OnceLock<Arc<PeerIncarnations>>,
     pub(super) holders: OnceLock<Holders>,
@@ -45,6 +49,9 @@ impl Service for Inbox {
             methods::COLLECTION => collection::serve(self, &body).await,
             methods::STOPPED => saving::serve(self).await,
             methods::RELEASE => methods::encode(&Release::current()),
+            methods::CLOCK => methods::encode(&part(&self.clock)?.system_ms()),
+            methods::RELAY => part(&self.relay)?.forward(from, body).await,
+            methods::RELAYED => relay::serve(self, from, body).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
                 let (replica, incarnations) = (part(&self.replica)?, part(&self.incarnations)?);

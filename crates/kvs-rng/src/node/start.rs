@@ -1,5 +1,6 @@
 //! How a node starts.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
@@ -18,6 +19,9 @@ use super::mover::Mover;
 use super::moving::{self, Announcement};
 use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
+use super::relay::Relay;
+use super::ring_clock::{ClockMonitor, RingClock};
+use super::routes::RouteFinder;
 use super::seeds::Seeds;
 use super::service::Inbox;
 use super::witness::Witnesses;
@@ -47,7 +51,7 @@ impl Drop for Closing {
     }
 }
 
-pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, NodeError> {
+pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node, NodeError> {
     exposed::check(&config)?;
     let quorum = config.quorum.unwrap_or_default();
     quorum.check(config.allow_weak_quorum)?;
@@ -58,6 +62,10 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
     let id = persona.node;
     let store = &rest::store(store, persona.incarnation).await?;
     let clock = Arc::new(HybridClock::new(&config.env, AHEAD_MAX));
+    // Timestamps have their own guard against wrong clocks. Everything else uses the ring's clock.
+    let ring_clock = RingClock::new(config.env.clock.clone(), store.expiry_horizon().cloned());
+    let ring_clock = Arc::new(ring_clock);
+    config.env.clock = ring_clock.clone();
     let held = consensus::held_layout(store).await?;
     let is_only_copy = |layout: &Layout| layout.quorum().n == 1 || layout.members().len() == 1;
     if store.has_lost_writes() && held.as_ref().is_some_and(is_only_copy) {
@@ -103,6 +111,8 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
     let layouts = Arc::new(Published::new(consensus.clone(), replica.clone(), store));
     // Each is set once, here.
     let _ = inbox.consensus.set(consensus.clone());
+    let _ = inbox.clock.set(ring_clock.clone());
+    let _ = inbox.relay.set(Relay { line: line.clone(), layouts: layouts.clone() });
     let _ = inbox.replica.set(replica.clone());
     let _ = inbox.incarnations.set(incarnations.clone());
 
@@ -112,7 +122,9 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
         ..Member::new(id, &config.name, address)
     };
     let seeds = || Seeds::new(config.join.clone(), config.network.clone());
-    let mut background = vec![Background::run(rest::mark(store.clone()))];
+    let routes = RouteFinder { id, line: line.clone(), layouts: layouts.clone() };
+    let mut background =
+        vec![Background::run(rest::mark(store.clone())), Background::run(routes.run())];
     if held.is_some() && !config.join.is_empty() {
         let finding = moving::find_others(seeds(), membership.clone(), layouts.clone(), id);
         background.push(Background::run(finding));
@@ -226,6 +238,11 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
         background.push(Background::run(upgrade::watch(id, consensus.clone(), layouts.clone())));
     }
 
+    let skewed = BTreeSet::new();
+    let mut clocks = ClockMonitor { id, clock: ring_clock, line, layouts: layouts.clone(), skewed };
+    clocks.start(&layout).await;
+    background.push(Background::run(clocks.run()));
+
     let ring = Ring::new(coordinator, config.resolver);
     let health = Health {
         transport: transport.clone(),
@@ -240,6 +257,7 @@ pub(super) async fn start(store: &Store, config: NodeConfig) -> Result<Node, Nod
     Ok(Node {
         id,
         store: store.clone(),
+        env: config.env,
         transport,
         membership,
         consensus,

@@ -1,7 +1,8 @@
 //! The transport itself: starting, calling, ending.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use kvs_core::env::net::Network;
@@ -41,6 +42,7 @@ pub struct Transport {
     pool: Arc<Pool>,
     ending: Arc<Ending>,
     address: SocketAddr,
+    relays: Arc<RwLock<BTreeMap<NodeId, Target>>>,
 }
 
 impl Transport {
@@ -67,7 +69,7 @@ impl Transport {
         let node = Arc::new(Node::new(config, network, advertised));
         spawn(accept(node.clone(), listener, Arc::new(server)));
         let pool = Arc::new(Pool::new(node.clone(), env, back_off));
-        Ok(Self { node, pool, ending: Arc::new(Ending(phases)), address })
+        Ok(Self { node, pool, ending: Arc::new(Ending(phases)), address, relays: Arc::default() })
     }
 
     /// Asks `to` and waits for the answer, all in all no longer than `deadline`.
@@ -124,6 +126,17 @@ impl Transport {
     /// Whether the last attempt to connect to `address` has failed. It may be there again by now.
     pub fn has_failed(&self, address: SocketAddr) -> bool {
         self.pool.has_failed(address, Channel::Control)
+    }
+
+    /// The node that forwards requests to `node`, while there is no direct connection. [`call`](Self::call) itself is always
+    /// direct.
+    pub(crate) fn relay_to(&self, node: NodeId) -> Option<Target> {
+        self.relays.read().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+    }
+
+    /// Replaces the table behind [`relay_to`](Self::relay_to).
+    pub(crate) fn set_relays(&self, relays: BTreeMap<NodeId, Target>) {
+        *self.relays.write().unwrap_or_else(PoisonError::into_inner) = relays;
     }
 
     /// Who is at `address` now: on a connection that is made for this, and closed again. Takes no

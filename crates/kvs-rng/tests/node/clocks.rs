@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use kvs_core::env::{Clock, SystemClock};
 use kvs_core::{Dba, Key};
+use kvs_rng::layout::Level;
 use kvs_rng::version::AHEAD_MAX;
 
 use crate::entities::add;
-use crate::support::{Machine, cluster_with};
+use crate::support::{Machine, cluster, cluster_with, config, kill_all, until};
 
 const YEAR_MS: u64 = 365 * 24 * 3600 * 1000;
 
@@ -63,6 +64,12 @@ async fn a_clock_a_year_ahead_harms_nobody() {
     let line = line.expect("the log says so");
     let wrong = format!("minter={}", machines[2].node().id());
     assert!(line.contains(&wrong) && line.contains("ahead of this node's system clock"), "{line}");
+    let warning = "clock skew: the member's system clock is 315";
+    until("the skew is logged", async || {
+        let said = std::fs::read_to_string(log.path()).unwrap();
+        said.lines().any(|line| line.contains(warning) && line.contains("member=\"node 2\""))
+    })
+    .await;
 
     // Set right, it leaves minting to others until it is started again.
     clock.ms.store(0, Ordering::SeqCst);
@@ -73,6 +80,30 @@ async fn a_clock_a_year_ahead_harms_nobody() {
     for name in 0..10 {
         assert_eq!(add(&machines, &format!("counter {name}")).await, 3);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_rows_are_dropped_only_up_to_a_time_that_a_majority_has_reached() {
+    let horizon = |machine: &Machine| machine.store.expiry_horizon().unwrap().time_ms();
+    let now = || SystemClock::default().now_ms();
+    let (alone, started) = (Machine::start(config("alone", &[])).await, now());
+    assert!(horizon(&alone) >= started);
+
+    let mut machines = cluster(3, (3, 2, 2)).await;
+    kill_all(&mut machines).await;
+    machines[0].restart().await;
+    assert_eq!(horizon(&machines[0]), 0);
+    machines[1].restart().await;
+    let restarted = now();
+    until("the horizon advances", async || horizon(&machines[0]) > restarted).await;
+}
+
+/// Older releases can't be asked with the new message.
+#[tokio::test(flavor = "multi_thread")]
+async fn clocks_are_compared_at_the_base_level_too() {
+    let machines = cluster_with(2, (2, 2, 1), |_, config| config.level = Level::BASE).await;
+    let clock = &machines[1].node().env().clock;
+    until("a time is confirmed", async || clock.confirmed_ms() > 0).await;
 }
 
 /// Each node writes after each other one, and every node reads what was written last.
