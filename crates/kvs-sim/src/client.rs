@@ -30,6 +30,8 @@ pub(crate) struct Client {
 struct Begun {
     place: usize,
     since_ms: u64,
+    /// What the node took for the time.
+    node_ms: u64,
 }
 
 impl Client {
@@ -204,11 +206,16 @@ impl Client {
     fn begin(&self, action: Action, round: Option<u64>) -> Begun {
         let World { history, time, .. } = &self.world;
         let since_ms = time.ms();
-        Begun { place: history.begin(self.node, self.name, action, since_ms, round), since_ms }
+        let place = history.begin(self.node, self.name, action, since_ms, round);
+        Begun { place, since_ms, node_ms: self.ring.coordinator().now_ms() }
     }
 
-    fn end(&self, Begun { place, since_ms }: Begun, result: Result<Outcome, DbaError>) {
-        self.world.history.end(place, result, self.world.ended(self.node, since_ms));
+    fn end(&self, Begun { place, since_ms, node_ms }: Begun, result: Result<Outcome, DbaError>) {
+        // A node uses the ring's time while its own clock is off.
+        let (own, now_ms) =
+            (self.world.ended(self.node, since_ms), self.ring.coordinator().now_ms());
+        let ended = node_ms.min(now_ms).min(*own.start())..=node_ms.max(now_ms).max(*own.end());
+        self.world.history.end(place, result, ended);
     }
 }
 

@@ -6,10 +6,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use kvs_core::engine::{Engine, EngineError, EngineResult, Visit, Wait, WriteSet};
+use kvs_core::engine::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet};
 use kvs_core::scan::is_empty;
 use kvs_core::{Order, Outcome, Range};
 
+use crate::clock::SimClock;
 use crate::mints::Mints;
 
 /// The disk of a node: an ordered map in memory that outlives the node. Clones are handles of the
@@ -21,6 +22,7 @@ use crate::mints::Mints;
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
     mints: Mints,
+    horizon: ExpiryHorizon,
 }
 
 /// What a disk takes.
@@ -64,7 +66,18 @@ type Undo = (Vec<u8>, Option<Vec<u8>>);
 impl SimDisk {
     /// An empty disk; `mints` sees everything that is written.
     pub fn new(mints: Mints) -> Self {
-        Self { state: Arc::default(), mints }
+        Self { state: Arc::default(), mints, horizon: ExpiryHorizon::default() }
+    }
+
+    /// The same disk in a machine with this clock.
+    pub(crate) fn with_clock(self, clock: SimClock) -> Self {
+        Self { horizon: ExpiryHorizon::new(Arc::new(clock)), ..self }
+    }
+
+    /// Drops the rows that have expired by `horizon`, or by the disk's own if it is `None`.
+    pub(crate) fn drop_expired(&self, horizon: Option<&ExpiryHorizon>) {
+        let horizon = horizon.unwrap_or(&self.horizon);
+        self.lock().rows.retain(|key, value| !horizon.may_drop(key, value));
     }
 
     /// Forgets the last writes, of those that were not synced all but the first `kept`. Gives how many.
@@ -233,7 +246,12 @@ impl Engine for SimDisk {
         if state.syncs.is_multiple_of(SLOW_EVERY) { SLOW_SYNC_TIME } else { SYNC_TIME }
     }
 
+    fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
+        Some(&self.horizon)
+    }
+
     fn compact(&self) -> EngineResult<()> {
+        self.drop_expired(None);
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::{Either, join, select};
+use futures_util::future::{Either, join3, select};
 use kvs_core::env::{Background, Env};
 use kvs_core::{Durability, Store};
 use kvs_rng::hash::Hashing;
@@ -19,9 +19,9 @@ use crate::client::Client;
 use crate::draw::Draw;
 use crate::entities::{self, EntityClient};
 use crate::net::{PORT, Proxy, SimNetwork, address_of};
-use crate::orders;
 use crate::rules::Rule;
 use crate::world::{Machine, Phase, ROUNDS, Report, World};
+use crate::{orders, probes};
 
 /// How often the phase is looked at.
 const PERIOD: Duration = Duration::from_millis(50);
@@ -73,10 +73,12 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         links: world.links.clone(),
         noise: world.noise.clone(),
         draw: Draw::new(world.scenario.seed, &format!("network {index} start {start}")),
-        proxy: world.scenario.once.then(|| Proxy {
-            world: world.clone(),
-            node: index,
-            draw: Draw::new(world.scenario.seed, &format!("proxy {index} start {start}")),
+        proxy: (world.scenario.once || world.scenario.without == Some(Rule::Relays)).then(|| {
+            Proxy {
+                world: world.clone(),
+                node: index,
+                draw: Draw::new(world.scenario.seed, &format!("proxy {index} start {start}")),
+            }
         }),
     };
     let mut config = config(world, index, start, machine)?;
@@ -92,7 +94,8 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         config.disk_patience = Duration::ZERO;
     }
     let node = Node::start(&store, config).await?;
-    let entities = entities::start(&node, &env, world.scenario.without)?;
+    let entities = entities::start(&node, node.env(), world.scenario.without)?;
+    let probes = probes::run(world, index, &node, &entities);
     let entities = |name: &str| {
         let name = format!("{name} of node {index} start {start}");
         EntityClient::new(world, entities.clone(), env.clone(), index, &name)
@@ -104,7 +107,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         client: Client::new(world, node.ring().clone(), index, start, usize::MAX - 1),
         entities: entities("operator"),
     };
-    let operators = join(backups.work(), orders::carry_out(world, &node, index));
+    let operators = join3(backups.work(), orders::carry_out(world, &node, index), probes);
     match select(pin!(serve(world, index, start, &node, entities)), pin!(operators)).await {
         Either::Left((ended, _)) => ended,
         Either::Right(_) => Ok(()),

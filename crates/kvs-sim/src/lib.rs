@@ -23,6 +23,8 @@
 //!   refused is, and in the end all nodes show the same;
 //! - a command is applied once, however often it is sent, by whichever client through whichever node.
 //!
+//! A key with a TTL outlasts a compaction under a wrong clock. With one link cut, every node serves every key.
+//!
 //! Of [backups](backup): nothing is written while one is made, and what is loaded of it is what was saved.
 //!
 //! A [rule](rules) of the protocol can be switched off, to show that one of these checks fails without it.
@@ -55,6 +57,7 @@ pub mod mints;
 pub mod net;
 mod operator;
 pub mod orders;
+mod probes;
 pub mod replicas;
 pub mod rules;
 pub mod run;

@@ -1,10 +1,12 @@
 //! One simulation, from forming to the checks.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kvs_core::RowKind;
+use kvs_core::engine::ExpiryHorizon;
 use turmoil::Sim;
 
 use crate::alone::alone;
@@ -14,6 +16,7 @@ use crate::draw::Draw;
 use crate::host;
 use crate::net::address_of;
 use crate::orders::Order;
+use crate::probes::{self, Probe};
 use crate::rules::Rule;
 use crate::scenario::{Fault, LATENCY_MS, Scenario};
 use crate::world::{Phase, ROUNDS, Report, World};
@@ -40,6 +43,8 @@ const CHANGING_MS: u64 = 10_000;
 const READING_MS: u64 = 60_000;
 /// How long repairs of a round go on.
 const REPAIR_MS: u64 = 1_000;
+/// How long nodes have to notice a cut link.
+const REROUTING_MS: u64 = 5_000;
 /// How often disks are synced that don't sync each write.
 const SYNC_MS: u64 = 1_000;
 
@@ -149,6 +154,12 @@ impl Driver<'_> {
         let formed = self.world.time.ms();
         self.until_ms(formed + HELD_MS)?;
 
+        let checks_expiry = probes::checks_expiry(&self.world.scenario);
+        if checks_expiry {
+            self.probe(Probe::StoreExpiring, "keys with a TTL are stored")?;
+            self.world.machines.iter().for_each(|machine| machine.disk.sync_all());
+        }
+
         self.world.enter(Phase::Working);
         if let Some(rule) = self.world.scenario.without {
             self.world.machines.iter().for_each(|machine| rule.leave_out(&machine.disk));
@@ -186,7 +197,31 @@ impl Driver<'_> {
             let now = self.world.time.ms();
             self.until_ms(now + REPAIR_MS)?;
         }
-        Ok(())
+        if checks_expiry {
+            self.probe(Probe::ReadExpiring, "keys last until they expire")?;
+        }
+        self.cut_link()
+    }
+
+    /// Cuts one link if the seed says so, and checks that every node still serves.
+    fn cut_link(&mut self) -> Result<(), Violation> {
+        let running: Vec<usize> = self.world.reports().into_keys().collect();
+        let cuts = probes::cut_link(self.world.scenario.seed, &running);
+        if cuts.is_empty() || !self.world.scenario.cuts_link {
+            return Ok(());
+        }
+        cuts.into_iter().for_each(|(a, b)| self.apply(Fault::Cut(a, b)));
+        self.until_ms(self.world.time.ms() + REROUTING_MS)?;
+        self.probe(Probe::UseAll, "every node serves with one link cut")
+    }
+
+    /// Has all running nodes run `probe`. A failure violates `check`.
+    fn probe(&mut self, probe: Probe, check: &'static str) -> Result<(), Violation> {
+        self.world.probes.begin(probe);
+        self.until("some node did not finish a probe", READING_MS, |world| {
+            world.reports().into_keys().all(|node| world.probes.is_done_at(node))
+        })?;
+        self.world.probes.end().map_err(|what| Violation::new(check, None, what))
     }
 
     /// Waits until the ring has made the changes that somebody wants: with a node that is gone, and that nobody has
@@ -329,6 +364,15 @@ impl Driver<'_> {
             Fault::Clock(node, ahead_ms) => {
                 if let Some(machine) = self.world.machines.get(node) {
                     machine.clock.set_offset(ahead_ms);
+                }
+            }
+            Fault::Compact(node) => {
+                if let (Some(machine), Some(false)) =
+                    (self.world.machines.get(node), self.down.get(node))
+                {
+                    let own_clock = || ExpiryHorizon::new(Arc::new(machine.clock.clone()));
+                    let is_unlimited = self.world.scenario.without == Some(Rule::ExpiryHorizon);
+                    machine.disk.drop_expired(is_unlimited.then(own_clock).as_ref());
                 }
             }
             Fault::Sleep(ms) => {

@@ -8,6 +8,7 @@ use crate::changes::Changes;
 use crate::disk::Room;
 use crate::draw::Draw;
 use crate::operator::{Habit, backup};
+use crate::probes::compactions;
 use crate::rules::{self, Rule};
 
 /// For how long clients work and faults happen, if nothing else is said.
@@ -63,6 +64,8 @@ pub enum Fault {
     Slow(usize, usize, u64),
     /// A node's system clock is so many milliseconds ahead from now on.
     Clock(usize, i64),
+    /// A node compacts its store, which drops expired rows.
+    Compact(usize),
     /// All machines sleep for so many milliseconds: only their system clocks notice.
     Sleep(u64),
     /// So many of a hundred datagrams are lost, and as many requests between logs come twice.
@@ -103,6 +106,8 @@ pub struct Scenario {
     pub late_stores: bool,
     /// Whether logs of entities hold so little that a node which was away for a moment has missed too much.
     pub short_logs: bool,
+    /// Whether a single link may be cut at the end, when all other faults are over.
+    pub cuts_link: bool,
     /// The rule that is switched off.
     pub without: Option<Rule>,
     /// What happens how many milliseconds after the clients have begun, in that order.
@@ -164,6 +169,7 @@ impl Scenario {
             changes.faults.push((ends.between(3_000, DURATION_MS - 3_000), sleep));
         }
         plan.faults.extend(changes.faults);
+        plan.faults.extend(compactions(seed, &plan.faults));
         plan.faults.sort_by_key(|(at, _)| *at);
         Self {
             seed,
@@ -180,6 +186,7 @@ impl Scenario {
             only: None,
             late_stores: false,
             short_logs,
+            cuts_link: true,
             without: None,
             faults: plan.faults,
         }

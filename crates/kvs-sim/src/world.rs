@@ -21,6 +21,7 @@ use crate::history::History;
 use crate::mints::Mints;
 use crate::net::{Links, Noise};
 use crate::orders::{Orders, TURN};
+use crate::probes::Probes;
 use crate::scenario::Scenario;
 
 /// What is going on.
@@ -126,6 +127,7 @@ pub struct World {
     pub orders: Orders,
     /// The backups of the ring.
     pub backups: Backups,
+    pub(crate) probes: Probes,
     ids: Arc<AtomicU64>,
     rare: Arc<AtomicU64>,
     shared: Arc<Mutex<Shared>>,
@@ -143,9 +145,9 @@ impl World {
         let (time, history) = (Time::default(), History::default());
         let mints = Mints::new(history.clone());
         let first = scenario.nodes - scenario.late;
-        let machine = |index| Machine {
-            disk: SimDisk::new(mints.clone()),
-            clock: SimClock::new(time.clone()),
+        let machine = |index, clock: SimClock| Machine {
+            disk: SimDisk::new(mints.clone()).with_clock(clock.clone()),
+            clock,
             pause: Pause::default(),
             boots: Arc::default(),
             wiped: Arc::default(),
@@ -157,7 +159,11 @@ impl World {
             starts: Arc::default(),
         };
         Self {
-            machines: Arc::new((0..scenario.nodes).map(machine).collect()),
+            machines: Arc::new(
+                (0..scenario.nodes)
+                    .map(|index| machine(index, SimClock::new(time.clone())))
+                    .collect(),
+            ),
             scenario: Arc::new(scenario),
             time,
             calls: Calls::new(history.clone()),
@@ -167,6 +173,7 @@ impl World {
             noise: Noise::default(),
             orders: Orders::default(),
             backups: Backups::default(),
+            probes: Probes::default(),
             ids: Arc::default(),
             rare: Arc::default(),
             shared: Arc::new(Mutex::new(Shared {

@@ -44,6 +44,10 @@ pub enum Rule {
     FreshRepairs,
     /// A new replica begins with nothing, also if it had the bucket once.
     EmptyJoiners,
+    /// Compaction drops expired rows only up to a time that other nodes have confirmed.
+    ExpiryHorizon,
+    /// Requests go through a third node while the link between two is cut.
+    Relays,
 }
 
 impl Rule {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use kvs_rng::coordinator::message::{DIGESTS, READ, STORE};
 use kvs_rng::hash::Bucket;
 use kvs_rng::layout::Stage;
-use kvs_rng::node::COLLECTION;
+use kvs_rng::node::{COLLECTION, RELAY};
 use kvs_rng::replica::Leaves;
 use kvs_rng::transport::frame::{Frame, Kind};
 use kvs_rng::version::Versions;
@@ -54,6 +54,8 @@ impl Requests {
                     return answer(&request, nothing);
                 }
             }
+            // No node knows this method.
+            (Some(Rule::Relays), RELAY) => return Frame { code: 0, ..request },
             // It is checked whether it may be stored, and stored later.
             (Some(Rule::Fence), STORE) => {
                 if let Some(Store { since, bucket, .. }) = Store::read(&request) {

@@ -35,6 +35,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         only: None,
         late_stores: false,
         short_logs: false,
+        cuts_link: false,
         without: Some(rule),
         faults: Vec::new(),
     };
@@ -61,6 +62,10 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             Scenario { clients: 6, short_logs: true, faults, ..calm }
         }
         Rule::CommandIds | Rule::NamedOwners => calm,
+        // The faults of ordinary seeds are enough.
+        Rule::ExpiryHorizon | Rule::Relays => {
+            Scenario { without: Some(rule), ..Scenario::new(seed, None) }
+        }
         // The layout changes while a disk is full.
         Rule::Patience => {
             let faults = vec![
