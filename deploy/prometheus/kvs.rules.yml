@@ -62,6 +62,20 @@ groups:
         annotations:
           summary: "Connections of {{ $labels.instance }} to other nodes keep breaking"
           manual: docs/OPERATIONS.md#a-node-hangs-or-is-cut-off
+      - alert: KvsLinkCut
+        expr: kvs_peers_relayed > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reaches {{ $value }} members only through a third node"
+          manual: docs/OPERATIONS.md#a-node-hangs-or-is-cut-off
+      - alert: KvsClockSkew
+        expr: abs(kvs_clock_skew_seconds) > 2
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off from the other nodes"
+          manual: docs/OPERATIONS.md#a-clock-is-wrong
       - alert: KvsRecovering
         expr: kvs_ring_buckets_recovering > 0 or kvs_entity_logs_in_doubt > 0
         for: 30m

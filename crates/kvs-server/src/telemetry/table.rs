@@ -122,6 +122,12 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ("kvs_peer_received_bytes_total", Counter, "Bytes received from a peer."),
     ("kvs_peer_sent_bytes_total", Counter, "Bytes sent to a peer."),
     ("kvs_peer_errors_total", Counter, "Peer connections that broke or could not be established."),
+    ("kvs_peers_relayed", Gauge, "Members that this node reaches only through a third node."),
+    (
+        "kvs_clock_skew_seconds",
+        Gauge,
+        "How far this node's system clock is ahead of the median of the members' clocks; negative if it is behind.",
+    ),
     (
         "kvs_entity_commands_total",
         Counter,
