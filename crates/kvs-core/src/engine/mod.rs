@@ -35,6 +35,8 @@ pub mod rocksdb;
 
 #[allow(dead_code, reason = "each engine needs a part of it")]
 mod expiry;
+#[cfg(any(feature = "fjall", feature = "rocksdb"))]
+mod read_latency;
 mod stats;
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,8 @@
 //! # Waiting
 //! fjall can't say whether a read would need the disk. So reads are answered at once while the
 //! tables of the whole store are no larger than the cache, and wait otherwise; memtables are in
-//! memory anyway. A write waits while a sync is under way, as both need the journal, and when
+//! memory anyway. Point reads are also answered at once while they have been fast (`read_latency`).
+//! A write waits while a sync is under way, as both need the journal, and when
 //! flushes and compactions have fallen so far behind that fjall would hold the writer back (`writers`).
 //!
 //! # A damaged journal
@@ -35,8 +36,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering}
 use std::sync::{Arc, Mutex, PoisonError, RwLock, TryLockError, TryLockResult};
 
 use fjall::compaction::Leveled;
+use fjall::config::PartitioningPolicy;
 use fjall::{DatabaseBuilder, Iter, KeyspaceCreateOptions, PersistMode, Readable};
 
+use super::read_latency::ReadLatency;
 use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
 use crate::env::open_files_max;
 use crate::error::Result;
@@ -88,6 +91,9 @@ impl Tuning {
         let levels = Leveled::default().with_table_target_size(self.write_buffer_bytes);
         KeyspaceCreateOptions::default()
             .max_memtable_size(self.write_buffer_bytes)
+            // A whole filter or index may exceed a shard of the cache, and would then be read for every lookup.
+            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+            .index_block_partitioning_policy(PartitioningPolicy::all(true))
             .compaction_strategy(Arc::new(levels))
     }
 }
@@ -109,6 +115,7 @@ pub struct Fjall {
     turns: Turns,
     tuning: Tuning,
     load: Load,
+    latency: ReadLatency,
     horizon: ExpiryHorizon,
     // Last, so that the lock is held until the database is closed.
     folder: Folder,
@@ -155,6 +162,7 @@ impl Fjall {
             turns: Turns::default(),
             tuning,
             load,
+            latency: ReadLatency::default(),
             horizon,
             folder,
         };
@@ -185,11 +193,14 @@ impl Fjall {
         wait: Wait,
         work: impl FnOnce(&Database) -> EngineResult<T>,
     ) -> EngineResult<T> {
-        let tables_bytes = self.load.tables_bytes.load(Ordering::Relaxed);
-        if wait == Wait::Never && tables_bytes > self.tuning.cache_bytes {
+        if wait == Wait::Never && self.exceeds_cache() {
             return Err(EngineError::WouldBlock);
         }
         self.with(wait, work)
+    }
+
+    fn exceeds_cache(&self) -> bool {
+        self.load.tables_bytes.load(Ordering::Relaxed) > self.tuning.cache_bytes
     }
 }
 
@@ -284,13 +295,20 @@ impl Engine for Fjall {
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
-        self.read(wait, |database| {
-            let value = database.snapshot().get(database.keyspace(key)?, key);
-            if let Some(value) = value.map_err(EngineError::read)? {
-                found(&value);
-            }
-            Ok(())
-        })
+        let get = |database: &Database| {
+            database.snapshot().get(database.keyspace(key)?, key).map_err(EngineError::read)
+        };
+        let value = if !self.exceeds_cache() {
+            self.with(wait, get)
+        } else if wait == Wait::Allowed || self.latency.is_low() {
+            self.latency.measure(|| self.with(wait, get))
+        } else {
+            Err(EngineError::WouldBlock)
+        };
+        if let Some(value) = value? {
+            found(&value);
+        }
+        Ok(())
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {

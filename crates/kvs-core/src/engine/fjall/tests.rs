@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use fjall::AbstractTree;
 use tempfile::{TempDir, tempdir};
@@ -11,6 +12,7 @@ use tempfile::{TempDir, tempdir};
 use super::database::SEALED_MEMTABLES_MAX;
 use super::room::REOPENED_MAX;
 use super::*;
+use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::tests::{all, delete, get, put, write_set};
 
 fn open(path: &Path) -> Result<Fjall> {
@@ -52,6 +54,40 @@ fn reads_are_answered_at_once_while_the_tables_fit_into_the_cache() {
         }
         assert_eq!(get(&engine, &key(1)).unwrap(), Some(vec![7; 1000]));
     }
+}
+
+#[test]
+fn point_reads_are_answered_at_once_while_they_are_fast() {
+    let folder = closed(100);
+    let tuning = Tuning { cache_bytes: 10 << 10, ..Tuning::default() };
+    let engine = Fjall::open(folder.path(), tuning).unwrap();
+    (0..WINDOW_READS).for_each(|_| engine.latency.record(Duration::ZERO));
+    engine.get(&key(1), Wait::Never, &mut |_| {}).unwrap();
+    engine.latency.record(Duration::from_secs(1));
+    assert!(matches!(engine.get(&key(1), Wait::Never, &mut |_| {}), Err(EngineError::WouldBlock)));
+}
+
+#[test]
+fn a_lookup_loads_only_a_part_of_a_filter() {
+    let folder = tempdir().unwrap();
+    {
+        let engine = open(folder.path()).unwrap();
+        let rows: Vec<_> = (0..20_000).map(|n| (key(2 * n), Some(Vec::new()))).collect();
+        engine.write(&write_set(&rows), false, Wait::Allowed).unwrap();
+        let database = engine.database.read().unwrap();
+        let database = database.as_ref().unwrap();
+        database.flush().unwrap();
+        // fjall moves the table down as it is. Only the first level's filters are pinned outside the cache.
+        while database.keyspace(&key(0)).unwrap().l0_table_count() > 0 {
+            thread::yield_now();
+        }
+    }
+    let engine = open(folder.path()).unwrap();
+    let cached = || engine.stats().cache_bytes.unwrap();
+    let before = cached();
+    assert_eq!(get(&engine, &key(1_001)).unwrap(), None);
+    let loaded = cached() - before;
+    assert!((1..16 << 10).contains(&loaded), "{loaded} bytes");
 }
 
 #[test]
@@ -236,7 +272,7 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
         put(&engine, &key(1), b"after").unwrap();
         done.send(()).unwrap();
     });
-    result.recv_timeout(std::time::Duration::from_secs(120)).expect("a writer waits, or failed");
+    result.recv_timeout(Duration::from_secs(120)).expect("a writer waits, or failed");
 }
 
 /// As when the process is killed in the first write to a journal, and what was in the one before is in tables.

@@ -3,7 +3,8 @@
 //! Each [`RowKind`] has its column family. Blocks are compressed with LZ4. A read that memtables and block cache can
 //! answer is answered at once; one that needs the disk says so first, unless the whole store is no
 //! larger than the block cache: then each block is read from disk once at most, and a change of
-//! threads would cost more than that. A write waits only for the log in the page cache, unless it is
+//! threads would cost more than that. Point reads also go to the files at once while they have been fast, as they
+//! are from the page cache (`read_latency`). A write waits only for the log in the page cache, unless it is
 //! to be synced or RocksDB is holding writers back.
 //!
 //! `database` opens it, whatever state its log and its disk are in; `bulk` makes tables of many new rows.
@@ -12,6 +13,8 @@ mod bulk;
 mod compaction;
 mod database;
 mod stats;
+#[cfg(test)]
+mod tests;
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -19,10 +22,11 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, DB, DBCompressionType, DBRawIterator, ErrorKind,
-    Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, DB, DBCompressionType,
+    DBRawIterator, ErrorKind, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
 };
 
+use super::read_latency::ReadLatency;
 use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
@@ -66,8 +70,14 @@ impl Tuning {
     /// The options of the database and of every column family in it.
     pub fn options(&self) -> Options {
         let mut blocks = BlockBasedOptions::default();
-        blocks.set_block_cache(&Cache::new_lru_cache(self.block_cache_bytes));
+        // Its shards have at least 32 MiB, so they also hold the unpartitioned filters of older releases.
+        blocks.set_block_cache(&Cache::new_hyper_clock_cache(self.block_cache_bytes, 0));
         blocks.set_bloom_filter(10.0, false);
+        // A table of small rows has a filter and an index of several MiB. As single blocks, they would be read whole
+        // after each eviction, and for every lookup if they exceed a shard of the cache.
+        blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+        blocks.set_partition_filters(true);
+        blocks.set_pin_top_level_index_and_filter(true);
         blocks.set_cache_index_and_filter_blocks(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
 
@@ -101,6 +111,7 @@ pub struct RocksDb {
     /// The counts of the database, if there are any.
     counts: Option<Options>,
     size: Size,
+    latency: ReadLatency,
     read_cached: ReadOptions,
     read: ReadOptions,
     write_at_once: WriteOptions,
@@ -147,6 +158,7 @@ impl RocksDb {
             tables,
             counts,
             size: Size { cache_bytes: tuning.block_cache_bytes as u64, ..Size::default() },
+            latency: ReadLatency::default(),
             read_cached: read_options(Wait::Never),
             read: read_options(Wait::Allowed),
             write_at_once,
@@ -170,7 +182,8 @@ impl RocksDb {
         let (start, end) = half_open(range);
         let db = &*self.database.to_read()?;
         let family = family(db, &start)?;
-        let mut options = read_options(self.size.patience(wait, db));
+        let mut options =
+            read_options(if self.size.exceeds_cache(db) { wait } else { Wait::Allowed });
         options.fill_cache(fills_cache);
         options.set_iterate_lower_bound(start);
         if let Some(end) = end {
@@ -201,8 +214,8 @@ struct Size {
 }
 
 impl Size {
-    /// Whether a read that was asked for with `wait` may go to the files.
-    fn patience(&self, wait: Wait, db: &DB) -> Wait {
+    /// Whether the files were larger than the cache at the last look. Each read asks once.
+    fn exceeds_cache(&self, db: &DB) -> bool {
         if self.reads.fetch_add(1, Ordering::Relaxed).is_multiple_of(READS_BETWEEN_LOOKS) {
             let bytes = |kind: RowKind| {
                 let family = db.cf_handle(kind.name())?;
@@ -213,7 +226,7 @@ impl Size {
             let exceeds = bytes.is_none_or(|bytes| bytes > self.cache_bytes);
             self.exceeds_cache.store(exceeds, Ordering::Relaxed);
         }
-        if self.exceeds_cache.load(Ordering::Relaxed) { wait } else { Wait::Allowed }
+        self.exceeds_cache.load(Ordering::Relaxed)
     }
 }
 
@@ -228,12 +241,18 @@ impl Engine for RocksDb {
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
         let db = &*self.database.to_read()?;
-        let options = match self.size.patience(wait, db) {
-            Wait::Never => &self.read_cached,
-            Wait::Allowed => &self.read,
+        let get = |options: &ReadOptions| {
+            let value = db.get_pinned_cf_opt(family(db, key)?, key, options);
+            value.map_err(|error| failed(error, EngineError::read))
         };
-        let value = db.get_pinned_cf_opt(family(db, key)?, key, options);
-        if let Some(value) = value.map_err(|error| failed(error, EngineError::read))? {
+        let value = if self.size.exceeds_cache(db) {
+            let may_read_files = wait == Wait::Allowed || self.latency.is_low();
+            let options = if may_read_files { &self.read } else { &self.read_cached };
+            self.latency.measure(|| get(options))
+        } else {
+            get(&self.read)
+        };
+        if let Some(value) = value? {
             found(&value);
         }
         Ok(())
@@ -426,49 +445,5 @@ fn failed(error: rocksdb::Error, other: fn(rocksdb::Error) -> EngineError) -> En
     match error.kind() {
         ErrorKind::Incomplete => EngineError::WouldBlock,
         _ => other(error),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::ops::Bound;
-
-    use super::*;
-    use crate::engine::tests::put;
-
-    #[test]
-    fn filters_leave_the_write_buffer_to_writes() {
-        let (folder, tuning) = (tempfile::tempdir().unwrap(), Tuning::default());
-        let db = RocksDb::open(folder.path(), tuning).unwrap();
-        // RocksDB tells the memory of a column family from its first write on.
-        for kind in RowKind::ALL {
-            put(&db, &[kind as u8], b"").unwrap();
-        }
-        let taken = db.stats().write_buffer_bytes.unwrap();
-        assert!(taken < tuning.write_buffer_bytes as u64 / 10, "{taken}");
-    }
-
-    #[test]
-    fn rows_that_are_read_once_take_no_room_in_the_cache() {
-        let folder = tempfile::tempdir().unwrap();
-        let db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
-        let kind = RowKind::Replica as u8;
-        for n in 0..100 {
-            put(&db, &[kind, n], &[n; 10_000]).unwrap();
-        }
-        db.compact().unwrap();
-        let range = (Bound::Included(vec![kind]), Bound::Excluded(vec![kind + 1]));
-        let (order, mut rows) = (Order::Ascending, 0);
-        let mut visit = |_: &[u8], _: &[u8]| {
-            rows += 1;
-            ControlFlow::Continue(())
-        };
-        let cached = || db.stats().cache_bytes.unwrap();
-        let before = cached();
-        db.scan_once(&range, order, Wait::Allowed, &mut visit).unwrap();
-        assert!(cached() < before + 100_000);
-        db.scan(&range, order, Wait::Allowed, &mut visit).unwrap();
-        assert!(cached() > before + 900_000);
-        assert_eq!(rows, 200);
     }
 }

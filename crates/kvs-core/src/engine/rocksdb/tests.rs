@@ -1,0 +1,106 @@
+//! What is particular to RocksDB: its memory, its block cache and its logs.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use super::*;
+use crate::engine::read_latency::WINDOW_READS;
+use crate::engine::tests::{get, put};
+
+#[test]
+fn filters_leave_the_write_buffer_to_writes() {
+    let (folder, tuning) = (tempfile::tempdir().unwrap(), Tuning::default());
+    let db = RocksDb::open(folder.path(), tuning).unwrap();
+    // RocksDB tells the memory of a column family from its first write on.
+    for kind in RowKind::ALL {
+        put(&db, &[kind as u8], b"").unwrap();
+    }
+    let taken = db.stats().write_buffer_bytes.unwrap();
+    assert!(taken < tuning.write_buffer_bytes as u64 / 10, "{taken}");
+}
+
+#[test]
+fn rows_that_are_read_once_take_no_room_in_the_cache() {
+    let folder = tempfile::tempdir().unwrap();
+    let db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
+    let kind = RowKind::Replica as u8;
+    for n in 0..100 {
+        put(&db, &[kind, n], &[n; 10_000]).unwrap();
+    }
+    db.compact().unwrap();
+    let range = (Bound::Included(vec![kind]), Bound::Excluded(vec![kind + 1]));
+    let (order, mut rows) = (Order::Ascending, 0);
+    let mut visit = |_: &[u8], _: &[u8]| {
+        rows += 1;
+        ControlFlow::Continue(())
+    };
+    let cached = || db.stats().cache_bytes.unwrap();
+    let before = cached();
+    db.scan_once(&range, order, Wait::Allowed, &mut visit).unwrap();
+    assert!(cached() < before + 100_000);
+    db.scan(&range, order, Wait::Allowed, &mut visit).unwrap();
+    assert!(cached() > before + 900_000);
+    assert_eq!(rows, 200);
+}
+
+fn key(n: u32) -> Vec<u8> {
+    [&[RowKind::Plain as u8], &n.to_be_bytes()[..]].concat()
+}
+
+/// Rows with the even keys below `end`.
+fn even_rows(end: u32) -> WriteSet {
+    let mut rows = WriteSet::default();
+    (0..end).step_by(2).for_each(|n| rows.stored(&key(n), Some(b"value")));
+    rows
+}
+
+/// How many blocks are read from the files by lookups that repeat earlier ones.
+fn misses_of_repeated_lookups(db: &RocksDb) -> u64 {
+    let look_up = || {
+        for n in 1_000..1_100 {
+            assert_eq!(get(db, &key(n)).unwrap().is_some(), n % 2 == 0);
+        }
+        db.stats().cache_misses.unwrap()
+    };
+    let warm = look_up();
+    look_up() - warm
+}
+
+#[test]
+fn a_filter_larger_than_the_cache_is_not_read_for_each_lookup() {
+    let folder = tempfile::tempdir().unwrap();
+    let tuning = Tuning { block_cache_bytes: 128 << 10, counts: true, ..Tuning::default() };
+    let db = RocksDb::open(folder.path(), tuning).unwrap();
+    // A filter of 250 kB.
+    db.bulk_load(&even_rows(400_000)).unwrap();
+    assert_eq!(misses_of_repeated_lookups(&db), 0);
+}
+
+#[test]
+fn the_unpartitioned_filter_of_an_older_release_stays_in_the_cache() {
+    let folder = tempfile::tempdir().unwrap();
+    let tuning = Tuning { block_cache_bytes: 8 << 20, counts: true, ..Tuning::default() };
+    let mut db = RocksDb::open(folder.path(), tuning).unwrap();
+    let (mut blocks, mut options) = (BlockBasedOptions::default(), Options::default());
+    // A filter of 1 MB, an eighth of the cache.
+    blocks.set_bloom_filter(40.0, false);
+    options.set_block_based_table_factory(&blocks);
+    db.tables = Tables::new(db.folder.data(), options).unwrap();
+    db.bulk_load(&even_rows(400_000)).unwrap();
+    assert_eq!(misses_of_repeated_lookups(&db), 0);
+}
+
+#[test]
+fn point_reads_go_to_the_files_at_once_only_while_they_are_fast() {
+    let folder = tempfile::tempdir().unwrap();
+    let tuning = Tuning { block_cache_bytes: 64 << 10, ..Tuning::default() };
+    let open = || RocksDb::open(folder.path(), tuning).unwrap();
+    open().bulk_load(&even_rows(100_000)).unwrap();
+    let db = open();
+    let read_at_once = |n| db.get(&key(n), Wait::Never, &mut |_| {});
+    assert!(matches!(read_at_once(0), Err(EngineError::WouldBlock)));
+    (0..WINDOW_READS).for_each(|_| db.latency.record(Duration::ZERO));
+    read_at_once(0).unwrap();
+    db.latency.record(Duration::from_secs(1));
+    assert!(matches!(read_at_once(90_000), Err(EngineError::WouldBlock)));
+}
