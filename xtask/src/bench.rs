@@ -36,6 +36,12 @@ pub(crate) enum Suite {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
+    /// One server with 1, 10 and 50 million keys, against Kvrocks where it is installed.
+    Scale {
+        /// `--keys`, `--values`, `--backend`, and whatever else `kvs-bench scale` takes.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
+        args: Vec<OsString>,
+    },
     /// A third node that joins two with data, against a copy of the same rows into bare RocksDB.
     Move {
         /// `--json`, and whatever else `kvs-bench move` takes.
@@ -63,6 +69,7 @@ pub(crate) fn run(suite: Suite) -> Result {
         Suite::Cluster { args } => ("cluster", args),
         Suite::Entities { args } => ("entities", args),
         Suite::Server { args } => ("server", args),
+        Suite::Scale { args } => ("scale", args),
         Suite::Move { args } => ("move", args),
         Suite::Search { args } => ("search", args),
         Suite::RingPlacement { args } => ("ring-placement", args),

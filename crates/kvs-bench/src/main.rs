@@ -7,6 +7,7 @@
 //! `kvs-bench cluster` compares a cluster of three with etcd and Redis, where they are installed.
 //! `kvs-bench entities` compares feeds on a cluster of three with puts into etcd and streams of Redis.
 //! `kvs-bench server` compares one server with one of Redis, command by command.
+//! `kvs-bench scale` compares one server with Kvrocks at 1, 10 and 50 million keys.
 //! `kvs-bench move` has a third node join two that hold data, beside a bare copy of the same rows.
 //! `kvs-bench search` compares full-text indexes with tantivy alone.
 //! `kvs-bench ring-placement` shows how even a ring is and how much moves when it changes; these are
@@ -46,6 +47,8 @@ enum Command {
     Entities(cluster::entities::Settings),
     /// One server against Redis: commands one at a time, and in pipelines.
     Server(cluster::server::Settings),
+    /// One server with millions of keys against Kvrocks.
+    Scale(cluster::scale::Settings),
     /// A third node joins two that hold data, against a copy into bare RocksDB.
     Move(cluster::moving::Settings),
     /// Full-text indexes against tantivy alone.
@@ -76,6 +79,7 @@ fn main() -> ExitCode {
         Command::Cluster(settings) => cluster::run(&settings),
         Command::Entities(settings) => cluster::entities::run(&settings),
         Command::Server(settings) => cluster::server::run(&settings),
+        Command::Scale(settings) => cluster::scale::run(&settings),
         Command::Move(settings) => cluster::moving::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),

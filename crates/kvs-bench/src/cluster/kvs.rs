@@ -49,6 +49,12 @@ impl Processes {
         Self::with(1, Durability::Interval, &flags).await.map(|(processes, _)| processes)
     }
 
+    /// A single server on this backend.
+    pub(super) async fn single_on(backend: &str) -> Result<Self> {
+        let flags = ["--backend", backend];
+        Self::with(1, Durability::Interval, &flags).await.map(|(processes, _)| processes)
+    }
+
     /// Three servers with read leases: owners of entities read without asking others.
     pub(super) async fn leased() -> Result<Self> {
         let flags = ["--read-lease", READ_LEASE];

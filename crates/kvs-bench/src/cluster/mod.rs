@@ -22,6 +22,7 @@ mod pipeline;
 mod process;
 mod redis_benchmark;
 mod resp;
+pub(crate) mod scale;
 pub(crate) mod server;
 
 use std::time::Duration;

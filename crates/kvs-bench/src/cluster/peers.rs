@@ -35,6 +35,16 @@ pub(super) struct EtcdCluster(Peer);
 /// One server of Redis that syncs once a second.
 pub(super) struct RedisServer(Peer);
 
+/// One server of Kvrocks.
+pub(super) struct Kvrocks(Peer);
+
+impl Kvrocks {
+    /// Where it listens.
+    pub(super) fn address(&self) -> Result<SocketAddr> {
+        Ok(*self.0.addresses.first().ok_or("no address")?)
+    }
+}
+
 impl EtcdCluster {
     pub(super) fn clients(&self) -> Etcd {
         Etcd(self.0.addresses.clone())
@@ -100,4 +110,20 @@ pub(super) async fn redis() -> Result<Option<RedisServer>> {
     let server = Server::start(&mut command, address).await?;
     let (_servers, addresses) = (vec![server], vec![address]);
     Ok(Some(RedisServer(Peer { _servers, _folder: folder, addresses })))
+}
+
+/// Starts Kvrocks, if it is installed, with the cache size, compression and number of threads that kvs has.
+pub(super) async fn kvrocks() -> Result<Option<Kvrocks>> {
+    if !is_installed("kvrocks") {
+        return Ok(None);
+    }
+    let (folder, address) = (tempfile::tempdir()?, free_address()?);
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let mut command = Command::new("kvrocks");
+    command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
+    command.args(["--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"]);
+    command.args(["--workers", &cores.to_string(), "--dir"]).arg(folder.path());
+    let server = Server::start(&mut command, address).await?;
+    let (_servers, addresses) = (vec![server], vec![address]);
+    Ok(Some(Kvrocks(Peer { _servers, _folder: folder, addresses })))
 }

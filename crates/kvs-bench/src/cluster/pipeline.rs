@@ -21,6 +21,10 @@ pub(super) const KEY: &str = "{key}";
 pub(super) const NUMBER: &str = "{number}";
 /// Stands for a value of 100 bytes.
 pub(super) const VALUE: &str = "{value}";
+/// Stands for a value of as many random bytes, another one each time.
+pub(super) const RANDOM_VALUE: &str = "{random value}";
+/// The length of values.
+pub(super) const VALUE_BYTES: usize = 100;
 /// How many keys there are.
 pub(super) const KEYS: u64 = 100_000;
 
@@ -39,6 +43,8 @@ pub(super) struct Connection {
     keys: Vec<usize>,
     /// The same for numbers.
     numbers: Vec<usize>,
+    /// The same for random values.
+    random_values: Vec<usize>,
     commands: u64,
     replies: Vec<u8>,
     turns: Arc<AtomicU64>,
@@ -55,33 +61,50 @@ impl Connection {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let (mut requests, mut keys, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
+        let mut random_values = Vec::new();
         for _ in 0..commands {
             requests.extend(format!("*{}\r\n", words.len()).into_bytes());
             for word in words {
                 let content = match *word {
                     KEY => format!("key:{:0DIGITS$}", 0),
                     NUMBER => "0".repeat(DIGITS),
-                    VALUE => ".".repeat(100),
+                    VALUE | RANDOM_VALUE => ".".repeat(VALUE_BYTES),
                     word => word.to_owned(),
                 };
                 requests.extend(format!("${}\r\n{content}", content.len()).into_bytes());
                 match *word {
                     KEY => keys.push(requests.len()),
                     NUMBER => numbers.push(requests.len()),
+                    RANDOM_VALUE => random_values.push(requests.len()),
                     _ => {}
                 }
                 requests.extend(b"\r\n");
             }
         }
         let commands = u64::try_from(commands)?;
-        Ok(Self { stream, requests, keys, numbers, commands, replies: Vec::new(), turns })
+        let replies = Vec::new();
+        Ok(Self { stream, requests, keys, numbers, random_values, commands, replies, turns })
     }
 
     /// Sends all commands once, and waits for the replies.
     pub(super) async fn round(&mut self) -> Result {
+        let turns = self.turns.clone();
+        let next_key = || turns.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
+        self.round_with(next_key).await.map(drop)
+    }
+
+    /// The same with keys of the caller's choice. Returns the bytes of the replies.
+    pub(super) async fn round_with(&mut self, next_key: impl Fn() -> u64) -> Result<u64> {
         for end in &self.keys {
-            let key = self.turns.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
-            write_digits(&mut self.requests, *end, key);
+            write_digits(&mut self.requests, *end, next_key());
+        }
+        for end in &self.random_values {
+            static VALUES: AtomicU64 = AtomicU64::new(0);
+            let value = self.requests.get_mut(end - VALUE_BYTES..*end).unwrap_or_default();
+            let seeds = VALUES.fetch_add(VALUE_BYTES as u64, Ordering::Relaxed)..;
+            for (chunk, seed) in value.chunks_mut(8).zip(seeds) {
+                chunk.iter_mut().zip(mix(seed).to_le_bytes()).for_each(|(to, from)| *to = from);
+            }
         }
         for end in &self.numbers {
             // Not by the turns: a key would get the number that it has.
@@ -90,16 +113,23 @@ impl Connection {
             write_digits(&mut self.requests, *end, number);
         }
         self.stream.write_all(&self.requests).await?;
-        let mut missing = self.commands;
+        let (mut missing, mut reply_bytes) = (self.commands, 0);
         while missing > 0 {
             if self.stream.read_buf(&mut self.replies).await? == 0 {
                 return Err("the server has ended the connection".into());
             }
             let taken = take(&self.replies, &mut missing)?;
             self.replies.drain(..taken);
+            reply_bytes += taken as u64;
         }
-        Ok(())
+        Ok(reply_bytes)
     }
+}
+
+/// A pseudo-random number for each `n`: two rounds of multiplicative hashing.
+pub(super) fn mix(n: u64) -> u64 {
+    let round = |n: u64| (n ^ (n >> 32)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    round(round(n)).rotate_left(32)
 }
 
 /// Puts a number in the place of the digits before `end`.
