@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use fjall::{AbstractTree, Keyspace, PersistMode, Snapshot};
@@ -26,6 +26,10 @@ pub(super) const POLL: Duration = Duration::from_millis(5);
 
 /// An open database with a keyspace for each kind.
 pub(super) struct Database {
+    /// Held during a commit.
+    commit_lock: Mutex<()>,
+    /// During a commit, the rows as they were before it.
+    before_commit: RwLock<Option<Snapshot>>,
     // Before the database, which is closed when the last of its handles goes.
     keyspaces: BTreeMap<RowKind, Keyspace>,
     database: fjall::Database,
@@ -42,7 +46,8 @@ impl Database {
         let database = tuning.database(data).with_compaction_filter_factories(filters).open()?;
         let keyspace = |kind: RowKind| database.keyspace(kind.name(), || tuning.keyspace());
         let keyspaces = RowKind::ALL.into_iter().map(|kind| Ok((kind, keyspace(kind)?)));
-        Ok(Self { keyspaces: keyspaces.collect::<fjall::Result<_>>()?, database })
+        let keyspaces = keyspaces.collect::<fjall::Result<_>>()?;
+        Ok(Self { commit_lock: Mutex::default(), before_commit: RwLock::default(), keyspaces, database })
     }
 
     /// The keyspace of a stored key.
@@ -52,9 +57,27 @@ impl Database {
         keyspace.ok_or_else(|| EngineError::read(format!("no keyspace {}", kind.name())))
     }
 
-    /// All rows as they are now.
+    /// The rows of all commits that have finished, and none of a commit in progress.
     pub(super) fn snapshot(&self) -> Snapshot {
-        self.database.snapshot()
+        // The lock keeps a commit from starting while fjall takes the snapshot.
+        let before_commit = self.before_commit.read().unwrap_or_else(PoisonError::into_inner);
+        before_commit.as_ref().map_or_else(|| self.database.snapshot(), Snapshot::clone)
+    }
+
+    /// Runs a commit, and publishes its rows when it has finished.
+    ///
+    /// fjall's own snapshots can see a part of a batch: a flush or a compaction that finishes during the commit raises the
+    /// visible sequence number above the batch's. So readers share a snapshot from before the commit, which also keeps
+    /// fjall's garbage collection away from the versions they read.
+    fn commit(&self, commit: impl FnOnce() -> fjall::Result<()>) -> fjall::Result<()> {
+        let _lock = self.commit_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let publish = |snapshot| {
+            *self.before_commit.write().unwrap_or_else(PoisonError::into_inner) = snapshot;
+        };
+        publish(Some(self.database.snapshot()));
+        let result = commit();
+        publish(None);
+        result
     }
 
     /// No batch that was written has this number or a greater one.
@@ -67,10 +90,10 @@ impl Database {
         let mut each = writes.iter();
         if let (Some((key, value)), None, PersistMode::Buffer) = (each.next(), each.next(), mode) {
             let keyspace = self.keyspace(key)?;
-            let written = match value {
+            let written = self.commit(|| match value {
                 Some(value) => keyspace.insert(key, value),
                 None => keyspace.remove(key),
-            };
+            });
             return written.map_err(write_error);
         }
         let mut batch = self.database.batch().durability(Some(mode));
@@ -81,7 +104,7 @@ impl Database {
                 None => batch.remove(keyspace, key),
             }
         }
-        batch.commit().map_err(write_error)
+        self.commit(|| batch.commit()).map_err(write_error)
     }
 
     /// Brings the journal to the disk.

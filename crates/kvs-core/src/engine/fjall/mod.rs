@@ -2,8 +2,7 @@
 //!
 //! Each [`RowKind`] has its keyspace. A write goes to one journal for all keyspaces, and from there
 //! to the page cache, before it is acknowledged; with `sync`, to the disk. Reads go through a
-//! snapshot, so that they see all of a batch or nothing of it: fjall's plain reads may see the part
-//! of one that has reached the memtable.
+//! snapshot, taken between commits, so that they see all of a batch or nothing of it (`database`).
 //!
 //! # Waiting
 //! fjall can't say whether a read would need the disk. So reads are answered at once while the

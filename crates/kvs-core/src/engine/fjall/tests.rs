@@ -13,7 +13,7 @@ use super::database::SEALED_MEMTABLES_MAX;
 use super::room::REOPENED_MAX;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
-use crate::engine::tests::{all, delete, get, put, write_set};
+use crate::engine::tests::{all, delete, get, put, scan, write_set};
 
 fn open(path: &Path) -> Result<Fjall> {
     Fjall::open(path, Tuning::default())
@@ -201,6 +201,40 @@ fn batches_are_seen_whole() {
             assert!(get(&engine, &key(49)).unwrap() >= first, "the batch was read in part before");
         }
     });
+}
+
+/// A flush raises fjall's visible sequence number, even in the middle of a commit.
+#[test]
+fn a_flush_during_a_commit_reveals_nothing_of_it() {
+    let folder = tempdir().unwrap();
+    let engine = open(folder.path()).unwrap();
+    let (first, last, other) = (b"\x01first", b"\x02last", b"\x03other");
+    let batch = |value: &[u8]| {
+        write_set(&[(first.to_vec(), Some(value.to_vec())), (last.to_vec(), Some(value.to_vec()))])
+    };
+    engine.write(&batch(b"old"), false, Wait::Allowed).unwrap();
+    put(&engine, other, b"").unwrap();
+    let database = engine.database.read().unwrap();
+    let database = database.as_ref().unwrap();
+    let tree = |key: &[u8]| &database.keyspace(key).unwrap().tree;
+    let (read, scanned) = thread::scope(|scope| {
+        // Stops the commit between its two rows.
+        let stop = tree(last).get_version_history_lock();
+        scope.spawn(|| database.write(&batch(b"new"), PersistMode::Buffer).unwrap());
+        while tree(first).active_memtable().len() < 2 {
+            thread::yield_now();
+        }
+        database.release();
+        tree(other).flush_active_memtable(0).unwrap();
+        let plain = (std::ops::Bound::Included(vec![1]), std::ops::Bound::Excluded(vec![2]));
+        let seen = (get(&engine, first), scan(&engine, &plain, Order::Ascending, 1));
+        drop(stop);
+        seen
+    });
+    assert_eq!(read.unwrap().unwrap(), b"old");
+    assert_eq!(scanned.unwrap(), [(first.to_vec(), b"old".to_vec())]);
+    assert_eq!(get(&engine, first).unwrap().unwrap(), b"new");
+    assert_eq!(get(&engine, last).unwrap().unwrap(), b"new");
 }
 
 /// Has a flush fail in the background, for a reason that is gone when this returns.
