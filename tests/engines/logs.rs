@@ -44,8 +44,7 @@ async fn count(store: &Store) -> u64 {
 
 /// The log, and how much of it was written.
 fn log(engine: Engine, folder: &Path) -> (PathBuf, Vec<u8>, usize) {
-    let files = fs::read_dir(folder.join(engine.name())).unwrap().map(|file| file.unwrap().path());
-    let logs = files.filter(|path| path.extension().is_some_and(|it| it == "log" || it == "jnl"));
+    let logs = logs(engine, folder).into_iter();
     let log = logs.max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap();
     let bytes = fs::read(&log).unwrap();
     let written = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
@@ -98,7 +97,7 @@ async fn what_is_left_can_be_had() {
         File::create(folder.path().join("LOST")).unwrap();
         let left = {
             let store = engine.open(folder.path()).unwrap();
-            assert!(store.has_lost_writes());
+            assert!(store.has_lost_writes() && !store.has_gap());
             store.forget_loss().unwrap();
             count(&store).await
         };
@@ -122,33 +121,80 @@ async fn a_log_that_is_gone_is_missed() {
     assert_eq!(count(&Engine::RocksDb.open(folder.path()).unwrap()).await, ROWS);
 }
 
-/// The logs of a RocksDB store, the oldest first.
-fn logs(folder: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(folder.join("rocksdb")).unwrap().map(|file| file.unwrap().path());
+/// The logs of a store, the oldest first.
+fn logs(engine: Engine, folder: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(folder.join(engine.name())).unwrap().map(|file| file.unwrap().path());
     let mut logs: Vec<_> =
-        files.filter(|it| it.extension().is_some_and(|it| it == "log")).collect();
+        files.filter(|it| it.extension().is_some_and(|it| it == "log" || it == "jnl")).collect();
     logs.sort();
     logs
 }
 
-/// A log of RocksDB stays until all kinds of rows that are in it are in tables, so there may be several.
-#[tokio::test]
-async fn one_of_several_logs_is_missed() {
+/// A closed store with several logs, and how many rows of each of two kinds it has. A log stays until all of its kinds are
+/// flushed, and only the large plain rows are.
+async fn with_several_logs(engine: Engine) -> (TempDir, u64) {
     let folder = tempdir().unwrap();
+    let (path, durability, env) = (folder.path(), Durability::Interval, Env::system());
+    let (store, large_bytes) = if engine == Engine::RocksDb {
+        let tuning = Tuning { write_buffer_bytes: 4 << 20, ..Tuning::default() };
+        (Store::new(RocksDb::open(path, tuning).unwrap(), durability, env), 20_000)
+    } else {
+        (engine.open_with(path, durability, env).unwrap(), 1_000_000)
+    };
+    let (large, mut rows) = (payload::of(0, large_bytes), 0);
+    let mut put = async |large: &[u8]| {
+        store.rows(RowKind::Entity).put(&key(rows), payload::of(rows, 10)).await.unwrap();
+        store.rows(RowKind::Plain).put(&key(rows), large.to_vec()).await.unwrap();
+        rows += 1;
+    };
+    while logs(engine, path).len() < 2 {
+        put(&large).await;
+    }
+    while store.engine_stats().tables_bytes == Some(0) {
+        tokio::task::yield_now().await;
+    }
+    put(b"in the last log").await;
+    drop(store);
+    (folder, rows)
+}
+
+#[tokio::test]
+async fn an_older_log_that_is_damaged_leaves_a_gap() {
+    type Damage = fn(&Path, &[u8]);
+    let flip: Damage = |path, bytes| {
+        let mut bytes = bytes.to_vec();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(path, bytes).unwrap();
+    };
+    let cut: Damage = |path, bytes| fs::write(path, &bytes[..bytes.len() / 2]).unwrap();
+    let remove: Damage = |path, _| fs::remove_file(path).unwrap();
+    for (engine, damages) in [(Engine::RocksDb, &[flip, cut, remove][..]), (Engine::Fjall, &[flip])]
     {
-        let tuning = Tuning { write_buffer_bytes: 1 << 20, ..Tuning::default() };
-        let engine = RocksDb::open(folder.path(), tuning).unwrap();
-        let store = Store::new(engine, Durability::Interval, Env::system());
-        // Whichever kind is the first to go to a table, the log has rows of the other.
-        for n in 0..10 * ROWS {
-            store.rows(RowKind::Entity).put(&key(n), payload::of(n, 10)).await.unwrap();
-            store.rows(RowKind::Plain).put(&key(n), payload::of(n, 1500)).await.unwrap();
-            if logs(folder.path()).len() > 1 {
-                break;
+        let (original, rows) = with_several_logs(engine).await;
+        for damage in damages {
+            let folder = tempdir().unwrap();
+            copy(original.path(), folder.path());
+            let [first, _, ..] = &logs(engine, folder.path())[..] else { panic!("one log") };
+            damage(first, &fs::read(first).unwrap());
+            is_refused(engine, folder.path());
+
+            File::create(folder.path().join("LOST")).unwrap();
+            for is_first_start in [true, false] {
+                let store = engine.open(folder.path()).unwrap();
+                assert_eq!(store.has_gap(), is_first_start, "{engine:?}");
+                store.forget_loss().unwrap();
+                assert!(store.rows(RowKind::Plain).get(&key(0)).await.unwrap().is_some());
+                assert!(store.rows(RowKind::Entity).get(&key(rows - 1)).await.unwrap().is_some());
             }
         }
     }
-    let [first, _, ..] = &logs(folder.path())[..] else { panic!("there is one log") };
+}
+
+#[tokio::test]
+async fn a_missing_older_log_can_be_put_back() {
+    let (folder, _) = with_several_logs(Engine::RocksDb).await;
+    let [first, _, ..] = &logs(Engine::RocksDb, folder.path())[..] else { panic!("one log") };
     let bytes = fs::read(first).unwrap();
     fs::remove_file(first).unwrap();
     is_refused(Engine::RocksDb, folder.path());

@@ -21,7 +21,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::disk::{self, Space};
-use super::synced::{self, LOST, SYNCED, Synced};
+use super::synced::{self, GAP, LOST, SYNCED, Synced};
 use crate::error::{DbaError, Result};
 
 const MARKER: &str = "KVS";
@@ -119,6 +119,21 @@ impl Folder {
             return Ok(());
         }
         Err(DbaError::LostWrites { path: self.path.clone() })
+    }
+
+    /// Reports that synced writes are missing while later ones have survived. Refuses the store unless the loss is
+    /// accepted, and records the gap otherwise. Call it before anything is changed.
+    #[cfg(any(feature = "fjall", feature = "rocksdb"))]
+    pub(crate) fn check_gap(&self) -> Result<()> {
+        self.check_synced(None)?;
+        synced::note_gap(&self.path)
+            .map_err(|error| self.problem("its file GAP can't be created", error))
+    }
+
+    /// Whether the store may be opened although it lacks synced writes.
+    #[cfg(feature = "fjall")]
+    pub(crate) fn accepts_loss(&self) -> bool {
+        synced::is_lost(&self.path)
     }
 
     /// Tells that a log ends in something broken, and the store goes on with what is before that.
@@ -305,7 +320,7 @@ fn refuse_foreign(path: &Path) -> Result<()> {
     if path.join(MARKER).exists() {
         return Ok(());
     }
-    let ours = [MARKER, LOCK, SYNCED, LOST, "KVS.new", "lost+found"];
+    let ours = [MARKER, LOCK, SYNCED, LOST, GAP, "KVS.new", "lost+found"];
     let entries = fs::read_dir(path).map_err(|error| problem(path, "it can't be read", error))?;
     for entry in entries {
         let name = entry.map_err(|error| problem(path, "it can't be read", error))?.file_name();

@@ -166,6 +166,16 @@ impl Store {
         self.engine.folder().is_some_and(synced::is_lost)
     }
 
+    /// Whether it [has lost writes](Self::has_lost_writes) while later ones survived. Then batches may be incomplete, and
+    /// rows of different kinds may disagree.
+    ///
+    /// ```
+    /// assert!(!kvs_core::Store::memory().has_gap());
+    /// ```
+    pub fn has_gap(&self) -> bool {
+        self.engine.folder().is_some_and(synced::has_gap)
+    }
+
     /// Forgets that writes are lost: whoever has to know does.
     pub fn forget_loss(&self) -> Result<()> {
         let Some(folder) = self.engine.folder() else { return Ok(()) };

@@ -9,6 +9,9 @@
 //! A store that lacks the write is refused, unless there is a file `LOST`. A node creates it by itself, as
 //! others have what it lacks, and mends that as after a loss of power; with an embedded store it is for its
 //! owner to decide.
+//!
+//! Usually the last writes are the ones that are lost. If later writes have survived, the store is in a state that it was
+//! never in before, and batches may be incomplete. The file `GAP` records that, until `LOST` is removed.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -18,6 +21,7 @@ use std::sync::{Mutex, PoisonError};
 
 pub(super) const SYNCED: &str = "SYNCED";
 pub(super) const LOST: &str = "LOST";
+pub(super) const GAP: &str = "GAP";
 
 const VERSION: u8 = 1;
 
@@ -77,13 +81,29 @@ pub(super) fn is_lost(folder: &Path) -> bool {
 
 /// From now on the store in `folder` may be opened although it lacks writes that were synced.
 pub(super) fn accept_loss(folder: &Path) -> io::Result<()> {
-    File::create(folder.join(LOST))?;
+    create(folder, LOST)
+}
+
+/// Whether the store in `folder` holds writes that came after the lost ones.
+pub(super) fn has_gap(folder: &Path) -> bool {
+    is_lost(folder) && folder.join(GAP).exists()
+}
+
+/// Records that the store in `folder` holds writes that came after the lost ones.
+#[cfg(any(feature = "fjall", feature = "rocksdb"))]
+pub(super) fn note_gap(folder: &Path) -> io::Result<()> {
+    create(folder, GAP)
+}
+
+fn create(folder: &Path, name: &str) -> io::Result<()> {
+    File::create(folder.join(name))?;
     File::open(folder)?.sync_all()
 }
 
 /// Somebody else remembers the loss now, or there is nothing that was lost.
 pub(super) fn forget_loss(folder: &Path) -> io::Result<()> {
-    remove(&folder.join(LOST))
+    remove(&folder.join(LOST))?;
+    remove(&folder.join(GAP))
 }
 
 /// Nothing was synced yet.

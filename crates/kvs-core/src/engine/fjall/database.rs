@@ -47,7 +47,12 @@ impl Database {
         let keyspace = |kind: RowKind| database.keyspace(kind.name(), || tuning.keyspace());
         let keyspaces = RowKind::ALL.into_iter().map(|kind| Ok((kind, keyspace(kind)?)));
         let keyspaces = keyspaces.collect::<fjall::Result<_>>()?;
-        Ok(Self { commit_lock: Mutex::default(), before_commit: RwLock::default(), keyspaces, database })
+        Ok(Self {
+            commit_lock: Mutex::default(),
+            before_commit: RwLock::default(),
+            keyspaces,
+            database,
+        })
     }
 
     /// The keyspace of a stored key.
@@ -83,6 +88,11 @@ impl Database {
     /// No batch that was written has this number or a greater one.
     pub(super) fn next(&self) -> u64 {
         self.database.seqno()
+    }
+
+    /// Whether it holds a write with this sequence number or a greater one.
+    pub(super) fn has_writes_from(&self, number: u64) -> bool {
+        self.each_keyspace().any(|keyspace| keyspace.tree.get_highest_seqno() >= Some(number))
     }
 
     /// Applies all writes or none; they are then as safe as `mode` says.

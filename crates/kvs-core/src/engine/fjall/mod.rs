@@ -222,6 +222,9 @@ fn open_database(
     let next = mend_journals(folder)?;
     let database = Database::open(folder.data(), tuning, horizon)
         .map_err(|error| folder.problem("fjall can't open its data", error))?;
+    if folder.accepts_loss() && database.has_writes_from(next) {
+        folder.check_gap()?;
+    }
     // fjall syncs what it finds.
     folder.synced(next);
     Ok((database, next))
@@ -232,11 +235,12 @@ fn open_database(
 fn mend_journals(folder: &Folder) -> Result<u64> {
     let problem = |error| folder.problem("a journal can't be read", error);
     let (mut next, mut torn, mut broken) = (0, 0, Vec::new());
-    let (mut is_fresh, mut is_last_empty) = (true, true);
+    let (mut is_fresh, mut is_last_empty, mut has_gap) = (true, true, false);
     for path in database::journals(folder.data()).map_err(problem)? {
         let journal = Journal::read(&path).map_err(problem)?;
         is_fresh &= journal.whole_bytes == 0 && journal.has_room && !journal.is_broken;
         is_last_empty = journal.whole_bytes == 0;
+        has_gap |= !broken.is_empty() && !is_last_empty;
         // What follows a gap doesn't count.
         if broken.is_empty() {
             next = next.max(journal.next);
@@ -248,6 +252,10 @@ fn mend_journals(folder: &Folder) -> Result<u64> {
     }
     if !folder.knows_synced() {
         return Ok(if is_last_empty { 0 } else { next });
+    }
+    if has_gap {
+        // fjall syncs a journal before it begins the next one.
+        folder.check_gap()?;
     }
     if !is_fresh {
         // What was written before the batch that is torn is in the journals, or in tables.

@@ -14,6 +14,8 @@ use super::room::REOPENED_MAX;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::tests::{all, delete, get, put, scan, write_set};
+use crate::env::Env;
+use crate::store::{Durability, Store};
 
 fn open(path: &Path) -> Result<Fjall> {
     Fjall::open(path, Tuning::default())
@@ -339,6 +341,31 @@ fn nothing_is_missed_if_the_first_batch_of_a_journal_is_torn() {
     for _ in 0..3 {
         assert_eq!(all(&open(folder.path()).unwrap()).unwrap().len(), 5);
     }
+}
+
+/// Flips a bit in the first journal. The store is refused, and opens once the loss is accepted. Returns whether it has a gap.
+fn has_gap_after_damage(folder: &Path) -> bool {
+    // Opening syncs the journals.
+    drop(open(folder).unwrap());
+    let journal = folder.join("fjall/0.jnl");
+    let mut bytes = fs::read(&journal).unwrap();
+    bytes[Journal::read(&journal).unwrap().whole_bytes as usize / 2] ^= 1;
+    fs::write(journal, bytes).unwrap();
+    assert!(matches!(open(folder), Err(crate::DbaError::LostWrites { .. })));
+    Folder::accept_loss(folder).unwrap();
+    Store::new(open(folder).unwrap(), Durability::Os, Env::system()).has_gap()
+}
+
+#[test]
+fn writes_that_survive_behind_lost_ones_are_a_gap() {
+    let only_a_journal = || {
+        let folder = tempdir().unwrap();
+        let engine = open(folder.path()).unwrap();
+        (0..10).for_each(|n| put(&engine, &key(n), &[7; 100]).unwrap());
+        folder
+    };
+    assert!(!has_gap_after_damage(only_a_journal().path()));
+    assert!(has_gap_after_damage(closed(10).path()), "later writes are in a table");
 }
 
 /// The one before it goes once what it holds is in tables.

@@ -5,6 +5,10 @@
 //! opens with what is before that place, if no synced write is missing. Files of the log are not recycled,
 //! as RocksDB can't tell damage in them from what they held before.
 //!
+//! There are several logs when column families are flushed at different times. If an older one is damaged or missing,
+//! tables hold newer writes than the lost ones, and there is no point in time to return to. Once the loss is accepted, every
+//! record that can still be read is recovered, and the folder records the gap.
+//!
 //! # A full disk
 //! RocksDB writes as it opens. Where there is no room for that, the database is opened to read only, and to
 //! write with the first write that the store lets through. The one to read is closed then, once nobody reads
@@ -58,9 +62,7 @@ impl Database {
         match open(options.clone(), &horizon, folder) {
             Ok(db) => Ok(Self::new(Some(db), None, options, horizon)),
             Err(DbaError::DiskFull { .. }) if !folder.is_new() => {
-                let mut to_read = options.clone();
-                to_read.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
-                let db = open_to_read(&to_read, folder)?;
+                let db = open_to_read(&mut options.clone(), folder)?;
                 Ok(Self::new(None, Some(db), options, horizon))
             }
             Err(error) => Err(error),
@@ -137,15 +139,14 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Resul
     options.set_track_and_verify_wals_in_manifest(true);
     let opened = match DB::open_cf_descriptors(&options, data, families(&options, horizon)) {
         Err(error) if lacks_logs(&error) => {
-            folder.check_synced(None)?;
-            options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+            folder.check_gap()?;
+            options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
             options.set_track_and_verify_wals_in_manifest(false);
             DB::open_cf_descriptors(&options, data, families(&options, horizon))
         }
         Err(error) if error.kind() == ErrorKind::Corruption => {
-            options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
             // Opened to write, it would remove what follows.
-            drop(open_to_read(&options, folder)?);
+            drop(open_to_read(&mut options, folder)?);
             // Older releases recycled logs: a new one ends where the rest of an old one begins.
             if folder.knows_synced() {
                 folder.breaks_off(&error);
@@ -161,11 +162,23 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Resul
     Ok(db)
 }
 
-/// Opens what there is before the log breaks off, if it does, and changes nothing.
-fn open_to_read(options: &Options, folder: &Folder) -> Result<DB> {
-    let families = families(options, &ExpiryHorizon::opening());
-    let db = DB::open_cf_descriptors_read_only(options, folder.data(), families, false)
-        .map_err(|error| folder.problem("RocksDB can't open its data", error))?;
+/// Opens what is left of the logs without changing them, and leaves the recovery mode that worked in `options`.
+fn open_to_read(options: &mut Options, folder: &Folder) -> Result<DB> {
+    let problem = |error| folder.problem("RocksDB can't open its data", error);
+    let mut open = |mode| {
+        options.set_wal_recovery_mode(mode);
+        let families = families(options, &ExpiryHorizon::opening());
+        DB::open_cf_descriptors_read_only(options, folder.data(), families, false)
+    };
+    let db = match open(DBRecoveryMode::PointInTime) {
+        Err(error) if error.kind() == ErrorKind::Corruption => {
+            // If this succeeds, the damage is in a log and not in a table or the manifest.
+            let db = open(DBRecoveryMode::SkipAnyCorruptedRecord).map_err(problem)?;
+            folder.check_gap()?;
+            db
+        }
+        opened => opened.map_err(problem)?,
+    };
     folder.check_synced(Some(db.latest_sequence_number()))?;
     Ok(db)
 }
@@ -216,7 +229,7 @@ mod tests {
         let folder = Folder::open(folder.path(), "rocksdb").unwrap();
         let options = Tuning::default().options();
         // As on a full disk.
-        let readable = open_to_read(&options, &folder).unwrap();
+        let readable = open_to_read(&mut options.clone(), &folder).unwrap();
         let database = Database::new(None, Some(readable), options, ExpiryHorizon::default());
         let ToRead::Readable(reading) = database.to_read().unwrap() else { panic!("it is open") };
         assert!(matches!(database.to_write(Wait::Never, &folder), Err(EngineError::WouldBlock)));
