@@ -37,6 +37,8 @@ pub mod rocksdb;
 mod expiry;
 #[cfg(any(feature = "fjall", feature = "rocksdb"))]
 mod read_latency;
+#[cfg(any(feature = "fjall", feature = "rocksdb"))]
+mod reclaim;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -177,6 +179,19 @@ pub trait Engine: Send + Sync + 'static {
     /// The time up to which it drops expired rows; `None` if it never drops any.
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         None
+    }
+
+    /// Compacts what is mostly expired or deleted rows, if the engine would not do so anyway. The store calls this every
+    /// few seconds on a thread of its own. It should return soon after `proceed` returns false.
+    ///
+    /// ```
+    /// use kvs_core::engine::Engine;
+    /// use kvs_core::engine::memory::Memory;
+    ///
+    /// assert!(Memory::default().reclaim_space(&|| true).is_ok());
+    /// ```
+    fn reclaim_space(&self, _proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        Ok(())
     }
 
     /// Rewrites the data without what was deleted or overwritten.

@@ -10,6 +10,7 @@ mod group;
 mod heads;
 mod long_writes;
 mod ranges;
+mod reclaim;
 mod rows;
 mod snapshot;
 mod stored_rows;
@@ -37,6 +38,7 @@ use crate::options::CallOptions;
 use disk::DiskReserve;
 use group::GroupSync;
 use long_writes::{LONG_BYTES, LongWrites};
+use reclaim::ReclaimThread;
 use sync::{Failure, Syncer};
 use synced_mark::SyncedMark;
 
@@ -60,6 +62,7 @@ pub struct Store {
     is_vital: bool,
     disk: Arc<DiskReserve>,
     syncer: Arc<Syncer>,
+    _reclaim: Arc<ReclaimThread>,
     syncs: Arc<GroupSync>,
     /// Whether writes are synced through this handle, and through others aren't: who waits for no sync must not wait for
     /// these, as engines have everybody do.
@@ -87,6 +90,7 @@ impl Store {
         Self {
             disk: Arc::new(DiskReserve::new(engine.folder())),
             syncer: Arc::new(Syncer::start(thread, engine.clone(), durability, failure.clone())),
+            _reclaim: Arc::new(ReclaimThread::start(engine.clone(), reclaim::INTERVAL)),
             syncs: Arc::new(GroupSync::new(engine.clone(), failure.clone())),
             syncs_apart: false,
             long_writes: Arc::default(),

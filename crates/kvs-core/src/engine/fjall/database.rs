@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ const FIRST_TABLES_MAX: usize = 20;
 const FIRST_RUNS_MAX: usize = 25;
 /// fjall looks which snapshots are open each time it has closed so many.
 const SNAPSHOTS_UNTIL_RELEASE: usize = 10_000;
+/// A key that no row has, since no kind is numbered 0.
+const UNUSED_KEY: &[u8] = &[0];
 /// How long to wait before looking again whether fjall is done.
 pub(super) const POLL: Duration = Duration::from_millis(5);
 
@@ -30,6 +33,10 @@ pub(super) struct Database {
     commit_lock: Mutex<()>,
     /// During a commit, the rows as they were before it.
     before_commit: RwLock<Option<Snapshot>>,
+    /// Deletes of each kind since the last [`flush`](Self::flush).
+    deletes: BTreeMap<RowKind, AtomicU64>,
+    /// Whether it was seen to be poisoned.
+    is_poisoned: AtomicBool,
     // Before the database, which is closed when the last of its handles goes.
     keyspaces: BTreeMap<RowKind, Keyspace>,
     database: fjall::Database,
@@ -50,6 +57,8 @@ impl Database {
         Ok(Self {
             commit_lock: Mutex::default(),
             before_commit: RwLock::default(),
+            deletes: RowKind::ALL.map(|kind| (kind, AtomicU64::new(0))).into(),
+            is_poisoned: AtomicBool::new(false),
             keyspaces,
             database,
         })
@@ -97,6 +106,11 @@ impl Database {
 
     /// Applies all writes or none; they are then as safe as `mode` says.
     pub(super) fn write(&self, writes: &WriteSet, mode: PersistMode) -> EngineResult<()> {
+        for (key, _) in writes.iter().filter(|(_, value)| value.is_none()) {
+            if let Some(deletes) = RowKind::of(key).ok().and_then(|kind| self.deletes.get(&kind)) {
+                deletes.fetch_add(1, Ordering::Relaxed);
+            }
+        }
         let mut each = writes.iter();
         if let (Some((key, value)), None, PersistMode::Buffer) = (each.next(), each.next(), mode) {
             let keyspace = self.keyspace(key)?;
@@ -128,14 +142,42 @@ impl Database {
 
     /// Writes what is only in the journal and in memory to tables.
     pub(super) fn flush(&self) -> fjall::Result<()> {
+        self.deletes.values().for_each(|deletes| deletes.store(0, Ordering::Relaxed));
         for keyspace in self.each_keyspace() {
             keyspace.rotate_memtable()?;
         }
-        while self.each_keyspace().any(|keyspace| keyspace.sealed_memtable_count() > 0) {
-            self.check()?;
-            std::thread::sleep(POLL);
+        for keyspace in self.each_keyspace() {
+            // A flush takes all sealed memtables, so a newer table shows that these are done even if more have followed.
+            let sealed = keyspace.tree.get_highest_memtable_seqno();
+            while keyspace.sealed_memtable_count() > 0
+                && keyspace.tree.get_highest_persisted_seqno() < sealed
+            {
+                self.check()?;
+                std::thread::sleep(POLL);
+            }
         }
         Ok(())
+    }
+
+    /// Deletes of a kind since the last [`flush`](Self::flush). fjall may have flushed some of them by itself.
+    pub(super) fn deletes(&self, kind: RowKind) -> u64 {
+        self.deletes.get(&kind).map_or(0, |deletes| deletes.load(Ordering::Relaxed))
+    }
+
+    /// Records that fjall has poisoned it. Returns whether that is news.
+    pub(super) fn note_poisoned(&self) -> bool {
+        !self.is_poisoned.swap(true, Ordering::Relaxed)
+    }
+
+    /// Merges all tables of a kind.
+    pub(super) fn compact_keyspace(&self, kind: RowKind) -> EngineResult<()> {
+        let keyspace = self.keyspace(&[kind as u8])?;
+        self.release();
+        keyspace.major_compact().map_err(EngineError::read)?;
+        // fjall deletes a journal only when each keyspace has a table at least as new as its writes in that journal. The
+        // compaction may have dropped the newest rows, so the next flush needs something to write. That flush also deletes the
+        // merged tables.
+        self.commit(|| keyspace.remove(UNUSED_KEY)).map_err(write_error)
     }
 
     /// An error if a write, a flush or a merge has failed: fjall has poisoned the database then, and takes no writes.

@@ -18,12 +18,15 @@
 //! # Caveats
 //! - The journal is rotated after 64 MB, whatever the size of the file system. It is begun anew before a write
 //!   is refused for want of room, and by [`compact`](Engine::compact).
+//! - fjall can't compact a key range. Expired and deleted rows are reclaimed by compacting their whole keyspace, once they are
+//!   a third of it. That holds up the keyspace's other compactions, and closing the store waits for it.
 //! - fjall doesn't look whether there is room for merging tables, so the store keeps as much free as
 //!   the tables take, up to 4 GiB. It may meet a full disk all the same, because others filled it: see `room`.
 
 mod database;
 mod filter;
 mod journal;
+mod reclaim;
 mod room;
 #[cfg(test)]
 mod tests;
@@ -33,12 +36,14 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, TryLockError, TryLockResult};
+use std::time::Duration;
 
 use fjall::compaction::Leveled;
 use fjall::config::PartitioningPolicy;
 use fjall::{DatabaseBuilder, Iter, KeyspaceCreateOptions, PersistMode, Readable};
 
 use super::read_latency::ReadLatency;
+use super::reclaim::Reclaimer;
 use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
 use crate::env::open_files_max;
 use crate::error::Result;
@@ -115,6 +120,7 @@ pub struct Fjall {
     tuning: Tuning,
     load: Load,
     latency: ReadLatency,
+    reclaimer: Reclaimer,
     horizon: ExpiryHorizon,
     // Last, so that the lock is held until the database is closed.
     folder: Folder,
@@ -131,6 +137,10 @@ struct Load {
     unreleased_bytes: AtomicU64,
     /// Syncs under way.
     syncs: AtomicUsize,
+    /// Failed flushes and compactions since the store was opened.
+    failures: AtomicU64,
+    /// How long writers have waited for flushes and compactions, all together.
+    stalled_micros: AtomicU64,
 }
 
 impl Fjall {
@@ -162,6 +172,7 @@ impl Fjall {
             tuning,
             load,
             latency: ReadLatency::default(),
+            reclaimer: Reclaimer::new(write_buffer_bytes),
             horizon,
             folder,
         };
@@ -196,6 +207,15 @@ impl Fjall {
             return Err(EngineError::WouldBlock);
         }
         self.with(wait, work)
+    }
+
+    /// Counts a failed flush or compaction. fjall reveals one only by refusing writes, until it is opened again.
+    fn count_poisoning(&self, database: &Database, error: &EngineError) {
+        let EngineError::Failed { source, .. } = error else { return };
+        if matches!(source.downcast_ref(), Some(fjall::Error::Poisoned)) && database.note_poisoned()
+        {
+            self.load.count_failure();
+        }
     }
 
     fn exceeds_cache(&self) -> bool {
@@ -279,6 +299,10 @@ impl Load {
         self.holds_writers_back.store(database.holds_writers_back(), Ordering::Relaxed);
     }
 
+    fn count_failure(&self) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+    }
+
     fn syncing<T>(&self, sync: impl FnOnce() -> T) -> T {
         self.syncs.fetch_add(1, Ordering::Relaxed);
         let synced = sync();
@@ -334,6 +358,7 @@ impl Engine for Fjall {
                 false => database.write(writes, PersistMode::Buffer),
             });
             done.inspect_err(|error| {
+                self.count_poisoning(database, error);
                 self.has_met_full_disk(error);
             })?;
             if sync {
@@ -389,9 +414,11 @@ impl Engine for Fjall {
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
         let Some(database) = &*database else { return sync_journals() };
         let written = self.written.load(Ordering::Relaxed);
-        self.load.syncing(|| match database.sync() {
-            Err(error) if self.has_met_full_disk(&error) => sync_journals(),
-            synced => synced,
+        self.load.syncing(|| {
+            match database.sync().inspect_err(|error| self.count_poisoning(database, error)) {
+                Err(error) if self.has_met_full_disk(&error) => sync_journals(),
+                synced => synced,
+            }
         })?;
         self.folder.synced(written);
         self.load.measure(database);
@@ -411,12 +438,25 @@ impl Engine for Fjall {
     }
 
     fn stats(&self) -> EngineStats {
-        // While it is closed to give back room there is nothing to tell.
-        self.with(Wait::Never, |database| Ok(database.stats())).unwrap_or_default()
+        EngineStats {
+            background_errors: Some(self.load.failures.load(Ordering::Relaxed)),
+            stalled: Some(Duration::from_micros(self.load.stalled_micros.load(Ordering::Relaxed))),
+            // The database has no figures while it is closed.
+            ..self.with(Wait::Never, |database| Ok(database.stats())).unwrap_or_default()
+        }
     }
 
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         Some(&self.horizon)
+    }
+
+    fn reclaim_space(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        // Also notices a failed flush or compaction while nothing is written.
+        let is_healthy = self.with(Wait::Allowed, |database| {
+            let checked = database.check().map_err(database::write_error);
+            checked.inspect_err(|error| self.count_poisoning(database, error))
+        });
+        is_healthy.map_or(Ok(()), |()| self.reclaimer.pass(self, proceed))
     }
 
     fn compact(&self) -> EngineResult<()> {

@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
 
 use fjall::AbstractTree;
 use tempfile::{TempDir, tempdir};
@@ -262,6 +261,7 @@ fn it_is_opened_again_after_a_failed_flush_but_not_for_ever() {
         put(&engine, &key(n), b"before").unwrap();
         fail_to_flush(&engine);
         refused(&[(key(n), None), (key(100), Some(vec![1]))]);
+        assert_eq!(engine.stats().background_errors, Some(u64::from(n) + 1));
         // What was acknowledged is safe all the same.
         engine.sync(Wait::Allowed).unwrap();
     }
@@ -274,6 +274,19 @@ fn it_is_opened_again_after_a_failed_flush_but_not_for_ever() {
     drop(engine);
     let rows: Vec<_> = (0..=REOPENED_MAX).map(|n| (key(n), b"before".to_vec())).collect();
     assert_eq!(all(&open(folder.path()).unwrap()).unwrap(), rows);
+}
+
+#[test]
+fn a_failed_flush_is_counted_once_although_nothing_is_written() {
+    let folder = tempdir().unwrap();
+    let engine = open(folder.path()).unwrap();
+    put(&engine, &key(0), b"before").unwrap();
+    assert_eq!(engine.stats().background_errors, Some(0));
+    fail_to_flush(&engine);
+    for _ in 0..2 {
+        engine.reclaim_space(&|| true).unwrap();
+        assert_eq!(engine.stats().background_errors, Some(1));
+    }
 }
 
 /// fjall would have them wait for ever.
@@ -296,7 +309,7 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
             while engine.write(&writes, false, Wait::Never).is_ok() {}
             thread::scope(|scope| {
                 let writer = scope.spawn(|| engine.write(&writes, false, Wait::Allowed));
-                while !writer.is_finished() && engine.turns.load(Ordering::Relaxed) == 0 {
+                while !writer.is_finished() && engine.stats().stalled.unwrap().is_zero() {
                     thread::yield_now();
                 }
                 assert!(!writer.is_finished(), "it has not waited");

@@ -75,6 +75,7 @@ impl Fjall {
         }
         while database.is_behind(writes, SEALED_MEMTABLES_MAX - usize::from(fills_one)) {
             pause()?;
+            self.load.stalled_micros.fetch_add(POLL.as_micros() as u64, Ordering::Relaxed);
         }
         holds_back.store(database.holds_writers_back(), Ordering::Relaxed);
         Ok(turn)

@@ -12,6 +12,7 @@
 mod bulk;
 mod compaction;
 mod database;
+mod reclaim;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ use rocksdb::{
 };
 
 use super::read_latency::ReadLatency;
+use super::reclaim::Reclaimer;
 use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
@@ -44,6 +46,9 @@ const RECORD_HEADER_BYTES: usize = 16;
 /// on which writers stop, and the level itself, which may have three times its due. The store's reserve
 /// has room for twelve of them.
 const FIRST_COMPACTION_BUFFERS: u64 = 8;
+
+/// A table is compacted if half of its rows are tombstones, or half of any run of so many rows: scans step over them.
+const TOMBSTONE_WINDOW_ROWS: usize = 32_768;
 
 /// After so many reads it is asked again how large the store is.
 const READS_BETWEEN_LOOKS: u32 = 4_096;
@@ -93,6 +98,11 @@ impl Tuning {
         options.set_memtable_whole_key_filtering(true);
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
         options.set_manifest_preallocation_size(64 << 10);
+        options.add_compact_on_deletion_collector_factory(
+            TOMBSTONE_WINDOW_ROWS,
+            TOMBSTONE_WINDOW_ROWS / 2,
+            0.5,
+        );
         options.set_max_background_jobs(2);
         options.set_max_open_files(i32::try_from(open_files_max() / 4).unwrap_or(i32::MAX));
         options.set_keep_log_file_num(4);
@@ -112,6 +122,7 @@ pub struct RocksDb {
     counts: Option<Options>,
     size: Size,
     latency: ReadLatency,
+    reclaimer: Reclaimer,
     read_cached: ReadOptions,
     read: ReadOptions,
     write_at_once: WriteOptions,
@@ -159,6 +170,7 @@ impl RocksDb {
             counts,
             size: Size { cache_bytes: tuning.block_cache_bytes as u64, ..Size::default() },
             latency: ReadLatency::default(),
+            reclaimer: Reclaimer::new(write_buffer_bytes as u64),
             read_cached: read_options(Wait::Never),
             read: read_options(Wait::Allowed),
             write_at_once,
@@ -363,6 +375,10 @@ impl Engine for RocksDb {
 
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         Some(&self.database.horizon)
+    }
+
+    fn reclaim_space(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        self.reclaimer.pass(self, proceed)
     }
 
     fn compact(&self) -> EngineResult<()> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
+use crate::engine::reclaim::Lsm;
 use crate::engine::tests::{get, put};
 
 #[test]
@@ -103,4 +104,19 @@ fn point_reads_go_to_the_files_at_once_only_while_they_are_fast() {
     read_at_once(0).unwrap();
     db.latency.record(Duration::from_secs(1));
     assert!(matches!(read_at_once(90_000), Err(EngineError::WouldBlock)));
+}
+
+#[test]
+fn a_table_with_a_long_run_of_tombstones_is_compacted() {
+    let folder = tempfile::tempdir().unwrap();
+    let db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
+    db.bulk_load(&even_rows(200_000)).unwrap();
+    let mut deletes = WriteSet::default();
+    (0..40_000).step_by(2).for_each(|n| deletes.stored(&key(n), None));
+    db.write(&deletes, false, Wait::Allowed).unwrap();
+    db.flush_all().unwrap();
+    let database = db.database.writable().unwrap();
+    database.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).unwrap();
+    let tables = db.tables(RowKind::Plain).unwrap();
+    assert_eq!(tables.iter().map(|table| table.rows).sum::<u64>(), 80_000);
 }

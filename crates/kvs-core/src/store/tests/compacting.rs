@@ -1,9 +1,13 @@
 //! Compactions that nobody wants any more.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use super::faulty::Faulty;
 use super::until;
 use crate::dba::Compact as _;
 use crate::store::Durability;
+use crate::store::reclaim::ReclaimThread;
 
 #[tokio::test]
 async fn a_compaction_ends_with_whoever_waits_for_it() {
@@ -15,4 +19,13 @@ async fn a_compaction_ends_with_whoever_waits_for_it() {
         () = tokio::task::yield_now() => {}
     }
     until(|| engine.counts().compactions == 1).await;
+}
+
+#[tokio::test]
+async fn reclaiming_retries_after_a_failure_and_stops_with_the_store() {
+    let engine = Arc::new(Faulty::default());
+    let thread = ReclaimThread::start(engine.clone(), Duration::ZERO);
+    until(|| engine.counts().reclaim_passes == 2).await;
+    drop(thread);
+    assert_eq!(Arc::strong_count(&engine), 1, "the thread still holds the engine");
 }

@@ -21,6 +21,8 @@ pub(super) struct Counts {
     pub(super) syncs: u64,
     /// Compactions that are over.
     pub(super) compactions: u64,
+    /// Passes that began to reclaim space.
+    pub(super) reclaim_passes: u64,
     pub(super) fail_syncs: bool,
     pub(super) panic_in_syncs: bool,
     pub(super) panic_in_scans: bool,
@@ -92,6 +94,18 @@ impl Engine for Faulty {
             return Err(EngineError::write("the disk is silent"));
         }
         counts.unsynced = 0;
+        Ok(())
+    }
+
+    /// The first pass fails, and the second lasts until it is told to stop.
+    fn reclaim_space(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        self.set(|counts| counts.reclaim_passes += 1);
+        if self.counts().reclaim_passes == 1 {
+            return Err(EngineError::read("the disk is full"));
+        }
+        while proceed() {
+            thread::yield_now();
+        }
         Ok(())
     }
 

@@ -1,0 +1,73 @@
+//! The tables of RocksDB, for the compactions that reclaim disk space.
+
+use std::cmp::Reverse;
+
+use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, properties};
+
+use super::{RocksDb, compaction, family};
+use crate::engine::reclaim::{Candidate, KeyRange, Lsm, Table};
+use crate::engine::{EngineError, EngineResult};
+use crate::format::stored_key::RowKind;
+
+/// The assumed size of a row in a file whose counts RocksDB has not loaded.
+const ROW_BYTES: u64 = 128;
+
+impl Lsm for RocksDb {
+    const COMPACTS_RANGES: bool = true;
+
+    fn tables(&self, kind: RowKind) -> EngineResult<Vec<Table>> {
+        let Some(db) = self.database.writable() else { return Ok(Vec::new()) };
+        let files = db.live_files().map_err(EngineError::read)?;
+        let files = files.into_iter().filter(|file| file.column_family_name == kind.name());
+        let mut tables: Vec<_> =
+            files.filter_map(|file| Some((file.level, table(file)?))).collect();
+        tables.sort_by_key(|(level, table)| (*level, Reverse(table.id)));
+        Ok(tables.into_iter().map(|(_, table)| table).collect())
+    }
+
+    fn unflushed_tombstones(&self, kind: RowKind) -> EngineResult<u64> {
+        let db = &*self.database.to_read()?;
+        let family = family(db, &[kind as u8])?;
+        let count = db.property_int_value_cf(family, properties::NUM_DELETES_ACTIVE_MEM_TABLE);
+        Ok(count.map_err(EngineError::read)?.unwrap_or(0))
+    }
+
+    fn compact_tables(
+        &self,
+        kind: RowKind,
+        candidate: &Candidate,
+        proceed: &dyn Fn() -> bool,
+    ) -> EngineResult<()> {
+        let Some(db) = self.database.writable() else { return Ok(()) };
+        let (family, KeyRange { first, last }) = (family(db, &[kind as u8])?, &candidate.keys);
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        let files = db.live_files().map_err(EngineError::read)?;
+        let ends = compaction::ends(&files, kind.name()).into_iter().flatten();
+        let ends = ends.filter(|end| first < end && end < last).chain([last.clone()]);
+        let mut start = first.clone();
+        for end in ends.take_while(|_| proceed()) {
+            db.compact_range_cf_opt(family, Some(&start), Some(&end), &options);
+            start = end;
+        }
+        Ok(())
+    }
+
+    fn flush_all(&self) -> EngineResult<()> {
+        let Some(db) = self.database.writable() else { return Ok(()) };
+        let flush = |kind| db.flush_cf(family(db, &[kind as u8])?).map_err(EngineError::read);
+        RowKind::ALL.into_iter().try_for_each(flush)
+    }
+}
+
+/// The table in a file named like `/000123.sst`.
+fn table(file: LiveFile) -> Option<Table> {
+    let bytes = file.size as u64;
+    Some(Table {
+        id: file.name.trim_start_matches('/').strip_suffix(".sst")?.parse().ok()?,
+        keys: KeyRange { first: file.start_key?, last: file.end_key? },
+        bytes,
+        rows: if file.num_entries == 0 { bytes / ROW_BYTES } else { file.num_entries },
+        tombstones: file.num_deletions,
+    })
+}
