@@ -22,6 +22,8 @@ pub struct WriteSet {
 struct Write {
     key: Range<usize>,
     value: Option<Range<usize>>,
+    /// The length of the clustering key at the end of `key`; unknown for a stored key.
+    clustering_len: Option<usize>,
 }
 
 impl WriteSet {
@@ -59,6 +61,7 @@ impl WriteSet {
     ) {
         let value = value.map(|value| self.envelope(kind, clustering, value));
         self.push(
+            Some(clustering.len()),
             |bytes| {
                 bytes.extend_from_slice(prefix);
                 stored_key::encode_into(bytes, kind, partition, clustering);
@@ -77,7 +80,8 @@ impl WriteSet {
                 bytes.extend_from_slice(op.clustering());
             };
             let value = op.value().map(|value| self.envelope(kind, op.clustering(), value));
-            self.push(key, value.map(|value| move |bytes: &mut Vec<u8>| value.encode_into(bytes)));
+            let value = value.map(|value| move |bytes: &mut Vec<u8>| value.encode_into(bytes));
+            self.push(Some(op.clustering().len()), key, value);
         }
     }
 
@@ -98,12 +102,18 @@ impl WriteSet {
     /// Adds: set a stored key to a stored value, both as they are; `None` removes the key.
     pub fn stored(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.push(
+            None,
             |bytes| bytes.extend_from_slice(key),
             value.map(|value| |bytes: &mut Vec<u8>| bytes.extend_from_slice(value)),
         );
     }
 
-    fn push(&mut self, key: impl FnOnce(&mut Vec<u8>), value: Option<impl FnOnce(&mut Vec<u8>)>) {
+    fn push(
+        &mut self,
+        clustering_len: Option<usize>,
+        key: impl FnOnce(&mut Vec<u8>),
+        value: Option<impl FnOnce(&mut Vec<u8>)>,
+    ) {
         let start = self.bytes.len();
         key(&mut self.bytes);
         let middle = self.bytes.len();
@@ -111,7 +121,7 @@ impl WriteSet {
             value(&mut self.bytes);
             middle..self.bytes.len()
         });
-        self.writes.push(Write { key: start..middle, value });
+        self.writes.push(Write { key: start..middle, value, clustering_len });
     }
 
     /// The writes: stored key, and stored value or `None` for a removal.
@@ -120,6 +130,12 @@ impl WriteSet {
         self.writes.iter().map(|write| {
             (&self.bytes[write.key.clone()], write.value.clone().map(|value| &self.bytes[value]))
         })
+    }
+
+    /// For each write, its stored key up to the clustering key; `None` if it was added as a [stored](Self::stored) key.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = Option<&[u8]>> {
+        let writes = self.writes.iter();
+        writes.map(|write| self.bytes.get(write.key.start..write.key.end - write.clustering_len?))
     }
 
     /// How many writes there are.

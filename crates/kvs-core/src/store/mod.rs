@@ -19,6 +19,7 @@ mod synced;
 mod synced_mark;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 
 use std::sync::Arc;
 use std::thread::Builder;
@@ -41,6 +42,7 @@ use long_writes::{LONG_BYTES, LongWrites};
 use reclaim::ReclaimThread;
 use sync::{Failure, Syncer};
 use synced_mark::SyncedMark;
+use tombstones::Tombstones;
 
 pub use copies::Copies;
 pub use disk::DiskRoom;
@@ -71,6 +73,7 @@ pub struct Store {
     failure: Arc<Failure>,
     mark: Option<Arc<SyncedMark>>,
     locks: Arc<Locks>,
+    tombstones: Arc<Tombstones>,
     env: Env,
 }
 
@@ -96,6 +99,7 @@ impl Store {
             long_writes: Arc::default(),
             failure,
             locks: Arc::default(),
+            tombstones: Arc::new(Tombstones::new(engine.clone(), env.clock.clone())),
             engine,
             durability,
             is_vital: false,
@@ -266,8 +270,9 @@ impl Store {
         let (syncer, syncs_alone) = (self.syncer.clone(), sync && !syncs_apart);
         // Engines have writes that wait for a sync share it: these don't queue up for one thread.
         let is_long = writes.bytes() > LONG_BYTES && !syncs_alone && self.engine.folder().is_some();
+        let tombstones = self.tombstones.clone();
         let write = move |engine: &dyn Engine, wait| {
-            let written = engine.write(&writes, syncs_alone, wait);
+            let written = tombstones.write(&writes, || engine.write(&writes, syncs_alone, wait));
             // Here, as the caller may have gone; and after an error something may be written, too.
             if !matches!(written, Err(EngineError::WouldBlock)) {
                 syncer.written();
@@ -290,7 +295,9 @@ impl Store {
     async fn bulk_load(&self, writes: WriteSet) -> Result<()> {
         self.failure.check()?;
         self.check_room(writes.bytes(), false).await?;
-        let load = move |engine: &dyn Engine, _| engine.bulk_load(&writes);
+        let tombstones = self.tombstones.clone();
+        let load =
+            move |engine: &dyn Engine, _| tombstones.write(&writes, || engine.bulk_load(&writes));
         let load = self.waiting("bulk load", &CallOptions::default(), load);
         self.long_writes.run(load).await.inspect_err(|_| self.disk.look_again())
     }
@@ -304,7 +311,8 @@ impl Store {
         if waits || matches!(writing, Some(None)) {
             return None;
         }
-        let written = self.engine.write(writes, false, Wait::Never);
+        let written =
+            self.tombstones.write(writes, || self.engine.write(writes, false, Wait::Never));
         if matches!(written, Err(EngineError::WouldBlock)) {
             return None;
         }

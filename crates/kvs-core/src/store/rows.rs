@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use super::tombstones::PartitionScan;
 use super::{Heads, LONG_BYTES, Store};
 use crate::batch::Batch;
 use crate::dba::{BoxStream, Dba, Iterate};
@@ -201,18 +202,17 @@ impl Dba for Rows {
             return Ok(Page::default());
         }
         let range = stored_key::partition_range(self.kind, partition, &range);
-        let skip = stored_key::encode(self.kind, partition, &[]).len();
-        let (order, limit) = (scan.ordering(), scan.page_rows());
-        let now_ms = self.now_ms();
-        self.store
-            .run("scan", options, move |engine, wait| {
-                let mut page = PageBuilder::new(order, limit);
-                engine.scan(&range, order, wait, &mut |key, value| {
-                    page.visit(key.get(skip..).unwrap_or_default(), value, &now_ms)
-                })?;
-                Ok(page.finish())
-            })
-            .await?
+        let partition = stored_key::partition_prefix(self.kind, partition);
+        let (order, limit, skip) = (scan.ordering(), scan.page_rows(), partition.len());
+        let scan = PartitionScan { partition, range, order };
+        let (now_ms, tombstones) = (self.now_ms(), self.store.tombstones.clone());
+        let page = self.store.run("scan", options, move |_, wait| {
+            let visit = |page: &mut PageBuilder, key: &[u8], value: &[u8]| {
+                page.visit(key.get(skip..).unwrap_or_default(), value, &now_ms)
+            };
+            tombstones.scan(&scan, wait, || PageBuilder::new(order, limit), visit)
+        });
+        page.await?.finish()
     }
 
     async fn heads(&self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Heads> {

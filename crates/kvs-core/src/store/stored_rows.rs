@@ -2,6 +2,7 @@
 
 use std::ops::{Bound, ControlFlow};
 
+use super::tombstones::PartitionScan;
 use super::{Durability, Store};
 use crate::dba::StoredRow;
 use crate::engine::WriteSet;
@@ -101,6 +102,42 @@ impl StoredRows {
         self.read(range, order, (rows, bytes), true).await
     }
 
+    /// [`scan`](Self::scan) within one partition of entity rows, whose stored keys all begin with `partition`. It skips
+    /// ranges that are known to hold only deleted rows.
+    ///
+    /// ```
+    /// use kvs_core::engine::WriteSet;
+    /// use kvs_core::format::stored_key::{partition_prefix, partition_range};
+    /// use kvs_core::{Order, RowKind, Scan, Store};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let (raw, mut writes) = (Store::memory().raw(), WriteSet::default());
+    /// writes.row(RowKind::Entity, b"jobs", b"1", Some(b"build"));
+    /// raw.write(writes).await?;
+    /// let partition = partition_prefix(RowKind::Entity, b"jobs");
+    /// let range = partition_range(RowKind::Entity, b"jobs", &Scan::all().remaining()?);
+    /// assert_eq!(raw.scan_partition(partition, range, Order::Ascending, 10, 1_000).await?.len(), 1);
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    pub async fn scan_partition(
+        &self,
+        partition: Vec<u8>,
+        range: Range,
+        order: Order,
+        rows: usize,
+        bytes: usize,
+    ) -> Result<Vec<StoredRow>> {
+        if rows == 0 || is_empty(&range) {
+            return Ok(Vec::new());
+        }
+        let (scan, options) = (PartitionScan { partition, range, order }, CallOptions::default());
+        let tombstones = self.store.tombstones.clone();
+        let page = self.store.run("scan", &options, move |_, wait| {
+            tombstones.scan(&scan, wait, || StoredPage::new(rows, bytes), StoredPage::visit)
+        });
+        Ok(page.await?.rows)
+    }
+
     async fn read(
         &self,
         range: Range,
@@ -113,22 +150,13 @@ impl StoredRows {
         }
         let options = CallOptions::default();
         let scan = self.store.run("scan", &options, move |engine, wait| {
-            let mut found = Vec::new();
-            let mut size = 0;
-            let mut visit = |key: &[u8], value: &[u8]| {
-                size += key.len() + value.len();
-                found.push(StoredRow { key: key.to_vec(), value: value.to_vec() });
-                if found.len() < rows && size < bytes {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            };
+            let mut page = StoredPage::new(rows, bytes);
+            let mut visit = |key: &[u8], value: &[u8]| page.visit(key, value);
             match is_once {
                 true => engine.scan_once(&range, order, wait, &mut visit)?,
                 false => engine.scan(&range, order, wait, &mut visit)?,
             }
-            Ok(found)
+            Ok(page.rows)
         });
         scan.await
     }
@@ -144,5 +172,28 @@ impl StoredRows {
     /// Deletes all rows of `range`, a page at a time, and gives their number.
     pub async fn delete_range(&self, range: Range) -> Result<u64> {
         self.store.delete_range("delete", range, |_| true).await
+    }
+}
+
+/// Collects rows up to a number of them, or of their bytes.
+struct StoredPage {
+    rows: Vec<StoredRow>,
+    rows_max: usize,
+    bytes_left: usize,
+}
+
+impl StoredPage {
+    fn new(rows_max: usize, bytes_max: usize) -> Self {
+        Self { rows: Vec::new(), rows_max, bytes_left: bytes_max }
+    }
+
+    fn visit(&mut self, key: &[u8], value: &[u8]) -> ControlFlow<()> {
+        self.bytes_left = self.bytes_left.saturating_sub(key.len() + value.len());
+        self.rows.push(StoredRow { key: key.to_vec(), value: value.to_vec() });
+        if self.rows.len() < self.rows_max && self.bytes_left > 0 {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
     }
 }

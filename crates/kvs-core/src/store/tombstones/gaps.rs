@@ -1,0 +1,330 @@
+//! The gaps of partitions whose scans were slow.
+//!
+//! **Invariant:** a gap contains no live row, except one of a write that is still in flight. A write splits the gaps
+//! around its rows before it counts as finished. So a scan may trust the gaps if no write to its partition overlapped
+//! with it, and such a scan also sees a single state of the partition, however many reads it takes.
+
+use std::collections::BTreeMap;
+use std::mem::take;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::engine::{EngineError, EngineResult, WriteSet};
+use crate::format::stored_key::RowKind;
+
+/// Memory for the gaps of one store. Beyond it, the less recently used half of the partitions is dropped.
+const BYTES_MAX: usize = 16 << 20;
+/// The memory that a partition or a gap takes besides its keys, roughly.
+const OVERHEAD_BYTES: usize = 128;
+/// The most gaps of one partition. Scans add none beyond half of this; a write beyond it drops them all.
+const GAPS_MAX: usize = 16_384;
+/// A scan adds no gaps if more rows than this were put into its partition while it ran.
+const PUTS_MAX: usize = 16_384;
+/// Partitions share this many write counters.
+const SLOTS: usize = 4_096;
+
+/// Stored keys among which there is no live row.
+pub(super) type Gap = Range<Vec<u8>>;
+
+/// Identifies a partition. A collision is harmless, as gaps consist of whole stored keys.
+pub(super) fn partition_id(partition: &[u8]) -> u64 {
+    xxh3_64(partition)
+}
+
+#[derive(Default)]
+pub(super) struct Gaps(Mutex<State>);
+
+struct State {
+    partitions: BTreeMap<u64, Partition>,
+    bytes: usize,
+    /// Counts scans of tracked partitions.
+    tick: u64,
+    /// Writes by partition, and those of stored keys whose partition is unknown.
+    writes: Vec<Writes>,
+    raw_writes: Writes,
+    /// The last write failed, and its rows may still appear when the engine recovers.
+    is_failing: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Writes {
+    begun: u32,
+    finished: u32,
+}
+
+#[derive(Default)]
+struct Partition {
+    /// Sorted, and neither overlapping nor adjacent.
+    gaps: Arc<Vec<Gap>>,
+    bytes: usize,
+    /// The ticks at which tracking began and of the last scan.
+    since: u64,
+    used: u64,
+    /// Running scans, and the keys that were put while any was running.
+    scans: usize,
+    puts: Vec<Vec<u8>>,
+}
+
+/// What was known of a partition when a scan began.
+pub(super) struct Ticket {
+    pub(super) gaps: Arc<Vec<Gap>>,
+    id: u64,
+    since: u64,
+    puts: usize,
+    writes: [Writes; 2],
+}
+
+impl Gaps {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Has the next scans of a partition look for gaps.
+    pub(super) fn track(&self, id: u64) {
+        let mut state = self.lock();
+        if !state.is_failing && !state.partitions.contains_key(&id) {
+            state.tick += 1;
+            let partition = Partition { since: state.tick, used: state.tick, ..Default::default() };
+            state.partitions.insert(id, partition);
+            state.bytes += OVERHEAD_BYTES;
+            state.evict();
+        }
+    }
+
+    /// Begins a scan, which must be [finished](Self::finish). `None` if the partition isn't tracked.
+    pub(super) fn begin(&self, id: u64) -> Option<Ticket> {
+        let state = &mut *self.lock();
+        let partition = state.partitions.get_mut(&id)?;
+        state.tick += 1;
+        partition.used = state.tick;
+        partition.scans += 1;
+        let (gaps, since, puts) = (partition.gaps.clone(), partition.since, partition.puts.len());
+        Some(Ticket { gaps, id, since, puts, writes: [*state.slot(id), state.raw_writes] })
+    }
+
+    /// Adds the gaps that a scan found. Returns whether no write to the partition overlapped with the scan.
+    pub(super) fn finish(&self, ticket: Ticket, found: Vec<Gap>) -> bool {
+        let Ticket { gaps, id, since, puts, writes } = ticket;
+        // Otherwise changing the gaps would copy them.
+        drop(gaps);
+        let mut state = self.lock();
+        state.change(id, |partition| {
+            if partition.since == since {
+                partition.learn(found, puts);
+            }
+        });
+        writes.iter().all(|writes| writes.begun == writes.finished)
+            && writes == [*state.slot(id), state.raw_writes]
+    }
+
+    /// Runs `write`, which applies `writes` to the engine.
+    pub(super) fn write(
+        &self,
+        writes: &WriteSet,
+        write: impl FnOnce() -> EngineResult<()>,
+    ) -> EngineResult<()> {
+        if rows(writes).next().is_none() {
+            return write();
+        }
+        let mut state = self.lock();
+        for (id, _) in rows(writes) {
+            let writes = state.writes_of(id);
+            writes.begun = writes.begun.wrapping_add(1);
+        }
+        drop(state);
+
+        let written = write();
+
+        let mut state = self.lock();
+        if !matches!(written, Err(EngineError::WouldBlock)) {
+            state.is_failing = written.is_err();
+        }
+        for (id, put) in rows(writes) {
+            match (id, put) {
+                (Some(id), Some(key)) => state.change(id, |partition| partition.put(key)),
+                (Some(_), None) => {}
+                (None, _) => state.clear(),
+            }
+            let writes = state.writes_of(id);
+            writes.finished = writes.finished.wrapping_add(1);
+        }
+        if state.is_failing {
+            state.clear();
+        }
+        written
+    }
+}
+
+/// The writes that matter to gaps, each with its partition if that is known, and with its key if it is a put.
+///
+/// Headers are never inside a gap, so writing a string costs nothing here. Deletions of stored keys don't matter either:
+/// they leave gaps empty, and belong to no batch that a reader has to see whole.
+fn rows(writes: &WriteSet) -> impl Iterator<Item = (Option<u64>, Option<&[u8]>)> {
+    writes.iter().zip(writes.partitions()).filter_map(|((key, value), partition)| {
+        let matters = partition.map_or(value.is_some(), |partition| partition.len() < key.len());
+        (matters && key.first() == Some(&(RowKind::Entity as u8)))
+            .then(|| (partition.map(partition_id), value.map(|_| key)))
+    })
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self {
+            partitions: BTreeMap::new(),
+            bytes: 0,
+            tick: 0,
+            writes: vec![Writes::default(); SLOTS],
+            raw_writes: Writes::default(),
+            is_failing: false,
+        }
+    }
+}
+
+impl State {
+    fn slot(&mut self, id: u64) -> &mut Writes {
+        self.writes.get_mut(id as usize % SLOTS).unwrap_or(&mut self.raw_writes)
+    }
+
+    fn writes_of(&mut self, id: Option<u64>) -> &mut Writes {
+        match id {
+            Some(id) => self.slot(id),
+            None => &mut self.raw_writes,
+        }
+    }
+
+    /// Changes a partition if it is tracked, and enforces the limits.
+    fn change(&mut self, id: u64, change: impl FnOnce(&mut Partition)) {
+        let Some(partition) = self.partitions.get_mut(&id) else { return };
+        self.bytes -= partition.bytes;
+        change(partition);
+        if partition.puts.len() > PUTS_MAX {
+            // The running scans no longer match `since`, so they add nothing.
+            self.tick += 1;
+            (partition.since, partition.scans, partition.puts) = (self.tick, 0, Vec::new());
+        }
+        if partition.gaps.len() > GAPS_MAX {
+            (partition.gaps, partition.bytes) = Default::default();
+        }
+        self.bytes += partition.bytes;
+        self.evict();
+    }
+
+    fn evict(&mut self) {
+        while self.bytes > BYTES_MAX {
+            let mut used: Vec<u64> = self.partitions.values().map(|it| it.used).collect();
+            used.sort_unstable();
+            let median = used.get(used.len().saturating_sub(1) / 2).copied().unwrap_or_default();
+            self.partitions.retain(|_, partition| partition.used > median);
+            self.bytes = self.partitions.values().map(|it| it.bytes + OVERHEAD_BYTES).sum();
+        }
+    }
+
+    fn clear(&mut self) {
+        self.partitions.clear();
+        self.bytes = 0;
+    }
+}
+
+impl Partition {
+    /// Adds gaps, except for the keys that were put since the scan began.
+    fn learn(&mut self, found: Vec<Gap>, puts_before: usize) {
+        let puts = take(&mut self.puts);
+        if !found.is_empty() {
+            found.into_iter().for_each(|gap| self.add(gap));
+            puts.iter().skip(puts_before).for_each(|key| self.split(key));
+        }
+        self.scans -= 1;
+        if self.scans > 0 {
+            self.puts = puts;
+        }
+    }
+
+    fn put(&mut self, key: &[u8]) {
+        self.split(key);
+        if self.scans > 0 {
+            self.puts.push(key.to_vec());
+        }
+    }
+
+    /// Adds a gap, merged with those that it overlaps or touches.
+    fn add(&mut self, mut gap: Gap) {
+        let first = self.gaps.partition_point(|other| other.end < gap.start);
+        let end = self.gaps.partition_point(|other| other.start <= gap.end);
+        let merged = self.gaps.get(first..end).unwrap_or_default();
+        if let (Some(lowest), Some(highest)) = (merged.first(), merged.last()) {
+            gap = gap.start.min(lowest.start.clone())..gap.end.max(highest.end.clone());
+        } else if self.gaps.len() >= GAPS_MAX / 2 {
+            return;
+        }
+        self.replace(first..end, vec![gap]);
+    }
+
+    /// Takes a key out of the gap that contains it.
+    fn split(&mut self, key: &[u8]) {
+        let index = self.gaps.partition_point(|gap| gap.end.as_slice() <= key);
+        let Some(gap) = self.gaps.get(index).filter(|gap| gap.start.as_slice() <= key) else {
+            return;
+        };
+        let mut parts =
+            vec![gap.start.clone()..key.to_vec(), [key, &[0]].concat()..gap.end.clone()];
+        parts.retain(|part| !part.is_empty());
+        self.replace(index..index + 1, parts);
+    }
+
+    fn replace(&mut self, old: Range<usize>, new: Vec<Gap>) {
+        let bytes = |gap: &Gap| gap.start.len() + gap.end.len() + OVERHEAD_BYTES;
+        self.bytes += new.iter().map(bytes).sum::<usize>();
+        let old = Arc::make_mut(&mut self.gaps).splice(old, new);
+        self.bytes -= old.map(|gap| bytes(&gap)).sum::<usize>();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn gap(start: &str, end: &str) -> Gap {
+        let key = |clustering: &str| [b"\x02p\0\x01", clustering.as_bytes()].concat();
+        key(start)..key(end)
+    }
+
+    fn put(gaps: &Gaps, clustering: &str, write: impl FnOnce()) {
+        let mut writes = WriteSet::default();
+        writes.row(RowKind::Entity, b"p", clustering.as_bytes(), Some(b""));
+        let written = gaps.write(&writes, || {
+            write();
+            Ok(())
+        });
+        written.unwrap();
+    }
+
+    #[test]
+    fn a_scan_that_overlaps_a_write_is_invalid_but_learns_the_rest() {
+        let (gaps, id) = (Gaps::default(), partition_id(b"\x02p\0\x01"));
+        gaps.track(id);
+        let scan = gaps.begin(id).unwrap();
+        put(&gaps, "c", || {});
+        assert!(!gaps.finish(scan, vec![gap("a", "f")]));
+        put(&gaps, "h", || assert!(!gaps.finish(gaps.begin(id).unwrap(), vec![gap("f", "k")])));
+        let scan = gaps.begin(id).unwrap();
+        assert_eq!(*scan.gaps, [gap("a", "c"), gap("c\0", "h"), gap("h\0", "k")]);
+        assert!(gaps.finish(scan, Vec::new()));
+    }
+
+    #[test]
+    fn memory_is_bounded_and_recently_used_partitions_stay() {
+        let gaps = Gaps::default();
+        let long = "a".repeat(1 << 10);
+        for id in 0..20_000 {
+            for id in [id, 0] {
+                gaps.track(id);
+                gaps.finish(gaps.begin(id).unwrap(), vec![gap(&long, "b")]);
+            }
+            assert!(gaps.lock().bytes <= BYTES_MAX);
+        }
+        assert!(gaps.begin(1).is_none());
+        assert_eq!(gaps.begin(0).unwrap().since, 1);
+    }
+}
