@@ -1,6 +1,8 @@
-//! Giving back the room of removed entries.
+//! Reclaiming the space of removed entries.
 
-use kvs_core::{Batch, Op, Result, Scan, Value};
+use std::collections::BTreeSet;
+
+use kvs_core::{Batch, Result, Scan, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{Eid, MARKS, at_or_below, entry_key, mark_eid};
@@ -39,29 +41,21 @@ impl<T: Value> Feed<T> {
         let _turn = self.turn().await?;
         let floor = Eid(self.state().await?.floor);
         let marks = self.scan(&Scan::prefix(MARKS).limit(STEP)).await?;
-        if marks.is_empty() {
-            let cleared = self.scan(&Scan::range(at_or_below(floor)).limit(STEP)).await?;
-            let more = cleared.resume.is_some();
-            return self.delete(cleared.rows().map(|row| row.clustering.to_vec()), 1, more).await;
-        }
-        let mut keys = Vec::with_capacity(2 * marks.len());
-        for mark in marks.rows() {
-            keys.push(entry_key(mark_eid(mark.clustering)?));
-            keys.push(mark.clustering.to_vec());
-        }
-        self.delete(keys.into_iter(), 2, true).await
-    }
-
-    async fn delete(
-        &self,
-        keys: impl Iterator<Item = Vec<u8>>,
-        keys_per_entry: usize,
-        more: bool,
-    ) -> Result<Cleaned> {
+        let mut entries = BTreeSet::new();
         let mut batch = Batch::new();
-        batch.extend(keys.map(|clustering| Op::Delete { clustering }));
-        let entries = (batch.len() / keys_per_entry) as u64;
-        self.dba.write(&self.name, batch).await?;
-        Ok(Cleaned { entries, more })
+        for mark in marks.rows() {
+            entries.insert(entry_key(mark_eid(mark.clustering)?));
+            batch = batch.delete(mark.clustering);
+        }
+        let mut more = marks.resume.is_some() || marks.len() == STEP;
+        if !more {
+            let cleared = Scan::range(at_or_below(floor)).limit(STEP - marks.len());
+            let cleared = self.scan(&cleared).await?;
+            entries.extend(cleared.rows().map(|row| row.clustering.to_vec()));
+            more = cleared.resume.is_some();
+        }
+        let cleaned = Cleaned { entries: entries.len() as u64, more };
+        self.dba.write(&self.name, entries.into_iter().fold(batch, Batch::delete)).await?;
+        Ok(cleaned)
     }
 }

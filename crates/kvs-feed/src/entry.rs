@@ -29,7 +29,7 @@ pub struct Entry<T> {
 const ENTRY: u8 = 0x10;
 const MARK: u8 = 0x11;
 
-/// What a removed entry's row holds until it is cleaned up. No encoded value is empty.
+/// What earlier releases left in the row of a removed entry until a cleanup. No encoded value is empty.
 pub(crate) const REMOVED: &[u8] = &[];
 
 /// The prefix of all marks.

@@ -205,7 +205,7 @@ impl<T: Value> Feed<T> {
 
     /// Removes an entry; `false` if it was not there. Costs the same wherever the entry is.
     ///
-    /// The entry is gone at once; a trace of it stays until [`cleanup`](Self::cleanup). Its number
+    /// The entry is deleted at once; a small mark stays until [`cleanup`](Self::cleanup). Its number
     /// is not used again.
     pub async fn remove(&self, eid: Eid) -> Result<bool> {
         let _turn = self.turn().await?;
@@ -214,7 +214,11 @@ impl<T: Value> Feed<T> {
             return Ok(false);
         }
         state.len -= 1;
-        let removed = Batch::new().put(entry_key(eid), REMOVED).put(mark_key(eid), []);
+        if eid.0 == state.floor + 1 {
+            // Scans end at the floor, so those of a queue never reach its deleted entries.
+            state.floor = eid.0;
+        }
+        let removed = Batch::new().delete(entry_key(eid)).put(mark_key(eid), []);
         self.write(&state, removed.making_room()).await?;
         Ok(true)
     }

@@ -37,7 +37,7 @@
 //! | clustering key | value |
 //! |---|---|
 //! | empty | header: type `feed`, last number, length, floor |
-//! | `0x10`, 2⁶⁴ − 1 − eid | the entry; empty once it is removed |
+//! | `0x10`, 2⁶⁴ − 1 − eid | the entry; empty if an earlier release removed it |
 //! | `0x11`, eid | a mark: the entry was removed and waits for [`cleanup`](Feed::cleanup) |
 //!
 //! The keys contain the numbers counted down, so *newest first* is a forward scan. That is the faster

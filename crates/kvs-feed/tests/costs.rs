@@ -8,7 +8,7 @@ mod observed;
 use std::sync::Arc;
 
 use kvs_core::{RowKind, Store, stream};
-use kvs_feed::Feed;
+use kvs_feed::{Eid, Feed};
 use observed::Observed;
 
 /// More than any page.
@@ -55,4 +55,17 @@ async fn reading_holds_a_page_however_long_the_feed() {
         assert!(read - taken <= AHEAD_MAX, "{read} rows read for {taken} entries");
     }
     assert_eq!(taken, ENTRIES);
+}
+
+#[tokio::test]
+async fn reading_does_not_step_over_removed_entries() {
+    let (observed, feed) = feed().await;
+    // The oldest entry stays.
+    for eid in 2..ENTRIES {
+        assert!(feed.remove(Eid(eid)).await.unwrap());
+    }
+    observed.take();
+    assert_eq!(feed.next(Eid(ENTRIES)).await.unwrap().unwrap().eid, Eid(1));
+    let [_, scans, read, ..] = observed.take();
+    assert_eq!((scans, read), (1, 1));
 }

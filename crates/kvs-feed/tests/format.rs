@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
-use kvs_core::{Dba, RowKind, Scan, Store};
+use kvs_core::{Dba, Key, RowKind, Scan, Store};
 use kvs_feed::{Eid, Feed};
 
 async fn stored(dba: &dyn Dba) -> Vec<String> {
@@ -27,10 +27,17 @@ async fn a_feed() {
         // The last number, two entries, none up to number 1.
         " = 0104666565640101040201",
         "10fffffffffffffffb = 01010164",
-        "10fffffffffffffffc = ",
         "10fffffffffffffffd = 01010162",
         "10fffffffffffffffe = 01010161",
         "110000000000000003 = ",
     ];
     assert_eq!(stored(&*rows).await, expected);
+
+    // Earlier releases kept an empty row for a removed entry.
+    let emptied = Key::new("name", [0x10, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfc]);
+    rows.put(&emptied, Vec::new()).await.unwrap();
+    let values: Vec<_> = feed.all(None).map_ok(|entry| entry.value).try_collect().await.unwrap();
+    assert_eq!(values, ["d", "b"]);
+    assert_eq!(feed.cleanup().await.unwrap(), 2);
+    assert_eq!(stored(&*rows).await, [expected[0], expected[1], expected[2]]);
 }
