@@ -95,11 +95,15 @@ impl Coordinator {
     /// Brings `node` what this node holds of all keys that there are hints of, page by page, and
     /// removes the hints. Gives how many keys.
     pub async fn replay_to(&self, node: NodeId) -> Result<u64, ReplayError> {
-        let (mut replayed, mut tries) = (0, 0);
+        let (mut replayed, mut tries, mut after) = (0, 0, None);
         'pages: loop {
-            let hints = self.hints().page(node, REPLAY_PAGE).await?;
+            let hints = self.hints().page_after(node, after.as_ref(), REPLAY_PAGE).await?;
             if hints.is_empty() {
-                return Ok(replayed);
+                // Keys before the cursor may have been missed during the replay.
+                match after.take() {
+                    Some(_) => continue,
+                    None => return Ok(replayed),
+                }
             }
             let Hinted { layout, items, looked_at } = self.hinted(node, hints).await?;
             for (bucket, items) in items {
@@ -117,6 +121,7 @@ impl Coordinator {
                 self.inner.meters.replayed.increment(items.len() as u64);
             }
             self.hints().remove(node, &looked_at).await?;
+            after = looked_at.last().cloned();
         }
     }
 

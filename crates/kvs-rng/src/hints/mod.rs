@@ -128,7 +128,20 @@ impl Hints {
 
     /// The first `rows` hints for `node`, in the order of their keys.
     pub async fn page(&self, node: NodeId, rows: usize) -> Result<Vec<Hint>> {
-        let range = format::range(node);
+        self.page_after(node, None, rows).await
+    }
+
+    /// The same after a hint, so that a replay doesn't step over the hints that it has removed.
+    pub(crate) async fn page_after(
+        &self,
+        node: NodeId,
+        after: Option<&Hint>,
+        rows: usize,
+    ) -> Result<Vec<Hint>> {
+        let mut range = format::range(node);
+        if let Some(hint) = after {
+            range.0 = format::behind(&format::key(node, hint.bucket, &hint.key)).0;
+        }
         let rows = self.raw.scan(range, Order::Ascending, rows, PAGE_BYTES).await?;
         rows.iter().map(|row| format::read(&row.key, &row.value)).collect()
     }

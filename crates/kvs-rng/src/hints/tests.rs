@@ -20,6 +20,7 @@ async fn hints_are_kept_for_each_node_and_survive() {
     let page = hints.page(node(1), 10).await.unwrap();
     assert_eq!(page.iter().map(|hint| hint.key.clone()).collect::<Vec<_>>(), [b, a]);
     assert_eq!(hints.page(node(1), 1).await.unwrap(), page[..1]);
+    assert_eq!(hints.page_after(node(1), page.first(), 10).await.unwrap(), page[1..]);
     assert_eq!(hints.page(node(2), 10).await.unwrap()[0].bucket, Bucket(u32::MAX));
     assert_eq!(hints.forget(node(1)).await.unwrap(), 2);
     assert_eq!(hints.counts().await, BTreeMap::from([(node(2), 1)]));

@@ -18,7 +18,7 @@ use crate::identity::NodeId;
 use crate::layout::Layout;
 
 pub(crate) use freeze::WriteFreeze;
-pub(crate) use removal::delete_some;
+pub(crate) use removal::{Removal, delete_page};
 
 /// All that a node holds, in the order in which it ends.
 pub(crate) type Holders = Arc<[Box<dyn Holder>]>;

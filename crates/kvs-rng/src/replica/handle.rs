@@ -19,7 +19,7 @@ use super::start::{Condition, Start};
 use super::witness::Witness;
 use super::wrong_clocks::WrongClocks;
 use crate::hash::Bucket;
-use crate::holder::WriteFreeze;
+use crate::holder::{Removal, WriteFreeze};
 use crate::identity::NodeId;
 use crate::version::{HybridClock, Versions};
 
@@ -49,6 +49,7 @@ pub(super) struct Inner {
     pub(super) joining: Joining,
     pub(super) collected: Collected,
     pub(super) ended: Ended,
+    pub(super) removal: Removal,
 }
 
 impl Replica {
@@ -96,6 +97,7 @@ impl Replica {
             joining,
             collected: Collected::default(),
             ended: Ended::default(),
+            removal: Removal::default(),
         };
         Ok(Self { inner: Arc::new(inner) })
     }

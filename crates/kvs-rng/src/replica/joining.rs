@@ -20,7 +20,6 @@ use super::error::ReplicaError;
 use super::handle::Replica;
 use super::rows;
 use crate::hash::Bucket;
-use crate::holder::delete_some;
 
 const WHAT: &str = "count of writes that a node may lack";
 const NAME: &[u8] = b"replica/forgotten";
@@ -107,7 +106,7 @@ impl Replica {
         locked.forget();
         // The leaves first: while there are rows, the bucket is known to be held.
         inner.raw.delete_range(rows::leaves_range(bucket)).await?;
-        if delete_some(&inner.raw, rows::bucket_range(bucket, None)).await? {
+        if inner.removal.step(&inner.raw, rows::bucket_range(bucket, None)).await? {
             return Ok(false);
         }
         drop(locked);
