@@ -1,9 +1,11 @@
-//! Collecting the rows that hashes have left.
+//! Garbage collection of the rows that entities leave behind.
 //!
-//! Nothing is written when a hash ends: its header reads as absent, and goes when the store merges its files. So whoever
-//! runs the commands of hashes looks through the store again and again, for entities that have ended and for rows without
-//! an entity, as earlier releases have left them, too. What they have left is deleted by the command that goes on with
-//! the [removal](HashCommand::Clear) of a hash: it leaves another hash alone that has the name by then.
+//! Clearing a feed, sorted set, leaderboard or table only changes its header, and nothing at all is written when a hash
+//! expires. So each store walks through its entities again and again, and runs the cleanup command of those that have
+//! garbage. The walk keeps no state that a restart or a failover could lose.
+//!
+//! The rows of an expired hash are deleted by the command that continues its [removal](HashCommand::Clear), which leaves a
+//! new hash of the same name alone.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -11,29 +13,30 @@ use std::time::Duration;
 
 use futures_util::stream::{StreamExt, iter};
 use kvs_core::codec::Bytes;
-use kvs_core::entity::Place;
+use kvs_core::entity::{EntityName, Place, Scope, Survey};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, EntityStore, Scan};
 use tokio::task::yield_now;
 
 use crate::command::Command;
 use crate::command::hash::HashCommand;
+use crate::command::lifecycle::Lifecycle;
 use crate::execute;
 use crate::failure::Failure;
 use crate::hash::{HashCleared, ROWS};
 
-/// How long it looks without a rest, about.
+/// How long the walk runs without a rest, roughly.
 const LOOK: Duration = Duration::from_millis(10);
-/// It rests so many times as long as it has looked, and as long as it has deleted.
+/// It rests this many times as long as it has searched, and as long as it has deleted.
 const REST: u32 = 50;
-/// The time from one look through the store to the next.
-const EVERY: Duration = Duration::from_secs(60);
+/// The pause between two walks.
+const EVERY: Duration = Duration::from_secs(10);
 /// How many entities are looked at in one step, which holds up others on the same thread.
 const LOOKED_AT: usize = 250;
-/// How many hashes are cleared side by side.
+/// How many entities are cleaned up concurrently.
 const AT_ONCE: usize = 32;
 
-/// Collects hashes as long as there is the store, with pauses that `pause` waits for.
+/// Collects garbage for as long as the store exists. `pause` waits between the steps.
 pub(crate) async fn collect<P>(
     store: Weak<dyn EntityStore>,
     env: Env,
@@ -64,14 +67,54 @@ pub(crate) async fn collect<P>(
     }
 }
 
-/// Clears the next hashes that are gone. Tells whether there were any, and where to go on. What fails is for the next
-/// time.
+/// Collects the garbage of the next entities. Returns whether there was any, and where to continue. Failures are left to
+/// the next walk.
 async fn step(store: &dyn EntityStore, place: &Place, env: &Env) -> (bool, Option<Place>) {
     let _unloaded = store.unloaded().await;
-    let (names, next) = store.gone(place, LOOKED_AT).await.unwrap_or_default();
-    let clearing = iter(names).map(|name| clear(store, name.into(), env));
-    let cleared: Vec<_> = clearing.buffer_unordered(AT_ONCE).collect().await;
-    (cleared.into_iter().any(|cleared| cleared.unwrap_or(true)), next)
+    let Survey { gone, live, next, .. } = match store.survey(place, LOOKED_AT).await {
+        Ok(survey) => survey,
+        // One unreadable part must not keep the walk from the others.
+        Err(_) => {
+            let next = place.part.saturating_add(1);
+            return (false, ((next as usize) < store.ledgers().len()).then(|| Place::part(next)));
+        }
+    };
+    let gone = gone.into_iter().map(|name| (name, None));
+    let live = live
+        .into_iter()
+        .filter_map(|EntityName { name, kind }| Some((name, Some(Lifecycle::of(&kind)?.cleanup))));
+    let entities: Vec<_> = gone.chain(live).collect();
+    let collecting = iter(entities).map(|(name, cleanup)| async move {
+        match cleanup {
+            Some(cleanup) => clean_up(store, name.into(), cleanup, env).await,
+            None => clear(store, name.into(), env).await,
+        }
+    });
+    let collected: Vec<_> = collecting.buffer_unordered(AT_ONCE).collect().await;
+    (collected.into_iter().any(|collected| collected.unwrap_or(false)), next)
+}
+
+/// Runs an entity's cleanup to its end. Returns whether there was any garbage.
+async fn clean_up(
+    store: &dyn EntityStore,
+    name: Arc<[u8]>,
+    cleanup: Command,
+    env: &Env,
+) -> Result<bool, Failure> {
+    // A dry run needs neither the entity's lock nor the ownership of its bucket.
+    let (dry_run, options) =
+        (Arc::new(Scope::new(name.clone(), store.rows())), CallOptions::default());
+    cleanup.clone().apply(dry_run.clone(), &name, &options, env).await?;
+    if dry_run.take().is_empty() {
+        return Ok(false);
+    }
+    loop {
+        let cleaned = execute::run(store, name.clone(), &cleanup, &options, env).await?;
+        let (_rows, more): (u64, bool) = cleaned.take()?;
+        if !more {
+            return Ok(true);
+        }
+    }
 }
 
 /// Deletes what is left of a hash, and tells whether there was anything.
@@ -103,6 +146,37 @@ mod tests {
         let (name, options) = (Arc::from(name.as_bytes()), CallOptions::default());
         let answer = execute::run(store, name, &Command::Hash(it), &options, env).await;
         answer.unwrap().take().unwrap()
+    }
+
+    #[tokio::test]
+    async fn cleared_entities_are_cleaned_up() {
+        let (env, _) = Env::manual(1_000, 7);
+        let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
+        let store = Arc::new(LocalEntities::new(rows.clone()));
+        let entities = crate::Executor::local(store.clone(), env.clone());
+        let numbers: Vec<u64> = (1..=2_500).collect();
+        let (feed, set) = (entities.feed::<u64>("feed"), entities.sorted::<u64>("set"));
+        let board = entities.leaderboard::<u64>("board");
+        let indexes = kvs_sort::table::Indexes::new();
+        let table = entities.table::<u64, u64>("table", &indexes).await.unwrap();
+        for n in &numbers {
+            feed.add(n).await.unwrap();
+            set.insert(n).await.unwrap();
+        }
+        board.set(&1, 1.0).await.unwrap();
+        table.put(&1, &1).await.unwrap();
+        feed.remove(kvs_feed::Eid(2_499)).await.unwrap();
+        feed.remove_after(kvs_feed::Eid(2_498)).await.unwrap();
+        set.clear().await.unwrap();
+        board.clear().await.unwrap();
+        table.clear().await.unwrap();
+
+        assert_eq!(step(&*store, &Place::default(), &env).await, (true, None));
+        for (name, expected) in [("feed", 3), ("set", 0), ("board", 0), ("table", 1)] {
+            let left = rows.scan(name.as_bytes(), &Scan::all()).await.unwrap();
+            assert_eq!(left.len(), expected, "{name}");
+        }
+        assert_eq!(step(&*store, &Place::default(), &env).await, (false, None));
     }
 
     #[tokio::test]

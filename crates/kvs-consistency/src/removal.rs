@@ -4,16 +4,10 @@ use kvs_core::codec::Raw;
 use kvs_core::entity::header::LOADING;
 use kvs_core::file::Files;
 use kvs_core::{CallOptions, DbaError, Result};
-use kvs_feed::Feed;
-use kvs_sort::table::Table;
-use kvs_sort::{Leaderboard, SortedSet};
 
 use crate::cell::Cell;
 use crate::command::Command;
-use crate::command::feed::FeedCommand;
-use crate::command::leaderboard::LeaderboardCommand;
-use crate::command::sorted::SortedCommand;
-use crate::command::table::TableCommand;
+use crate::command::lifecycle::Lifecycle;
 use crate::command::whole::WholeCommand;
 use crate::executor::Executor;
 use crate::failure::Failure;
@@ -35,15 +29,8 @@ impl Executor {
         let entity = self.entity(name).with(options.clone()).without_command();
         let found: Option<String> = entity.run(Command::TypeOf).await?;
         let Some(kind) = found else { return Ok(false) };
-        let (clear, cleanup) = if kind == Feed::<Raw>::TYPE {
-            (Command::Feed(FeedCommand::Clear), Command::Feed(FeedCommand::Cleanup))
-        } else if kind == SortedSet::<()>::TYPE {
-            (Command::Sorted(SortedCommand::Clear), Command::Sorted(SortedCommand::Cleanup))
-        } else if kind == Leaderboard::<()>::TYPE {
-            let [clear, cleanup] = [LeaderboardCommand::Clear, LeaderboardCommand::Cleanup];
-            (Command::Leaderboard(clear), Command::Leaderboard(cleanup))
-        } else if kind == Table::TYPE {
-            (Command::Table(TableCommand::Clear), Command::Table(TableCommand::Cleanup))
+        let Lifecycle { clear, cleanup } = if let Some(lifecycle) = Lifecycle::of(&kind) {
+            lifecycle
         } else if kind == Cell::TYPE {
             return self
                 .register::<Raw>(entity.name())

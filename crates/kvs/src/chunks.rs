@@ -8,7 +8,7 @@ use futures_util::future::ready;
 use kvs_core::{Batch, BoxStream, CallOptions, Dba, Key, Page, Result, Scan};
 
 /// What the partitions of chunks begin with on a ring, which tells rows apart by nothing else.
-const PREFIX: &[u8] = b"\xffkvs/chunk/";
+pub(crate) const PREFIX: &[u8] = b"\xffkvs/chunk/";
 
 /// The chunks of files among the records of a ring.
 pub(crate) struct Chunks(pub(crate) Arc<dyn Dba>);

@@ -62,7 +62,10 @@ impl Kvs {
         let env = store.env().clone();
         let entities =
             LocalEntities::new(Arc::new(store.rows(RowKind::Entity))).with_clock(env.clock.clone());
-        let shared = Executor::local(Arc::new(entities.clone()), env.clone());
+        let shared = match store.disk_room() {
+            Some(_) => Executor::local_persistent(Arc::new(entities.clone()), env.clone()),
+            None => Executor::local(Arc::new(entities.clone()), env.clone()),
+        };
         Self {
             #[cfg(feature = "search")]
             indexes: kvs_search::Indexes::new(store.copies(), env.clone())

@@ -93,6 +93,8 @@ pub mod entities {
 }
 
 mod error;
+#[cfg(feature = "cluster")]
+mod flush;
 mod kvs;
 mod loading;
 mod options;

@@ -137,7 +137,7 @@ pub(super) const COMMANDS: &[Layer] = &[
     ),
     module(
         "collect",
-        "deleting what ended hashes have left",
+        "garbage collection of the rows that entities leave behind",
         &["failure", "hash", "command", "execute"],
     ),
     module(

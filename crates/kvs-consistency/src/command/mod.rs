@@ -15,6 +15,7 @@ pub(crate) mod hash;
 pub(crate) mod leaderboard;
 pub(crate) mod lease;
 pub(crate) mod ledger;
+pub(crate) mod lifecycle;
 pub(crate) mod register;
 pub(crate) mod several;
 pub(crate) mod sorted;
@@ -120,6 +121,8 @@ pub enum Command {
         /// Where the page starts.
         place: Place,
     },
+    /// Removes all entities of the bucket that it is sent to; answered with `()`. Needs feature level 2.
+    Flush,
 }
 
 impl Command {
@@ -167,7 +170,7 @@ impl Command {
     pub fn is_query(&self) -> bool {
         match self {
             Self::TypeOf | Self::Hold | Self::At { .. } | Self::Watch | Self::Names { .. } => true,
-            Self::Vacate { .. } | Self::Become { .. } => false,
+            Self::Vacate { .. } | Self::Become { .. } | Self::Flush => false,
             Self::Together(together) => !together.is_last,
             Self::Several(several) => several.is_query,
             Self::Feed(command) => command.is_query(),
@@ -196,6 +199,7 @@ impl Command {
                 | Self::Several(_)
                 | Self::Lease(_)
                 | Self::Count { .. }
+                | Self::Flush
         )
     }
 
@@ -289,7 +293,8 @@ impl Command {
             | Self::Names { .. }
             | Self::Several(_)
             | Self::Lease(_)
-            | Self::Count { .. } => {
+            | Self::Count { .. }
+            | Self::Flush => {
                 return Err(DbaError::decode("command", "it is not one of an entity's rows").into());
             }
             Self::Become { .. } => {
@@ -615,6 +620,7 @@ mod tests {
                 Command::Count { place: Place { part: 300, after: vec![8] } },
                 vec![1, 19, 0xAC, 2, 1, 8],
             ),
+            (Command::Flush, vec![1, 20]),
         ]
     }
 
@@ -639,7 +645,7 @@ mod tests {
         /// Whatever comes is a command or an error, and what is read is written again.
         #[test]
         fn any_bytes_are_read_or_refused(
-            kind in 0..20_u8, bytes in prop::collection::vec(any::<u8>(), 0..40),
+            kind in 0..21_u8, bytes in prop::collection::vec(any::<u8>(), 0..40),
         ) {
             let bytes = [&[VERSION, kind][..], &bytes].concat();
             if let Ok(command) = Command::from_bytes(&bytes) {

@@ -175,6 +175,7 @@ async fn with_rows(
     let rows = CallOptions::default();
     match command {
         Command::Hold => return Ok((Answer::value(store.hold(name, options).await?), None)),
+        Command::Flush => return Ok((Answer::value(store.flush(&name, options).await?), None)),
         Command::Watch => {
             let watched = Box::pin(transaction::watch(store, name, options)).await?;
             return Ok((Answer::value(watched), None));

@@ -40,6 +40,15 @@ impl Executor {
         Self(Arc::new(Local::new(store, env)))
     }
 
+    /// [`local`](Self::local) for a store that may hold garbage from an earlier run. The garbage collector starts at once,
+    /// instead of with the first command that leaves garbage.
+    #[doc(hidden)]
+    pub fn local_persistent(store: Arc<dyn EntityStore>, env: Env) -> Self {
+        let local = Local::new(store, env);
+        local.collect();
+        Self(Arc::new(local))
+    }
+
     /// Entities that may be elsewhere.
     pub fn remote(entities: Arc<dyn Entities>) -> Self {
         Self(entities)

@@ -12,7 +12,6 @@ use super::entities::Entities;
 use crate::answer::Answer;
 use crate::collect::collect;
 use crate::command::Command;
-use crate::command::hash::HashCommand;
 use crate::command::together::Unchanged;
 use crate::execute;
 use crate::transaction::{self, OpenTransaction};
@@ -22,7 +21,7 @@ use crate::transaction::{self, OpenTransaction};
 pub(crate) struct Local {
     pub(crate) store: Arc<dyn EntityStore>,
     pub(crate) env: Env,
-    /// What collects hashes, once one was given an end. It ends with this, so that it keeps no store open.
+    /// The garbage collector, once there may be garbage. It stops with this, so that it keeps no store open.
     collecting: Mutex<Option<Background>>,
 }
 
@@ -31,8 +30,8 @@ impl Local {
         Self { store, env, collecting: Mutex::default() }
     }
 
-    /// Has hashes collected from now on, if there is a runtime that does it.
-    fn collect(&self) {
+    /// Starts the garbage collector, if there is a runtime for it.
+    pub(crate) fn collect(&self) {
         let mut collecting = self.collecting.lock().unwrap_or_else(PoisonError::into_inner);
         if collecting.as_ref().is_none_or(Background::is_over) && Handle::try_current().is_ok() {
             let collect = collect(Arc::downgrade(&self.store), self.env.clone(), after);
@@ -58,7 +57,7 @@ impl Entities for Local {
         command: Command,
         options: &CallOptions,
     ) -> Result<Answer> {
-        if matches!(command, Command::Hash(HashCommand::Expire { .. })) {
+        if command.leaves_garbage() {
             self.collect();
         }
         let answer = match command.needs_turn() {
@@ -75,6 +74,7 @@ impl Entities for Local {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
+        self.collect();
         let (store, env) = (self.store.clone(), self.env.clone());
         transaction::begin(store, env, names.clone(), unchanged, options).await.map(Some)
     }

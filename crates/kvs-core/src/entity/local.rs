@@ -12,7 +12,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use super::headers::Headers;
 use super::locks::{Locks, within};
 use super::watches::Watches;
-use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Turn, history, ledger};
+use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Survey, Turn, history, ledger};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::env::{Clock, SystemClock, uncancelled};
@@ -192,8 +192,12 @@ impl EntityStore for LocalEntities {
     }
 
     async fn gone(&self, place: &Place, limit: usize) -> Result<Gone> {
+        self.survey(place, limit).await.map(|survey| (survey.gone, survey.next))
+    }
+
+    async fn survey(&self, place: &Place, limit: usize) -> Result<Survey> {
         let heads = self.rows.heads(&[], &place.after, limit).await?;
-        Names::gone(&heads, 0, 0, self.clock.now_ms())
+        Survey::of(&heads, 0, 0, self.clock.now_ms())
     }
 
     async fn unloaded(&self) -> Box<dyn Any + Send> {

@@ -79,7 +79,7 @@ pub use command::CommandId;
 pub use history::RESULTS_KEPT;
 pub use local::{Loading, LocalEntities};
 pub use locks::{Held, Locks, alone};
-pub use names::{EntityName, Gone, KeyCount, Names, Place};
+pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
 pub use ranks::{By, Part, Ranks, Scanned, with_counts};
 pub use scope::{Scope, lay_over};
 pub use view::View;
@@ -226,6 +226,31 @@ pub trait EntityStore: Send + Sync + 'static {
     /// They may have left rows, and may be there again. It looks at no more than `limit` entities that are there.
     async fn gone(&self, _place: &Place, _limit: usize) -> Result<Gone> {
         Ok(Gone::default())
+    }
+
+    /// [`gone`](Self::gone), and the entities on the same page that exist.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use kvs_core::entity::{LocalEntities, Place, header};
+    /// use kvs_core::{Dba, EntityStore, Key, RowKind, Store};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    /// rows.put(&Key::new("visits", header::CLUSTERING), header::encode("counter", &1)?).await?;
+    /// let survey = LocalEntities::new(rows).survey(&Place::default(), 100).await?;
+    /// assert_eq!(survey.live[0].kind, "counter");
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    async fn survey(&self, place: &Place, limit: usize) -> Result<Survey> {
+        let (gone, next) = self.gone(place, limit).await?;
+        Ok(Survey { live: Vec::new(), gone, next })
+    }
+
+    /// Removes all rows of the part of the store that `name` is in, in one step and in constant time. That includes its
+    /// ledger and the results of commands. Only [upgraded](Self::is_upgraded) clusters support it.
+    async fn flush(&self, _name: &[u8], _options: &CallOptions) -> Result<()> {
+        Err(DbaError::Unsupported { operation: "flushing a bucket", on: "in this store" })
     }
 
     /// Waits while rows are written past this store, as by a load. As long as what this gives lives, none are.

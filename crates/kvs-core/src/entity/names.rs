@@ -116,6 +116,26 @@ fn is_live(header: &Envelope<'_>, now_ms: u64) -> bool {
     !header.is_expired(|| now_ms) && !header::has_ended(header.payload, now_ms)
 }
 
+/// A page of a walk through the stored entities, for the garbage collector.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Survey {
+    /// Entities that exist.
+    pub live: Vec<EntityName>,
+    /// Entities that are gone, and may have left rows.
+    pub gone: Vec<Vec<u8>>,
+    /// Where the next page starts; `None` after the last one.
+    pub next: Option<Place>,
+}
+
+impl Survey {
+    /// What [`Names::of`] and [`Names::gone`] make of the same headers.
+    pub fn of(heads: &Heads, front: usize, part: u32, now_ms: u64) -> Result<Self> {
+        let (gone, next) = Names::gone(heads, front, part, now_ms)?;
+        Ok(Self { live: Names::of(heads, front, part, now_ms)?.names, gone, next })
+    }
+}
+
 /// Names of entities that are gone, and where to go on; `None` if there are no more.
 pub type Gone = (Vec<Vec<u8>>, Option<Place>);
 

@@ -85,6 +85,7 @@ impl Logs {
     ) -> Result<Self> {
         let driver = Driver::open(store, start, limits, peers, layouts, env).await?;
         let driver = Arc::new(driver);
+        driver.purge();
         let entities = Entities::new(driver.clone(), store.is_durable());
         Ok(Self { driver, regions: Arc::default(), entities })
     }

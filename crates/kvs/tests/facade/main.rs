@@ -12,6 +12,8 @@ mod entities;
 mod files;
 #[cfg(feature = "search")]
 mod following;
+#[cfg(any(feature = "fjall", feature = "rocksdb"))]
+mod garbage;
 #[cfg(feature = "search")]
 mod hashes;
 mod records;

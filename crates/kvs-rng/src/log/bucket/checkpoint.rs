@@ -23,6 +23,7 @@ pub(crate) struct Checkpoint {
     /// In the order of their entries.
     apply: Vec<Writes>,
     bytes: usize,
+    has_flush: bool,
     /// The last entry that is committed.
     upto: u64,
 }
@@ -37,6 +38,7 @@ impl State {
             commands += 1;
             if seq > self.head.commit {
                 next.bytes += writes.as_bytes().len();
+                next.has_flush |= writes.is_flush();
                 next.apply.push(writes);
             }
         }
@@ -49,15 +51,24 @@ impl State {
         self.checkpoint.upto > self.head.commit
     }
 
-    /// Whether so much is that it should not wait.
+    /// Whether it should not wait: it is large, or has a flush, which commands wait for.
     pub(crate) fn needs_checkpoint(&self) -> bool {
-        self.checkpoint.bytes > BYTES_MAX
+        self.checkpoint.bytes > BYTES_MAX || self.checkpoint.has_flush
     }
 
     /// Moves the head to all that is committed, and gives what has to be written with it.
     pub(crate) fn take_checkpoint(&mut self) -> Vec<Writes> {
         let Checkpoint { apply, upto, .. } = std::mem::take(&mut self.checkpoint);
         self.head.commit = upto;
+        self.after_last_flush(apply)
+    }
+
+    /// If there is a flush among the writes, drops those before it and moves the head to a new generation.
+    fn after_last_flush(&mut self, mut apply: Vec<Writes>) -> Vec<Writes> {
+        if let Some(flush) = apply.iter().rposition(Writes::is_flush) {
+            apply.drain(..flush);
+            self.head.generation = self.head.generation.wrapping_add(2);
+        }
         apply
     }
 
@@ -77,6 +88,7 @@ impl State {
             return None;
         }
         (self.head.floor, self.head.commit) = (last, last.seq);
-        Some(entries.iter().filter_map(|entry| entry.payload.clone()).collect())
+        let apply = entries.iter().filter_map(|entry| entry.payload.clone()).collect();
+        Some(self.after_last_flush(apply))
     }
 }

@@ -70,7 +70,21 @@ impl Changes {
     /// The generation that a snapshot's pages are laid down as.
     pub(crate) fn other_generation(&self, install: &Install) -> u8 {
         // The last page makes it the one that counts.
-        if install.last { self.head.generation } else { 1 - self.head.generation.min(1) }
+        if install.last { self.head.generation } else { self.head.spare_generation() }
+    }
+
+    /// Whether it applies a flush: the head names a new generation, which starts empty.
+    pub(crate) fn is_flush(&self) -> bool {
+        self.apply.first().is_some_and(Writes::is_flush)
+    }
+
+    /// Whether it changes which generations of the bucket are in use, or starts to fill the spare one.
+    pub(crate) fn changes_generations(&self) -> bool {
+        self.is_flush() || self.begins_or_ends_snapshot()
+    }
+
+    pub(crate) fn begins_or_ends_snapshot(&self) -> bool {
+        self.install.as_ref().is_some_and(|(install, _)| install.page == 0 || install.last)
     }
 
     /// The rows that are to be applied, each as it was written last.

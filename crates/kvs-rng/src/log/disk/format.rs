@@ -29,7 +29,8 @@ pub(crate) struct Head {
     pub(crate) doubt: Option<Epoch>,
     pub(crate) floor: Position,
     pub(crate) commit: u64,
-    /// Which of the two generations of the bucket's rows counts: a snapshot is laid down as the other.
+    /// The live generation of the bucket's rows. A snapshot switches to the [spare](Self::spare_generation) one, and a
+    /// flush adds 2.
     pub(crate) generation: u8,
     /// How many losses the node had had when this was written: if it has had more since, this bucket may
     /// miss something.
@@ -40,6 +41,11 @@ impl Head {
     /// Whether nothing was trimmed or committed here. There may be entries.
     pub(crate) fn is_empty(&self) -> bool {
         self.floor == Position::start() && self.commit == 0
+    }
+
+    /// The generation that a snapshot is written to: 0 or 1. A flush during the transfer doesn't change it.
+    pub(crate) fn spare_generation(&self) -> u8 {
+        1 - (self.generation & 1)
     }
 
     /// What a core starts from.
@@ -97,6 +103,11 @@ fn heads_after(bucket: Option<Bucket>) -> Range {
         None => Bound::Included(vec![KIND, HEAD]),
     };
     (start, Bound::Excluded(vec![KIND, HEAD + 1]))
+}
+
+/// The head of a bucket, if it has one.
+pub(crate) async fn head(raw: &StoredRows, bucket: Bucket) -> Result<Option<Head>> {
+    raw.get(head_key(bucket)).await?.map(|bytes| decode("head of a log", &bytes)).transpose()
 }
 
 /// The heads of all buckets that have one.

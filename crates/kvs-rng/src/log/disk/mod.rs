@@ -5,6 +5,7 @@ mod changes;
 mod fixtures;
 pub(crate) mod format;
 mod fuzzy;
+mod purge;
 pub(crate) mod rows;
 mod snapshot;
 mod writer;

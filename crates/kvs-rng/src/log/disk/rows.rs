@@ -1,6 +1,6 @@
 //! The committed rows of entities, as they are stored.
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 
 use kvs_core::engine::WriteSet;
 use kvs_core::env::Clock;
@@ -78,6 +78,12 @@ pub(crate) fn bucket_range(bucket: Bucket, generation: u8, after: Option<&[u8]>)
     (start, prefix_end(&prefix).map_or(Bound::Unbounded, Bound::Excluded))
 }
 
+/// All rows of some generations of a bucket.
+pub(crate) fn generations(bucket: Bucket, generations: RangeInclusive<u8>) -> Range {
+    let (first, last) = generations.into_inner();
+    (bucket_range(bucket, first, None).0, bucket_range(bucket, last, None).1)
+}
+
 /// The headers of a bucket's entities whose names begin with `prefix` and come after `after`.
 pub(crate) async fn heads(
     raw: &StoredRows,
@@ -129,12 +135,15 @@ pub(crate) async fn scan(
         return Ok(Page::default());
     }
     let front = prefix(bucket, generation);
-    let skip = key(bucket, generation, partition, &[]).len();
+    let stored_partition = key(bucket, generation, partition, &[]);
+    let skip = stored_partition.len();
     let (start, end) = stored_key::partition_range(RowKind::Entity, partition, &range);
     let stored = |bound: Bound<Vec<u8>>| bound.map(|inner| [&front[..], &inner].concat());
     let (order, limit) = (scan.ordering(), scan.page_rows());
     // One row more, to know whether there is another page.
-    let found = raw.scan((stored(start), stored(end)), order, limit + 1, PAGE_BYTES_MAX).await?;
+    let range = (stored(start), stored(end));
+    let found =
+        raw.scan_partition(stored_partition, range, order, limit + 1, PAGE_BYTES_MAX).await?;
     // Rows may have been left out for their bytes, too.
     let bytes: usize = found.iter().map(|row| row.key.len() + row.value.len()).sum();
     let may_have_more = found.len() > limit || bytes >= PAGE_BYTES_MAX;

@@ -14,9 +14,11 @@ use kvs_core::{Range, Result, Store};
 use super::changes::Changes;
 use super::format::{self, Head};
 use super::fuzzy::FuzzySnapshots;
+use super::purge::Purger;
 use super::rows;
 use super::snapshot::{For, Snapshots};
 use crate::hash::Bucket;
+use crate::holder::Removal;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
 
@@ -34,6 +36,9 @@ pub(crate) struct Writer {
     synced: StoredRows,
     pub(crate) snapshots: Snapshots,
     pub(crate) fuzzy: FuzzySnapshots,
+    pub(crate) purger: Purger,
+    /// Deletes buckets that have left this node.
+    pub(crate) removal: Removal,
     queue: Mutex<Queue>,
     /// The bytes of what is in the queue.
     waiting: AtomicUsize,
@@ -70,14 +75,14 @@ impl Work {
     }
 
     /// Whether it shares no write: a snapshot begins between two, and while the rows of one come in, or
-    /// replace others, rows are removed beside the write itself.
+    /// replace others, rows are removed beside the write itself. Neither does a flush whose generation wraps around,
+    /// so that no write uses a generation twice.
     fn is_alone(&self) -> bool {
         match self {
             Self::Snapshot { .. } | Self::Then(_) => true,
             Self::Changes(changes) => changes
                 .iter()
-                .filter_map(|it| it.install.as_ref())
-                .any(|(install, _)| install.page == 0 || install.last),
+                .any(|it| it.begins_or_ends_snapshot() || it.is_flush() && it.head.generation < 2),
         }
     }
 }
@@ -111,6 +116,8 @@ impl Writer {
         Self {
             snapshots: Snapshots::new(rows.clone()),
             fuzzy: FuzzySnapshots::new(rows.clone()),
+            purger: Purger::default(),
+            removal: Removal::default(),
             rows,
             synced: store.synced().raw(),
             queue: Mutex::default(),
@@ -235,9 +242,9 @@ impl Writer {
             written.is_shared |= is_shared;
             written.number = it.number.max(written.number);
             written.head = it.is_head_new.then_some(it.head).or(written.head);
-            written.is_head_stored |= it.is_head_stored;
+            written.is_head_stored |= it.is_head_stored || it.is_flush();
             if it.install.as_ref().is_some_and(|(install, _)| install.last) {
-                let old = 1 - it.head.generation.min(1);
+                let old = it.head.spare_generation();
                 replaced.push((it.bucket.id, rows::bucket_range(it.bucket.id, old, None)));
             }
         }
@@ -254,7 +261,18 @@ impl Writer {
         let bytes = changes.iter().map(Changes::size).sum();
         let mut writes = WriteSet::with_capacity(changes.len() * 4, bytes);
         let mut sync = false;
+        let _paused = match changes.iter().any(Changes::changes_generations) {
+            true => Some(self.purger.pause().await),
+            false => None,
+        };
         for it in changes {
+            if it.is_flush() {
+                self.snapshots.end(it.bucket.id);
+                self.fuzzy.end(it.bucket.id);
+                // It is empty already, unless the purger is 128 flushes behind.
+                let next = rows::bucket_range(it.bucket.id, it.head.generation, None);
+                self.rows.delete_range(next).await?;
+            }
             if let Some((install, _)) = it.install.as_ref().filter(|(install, _)| install.page == 0)
             {
                 let other = it.other_generation(install);

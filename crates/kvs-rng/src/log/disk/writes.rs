@@ -15,6 +15,8 @@ const LENGTH: &str = "bytes of a command's writes";
 const VERSION: u8 = 1;
 /// Of writes to several entities.
 const GROUP: u8 = 2;
+/// Of the removal of all rows of the bucket.
+const FLUSH: u8 = 3;
 /// What an entry takes beside them, roughly.
 const OVERHEAD: usize = 128;
 
@@ -31,7 +33,9 @@ pub const WRITES_BYTES_MAX: usize = 24 << 20;
 /// │ 01 │ postcard: entity's name, rows (clustering, optional value)… │
 /// ├────┼─────────────────────────────────────────────────────────────┤
 /// │ 02 │ for each of several entities: length, and the same postcard │
-/// └────┴─────────────────────────────────────────────────────────────┘
+/// ├────┼─────────────────────────────────────────────────────────────┘
+/// │ 03 │ a flush: removes all rows of the bucket (feature level 2)
+/// └────┘
 /// ```
 ///
 /// Releases that know only the first form refuse the second one, and the message that it is in. So it is written
@@ -103,6 +107,15 @@ impl Writes {
                 .map_err(|error| DbaError::encode(WHAT, error))?;
         }
         Self::of(bytes, writes.iter().all(|(_, writes)| writes.makes_room()))
+    }
+
+    /// The removal of all rows of the bucket. It has no [parts](Self::parts).
+    pub(crate) fn flush() -> Self {
+        Self { bytes: [FLUSH].into(), makes_room: true }
+    }
+
+    pub(crate) fn is_flush(&self) -> bool {
+        *self.bytes == [FLUSH]
     }
 
     fn of(bytes: Vec<u8>, makes_room: bool) -> Result<Self> {
@@ -227,9 +240,13 @@ fn read(bytes: &[u8]) -> Result<()> {
             }
             Ok(())
         }
+        [FLUSH] => Ok(()),
+        [FLUSH, rest @ ..] => {
+            Err(DbaError::decode(WHAT, format!("{} bytes are left over", rest.len())))
+        }
         [GROUP] | [] => Err(DbaError::decode(WHAT, "it is empty")),
         [version, ..] => {
-            let problem = format!("unknown version {version}, this release knows {GROUP}");
+            let problem = format!("unknown version {version}, this release knows {FLUSH}");
             Err(DbaError::decode(WHAT, problem))
         }
     }
@@ -279,6 +296,14 @@ mod tests {
         assert!(Writes::from_bytes(&[&expected[..], &[0]].concat()).is_err());
         assert!(Writes::from_bytes(&[3, 1, b'e', 0]).is_err());
         assert!(Writes::from_bytes(&[1, 0, 0]).is_err(), "an entity has a name");
+    }
+
+    #[test]
+    fn a_flush_is_one_byte() {
+        assert_eq!(Writes::flush().as_bytes(), [3]);
+        let read = Writes::from_bytes(&[3]).unwrap();
+        assert!(read.is_flush() && read.parts().next().is_none());
+        assert!(Writes::from_bytes(&[3, 0]).is_err());
     }
 
     #[test]

@@ -123,6 +123,7 @@ impl Entities {
         let (now, commit) = (hold.bucket.now(), state.core.log().commit);
         state.core.commits_by_writing()
             && now.serving() == Some(hold.epoch)
+            && !hold.bucket.is_flushed_after(hold.applied)
             && [now.applied, state.head.commit] == [commit; 2]
             // Who reads the rows as of one moment has the writer keep what is replaced.
             && !self.driver.writer.snapshots.is_running(hold.bucket.id)

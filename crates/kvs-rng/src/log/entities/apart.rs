@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{Counted, Entities, Hold, answered, view};
 use crate::hash::Bucket;
-use crate::log::bucket::{Answer, BucketLog};
+use crate::log::bucket::{Answer, BucketLog, State};
 use crate::log::core::Event;
 use crate::log::disk::Work;
 use crate::log::disk::writes::Writes;
@@ -24,7 +24,16 @@ use crate::log::error;
 pub(super) struct Beside {
     bucket: Arc<BucketLog>,
     epoch: Epoch,
+    /// See [`Hold::applied`].
+    applied: u64,
     _counted: Counted,
+}
+
+impl Beside {
+    /// Whether what was read of the bucket still counts.
+    fn is_valid(&self, state: &State) -> bool {
+        self.bucket.is_valid(state, self.epoch, self.applied)
+    }
 }
 
 impl Entities {
@@ -62,7 +71,8 @@ impl Entities {
             let mut bucket = self.driver.bucket_of(&name).await?;
             let _counted = Counted::new(&bucket)?;
             let epoch = self.driver.own(&mut bucket, &name, until).await?;
-            beside.push(Beside { bucket, epoch, _counted });
+            let applied = bucket.now().applied;
+            beside.push(Beside { bucket, epoch, applied, _counted });
         }
         Ok(beside)
     }
@@ -73,8 +83,9 @@ impl Entities {
         hold: Hold,
         writes: &[(Arc<[u8]>, Batch)],
     ) -> Result<()> {
-        let Hold { bucket, epoch, until, session, _counted, held, others, beside, .. } = hold;
-        let first = Beside { bucket, epoch, _counted };
+        let Hold { bucket, epoch, applied, until, session, _counted, held, others, beside, .. } =
+            hold;
+        let first = Beside { bucket, epoch, applied, _counted };
         let mut parts: BTreeMap<_, _> =
             beside.into_iter().chain([first]).map(|part| (part.bucket.id, part)).collect();
         let mut payloads = BTreeMap::new();
@@ -114,7 +125,7 @@ impl Entities {
     async fn confirmed(&self, part: &Beside, until: Instant) -> Result<()> {
         let outcome = {
             let mut state = part.bucket.lock();
-            if part.bucket.is_dead() || state.core.serving() != Some(part.epoch) {
+            if !part.is_valid(&state) {
                 return Err(error::lost(Outcome::NotApplied));
             }
             if state.core.confirms_alone(state.last) {
@@ -139,8 +150,7 @@ impl Entities {
         let mut states: Vec<_> = parts.values().map(|part| (part, part.bucket.lock())).collect();
         self.driver.check_writes()?;
         for ((part, state), payload) in states.iter().zip(payloads.values()) {
-            let is_served = !part.bucket.is_dead() && state.core.serving() == Some(part.epoch);
-            if !is_served || !state.core.confirms_alone(0) {
+            if !part.is_valid(state) || !state.core.confirms_alone(0) {
                 return Err(error::lost(Outcome::NotApplied));
             }
             self.check_room(state, payload.size())?;

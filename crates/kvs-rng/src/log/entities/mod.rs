@@ -2,9 +2,11 @@
 
 mod alone;
 mod apart;
+mod flush;
 mod ledgers;
 mod moment;
 mod names;
+mod survey;
 mod tail;
 mod view;
 
@@ -17,7 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::entity::{
-    Begun, Gone, Held, KeyCount, Locks, Names, Place, Turn, View, Watches, history,
+    Begun, Gone, Held, KeyCount, Locks, Names, Place, Survey, Turn, View, Watches, history,
 };
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
@@ -70,6 +72,8 @@ type Committing = BoxFuture<'static, Result<()>>;
 struct Hold {
     bucket: Arc<BucketLog>,
     epoch: Epoch,
+    /// The last entry that was among the rows when the turn began.
+    applied: u64,
     until: Instant,
     session: Option<Session>,
     _counted: Counted,
@@ -92,6 +96,7 @@ impl Hold {
         options: &CallOptions,
     ) -> Self {
         Self {
+            applied: bucket.now().applied,
             bucket,
             epoch,
             until,
@@ -214,10 +219,10 @@ impl Entities {
     }
 
     async fn appended(&self, hold: Box<Hold>, payload: Option<Writes>) -> Result<()> {
-        let Hold { bucket, epoch, until, session, _counted, held, others, .. } = *hold;
+        let Hold { bucket, epoch, applied, until, session, _counted, held, others, .. } = *hold;
         let (read, outcome) = {
             let mut state = bucket.lock();
-            if bucket.is_dead() || state.core.serving() != Some(epoch) {
+            if !bucket.is_valid(&state, epoch, applied) {
                 return Err(error::lost(Outcome::NotApplied));
             }
             if payload.is_some() {
@@ -468,7 +473,15 @@ impl EntityStore for Entities {
     }
 
     async fn gone(&self, place: &Place, limit: usize) -> Result<Gone> {
-        self.driver.gone(place, limit).await
+        self.survey(place, limit).await.map(|survey| (survey.gone, survey.next))
+    }
+
+    async fn survey(&self, place: &Place, limit: usize) -> Result<Survey> {
+        self.driver.survey(place, limit).await
+    }
+
+    async fn flush(&self, name: &[u8], options: &CallOptions) -> Result<()> {
+        self.flush_bucket(name, options).await
     }
 
     fn held(&self, moment: u64) -> Arc<dyn Dba> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use kvs_core::entity::{Gone, KeyCount, Names, Place};
+use kvs_core::entity::{KeyCount, Names, Place};
 use kvs_core::store::Heads;
 use kvs_core::{Outcome, Result};
 use tokio::time::{Instant, timeout_at};
@@ -96,21 +96,6 @@ impl Driver {
                 return Ok(heads);
             }
         }
-    }
-
-    /// Names of entities that are gone, in the next bucket that this node owns. They are as the rows are on disk.
-    pub(crate) async fn gone(&self, place: &Place, limit: usize) -> Result<Gone> {
-        let end = self.layouts.current().map_or(0, |layout| layout.hashing().buckets());
-        let mut open = (place.part..end).filter_map(|id| self.buckets.get(Bucket(id)));
-        let Some(bucket) = open.find(|bucket| bucket.lock().core.serving().is_some()) else {
-            return Ok(Gone::default());
-        };
-        let (id, generation) = (bucket.id, bucket.now().generation);
-        let after = if id.0 == place.part { &place.after[..] } else { &[] };
-        let heads = rows::heads(&self.rows, id, generation, &[], after, limit).await?;
-        let now_ms = self.env.clock.now_ms();
-        let (names, next) = Names::gone(&heads, rows::PREFIX, id.0, now_ms)?;
-        Ok((names, next.or_else(|| Some(Place::part(id.0.checked_add(1)?)))))
     }
 
     /// The first bucket from `from` on that may have entities, and a name that lies there. What a majority holds

@@ -157,6 +157,9 @@ fn committed(bucket: &BucketLog, name: &[u8], at_least: u64) -> Result<Option<(u
     if bucket.is_dead() || log.doubt.is_some() || log.commit < at_least || log.floor.seq > applied {
         return Ok(None);
     }
+    if between(&state.core, applied, log.commit).any(Writes::is_flush) {
+        return Ok(None);
+    }
     let mut over = Written::new();
     for part in between(&state.core, applied, log.commit).filter_map(|it| it.to(name)) {
         part.for_each(|clustering, value| {
@@ -172,7 +175,7 @@ fn is_untouched(bucket: &BucketLog, state: &State, name: &[u8], seq: u64, upto: 
     let is_known = floor <= seq || state.unlogged.spare(name, seq, floor);
     !bucket.is_dead()
         && is_known
-        && !between(&state.core, seq, upto).any(|writes| writes.to(name).is_some())
+        && !between(&state.core, seq, upto).any(|it| it.is_flush() || it.to(name).is_some())
 }
 
 /// What the entries after one and up to another write.

@@ -12,7 +12,6 @@ use kvs_core::engine::WriteSet;
 
 use super::holds::Held;
 use crate::hash::Bucket;
-use crate::holder::delete_some;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
 use crate::log::Logs;
@@ -106,13 +105,13 @@ impl Driver {
         // It is dropped when the node ends.
         let _ = written.await;
         let entries = format::entries_after(id, 0);
-        for range in [rows::bucket_range(id, 0, None), rows::bucket_range(id, 1, None), entries] {
-            if delete_some(&self.rows, range).await? {
+        let _paused = self.writer.purger.pause().await;
+        for range in [rows::generations(id, 0..=u8::MAX), entries] {
+            if self.writer.removal.step(&self.rows, range).await? {
                 return Ok(false);
             }
         }
-        let head = self.rows.get(format::head_key(id)).await?;
-        let head = head.map(|bytes| format::decode::<Head>("head of a log", &bytes)).transpose()?;
+        let head = format::head(&self.rows, id).await?;
         let kept = head.unwrap_or_default().durable([]).dropped(layout.since(id));
         let head = Head {
             promised: kept.promised,

@@ -1,0 +1,96 @@
+//! Removing all entities of a bucket with one log entry.
+//!
+//! A replica applies the entry by switching the bucket to a new, empty generation of rows (`bucket/checkpoint.rs`), and
+//! deletes the old one in the background (`disk/purge.rs`). So a flush costs the same however much the bucket holds.
+//!
+//! A flush takes no entity's lock. Instead the owner fences commands: new ones wait until the flush is applied, and
+//! those that began before that are refused as not applied, because they may have read rows that are gone.
+
+use std::sync::Arc;
+
+use kvs_core::entity::Place;
+use kvs_core::{CallOptions, DbaError, EntityStore, Order, Outcome, Result};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Entities, answered, until, view};
+use crate::log::bucket::{BucketLog, Role, State};
+use crate::log::core::Event;
+use crate::log::disk::rows;
+use crate::log::disk::writes::Writes;
+use crate::log::entry::{Epoch, Payload};
+use crate::log::error;
+
+impl BucketLog {
+    /// Whether a flush was appended that a command missed, which began when the entry `applied` was among the rows. The
+    /// caller must hold the bucket's lock.
+    pub(super) fn is_flushed_after(&self, applied: u64) -> bool {
+        matches!(self.now().role, Role::Serving { ready, .. } if ready > applied)
+    }
+
+    /// Whether such a command, which began in `epoch`, may be submitted.
+    pub(super) fn is_valid(&self, state: &State, epoch: Epoch, applied: u64) -> bool {
+        !self.is_dead() && state.core.serving() == Some(epoch) && !self.is_flushed_after(applied)
+    }
+}
+
+impl Entities {
+    /// See [`EntityStore::flush`].
+    pub(super) async fn flush_bucket(&self, name: &[u8], options: &CallOptions) -> Result<()> {
+        if !self.is_upgraded() {
+            let on = "before `kvs ring upgrade`";
+            return Err(DbaError::Unsupported { operation: "flushing a bucket", on });
+        }
+        let until = until(options)?;
+        let mut bucket = self.driver.bucket_of(name).await?;
+        let is_empty = self.is_empty(&bucket, until).await?;
+        let epoch = self.driver.own(&mut bucket, name, until).await?;
+        if !is_empty {
+            self.append_flush(&bucket, epoch, until).await?;
+        }
+        if let Some(session) = &options.session {
+            view::advance(session, bucket.id, bucket.now().applied);
+        }
+        Ok(())
+    }
+
+    /// Whether the bucket has no rows, counting all commands that were acknowledged.
+    async fn is_empty(&self, bucket: &BucketLog, until: Instant) -> Result<bool> {
+        // Listing confirms the ownership, and puts all committed writes among the rows.
+        let page = self.driver.names(&[], &Place::part(bucket.id.0), 1, until).await?;
+        if !page.names.is_empty() || bucket.is_dead() {
+            return Ok(false);
+        }
+        let generation = bucket.now().generation;
+        let all = rows::bucket_range(bucket.id, generation, None);
+        let first = self.driver.rows.scan(all, Order::Ascending, 1, 1).await?;
+        Ok(first.is_empty() && bucket.now().generation == generation)
+    }
+
+    async fn append_flush(
+        &self,
+        bucket: &Arc<BucketLog>,
+        epoch: Epoch,
+        until: Instant,
+    ) -> Result<()> {
+        let (seq, outcome) = {
+            let mut state = bucket.lock();
+            if bucket.is_dead() || state.core.serving() != Some(epoch) {
+                return Err(error::lost(Outcome::NotApplied));
+            }
+            let flush = Writes::flush();
+            self.driver.check_writes()?;
+            self.check_room(&state, flush.size())?;
+            let (before, (ticket, outcome)) = (state.last, state.wait(flush.size()));
+            let event = Event::Submit { ticket, payloads: vec![flush] };
+            self.driver.step_locked(bucket, &mut state, event, Vec::new());
+            if state.last > before && matches!(bucket.now().role, Role::Serving { .. }) {
+                bucket.set_role(Role::Serving { epoch, ready: state.last });
+            }
+            (state.last, outcome)
+        };
+        answered(bucket, outcome, until).await?;
+        // Until then the header cache still answers with what was flushed.
+        let applied = bucket.progress.until(|it| it.applied >= seq || it.role == Role::Dead);
+        timeout_at(until, applied).await.map(drop).map_err(|_elapsed| error::lost(Outcome::Unknown))
+    }
+}

@@ -1,0 +1,57 @@
+//! The walk through this node's buckets by which garbage is found.
+
+use std::sync::Arc;
+
+use kvs_core::entity::{Place, Survey};
+use kvs_core::{Order, Result};
+use tokio::time::Instant;
+
+use super::COMMAND_TIMEOUT;
+use super::names::name_in;
+use crate::hash::Bucket;
+use crate::layout::Layout;
+use crate::log::bucket::Role;
+use crate::log::disk::format::{self, Head};
+use crate::log::disk::rows;
+use crate::log::driver::Driver;
+
+impl Driver {
+    /// A page of the stored entities in the next bucket that this node [looks after](Self::looks_after).
+    pub(crate) async fn survey(self: &Arc<Self>, place: &Place, limit: usize) -> Result<Survey> {
+        let Some(layout) = self.layouts.current() else { return Ok(Survey::default()) };
+        for id in (place.part..layout.hashing().buckets()).map(Bucket) {
+            if !self.looks_after(id, &layout) {
+                continue;
+            }
+            let Some(head) = format::head(&self.rows, id).await? else { continue };
+            let after = if id.0 == place.part { &place.after[..] } else { &[] };
+            if after.is_empty() && self.has_orphaned_entries(id, &head).await? {
+                // They may leave garbage, which the next walk finds. If another node is the owner, it sees to that.
+                let (mut bucket, name) = (self.bucket(id).await?, name_in(id, layout.hashing()));
+                self.own(&mut bucket, &name, Instant::now() + COMMAND_TIMEOUT).await.ok();
+            }
+            let heads = rows::heads(&self.rows, id, head.generation, &[], after, limit).await?;
+            let mut survey = Survey::of(&heads, rows::PREFIX, id.0, self.env.clock.confirmed_ms())?;
+            survey.next.get_or_insert(Place::part(id.0.saturating_add(1)));
+            return Ok(survey);
+        }
+        Ok(Survey::default())
+    }
+
+    /// Whether this node owns the bucket, or is its first replica that seems up. After a restart or a failover a bucket
+    /// has no owner until it is used.
+    fn looks_after(&self, id: Bucket, layout: &Layout) -> bool {
+        let first_up = layout.replicas(id).iter().find(|node| self.seems_up(**node));
+        first_up == Some(&self.id) || self.serves(id)
+    }
+
+    fn serves(&self, id: Bucket) -> bool {
+        self.buckets.get(id).is_some_and(|it| matches!(it.now().role, Role::Serving { .. }))
+    }
+
+    /// Whether the log has entries that are not among the rows, and that this node doesn't apply as their owner.
+    async fn has_orphaned_entries(&self, id: Bucket, head: &Head) -> Result<bool> {
+        let entries = format::entries_after(id, head.commit);
+        Ok(!self.serves(id) && !self.rows.scan(entries, Order::Ascending, 1, 1).await?.is_empty())
+    }
+}

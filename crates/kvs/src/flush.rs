@@ -1,0 +1,87 @@
+//! Removing all entities of a cluster, bucket by bucket.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use kvs_consistency::{Command, Entities, Failure};
+use kvs_core::{CallOptions, DbaError, Iterate, Key, delete_all};
+use tokio::time::{Instant, sleep};
+
+use crate::cluster::Node;
+use crate::error::Result;
+use crate::kvs::Kvs;
+
+/// Buckets that are flushed at once, and deletions of chunks that run at once.
+const AT_ONCE: usize = 64;
+/// The chunks that one deletion takes.
+const CHUNKS: usize = 64;
+/// How long a bucket is retried, which outlasts a failover, and the pause between tries.
+const RETRY_MAX: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(100);
+
+impl Kvs {
+    /// Removes all entities, full-text indexes and files, with one log entry per bucket. Records stay. Returns `false`,
+    /// having changed nothing, unless this is a node of a cluster at feature level 2.
+    ///
+    /// # Errors
+    /// [`DbaError::Halfway`] if some entities may be removed. Repeating the call removes the rest.
+    #[doc(hidden)]
+    pub async fn flush_buckets(&self, options: &CallOptions) -> Result<bool> {
+        let Some(node) = self.node().filter(|node| node.entities().is_upgraded()) else {
+            return Ok(false);
+        };
+        let has_begun = AtomicBool::new(false);
+        // Removing an index also removes its copies on the nodes.
+        #[cfg(feature = "search")]
+        for index in self.indexes().await? {
+            has_begun.store(true, Ordering::Relaxed);
+            self.remove_index(&index).await?;
+        }
+        match self.remove_all(node, options, &has_begun).await {
+            Err(error) if has_begun.load(Ordering::Relaxed) => {
+                Err(DbaError::Halfway { operation: "flush", source: Box::new(error) }.into())
+            }
+            removed => Ok(removed.map(|()| true)?),
+        }
+    }
+
+    async fn remove_all(
+        &self,
+        node: &Node,
+        options: &CallOptions,
+        has_begun: &AtomicBool,
+    ) -> Result<(), DbaError> {
+        // An upload notes its run in its directory before it writes a chunk, and commits only if the note is still there.
+        // So once all directories are gone, no file uses a chunk that was listed before.
+        let chunks: Vec<Key> = node.ring().keys(crate::chunks::PREFIX).try_collect().await?;
+        let store = &*node.entities();
+        let used = stream::try_unfold(0, move |from| async move {
+            let next = store.part(from).await?;
+            Ok::<_, DbaError>(next.map(|(bucket, name)| (name, bucket.saturating_add(1))))
+        });
+        let flushed = used.try_for_each_concurrent(AT_ONCE, |name| {
+            has_begun.store(true, Ordering::Relaxed);
+            self.flush_bucket(name, options)
+        });
+        flushed.await?;
+        let deleted = stream::iter(chunks).chunks(CHUNKS).map(Ok);
+        let deleted = deleted.try_for_each_concurrent(AT_ONCE, |keys| async move {
+            delete_all(node.ring(), stream::iter(keys).map(Ok).boxed()).await.map(drop)
+        });
+        deleted.await
+    }
+
+    /// Flushes the bucket that `name` is in.
+    async fn flush_bucket(&self, name: Vec<u8>, options: &CallOptions) -> Result<(), DbaError> {
+        let (name, until) = (name.into(), Instant::now() + RETRY_MAX);
+        loop {
+            let answer = self.entities().run(&name, Command::Flush, options).await;
+            let flushed = answer.map_err(Failure::from).and_then(|answer| answer.take::<()>());
+            match flushed.map_err(DbaError::from) {
+                Err(error) if error.is_retryable() && Instant::now() < until => sleep(PAUSE).await,
+                flushed => return flushed,
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Removed items free their disk space without a manual cleanup or compaction.
+
+use std::path::Path;
+use std::time::Duration;
+
+use kvs::env::{Random, SeededRandom};
+use kvs::{Backend, Eid, Kvs, Options, Raw};
+use tokio::time::{sleep, timeout};
+
+const ENTRIES: u64 = 200;
+const ENTRY_BYTES: usize = 100_000;
+
+/// The bytes of all files but fjall's journal, which is preallocated.
+fn disk_bytes(directory: &Path) -> u64 {
+    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let bytes = files.map(|file| match file.metadata() {
+        Ok(found) if found.is_dir() => disk_bytes(&file.path()),
+        Ok(found) if file.path().extension().is_none_or(|it| it != "jnl") => found.len(),
+        _ => 0,
+    });
+    bytes.sum()
+}
+
+async fn a_trimmed_feed_shrinks_after_a_restart(backend: Backend) {
+    let directory = tempfile::tempdir().unwrap();
+    let open = async || -> Kvs { Options::new().backend(backend).open(&directory).await.unwrap() };
+    let (kvs, random) = (open().await, SeededRandom::new(7));
+    for _ in 0..ENTRIES {
+        let bytes = (0..ENTRY_BYTES / 8).flat_map(|_| random.next_u64().to_be_bytes());
+        kvs.feed("events").add(&Raw(bytes.collect())).await.unwrap();
+    }
+    kvs.compact().await.unwrap();
+    kvs.feed::<Raw>("events").remove_after(Eid(ENTRIES)).await.unwrap();
+    drop(kvs);
+
+    let (kvs, full) = (open().await, disk_bytes(directory.path()));
+    assert!(full > ENTRIES * ENTRY_BYTES as u64, "{full}");
+    let shrunk = async {
+        while disk_bytes(directory.path()) > full / 4 {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(Duration::from_secs(120), shrunk).await.unwrap();
+    assert_eq!(kvs.feed::<Raw>("events").head().await.unwrap().unwrap().eid, Eid(ENTRIES));
+}
+
+#[cfg(feature = "rocksdb")]
+#[tokio::test]
+async fn on_rocksdb() {
+    a_trimmed_feed_shrinks_after_a_restart(Backend::RocksDb).await;
+}
+
+#[cfg(feature = "fjall")]
+#[tokio::test]
+async fn on_fjall() {
+    a_trimmed_feed_shrinks_after_a_restart(Backend::Fjall).await;
+}
