@@ -25,7 +25,7 @@
 //! - `driver`: carries out what cores ask for, on disk and on the network, and tells them what came of it.
 //! - `participation`: whether this node takes part: its disk, its data folder, its leases.
 //! - `ownership`: who owns a bucket, and taking it over.
-//! - `recovery`: what this node may have lost, and getting it back.
+//! - `recovery`: what this node may have lost or missed, and getting it back.
 //! - `entities`: commands and reads.
 //!
 //! # The protocol
@@ -75,7 +75,8 @@
 //!   (`entities/moment.rs`).
 //! - Messages for one node that wait at the same time share a request.
 //! - A bucket is opened when it is first used. While nothing happens to it it has no task and sends
-//!   nothing; a replica that was down hears what it missed at the next command, or when it is up again.
+//!   nothing. A node that restarts checks all its logs and fetches what it missed ([`Logs::catch_up`]).
+//! - All logs of a node share one budget ([`HELD_BYTES_MAX`]), and a quiet log is trimmed (`driver/trimming.rs`).
 //!
 //! # What is stored
 //! | key | value |

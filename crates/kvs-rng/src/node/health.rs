@@ -88,6 +88,17 @@ pub enum Unready {
         /// Logs of entities.
         logs: usize,
     },
+    /// It has restarted, and is fetching what its logs missed while it was down.
+    #[error(
+        "this node is catching up on {buckets} logs of entities; wait before you stop another node"
+    )]
+    CatchingUp {
+        /// How many logs are left.
+        buckets: usize,
+    },
+    /// The ring is still empty, and this node refuses writes until a change of its members is agreed.
+    #[error("this node refuses writes for a moment, while the members of the ring change")]
+    Changing,
     /// Records can't be read or written, all or some of them.
     #[error("{0}; start the nodes that are down")]
     Ring(String),
@@ -115,6 +126,8 @@ impl From<Unready> for DbaError {
         let is_retryable = matches!(
             unready,
             Unready::Recovering { .. }
+                | Unready::CatchingUp { .. }
+                | Unready::Changing
                 | Unready::Ring(_)
                 | Unready::Entities { .. }
                 | Unready::CutOff { .. }
@@ -168,6 +181,8 @@ impl Health {
             self.check_links().await,
             ring,
             self.check_entities(),
+            self.check_caught_up(),
+            if self.logs.is_held() { Err(Unready::Changing) } else { Ok(()) },
         ];
         parts.into_iter().filter_map(Result::err).collect()
     }
@@ -228,6 +243,15 @@ impl Health {
         match self.logs.buckets_unserved() {
             0 => Ok(()),
             buckets => Err(Unready::Entities { buckets }),
+        }
+    }
+
+    fn check_caught_up(&self) -> Result<(), Unready> {
+        // Such a node doesn't catch up, and the other checks say why.
+        let is_out = !self.logs.take_part() || self.check_member().is_err();
+        match self.logs.buckets_catching_up() {
+            buckets @ 1.. if !is_out => Err(Unready::CatchingUp { buckets }),
+            _ => Ok(()),
         }
     }
 

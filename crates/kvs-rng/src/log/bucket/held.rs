@@ -1,23 +1,31 @@
-//! How many bytes of entries this node holds, and the bound on them.
-//!
-//! Entries are held, in memory and on disk, until all replicas have them. Each log bounds what it holds
-//! for one that lags behind; here is the bound on all of them together.
+//! The size of a node's logs, in memory and on disk, and their common budget.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use crate::log::core::{Limits, release_capacity};
 use crate::log::disk::writes::Writes;
 use crate::log::entry::Entry;
 
-/// Most bytes of entries that a node holds for replicas that lag behind. Beyond that the owner trims the
-/// log that holds most; who needed it gets a snapshot.
-pub const HELD_BYTES_MAX: usize = 1 << 30;
+/// The budget of a node for the committed entries of all its logs, in bytes. Beyond it the largest logs are trimmed,
+/// and a replica that needed their entries gets a snapshot.
+pub const HELD_BYTES_MAX: usize = budget(&Limits::DEFAULT);
+
+/// The logs are swept each time this fraction of the budget has been appended.
+const SWEEPS_PER_BUDGET: usize = 8;
+
+/// Twice what a single log may hold.
+const fn budget(limits: &Limits) -> usize {
+    limits.held_bytes.saturating_mul(2)
+}
 
 /// All logs of the node.
-#[derive(Default)]
 pub(crate) struct HeldByAll {
+    budget: usize,
     bytes: AtomicUsize,
-    is_trimming: AtomicBool,
+    /// Bytes appended since the last sweep began.
+    appended: AtomicUsize,
+    is_sweeping: AtomicBool,
 }
 
 /// One log: the sizes of its entries.
@@ -33,6 +41,7 @@ impl HeldByOne {
         self.entries.push_back((entry.position.seq, size));
         self.bytes += size;
         all.bytes.fetch_add(size, Ordering::Relaxed);
+        all.appended.fetch_add(size, Ordering::Relaxed);
     }
 
     pub(crate) fn cut(&mut self, all: &HeldByAll, after: u64) {
@@ -45,6 +54,7 @@ impl HeldByOne {
         while let Some((_, size)) = self.entries.pop_front_if(|(seq, _)| *seq <= upto) {
             self.take(all, size);
         }
+        release_capacity(&mut self.entries);
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -58,14 +68,35 @@ impl HeldByOne {
 }
 
 impl HeldByAll {
-    /// Whether it is too much, and nobody trims yet: the caller is to, and to say when that is
-    /// [done](Self::trimmed).
-    pub(crate) fn begins_to_trim(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) > HELD_BYTES_MAX
-            && !self.is_trimming.swap(true, Ordering::AcqRel)
+    pub(crate) fn new(limits: &Limits) -> Self {
+        let (bytes, appended, is_sweeping) = Default::default();
+        Self { budget: budget(limits), bytes, appended, is_sweeping }
     }
 
-    pub(crate) fn trimmed(&self) {
-        self.is_trimming.store(false, Ordering::Release);
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the logs could exceed the budget before the next sweep.
+    pub(crate) fn is_tight(&self) -> bool {
+        self.bytes() > self.budget - self.budget / SWEEPS_PER_BUDGET
+    }
+
+    pub(crate) fn is_exceeded(&self) -> bool {
+        self.bytes() > self.budget
+    }
+
+    /// Whether a sweep is due and none is running. If so, the caller runs it and then calls [`swept`](Self::swept).
+    pub(crate) fn begin_sweep(&self) -> bool {
+        let begins = self.appended.load(Ordering::Relaxed) > self.budget / SWEEPS_PER_BUDGET
+            && !self.is_sweeping.swap(true, Ordering::AcqRel);
+        if begins {
+            self.appended.store(0, Ordering::Relaxed);
+        }
+        begins
+    }
+
+    pub(crate) fn swept(&self) {
+        self.is_sweeping.store(false, Ordering::Release);
     }
 }

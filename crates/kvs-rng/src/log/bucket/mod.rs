@@ -8,6 +8,7 @@ mod unlogged;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use kvs_core::Outcome;
 use tokio::sync::{Notify, oneshot};
@@ -98,6 +99,8 @@ pub(crate) struct State {
     /// Bytes of the writes that are waited for.
     pub(crate) bytes: usize,
     pub(crate) held: HeldByOne,
+    /// The last floor that this node, as the owner, made sure to send to all replicas.
+    pub(crate) announced_floor: u64,
     pub(crate) unlogged: Unlogged,
     /// Who was asked something and has not answered yet, and when.
     pub(crate) asked: BTreeMap<NodeId, Instant>,
@@ -158,6 +161,7 @@ impl BucketLog {
             waiting: BTreeMap::new(),
             bytes: 0,
             held: HeldByOne::default(),
+            announced_floor: 0,
             unlogged: Unlogged::default(),
             asked: BTreeMap::new(),
             ticking: false,
@@ -243,6 +247,11 @@ impl State {
         self.bytes = self.bytes.saturating_sub(waiting.bytes);
         // Who no longer waits needs no answer.
         let _ = waiting.answer.send(answer);
+    }
+
+    /// How long the oldest command or read has been waiting for a majority.
+    pub(crate) fn longest_wait(&self) -> Duration {
+        self.waiting.values().next().map_or(Duration::ZERO, |oldest| oldest.since.elapsed())
     }
 
     /// The outcome of everything that is waited for can't be known.

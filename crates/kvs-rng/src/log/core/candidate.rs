@@ -37,6 +37,13 @@ struct Adopting<P> {
     bytes: usize,
 }
 
+impl<P> Candidate<P> {
+    /// The last entry that it has fetched.
+    pub(super) fn fetched(&self) -> u64 {
+        self.adopting.as_ref().map_or(0, |adopting| adopting.end().seq)
+    }
+}
+
 impl<P> Adopting<P> {
     /// The last entry that is here.
     fn end(&self) -> Position {

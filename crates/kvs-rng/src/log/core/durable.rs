@@ -99,6 +99,14 @@ impl<P> Changes<P> {
     }
 }
 
+/// Frees the memory that a queue keeps after a backlog has drained.
+pub(crate) fn release_capacity<T>(queue: &mut VecDeque<T>) {
+    let needed = queue.len().max(64);
+    if queue.capacity() > needed * 4 {
+        queue.shrink_to(needed * 2);
+    }
+}
+
 impl<P: Clone> Durable<P> {
     /// Makes `changes`, as a disk has to.
     pub fn apply(&mut self, changes: &Changes<P>) {
@@ -126,6 +134,7 @@ impl<P: Clone> Durable<P> {
         if let Some(floor) = changes.trim {
             let count = self.index(floor.seq.saturating_add(1)).min(self.entries.len());
             self.entries.drain(..count);
+            release_capacity(&mut self.entries);
             self.floor = floor;
             self.commit = self.commit.max(floor.seq);
         }

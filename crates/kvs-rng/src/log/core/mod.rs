@@ -35,6 +35,7 @@
 mod candidate;
 mod durable;
 mod event;
+mod lag;
 mod lease;
 mod limits;
 mod message;
@@ -44,6 +45,7 @@ mod replica;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod trimming;
 mod voters;
 #[cfg(any(test, feature = "model"))]
 pub mod world;
@@ -61,11 +63,13 @@ use owner::{Owner, Ticket};
 use replica::{Appending, Staging};
 use writes::{Then, Writes};
 
+pub(crate) use durable::release_capacity;
 pub use durable::{Changes, Durable, Install};
 pub use event::{Action, Event};
 pub use limits::Limits;
 pub use message::Message;
 pub use rules::Rules;
+pub(crate) use trimming::Keep;
 pub use voters::Voters;
 
 /// One bucket at one node.
@@ -160,11 +164,7 @@ impl<P: Payload> Core<P> {
                 Role::Candidate(_) => self.ask(actions),
                 Role::Owner(_) => self.send_late(actions),
             },
-            Event::Trim => {
-                if matches!(self.role, Role::Owner(_)) {
-                    self.trim(self.log.commit, actions);
-                }
-            }
+            Event::Trim => self.trim_for(Keep::Nobody, actions),
             Event::Voters(voters) => self.on_voters(voters, actions),
             Event::Doubt => self.on_doubt(actions),
             Event::NothingLost => self.on_nothing_lost(actions),

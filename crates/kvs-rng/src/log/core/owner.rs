@@ -298,7 +298,7 @@ impl<P: Payload> Core<P> {
                 peer.snapshot = Some((position, next));
             }
             None => {
-                peer.snapshot = None;
+                (peer.snapshot, peer.is_fixed) = (None, false);
                 peer.holds(position.seq);
             }
         }
@@ -379,31 +379,6 @@ impl<P: Payload> Core<P> {
             } else {
                 Action::Lost { ticket, outcome: Outcome::NotApplied }
             });
-        }
-    }
-
-    /// Trims what all replicas hold; and what is committed, if too much is held for one that lags behind.
-    fn trim_spare(&mut self, actions: &mut Vec<Action<P>>) {
-        let Role::Owner(owner) = &self.role else { return };
-        let held = |peer: &Peer| match peer.snapshot {
-            Some((position, _)) => position.seq,
-            None => peer.matched,
-        };
-        let spare = owner.peers.values().map(held).min().unwrap_or(u64::MAX).min(self.log.commit);
-        let upto = if self.bytes > self.limits.held_bytes { self.log.commit } else { spare };
-        let count = upto.saturating_sub(self.log.floor.seq);
-        if count >= self.limits.trim_entries || self.bytes >= self.limits.trim_bytes {
-            self.trim(upto, actions);
-        }
-    }
-
-    /// Trims up to `upto`, which is committed.
-    pub(super) fn trim(&mut self, upto: u64, actions: &mut Vec<Action<P>>) {
-        if upto <= self.log.floor.seq {
-            return;
-        }
-        if let Some(position) = self.log.position(upto) {
-            self.persist(Changes { trim: Some(position), ..Changes::default() }, actions);
         }
     }
 

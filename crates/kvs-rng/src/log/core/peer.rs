@@ -40,6 +40,11 @@ impl Peer {
         }
     }
 
+    /// How many pages of its snapshot it has acknowledged.
+    pub(super) fn pages(&self) -> u64 {
+        self.snapshot.map_or(0, |(_, next)| next)
+    }
+
     /// It has answered.
     pub(super) fn answered(&mut self) {
         self.is_busy = false;

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use kvs_core::store::StoredRows;
 use kvs_core::{Order, Result, StoredRow};
@@ -133,7 +134,17 @@ impl FuzzySnapshots {
     }
 
     /// Begins the next page, or with page 0 a snapshot. The bucket's rows on disk are those of `position`.
-    pub(crate) fn begin(&self, bucket: &BucketLog, to: NodeId, position: Position, number: u64) {
+    ///
+    /// A new snapshot may take the slot of an idle one. A page may be on its way to a node for as long as `backlog`
+    /// says, and its snapshot isn't idle then.
+    pub(crate) fn begin(
+        &self,
+        bucket: &BucketLog,
+        to: NodeId,
+        position: Position,
+        number: u64,
+        backlog: impl Fn(NodeId) -> Duration,
+    ) {
         let (mut running, of) = (self.lock(), (bucket.id, to));
         if number > 0 {
             match running.get_mut(&of) {
@@ -146,7 +157,8 @@ impl FuzzySnapshots {
         }
         running.remove(&of);
         if running.len() >= REPLICAS_MAX {
-            let resting = running.iter().filter(|(_, it)| it.used.elapsed() >= REST);
+            let resting =
+                running.iter().filter(|((_, to), it)| it.used.elapsed() >= REST + backlog(*to));
             let oldest = resting.min_by_key(|(_, it)| it.used).map(|(of, _)| *of);
             if oldest.and_then(|oldest| running.remove(&oldest)).is_none() {
                 return;

@@ -44,6 +44,7 @@ impl Driver {
             }
             Action::Serving { epoch } => {
                 state.holder = None;
+                self.lag.note(bucket.id, true);
                 // What is committed is not pending any more.
                 self.checkpoint(bucket, state);
                 if let Err(error) = state.fill_overlay() {
@@ -53,6 +54,10 @@ impl Driver {
                 tracing::debug!(node = %self.id, bucket = %bucket.id, %epoch, "owned");
             }
             Action::Deposed { by } => {
+                if by.is_none() {
+                    // No successor is known, so no other node looks after lagging replicas.
+                    self.lag.note(bucket.id, false);
+                }
                 state.asked.clear();
                 state.overlay.clear();
                 bucket.set_role(Role::Replica { refused_by: by });
@@ -87,6 +92,11 @@ impl Driver {
         if changes.promised.is_some_and(|epoch| epoch.node != self.id) {
             state.holder = None;
         }
+        if let Some(install) = changes.install {
+            // A take-over from here would fail, and would make the sender start again at page 0.
+            state.holder = (!install.last).then_some(state.core.log().promised.node);
+            self.lag.note(bucket.id, false);
+        }
         let is_head_new = !changes.keep_head();
         let headers = &self.buckets.headers;
         let head = &mut state.head;
@@ -98,7 +108,7 @@ impl Driver {
             cut = Some((head.floor.seq, state.last));
             head.floor = install.position;
             head.commit = install.position.seq;
-            head.generation = 1 - head.generation.min(1);
+            head.generation = 1 - (head.generation & 1);
             state.last = install.position.seq;
             headers.forget_all();
             state.pending.clear();
@@ -149,6 +159,6 @@ impl Driver {
             ..Changes::new(bucket, state.head)
         };
         self.write_changes(state, changes);
-        self.bound_held();
+        self.sweep_if_due();
     }
 }

@@ -138,7 +138,14 @@ impl Driver {
         if let Message::Installed { position, next: None, .. } = message {
             self.writer.fuzzy.arrived(bucket.id, from, position);
         }
+        let announced = match message {
+            Message::Append { epoch, commit, .. } if epoch >= promised => Some((epoch, commit)),
+            _ => None,
+        };
         self.step_locked(&bucket, &mut state, Event::Message { from, message }, page);
+        if let Some((epoch, commit)) = announced {
+            self.lag.note(bucket.id, state.core.has_reached(epoch, commit));
+        }
         let issued = state.issued;
         drop(state);
         (bucket.now().persisted < issued).then_some((bucket, issued))

@@ -6,9 +6,11 @@ mod buckets;
 mod messages;
 mod snapshots;
 mod ticker;
+mod trimming;
 mod writing;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use kvs_core::entity::HeaderCache;
 use kvs_core::env::{Env, spawn};
@@ -24,7 +26,7 @@ use super::disk::writes::Writes;
 use super::network::{GroupReaders, Outbox, PeerHealth};
 use super::ownership::Ownership;
 use super::participation::{Leases, Participation};
-use super::recovery::Doubts;
+use super::recovery::{Doubts, Lag};
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -51,6 +53,9 @@ pub(crate) struct Driver {
     pub(crate) outbox: Outbox,
     batching: Batching,
     pub(crate) ownership: Ownership,
+    pub(crate) lag: Lag,
+    /// Whether an owner waits for transfers that advance. Only tests turn it off.
+    waits_for_transfers: AtomicBool,
     pub(crate) counters: Counters,
     /// How fast new replicas of buckets that move get rows.
     pub(crate) pace: Pace,
@@ -77,7 +82,7 @@ impl Driver {
             rows: store.raw(),
             doubts,
             leases,
-            held: HeldByAll::default(),
+            held: HeldByAll::new(&limits),
             headers: HeaderCache::new(HEADERS_BYTES_MAX, HEADER_BYTES_MAX),
             open: std::sync::Mutex::default(),
         };
@@ -87,6 +92,9 @@ impl Driver {
         Ok(Self {
             id,
             env,
+            // A node without a layout is new, and has missed nothing.
+            lag: Lag::new(layouts.current().is_some()),
+            waits_for_transfers: AtomicBool::new(true),
             layouts,
             outbox: Outbox::new(peers.clone()),
             peers,

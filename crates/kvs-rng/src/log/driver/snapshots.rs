@@ -56,7 +56,8 @@ impl Driver {
             Work::Snapshot { bucket, to: For::Replica(to), position, prefix: Vec::new(), then }
         } else {
             Work::Then(Box::new(move || {
-                driver.writer.fuzzy.begin(&bucket, to, position, page);
+                let backlog = |node| driver.outbox.backlog(node);
+                driver.writer.fuzzy.begin(&bucket, to, position, page, backlog);
                 spawn(send);
             }))
         });

@@ -2,6 +2,7 @@
 //!
 //! A bucket with nothing to wait for has no task and costs nothing. One that is used again and again keeps its task.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -20,13 +21,13 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_BUSY: Duration = Duration::from_millis(400);
 /// The longest pause while only a replica has to be told something.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// An owner that can't commit for so long stops serving: it may own the bucket no longer, and what
-/// waits is to learn so.
-pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A take-over that takes longer is given up.
-const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// An owner or a candidate steps down after this long without a majority and without getting closer to one. Another
+/// node may own the bucket by then, and waiting clients need to find out.
+pub(crate) const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The extra time for a snapshot that has stalled halfway, because stepping down discards it.
+const SNAPSHOT_GRACE: Duration = Duration::from_secs(10);
 
-/// Who doesn't answer for so long is taken not to have heard: the answer was lost on its way.
+/// A request is repeated if its answer takes this much longer than the backlog to its node explains.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A pause from which a bucket is woken when somebody begins to wait.
 const LONG: Duration = Duration::from_millis(500);
@@ -57,6 +58,7 @@ fn wants(bucket: &BucketLog, state: &State) -> bool {
         || !state.asked.is_empty()
         || state.wants_checkpoint()
         || state.core.wants_tick()
+        || state.wants_trim()
 }
 
 fn is_waited_for(bucket: &BucketLog, state: &State) -> bool {
@@ -65,7 +67,7 @@ fn is_waited_for(bucket: &BucketLog, state: &State) -> bool {
 
 async fn tick(driver: Weak<Driver>, bucket: Arc<BucketLog>) {
     let mut pause = PAUSE_MIN;
-    let mut trying_since = None;
+    let mut stall = Stall::new();
     let mut committed = None;
     loop {
         let mut wake = false;
@@ -91,30 +93,23 @@ async fn tick(driver: Weak<Driver>, bucket: Arc<BucketLog>) {
             state.ticking = false;
             return;
         }
+        let silent = silent(&driver, &state);
+        let is_stuck = stall.is_too_long(&driver, &bucket, &state);
         let goes_on = commits
             && bucket.now().role != Role::Trying
             && !state.core.misses_answers()
-            && silent(&state).is_empty();
+            && silent.is_empty();
         if goes_on {
             // What is committed is told with the next command, and goes among the rows with many.
             pause = PAUSE_BUSY;
             continue;
         }
         let is_waited_for = is_waited_for(&bucket, &state);
-        let event = match bucket.now().role {
-            Role::Trying => {
-                let since = *trying_since.get_or_insert_with(Instant::now);
-                if since.elapsed() > TAKE_OVER_TIMEOUT { Event::StepDown } else { Event::Tick }
-            }
-            Role::Serving { .. } if is_stuck(&state) => Event::StepDown,
-            _ => Event::Tick,
-        };
-        if bucket.now().role != Role::Trying || event == Event::StepDown {
-            trying_since = None;
-        }
-        for to in silent(&state) {
+        for to in silent {
             driver.step_locked(&bucket, &mut state, Event::Unanswered { to }, Vec::new());
         }
+        driver.trim_quiet(&bucket, &mut state);
+        let event = if is_stuck { Event::StepDown } else { Event::Tick };
         driver.step_locked(&bucket, &mut state, event, Vec::new());
         driver.checkpoint(&bucket, &mut state);
         let longest = if is_waited_for { PAUSE_BUSY } else { PAUSE_MAX };
@@ -123,14 +118,59 @@ async fn tick(driver: Weak<Driver>, bucket: Arc<BucketLog>) {
     }
 }
 
-/// Those who were asked too long ago.
-fn silent(state: &State) -> Vec<NodeId> {
-    let asked = state.asked.iter().filter(|(_, at)| at.elapsed() > ANSWER_TIMEOUT);
+/// The nodes whose answers are overdue.
+fn silent(driver: &Driver, state: &State) -> Vec<NodeId> {
+    let is_overdue = |node, waited| {
+        waited > ANSWER_TIMEOUT && waited > ANSWER_TIMEOUT + driver.outbox.backlog(node)
+    };
+    let asked = state.asked.iter().filter(|(node, at)| is_overdue(**node, at.elapsed()));
     asked.map(|(node, _)| *node).collect()
 }
 
-/// Whether what was handed over first has waited too long.
-fn is_stuck(state: &State) -> bool {
-    let oldest = state.waiting.first_key_value();
-    oldest.is_some_and(|(_, waiting)| waiting.since.elapsed() > COMMIT_TIMEOUT)
+/// Measures how long a bucket has waited for a majority without getting closer to one.
+struct Stall {
+    trying_since: Option<Instant>,
+    /// The core's last transfer mark, and when it changed.
+    mark: u64,
+    advanced: Instant,
+}
+
+impl Stall {
+    fn new() -> Self {
+        Self { trying_since: None, mark: 0, advanced: Instant::now() }
+    }
+
+    /// Whether this node should step down. Call it at every tick.
+    fn is_too_long(&mut self, driver: &Driver, bucket: &BucketLog, state: &State) -> bool {
+        let mark = state.core.transfer_mark();
+        if std::mem::replace(&mut self.mark, mark) != mark {
+            self.advanced = Instant::now();
+        }
+        let role = bucket.now().role;
+        let waited = match role {
+            Role::Trying => self.trying_since.get_or_insert_with(Instant::now).elapsed(),
+            Role::Serving { .. } => state.longest_wait(),
+            Role::Replica { .. } | Role::Dead => Duration::ZERO,
+        };
+        let is_too_long = waited > MAJORITY_TIMEOUT && !self.is_advancing(driver, state);
+        if role != Role::Trying || is_too_long {
+            self.trying_since = None;
+        }
+        is_too_long
+    }
+
+    fn is_advancing(&self, driver: &Driver, state: &State) -> bool {
+        let backlog = state.asked.keys().map(|node| driver.outbox.backlog(*node)).max();
+        let grace = if state.core.is_mid_snapshot() { SNAPSHOT_GRACE } else { Duration::ZERO };
+        driver.waits_for_transfers.load(Ordering::Relaxed)
+            && self.advanced.elapsed() <= MAJORITY_TIMEOUT + grace.max(backlog.unwrap_or_default())
+    }
+}
+
+#[cfg(any(test, feature = "model"))]
+impl crate::log::Logs {
+    /// Makes owners step down on time even while a transfer advances. The simulation uses it to show what goes wrong then.
+    pub fn ignore_transfers(&self) {
+        self.driver.waits_for_transfers.store(false, Ordering::Relaxed);
+    }
 }

@@ -127,22 +127,6 @@ impl Driver {
         }
     }
 
-    /// Trims if all logs together hold too much.
-    pub(super) fn bound_held(self: &Arc<Self>) {
-        if !self.buckets.held.begins_to_trim() {
-            return;
-        }
-        let driver = self.clone();
-        spawn(async move {
-            let owned = driver.buckets.all().into_iter();
-            let owned = owned.filter(|it| matches!(it.now().role, Role::Serving { .. }));
-            if let Some(largest) = owned.max_by_key(|it| it.lock().held.bytes()) {
-                driver.step(&largest, Event::Trim);
-            }
-            driver.buckets.held.trimmed();
-        });
-    }
-
     /// Tells the other replicas of these buckets that this node can't write. Who doesn't hear it finds out.
     fn tell_failing(self: &Arc<Self>, buckets: &[WrittenBucket]) {
         let replicas = buckets.iter().flat_map(|it| it.bucket.lock().voters.replicas());

@@ -56,6 +56,11 @@ impl PeerHealth {
         self.failures().insert(node, Instant::now());
     }
 
+    /// Whether gossip takes another node for up.
+    pub(crate) fn is_up(&self, node: NodeId) -> bool {
+        self.peers.is_up(node)
+    }
+
     /// Whether another node seems to be there, by gossip and by what calls have shown.
     pub(crate) fn seems_up(&self, node: NodeId) -> bool {
         let is_shunned =

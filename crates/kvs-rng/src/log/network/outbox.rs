@@ -25,8 +25,10 @@ const CALLS_MAX: usize = 4;
 const WAITING_BYTES_MAX: usize = 64 << 20;
 /// How long a node may take to answer.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// What a long one takes more on a slow network.
+/// The extra time that a slow network gets for each MiB on its way to a node.
 const TIME_PER_MIB: Duration = Duration::from_secs(1);
+/// The longest [backlog](Outbox::backlog) that timeouts allow for.
+const BACKLOG_MAX: Duration = Duration::from_secs(10);
 /// Most messages of one request.
 const ITEMS_MAX: usize = 65_536;
 
@@ -45,6 +47,8 @@ struct Waiting {
     bytes: usize,
     /// Requests that are on their way.
     calls: usize,
+    /// Their size. They share one link, so each may have to wait for the others.
+    sending: usize,
     /// Answers that wait for one of the requests that are being served.
     answers: VecDeque<Item>,
     /// Requests of that node that are being served.
@@ -128,21 +132,34 @@ impl Outbox {
 
     /// Sends what goes into one request; `None` if nothing waits, and then that caller sends no more.
     pub(crate) async fn next(&self, to: NodeId) -> Option<Sent> {
-        let items = self.take(to)?;
+        let (items, timeout) = self.take(to)?;
+        let bytes: usize = items.iter().map(Item::size).sum();
+        let sent = self.send(to, items, timeout).await;
+        if let Some(peer) = self.lock().get_mut(&to) {
+            peer.sending = peer.sending.saturating_sub(bytes);
+        }
+        Some(sent)
+    }
+
+    /// How long a slow network may take to carry what is queued for a node or on its way there.
+    pub(crate) fn backlog(&self, to: NodeId) -> Duration {
+        let bytes = self.lock().get(&to).map_or(0, |peer| peer.bytes + peer.sending);
+        time_for(bytes).min(BACKLOG_MAX)
+    }
+
+    async fn send(&self, to: NodeId, items: Vec<Item>, timeout: Duration) -> Sent {
         let asked = items.iter().filter(|item| item.message.is_request());
         let asked = asked.map(|item| Bucket(item.bucket)).collect();
         let body = match format::encode(WHAT, &items) {
             Ok(body) if !self.is_closed() => body,
-            Ok(_) => return Some(Sent { asked, answers: None }),
+            Ok(_) => return Sent { asked, answers: None },
             Err(error) => {
                 tracing::error!(%to, %error, "messages of logs can't be encoded");
-                return Some(Sent { asked, answers: None });
+                return Sent { asked, answers: None };
             }
         };
         drop(items);
         self.calls.fetch_add(1, Ordering::Relaxed);
-        let timeout =
-            CALL_TIMEOUT + TIME_PER_MIB * u32::try_from(body.len() >> 20).unwrap_or(u32::MAX);
         let answers = self.peers.call(to, REQUEST, body, timeout).await.ok();
         let answers = answers.map(|answers| {
             format::decode(WHAT, &answers).unwrap_or_else(|error| {
@@ -150,11 +167,11 @@ impl Outbox {
                 Vec::new()
             })
         });
-        Some(Sent { asked, answers })
+        Sent { asked, answers }
     }
 
-    /// What goes into one request.
-    fn take(&self, to: NodeId) -> Option<Vec<Item>> {
+    /// What goes into one request, and that request's timeout.
+    fn take(&self, to: NodeId) -> Option<(Vec<Item>, Duration)> {
         let mut waiting = self.lock();
         let peer = waiting.get_mut(&to)?;
         let items = take(&mut peer.items);
@@ -162,8 +179,10 @@ impl Outbox {
             peer.calls -= 1;
             return None;
         }
-        peer.bytes = peer.bytes.saturating_sub(items.iter().map(Item::size).sum());
-        Some(items)
+        let bytes = items.iter().map(Item::size).sum();
+        peer.bytes = peer.bytes.saturating_sub(bytes);
+        peer.sending += bytes;
+        Some((items, CALL_TIMEOUT + time_for(peer.sending)))
     }
 
     /// A request of `from` is being served: answers to it wait for that.
@@ -184,6 +203,10 @@ impl Outbox {
         peer.serving = peer.serving.saturating_sub(1);
         if peer.serving == 0 { std::mem::take(&mut peer.answers) } else { VecDeque::new() }
     }
+}
+
+fn time_for(bytes: usize) -> Duration {
+    TIME_PER_MIB * u32::try_from(bytes >> 20).unwrap_or(u32::MAX)
 }
 
 /// As many items as one request holds.

@@ -23,6 +23,11 @@ impl Logs {
         self.driver.participation.freeze.begin_if(time, self.driver.is_empty()).await
     }
 
+    /// Whether commands are [held back](Self::hold_if_empty) at present.
+    pub(crate) fn is_held(&self) -> bool {
+        self.driver.participation.freeze.is_on()
+    }
+
     /// Lets commands go on.
     pub fn release(&self) {
         self.driver.participation.freeze.end();

@@ -1,12 +1,10 @@
-//! Bringing buckets up to date that this node may have lost something of.
+//! Brings this node's logs up to date without waiting for a command.
 //!
-//! A doubt ends by itself with the next use of a bucket: its owner sends what is missing. But a bucket
-//! may idle for long, and meanwhile other disks may be lost, one after another. So a node with doubts
-//! goes through its buckets. It asks the other replicas what they hold: if none of them, and this one,
-//! has anything, then there was nothing. Else it has one of them own the bucket, and confirm that: an
-//! owner sends to each replica what it lacks.
+//! An owner sends each replica what it lacks, but an idle bucket may have no owner. So a node goes through the logs that
+//! are [behind](super::lag) or [in doubt](super::doubts), and asks the other replicas what they hold. If nothing was ever
+//! committed, the log is up to date. Otherwise the node asks a replica to own the bucket and to contact all replicas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,11 +30,16 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(4);
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// How often that is tried.
 const SETTLE_TRIES: usize = 3;
-/// How often it is looked whether there are doubts.
+/// How often to check whether any log needs to catch up.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pauses between rounds: doubled up to the longest, and the shortest again once there was progress.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The longest pause while the node's readiness depends on the next round.
+const PAUSE_RETURNING: Duration = Duration::from_millis(400);
+/// After this many rounds without a message from a live owner, that owner has nothing to send. Older releases send
+/// nothing to a current replica while they hold a lease.
+const SILENT_ROUNDS: usize = 10;
 
 /// What others said of a bucket.
 #[derive(Default)]
@@ -51,8 +54,8 @@ impl Said {
 }
 
 impl Logs {
-    /// Brings up to date whatever is in doubt at this node, until the handle is dropped: a few buckets at a
-    /// time, and again after a pause those that can't be now. Costs nothing while nothing is in doubt.
+    /// Brings the logs that are behind or in doubt up to date, a few at a time, until the handle is dropped. It sends
+    /// nothing while all logs are current.
     pub fn catch_up(&self) -> Background {
         let driver = self.driver.clone();
         Background::run(async move { driver.catch_up().await })
@@ -73,40 +76,55 @@ impl Logs {
 
 impl Driver {
     async fn catch_up(self: Arc<Self>) {
-        let (mut pause, mut round, mut is_behind) = (PAUSE_MIN, 0, false);
+        let (mut pause, mut round, mut had_doubts) = (PAUSE_MIN, 0, false);
         loop {
-            let left = if self.participation.is_sound() { self.in_doubt() } else { None };
-            let Some(left) = left.filter(|_| !self.participation.is_closed()) else {
+            let left = if self.participation.is_over().is_none() { self.stale() } else { None };
+            let Some(left) = left else {
                 sleep(LOOK_INTERVAL).await;
                 continue;
             };
+            had_doubts = self.report_doubts(had_doubts).await;
             if left.is_empty() {
-                if let Err(error) = self.buckets.doubts.end().await {
-                    tracing::warn!(node = %self.id, %error, "that all logs are up to date could not be recorded");
-                }
-                if std::mem::take(&mut is_behind) {
-                    tracing::info!(node = %self.id, "all logs are up to date");
-                }
+                (pause, round) = (PAUSE_MIN, 0);
                 sleep(LOOK_INTERVAL).await;
                 continue;
             }
-            if !std::mem::replace(&mut is_behind, true) {
-                tracing::info!(
-                    node = %self.id, buckets = left.len(),
-                    "logs of entities may have lost something: bringing them up to date"
-                );
-            }
             self.catch_up_once(&left, round).await;
             round += 1;
-            let after = self.in_doubt().map_or(left.len(), |buckets| buckets.len());
+            let after = self.stale().map_or(left.len(), |buckets| buckets.len());
             if after < left.len() {
                 (pause, round) = (PAUSE_MIN, 0);
             } else {
                 tracing::debug!(node = %self.id, buckets = after, "no log has caught up in this round");
             }
             sleep(about(&self.env, pause)).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            let longest = if self.lag.is_returning() { PAUSE_RETURNING } else { PAUSE_MAX };
+            pause = (pause * 2).min(longest);
         }
+    }
+
+    /// Logs the start and the end of doubts, and records their end on disk. Returns whether any remain.
+    async fn report_doubts(&self, had_doubts: bool) -> bool {
+        let Some(buckets) = self.in_doubt().map(|buckets| buckets.len()) else { return had_doubts };
+        if buckets == 0 {
+            if let Err(error) = self.buckets.doubts.end().await {
+                tracing::warn!(node = %self.id, %error, "that all logs are up to date could not be recorded");
+            }
+            if had_doubts {
+                tracing::info!(node = %self.id, "all logs are up to date");
+            }
+        } else if !had_doubts {
+            tracing::info!(node = %self.id, buckets,
+                "logs of entities may have lost something: bringing them up to date");
+        }
+        buckets > 0
+    }
+
+    /// The buckets that are behind or in doubt; `None` while this node is no member of the ring it knows.
+    fn stale(&self) -> Option<Vec<Bucket>> {
+        let mut stale = BTreeSet::from_iter(self.in_doubt()?);
+        stale.extend(self.behind(&*self.layouts.current()?));
+        Some(stale.into_iter().collect())
     }
 
     /// The buckets of this node that are in doubt; `None` while it is no member of the ring it knows.
@@ -121,8 +139,8 @@ impl Driver {
         Some(ours.filter(|bucket| self.buckets.doubts.is_in_doubt(*bucket)).collect())
     }
 
-    /// One try. Who is to own a bucket is its owner if it has one, then the others in the order of
-    /// preference, then this node; the next one each round.
+    /// One round. It asks a bucket's owner if there is one, and otherwise the replicas in the order of preference, so
+    /// that nodes which start together choose alike. Each round without progress moves on to the next replica.
     async fn catch_up_once(self: &Arc<Self>, buckets: &[Bucket], round: usize) {
         let Some(layout) = self.layouts.current() else { return };
         let said = self.ask_all(buckets, &layout).await;
@@ -130,22 +148,29 @@ impl Driver {
         for id in buckets {
             let replicas = layout.replicas(*id);
             let Some(said) = said.get(id) else { continue };
+            // A replica in doubt counts only if all replicas take part.
+            let is_in_doubt = self.buckets.doubts.is_in_doubt(*id);
             let is_complete = said.answers.len() + 1 >= replicas.len();
-            // With fewer nobody can own it.
-            let is_enough = is_complete || said.answers.len() * 2 > replicas.len();
-            if !said.is_held() {
-                let had_nothing = is_complete && self.had_nothing(*id).await;
-                if had_nothing || !is_complete {
-                    continue;
-                }
-            } else if !is_enough {
+            let votes = said.answers.len() + usize::from(!is_in_doubt);
+            let is_enough =
+                is_complete || votes * 2 > replicas.len() && (said.is_held() || !is_in_doubt);
+            if !is_enough {
+                continue;
+            }
+            if !said.is_held() && self.is_unused(*id, is_in_doubt).await {
+                self.lag.note(*id, true);
                 continue;
             }
             let owners = said.answers.iter().filter(|(_, held)| **held == Held::Owned);
-            let others = replicas.iter().filter(|node| said.answers.contains_key(node));
-            let able: Vec<NodeId> =
-                owners.map(|(node, _)| *node).chain(others.copied()).chain([self.id]).collect();
-            if let Some(node) = able.get(round % able.len()) {
+            let mut able: Vec<NodeId> = owners.map(|(node, _)| *node).collect();
+            if !able.is_empty() && round >= SILENT_ROUNDS {
+                self.lag.assume_current(*id);
+            }
+            let is_able = |node: &&NodeId| {
+                said.answers.contains_key(node) || **node == self.id && !is_in_doubt
+            };
+            able.extend(replicas.iter().filter(is_able).chain(is_in_doubt.then_some(&self.id)));
+            if let Some(node) = able.get(round % able.len().max(1)) {
                 settling.entry(*node).or_default().push(*id);
             }
         }
@@ -169,6 +194,14 @@ impl Driver {
             }
         }
         said
+    }
+
+    /// Whether this node holds nothing of a log of which the others hold nothing either.
+    async fn is_unused(self: &Arc<Self>, id: Bucket, is_in_doubt: bool) -> bool {
+        match is_in_doubt {
+            true => self.had_nothing(id).await,
+            false => self.held_of(id).await.is_ok_and(|held| held == Held::Nothing),
+        }
     }
 
     /// All other replicas hold nothing of a bucket's log. If this one neither does, its doubt ends.
@@ -227,6 +260,8 @@ impl Driver {
             if self.own(&mut bucket, b"", until).await.is_err() {
                 return;
             }
+            // With a lease the confirmation sends nothing, and a returning replica waits for a message.
+            bucket.lock().core.announce();
             let confirmed = timeout_at(until, self.confirm(&bucket)).await;
             if matches!(confirmed, Ok(Ok(Ok(_))) | Err(_)) {
                 return;

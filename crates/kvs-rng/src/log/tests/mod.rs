@@ -17,8 +17,10 @@ mod moments;
 mod moving;
 mod names;
 mod part;
+mod returning;
 mod sessions;
 mod slow;
+mod trimming;
 mod unserved;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +57,10 @@ struct World {
     down: Mutex<BTreeSet<NodeId>>,
     /// Those that everything takes long at.
     slow: Mutex<BTreeSet<NodeId>>,
+    /// What a call to a slow node takes on top of the usual 100 ms.
+    extra_delay: Mutex<Duration>,
+    /// The limits of nodes that start from now on.
+    limits: Mutex<core::Limits>,
     /// Those whose data folder is not what they left.
     unsound: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<u64>,
@@ -92,6 +98,10 @@ impl Peers for Router {
             slow.contains(&to) || slow.contains(&self.me)
         };
         sleep(Duration::from_millis(if is_slow || hit() { 100 } else { 1 })).await;
+        if is_slow {
+            let extra = *self.world.extra_delay.lock().unwrap();
+            sleep(extra).await;
+        }
         if is_cut() || hit() {
             sleep(deadline).await;
             return Err(lost());
@@ -198,6 +208,17 @@ impl Cluster {
         Arc::new(cluster)
     }
 
+    /// Three nodes whose logs hold `held_bytes` each for a lagging replica.
+    async fn holding(held_bytes: usize) -> Arc<Self> {
+        let cluster = Self::new(3, "3,2,2").await;
+        cluster.world.limits.lock().unwrap().held_bytes = held_bytes;
+        for n in 0..3 {
+            cluster.kill(n, true);
+            cluster.start(n, false).await;
+        }
+        cluster
+    }
+
     /// Starts a node on its store.
     async fn start(&self, n: usize, may_have_lost: bool) {
         let incarnation = {
@@ -212,7 +233,8 @@ impl Cluster {
         let world = self.world.clone();
         let is_sound = Box::new(move || !world.unsound.lock().unwrap().contains(&node));
         let start = Start { node, incarnation, may_have_lost, is_sound, read_lease };
-        let logs = Logs::open(&self.stores[n], start, router.clone(), router, self.env.clone());
+        let (limits, env) = (*self.world.limits.lock().unwrap(), self.env.clone());
+        let logs = Logs::open_with(&self.stores[n], start, limits, router.clone(), router, env);
         let logs = logs.await.unwrap();
         self.world.nodes.lock().unwrap().insert(node, logs);
         self.world.down.lock().unwrap().remove(&node);
@@ -282,7 +304,7 @@ impl Cluster {
     async fn add(&self, n: usize, name: &str) -> u64 {
         let options = CallOptions::default().command(CommandId::new(&self.env));
         let until = Instant::now() + PATIENCE;
-        let mut place = n;
+        let (mut place, mut is_named) = (n, false);
         loop {
             assert!(Instant::now() < until, "{name} can't be added to");
             let Some(logs) = self.logs(place) else {
@@ -291,6 +313,8 @@ impl Cluster {
                 continue;
             };
             match logs.owners().owner(name.as_bytes()) {
+                // Like the router, ask the node that a refusal has named.
+                _ if std::mem::take(&mut is_named) => {}
                 Owner::Here => {}
                 Owner::At(owner) => place = self.place(owner),
                 Owner::Nobody { .. } => sleep(Duration::from_millis(50)).await,
@@ -304,7 +328,7 @@ impl Cluster {
                 Err(error) => {
                     assert!(error.is_retryable(), "{error}");
                     if let DbaError::NotOwner { owner: Some(owner), .. } = &error {
-                        place = self.place(owner.parse().unwrap());
+                        (place, is_named) = (self.place(owner.parse().unwrap()), true);
                     }
                     sleep(Duration::from_millis(20)).await;
                 }

@@ -1,0 +1,54 @@
+//! How far replicas lag, and whether they are catching up.
+
+use super::peer::Peer;
+use super::{Core, Role};
+use crate::log::entry::{Epoch, Payload};
+
+impl<P: Payload> Core<P> {
+    /// A number that changes whenever this node gets closer to a majority: a candidate fetches entries, or a voter
+    /// acknowledges a snapshot page or entries that it had missed.
+    ///
+    /// Uncommitted commands don't count, or one live replica out of four would keep a minority's owner in place.
+    pub(crate) fn transfer_mark(&self) -> u64 {
+        match &self.role {
+            Role::Replica => 0,
+            Role::Candidate(candidate) => candidate.fetched(),
+            Role::Owner(owner) => {
+                let missed = self.log.commit.max(owner.first());
+                let mark = |peer: &Peer| peer.matched.min(missed).wrapping_add(peer.pages());
+                self.voting_peers().map(mark).fold(0, u64::wrapping_add)
+            }
+        }
+    }
+
+    /// Whether a voter holds part of a snapshot, which a new epoch would have to send again.
+    pub(crate) fn is_mid_snapshot(&self) -> bool {
+        self.voting_peers().any(|peer| peer.pages() > 0)
+    }
+
+    /// Whether this node owns the log, and a voter doesn't answer or needs a snapshot.
+    pub(crate) fn has_lagging_voter(&self) -> bool {
+        self.voting_peers().any(|peer| peer.is_silent || peer.snapshot.is_some())
+    }
+
+    /// Whether this replica has everything that the owner of `epoch` has committed, which is up to `commit`.
+    pub(crate) fn has_reached(&self, epoch: Epoch, commit: u64) -> bool {
+        self.log.tail().epoch >= epoch && self.log.commit >= commit
+    }
+
+    /// Makes the next tick send the commit index and the floor to every replica.
+    pub(crate) fn announce(&mut self) {
+        if let Role::Owner(owner) = &mut self.role {
+            owner.peers.values_mut().for_each(|peer| peer.told = 0);
+        }
+    }
+
+    fn voting_peers(&self) -> impl Iterator<Item = &Peer> {
+        let peers = match &self.role {
+            Role::Owner(owner) => Some(&owner.peers),
+            Role::Replica | Role::Candidate(_) => None,
+        };
+        let voting = peers.into_iter().flatten().filter(|(node, _)| self.voters.votes(**node));
+        voting.map(|(_, peer)| peer)
+    }
+}

@@ -1,0 +1,93 @@
+//! Keeps the logs of a node small.
+//!
+//! A busy log trims itself in batches, within its own [limits](crate::log::core::Limits). Two more rules bound the sum:
+//!
+//! - The owner of a log that has gone quiet trims what all replicas hold, and tells them to do the same.
+//! - A sweep holds all logs to the node's [budget](crate::log::HELD_BYTES_MAX). It first drops what no replica needs,
+//!   then what only absent replicas need, and only then what a live but slow replica needs.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use kvs_core::env::spawn;
+
+use super::{Driver, ticker};
+use crate::log::Logs;
+use crate::log::bucket::{BucketLog, State};
+use crate::log::core::Keep;
+
+impl State {
+    /// Whether this node owns the log and has entries to trim, or a floor to announce.
+    pub(super) fn wants_trim(&self) -> bool {
+        self.core.has_spare_entries() || self.has_new_floor()
+    }
+
+    fn has_new_floor(&self) -> bool {
+        self.core.log().floor.seq > self.announced_floor
+            && self.core.serving().is_some()
+            && !self.core.is_alone()
+    }
+}
+
+impl Driver {
+    /// Trims a quiet log. The next tick carries the new floor to the other replicas.
+    pub(super) fn trim_quiet(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State) {
+        self.trim(bucket, state, Keep::All);
+        if state.has_new_floor() {
+            state.announced_floor = state.core.log().floor.seq;
+            state.core.announce();
+        }
+    }
+
+    /// Starts a sweep if one is due.
+    pub(super) fn sweep_if_due(self: &Arc<Self>) {
+        if !self.buckets.held.begin_sweep() {
+            return;
+        }
+        let driver = self.clone();
+        spawn(async move {
+            driver.batch(|| driver.sweep());
+            driver.buckets.held.swept();
+            driver.sweep_if_due();
+        });
+    }
+
+    /// Trims the largest logs first, so that as few buckets as possible need a snapshot.
+    fn sweep(self: &Arc<Self>) {
+        let held = &self.buckets.held;
+        let mut logs = self.buckets.all();
+        for log in &logs {
+            self.trim(log, &mut log.lock(), Keep::All);
+        }
+        if !held.is_tight() {
+            return;
+        }
+        logs.sort_by_cached_key(|log| Reverse(log.lock().held.bytes()));
+        for log in logs.iter().take_while(|_| held.is_tight()) {
+            self.trim(log, &mut log.lock(), Keep::Responsive);
+        }
+        for log in logs.iter().take_while(|_| held.is_exceeded()) {
+            self.trim(log, &mut log.lock(), Keep::Nobody);
+        }
+    }
+
+    fn trim(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State, keep: Keep) {
+        if bucket.is_dead() {
+            return;
+        }
+        let mut actions = Vec::new();
+        state.core.trim_for(keep, &mut actions);
+        bucket.stepped(state);
+        for action in actions {
+            self.carry_out(bucket, state, action, &mut Vec::new());
+        }
+        ticker::start(self, bucket, state);
+    }
+}
+
+impl Logs {
+    /// The size of the entries that this node's logs hold, in bytes. See [`HELD_BYTES_MAX`](crate::log::HELD_BYTES_MAX).
+    pub fn held_bytes(&self) -> usize {
+        self.driver.buckets.held.bytes()
+    }
+}

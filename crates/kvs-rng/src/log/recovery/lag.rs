@@ -1,0 +1,86 @@
+//! Which of this node's logs may be behind.
+//!
+//! A node that starts can't tell what it has missed, so every log counts as behind. A log is current once its owner's
+//! last message left nothing committed missing here, or this node owns it, or a majority says that it is empty.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::hash::Bucket;
+use crate::layout::Layout;
+use crate::log::Logs;
+use crate::log::driver::Driver;
+
+/// What this node knows about the lag of its logs.
+pub(crate) struct Lag {
+    /// Whether each log is current. A log without an entry hasn't been checked since the start.
+    current: Mutex<BTreeMap<Bucket, bool>>,
+    /// The node has restarted, and has not been fully caught up since.
+    is_returning: AtomicBool,
+}
+
+impl Lag {
+    pub(crate) fn new(is_returning: bool) -> Self {
+        Self { current: Mutex::default(), is_returning: AtomicBool::new(is_returning) }
+    }
+
+    fn current(&self) -> MutexGuard<'_, BTreeMap<Bucket, bool>> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note(&self, bucket: Bucket, is_current: bool) {
+        self.current().insert(bucket, is_current);
+    }
+
+    /// Counts a log as current unless it is known to be behind.
+    pub(super) fn assume_current(&self, bucket: Bucket) {
+        self.current().entry(bucket).or_insert(true);
+    }
+
+    pub(super) fn is_returning(&self) -> bool {
+        self.is_returning.load(Ordering::Relaxed)
+    }
+}
+
+impl Driver {
+    /// The buckets whose logs may be behind here. The first empty result ends the node's return.
+    pub(super) fn behind(&self, layout: &Layout) -> Vec<Bucket> {
+        let is_shared = |bucket: &Bucket| {
+            let replicas = layout.replicas(*bucket);
+            replicas.len() > 1 && replicas.contains(&self.id)
+        };
+        let mut behind: Vec<Bucket> = layout.buckets().filter(is_shared).collect();
+        let current = self.lag.current();
+        behind.retain(|bucket| current.get(bucket) != Some(&true));
+        if behind.is_empty() {
+            self.lag.is_returning.store(false, Ordering::Relaxed);
+        }
+        behind
+    }
+}
+
+impl Logs {
+    /// How many logs this node still has to [catch up](Self::catch_up) on after its restart. Once it has caught up, this
+    /// stays 0. Logs without a live majority don't count, since they have no owner to catch up from.
+    pub fn buckets_catching_up(&self) -> usize {
+        let driver = &self.driver;
+        let layout = driver.layouts.current().filter(|_| driver.lag.is_returning());
+        let Some(layout) = layout else { return 0 };
+        let has_majority = |bucket: &Bucket| {
+            let replicas = layout.replicas(*bucket);
+            let is_up = |node: &&_| **node == driver.id || driver.peers.is_up(**node);
+            replicas.iter().filter(is_up).count() * 2 > replicas.len()
+        };
+        driver.behind(&layout).into_iter().filter(has_majority).count()
+    }
+
+    /// How many logs are out of sync as far as this node knows: it may be behind on them, or it owns them and another
+    /// replica is behind.
+    pub fn buckets_out_of_sync(&self) -> usize {
+        let driver = &self.driver;
+        let behind = driver.layouts.current().map_or(0, |layout| driver.behind(&layout).len());
+        let open = driver.buckets.all();
+        behind + open.iter().filter(|log| log.lock().core.has_lagging_voter()).count()
+    }
+}
