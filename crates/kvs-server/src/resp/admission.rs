@@ -26,7 +26,7 @@ use super::request::Request;
 use super::server::Server;
 
 /// Bytes of replies that are being assembled, for all connections.
-const READ_BYTES: usize = 128 << 20;
+const READ_BYTES: usize = 256 << 20;
 /// Bytes of writes that are being executed, for all connections. This is half of what may wait for one peer, so replication
 /// keeps up.
 const WRITE_BYTES: usize = 32 << 20;

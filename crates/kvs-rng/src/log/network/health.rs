@@ -27,7 +27,7 @@ pub(crate) struct PeerHealth {
     pub(super) layouts: Arc<dyn Layouts>,
     /// When the last call of a node failed, if none was answered since.
     failed: Mutex<BTreeMap<NodeId, Instant>>,
-    pub(super) pace: Pace,
+    pub(crate) pace: Pace,
 }
 
 impl PeerHealth {
@@ -77,7 +77,8 @@ impl PeerHealth {
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
         let answer = self.call_within(to, method, body, deadline).await;
-        if answer.is_err() {
+        // A loaded node may miss a deadline.
+        if answer.is_err() && !self.pace.is_loaded(to) {
             self.failed(to);
         }
         answer
@@ -93,8 +94,11 @@ impl PeerHealth {
     ) -> Result<Vec<u8>, PeerError> {
         let began = Instant::now();
         let answer = self.peers.call(to, method, body, deadline).await;
-        match answer {
-            Ok(_) => self.answered(to),
+        match &answer {
+            Ok(answer) => {
+                self.answered(to);
+                self.pace.note_work(to, answer.len());
+            }
             Err(_) if began.elapsed() < deadline => self.failed(to),
             Err(_) => {}
         }

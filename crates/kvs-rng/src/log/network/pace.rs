@@ -1,11 +1,12 @@
-//! Owners that are there and answer late, as on a machine that does too much else.
+//! Detects owners that are up but slow, as on a machine that is busy with something else.
 //!
-//! Each command of theirs would wait for them. So if one takes long over a command, it is asked something that
-//! takes no time, and another node is at the same moment: if both are late, it is this node that is slow, or its
-//! network. Who alone was late a few times loses its buckets, as they are used. They stay where they are then: it
-//! gets none back for answering in time again, and so nothing moves to and fro.
+//! When a command takes long at its owner, this node probes the owner and one other node at the same time. If both answer
+//! late, the cause is this node or its network. A node that is repeatedly the only late one loses each bucket on its next
+//! use. Buckets don't move back when it recovers, so ownership doesn't flap.
 //!
-//! Late is what takes several times as long as that node takes at best, for some are far away.
+//! An answer is late if it takes several times as long as that node's fastest one, since some nodes are far away. A node
+//! that is doing a lot of the ring's work is loaded, not slow: its probes wait behind that work, and moving its buckets would
+//! only add to the load.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -33,6 +34,11 @@ const LATE_WITHIN: Duration = Duration::from_secs(10);
 const SLOW: Duration = Duration::from_secs(30);
 /// How often a node is asked at most.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
+/// A node is loaded if it exchanges this much work with this node within [`LOAD_WINDOW`]. Each request and each KiB counts as one.
+const LOADED_WORK: usize = 1_000;
+const LOAD_WINDOW: Duration = Duration::from_secs(1);
+/// How long it then counts as loaded.
+const LOADED_FOR: Duration = Duration::from_secs(2);
 
 /// How quickly other nodes answer.
 pub(crate) struct Pace {
@@ -48,6 +54,9 @@ struct Seen {
     late: Option<(u32, Instant)>,
     slow: Option<Instant>,
     asked: Option<Instant>,
+    /// The work in the current window, and when the window began.
+    work: Option<(usize, Instant)>,
+    loaded: Option<Instant>,
 }
 
 impl Seen {
@@ -73,6 +82,25 @@ impl Pace {
                 seen.quickest = Some((time, Instant::now()));
             }
         });
+    }
+
+    /// Records that `node` has sent a request or an answer of `bytes`.
+    pub(crate) fn note_work(&self, node: NodeId, bytes: usize) {
+        let now = Instant::now();
+        self.of(node, |seen| {
+            let window = seen.work.filter(|(_, since)| now - *since < LOAD_WINDOW);
+            let (before, since) = window.unwrap_or((0, now));
+            let work = before + 1 + (bytes >> 10);
+            seen.work = Some((work, since));
+            if work >= LOADED_WORK {
+                seen.loaded = Some(now);
+            }
+        });
+    }
+
+    /// Whether the recent work of `node` explains late answers.
+    pub(super) fn is_loaded(&self, node: NodeId) -> bool {
+        self.of(node, |seen| seen.loaded.is_some_and(|at| at.elapsed() < LOADED_FOR))
     }
 
     /// After which time an answer is late.
@@ -138,7 +166,9 @@ impl PeerHealth {
         let Some(other) = others.find(|it| self.seems_up(**it) && !self.is_slow(**it)) else {
             return;
         };
-        if let (true, false) = join(self.is_late(node), self.is_late(*other)).await {
+        if let (true, false) = join(self.is_late(node), self.is_late(*other)).await
+            && !self.pace.is_loaded(node)
+        {
             self.pace.was_late(node);
         }
     }

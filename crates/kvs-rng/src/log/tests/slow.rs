@@ -46,13 +46,46 @@ async fn add(cluster: &Cluster, n: usize, name: &str) -> Duration {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_slow_owner_loses_its_buckets_once() {
+async fn cluster_of_adders() -> Cluster {
     let cluster = Cluster::new(3, "3,2,2").await;
     for n in 0..3 {
         let logs = cluster.logs(n).unwrap();
         logs.owners().on_call(ADD, Arc::new(Adder(logs.clone())));
     }
+    cluster
+}
+
+/// Answers every call with a MiB.
+struct Download;
+
+#[async_trait]
+impl RegionHandler for Download {
+    async fn call(&self, _: NodeId, _: Vec<u8>) -> Vec<u8> {
+        vec![0; 1 << 20]
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_that_is_late_because_of_its_load_keeps_its_buckets() {
+    let cluster = cluster_of_adders().await;
+    let replicas = cluster.replicas("a");
+    let (owner, client) = (cluster.ids[replicas[0]], cluster.logs(replicas[1]).unwrap().owners());
+    cluster.logs(replicas[0]).unwrap().owners().on_call("download", Arc::new(Download));
+    for n in 0..6 {
+        add(&cluster, n % 3, "a").await;
+    }
+
+    cluster.world.slow.lock().unwrap().insert(owner);
+    for _ in 0..20 {
+        client.call(owner, "download", Vec::new(), PATIENCE).await.unwrap();
+        add(&cluster, replicas[1], "a").await;
+    }
+    assert_eq!(client.owner(b"a"), Owner::At(owner));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_owner_loses_its_buckets_once() {
+    let cluster = cluster_of_adders().await;
     let replicas = cluster.replicas("a");
     let owner = || {
         let logs = cluster.logs(1).unwrap();
