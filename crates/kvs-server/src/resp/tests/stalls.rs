@@ -78,8 +78,8 @@ async fn an_overloaded_node_sheds_large_commands_and_serves_small_ones() {
     let stream = &mut BufReader::new(connect_to(&server).0);
     assert_eq!(reply(stream, "GET k\r\n").await, "$-1\r\n");
 
-    let budgets = [&server.budgets.reads, &server.budgets.writes];
-    let taken = budgets.map(|it| it.try_acquire_many(it.available_permits() as u32).unwrap());
+    let (reads, writes) = (&server.budgets.reads, &server.budgets.writes);
+    let taken = (reads.reserve(usize::MAX).await, writes.reserve(usize::MAX).await);
     assert!(reply(stream, &set(100_000)).await.starts_with(SHED));
     assert!(reply(stream, "MGET a b\r\n").await.starts_with(SHED));
     assert_eq!(reply(stream, "GET k\r\n").await, "$-1\r\n", "the write was not applied");

@@ -2,12 +2,14 @@
 //!
 //! A command holds several copies of its data while it runs, on this node and on the owners of its keys. If all commands
 //! started at once, an overloaded ring would run out of memory and finish none of them before its deadline. So a command first
-//! reserves bytes from a node-wide budget. It waits in line for at most [`WAIT_MAX`], and is then refused without having run.
+//! reserves bytes from a node-wide budget. It waits in line for a few seconds at most, and is then refused without having run.
 //!
 //! - A write reserves the size of its request.
 //! - A read reserves the expected size of its reply. That size is unknown until the read has run, so it is predicted
 //!   from the connection's recent replies. The first read with each command reserves the largest possible reply. Reads that
 //!   are expected to be small reserve nothing and never wait.
+
+mod budget;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +18,6 @@ use std::time::Duration;
 
 use kvs::cluster::Node;
 use kvs::limits::VALUE_BYTES_MAX;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::client::Client;
@@ -24,18 +25,19 @@ use super::commands::{Answering, Command};
 use super::memory::OWN_BYTES;
 use super::request::Request;
 use super::server::Server;
+use budget::Budget;
 
 /// Bytes of replies that are being assembled, for all connections.
 const READ_BYTES: usize = 256 << 20;
 /// Bytes of writes that are being executed, for all connections. This is half of what may wait for one peer, so replication
 /// keeps up.
 const WRITE_BYTES: usize = 32 << 20;
+/// On a slow or busy ring, that budget is halved up to this many times, so that writes commit before their owners give up.
+const WRITE_HALVINGS_MAX: u32 = 4;
 /// A smaller write counts as this size, which limits the writes in flight to 8,192.
 const WRITE_BYTES_MIN: usize = 4 << 10;
 /// The largest reply to a read of several keys.
 const REPLY_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;
-/// How long a command waits for its reservation.
-const WAIT_MAX: Duration = Duration::from_secs(4);
 /// How long the first read of one key keeps its reservation. Most likely a slower read is waiting for a failed node, and it
 /// must not block the reads of other keys.
 const GUESS_LEASE: Duration = Duration::from_millis(500);
@@ -43,16 +45,19 @@ const GUESS_LEASE: Duration = Duration::from_millis(500);
 const OVERLOADED: &[u8] = b"-UNAVAILABLE not applied: this node is overloaded; retry later, with fewer or smaller requests \
     at a time\r\n";
 
-/// The budgets of a node, with a permit for each byte.
+/// The budgets of a node.
 #[derive(Debug)]
 pub(crate) struct Budgets {
-    pub(super) reads: Semaphore,
-    pub(super) writes: Semaphore,
+    pub(super) reads: Budget,
+    pub(super) writes: Budget,
 }
 
 impl Default for Budgets {
     fn default() -> Self {
-        Self { reads: Semaphore::new(READ_BYTES), writes: Semaphore::new(WRITE_BYTES) }
+        Self {
+            reads: Budget::new(READ_BYTES, 0),
+            writes: Budget::new(WRITE_BYTES, WRITE_HALVINGS_MAX),
+        }
     }
 }
 
@@ -78,8 +83,7 @@ impl Cost {
         let server = server.clone();
         Box::pin(async move {
             let budget = if is_write { &server.budgets.writes } else { &server.budgets.reads };
-            let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
-            let Ok(Ok(reservation)) = timeout(WAIT_MAX, budget.acquire_many(permits)).await else {
+            let Some(reservation) = budget.reserve(bytes).await else {
                 server.counters.errors.fetch_add(1, Ordering::Relaxed);
                 metrics::counter!("kvs_redis_errors_total").increment(1);
                 metrics::counter!("kvs_redis_commands_shed_total").increment(1);
@@ -133,7 +137,7 @@ impl Admission {
         self.pending.push_back(None);
         // Small writes can only overload a node that has to replicate or forward them.
         let written = written.filter(|bytes| self.has_peers || *bytes >= WRITE_BYTES_MIN);
-        written.map_or(Cost::Free, |bytes| Cost::Write(bytes.clamp(WRITE_BYTES_MIN, WRITE_BYTES)))
+        written.map_or(Cost::Free, |bytes| Cost::Write(bytes.max(WRITE_BYTES_MIN)))
     }
 
     fn begin_read(&mut self, command: &'static Command, request: &Request) -> Cost {
