@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kvs_core::codec::ordered;
 use kvs_core::entity::header;
-use kvs_core::limits::at_most;
+use kvs_core::limits::{LimitError, at_most};
 use kvs_core::{Batch, DbaError, Op, Result, Scan, Value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,21 +25,23 @@ struct Change {
     after: f64,
 }
 
-/// Adds to a score; `None` if rounding loses `delta` entirely, or alters a sum of 64-bit integers.
-fn sum(score: f64, delta: f64) -> Option<f64> {
+/// Adds to a score, unless rounding would lose `delta` entirely or alter a sum of 64-bit integers.
+fn sum(score: f64, delta: f64) -> Result<f64, LimitError> {
     let sum = score + delta;
     let integer = |number: f64| {
         (number.fract() == 0.0 && number.abs() <= i64::MAX as f64).then_some(number as i128)
     };
-    let is_lost = delta != 0.0 && sum == score;
-    let is_miscounted =
-        integer(score).zip(integer(delta)).is_some_and(|(a, b)| a + b != sum as i128);
-    (!is_lost && !is_miscounted).then_some(sum)
-}
-
-/// A member's ordered bytes for an error message, without the terminator of a string.
-fn shown(member: &[u8]) -> String {
-    member.strip_suffix(&[0x00, 0x01]).unwrap_or(member).escape_ascii().to_string()
+    let exact = integer(score).zip(integer(delta)).map(|(score, delta)| score + delta);
+    let last_digit = match exact {
+        Some(exact) if exact != sum as i128 => 0.0,
+        _ if delta != 0.0 && sum == score => delta.abs().log10().floor(),
+        _ => return Ok(sum),
+    };
+    Err(LimitError {
+        what: "the number of digits that the new score needs",
+        found: (sum.abs().log10().floor() - last_digit) as usize + 1,
+        limit: f64::DIGITS as usize,
+    })
 }
 
 impl<M> Leaderboard<M>
@@ -53,7 +55,7 @@ where
     /// # Errors
     /// [`NotFinite`](LeaderboardError::NotFinite) if the score is infinite or no number.
     pub async fn set(&self, member: &M, score: f64) -> Result<Option<f64>, LeaderboardError> {
-        Ok(self.change(member, |_, _| Ok(score)).await?.before)
+        Ok(self.change(member, |_| Ok(score)).await?.before)
     }
 
     /// Adds to the score of a member, 0 if it has none, and gives the sum. Costs what
@@ -64,18 +66,10 @@ where
     ///
     /// # Errors
     /// [`NotFinite`](LeaderboardError::NotFinite) if the sum is infinite or no number.
-    /// [`Inexact`](LeaderboardError::Inexact) if rounding would leave the score unchanged, or alter a sum of 64-bit
+    /// [`Limit`](DbaError::Limit) if rounding would leave the score unchanged, or alter a sum of 64-bit
     /// integers. Other sums are rounded as usual for `f64`.
     pub async fn add(&self, member: &M, delta: f64) -> Result<f64, LeaderboardError> {
-        let change = self.change(member, |member, before| {
-            let score = before.unwrap_or_default();
-            sum(score, delta).ok_or_else(|| LeaderboardError::Inexact {
-                name: self.rows.name().escape_ascii().to_string(),
-                member: shown(member),
-                score,
-                delta,
-            })
-        });
+        let change = self.change(member, |before| Ok(sum(before.unwrap_or_default(), delta)?));
         Ok(change.await?.after)
     }
 
@@ -179,13 +173,13 @@ where
     async fn change(
         &self,
         member: &M,
-        change: impl FnOnce(&[u8], Option<f64>) -> Result<f64, LeaderboardError>,
+        change: impl FnOnce(Option<f64>) -> Result<f64>,
     ) -> Result<Change, LeaderboardError> {
         let member = checked(ordered::to_key(member)?)?;
         let _turn = self.rows.turn().await?;
         let stored = self.state().await?;
         let before = self.score_in(stored.as_ref(), &member).await?;
-        let after = self.finite(&member, change(&member, before)?)?;
+        let after = self.finite(&member, change(before)?)?;
         let change = Change { before, after };
         if before != Some(after) {
             let mut draft = self.draft(stored).await?;
@@ -201,9 +195,11 @@ where
             // Adding 0 makes 0 of -0.
             return Ok(score + 0.0);
         }
+        // The terminator of a string means nothing to a reader.
+        let shown = member.strip_suffix(&[0x00, 0x01]).unwrap_or(member);
         Err(LeaderboardError::NotFinite {
             name: self.rows.name().escape_ascii().to_string(),
-            member: shown(member),
+            member: shown.escape_ascii().to_string(),
             score,
         })
     }

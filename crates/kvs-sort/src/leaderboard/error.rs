@@ -18,22 +18,6 @@ pub enum LeaderboardError {
         score: f64,
     },
 
-    /// Rounding would lose the addition, or miscount whole numbers. Not applied; final.
-    #[error(
-        "leaderboard {name:?}: the score of {member:?}, {score} + {delta}, would be rounded to {}; a score holds \
-         15 digits, so scale the scores down; nothing was changed", score + delta
-    )]
-    Inexact {
-        /// The leaderboard.
-        name: String,
-        /// The member, as in [`NotFinite`](Self::NotFinite).
-        member: String,
-        /// The member's score.
-        score: f64,
-        /// What was to be added.
-        delta: f64,
-    },
-
     /// The store failed.
     #[error(transparent)]
     Dba(#[from] DbaError),
@@ -43,7 +27,7 @@ impl LeaderboardError {
     /// Whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
-            Self::NotFinite { .. } | Self::Inexact { .. } => Outcome::NotApplied,
+            Self::NotFinite { .. } => Outcome::NotApplied,
             Self::Dba(error) => error.outcome(),
         }
     }
@@ -56,7 +40,7 @@ impl LeaderboardError {
     /// Whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::NotFinite { .. } | Self::Inexact { .. } => false,
+            Self::NotFinite { .. } => false,
             Self::Dba(error) => error.is_retryable(),
         }
     }

@@ -77,7 +77,9 @@ async fn apply(board: &Leaderboard<String>, model: &mut Model, change: Change) {
                     model.insert(member, sum);
                 }
                 Err(LeaderboardError::NotFinite { score, .. }) => assert_eq!(score, sum),
-                Err(LeaderboardError::Inexact { score, .. }) => {
+                Err(LeaderboardError::Dba(kvs_core::DbaError::Limit(limit))) => {
+                    assert!(limit.found > limit.limit, "{limit}");
+                    let score = model.get(&member).copied().unwrap_or_default();
                     assert!(score == sum || sum.abs() >= 2_f64.powi(53), "{score} + {delta}");
                 }
                 Err(error) => panic!("{error}"),
@@ -177,7 +179,10 @@ fn additions_are_not_lost_to_rounding() {
         {
             board.set(&member, score).await.unwrap();
             let error = board.add(&member, delta).await.unwrap_err();
-            assert!(matches!(error, LeaderboardError::Inexact { .. }), "{error}");
+            assert!(
+                matches!(error, LeaderboardError::Dba(kvs_core::DbaError::Limit(_))),
+                "{error}"
+            );
             assert_eq!(board.score(&member).await.unwrap(), Some(score));
         }
         for (score, delta) in

@@ -139,6 +139,8 @@ async fn with_the_second_password_a_client_may_read() {
     for request in ["SET k v", "FEED.ADD f v", "FLUSHALL", "RING.COMPACT", "ENTITY.EXEC f x"] {
         raw.says(format!("{request}\r\n"), refused).await;
     }
+    // A lease would block writers.
+    raw.says(b"ENTITY.EXEC f \"\\x01\\x12\\x00\\x00\\x00\\x00\\x00\"\r\n", refused).await;
     raw.says("AUTH all\r\nSET k v\r\nAUTH some\r\nGET k\r\n", "+OK\r\n+OK\r\n+OK\r\n$1\r\nv\r\n")
         .await;
 }

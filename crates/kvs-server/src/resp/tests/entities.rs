@@ -469,5 +469,5 @@ async fn an_addition_that_a_score_would_lose_is_refused() {
     let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
     let redis = &mut connect(&listening).await;
     answer::<String>(redis, "LEADERBOARD.ADD cup ann 9007199254740992").await;
-    refused(redis, &["LEADERBOARD.ADD cup ann 1"], "would be rounded to 9007199254740992").await;
+    refused(redis, &["LEADERBOARD.ADD cup ann 1"], "new score needs is 16, the limit is 15").await;
 }

@@ -90,3 +90,23 @@ async fn the_closure_runs_again_after_a_conflict_only() {
     });
     spawned.await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn below_feature_level_2_conflicts_are_retried() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    config.node.level = kvs::cluster::Level::BASE;
+    let (_listening, kvs) = connect(Kvs::cluster(config).await.unwrap()).await;
+    let step = kvs.transaction(["count"]).await.unwrap();
+    kvs.increment("count", 1).await.unwrap();
+    assert!(step.commit().await.unwrap_err().is_conflict());
+
+    let increment = || {
+        kvs.transact(
+            ["count"],
+            |step| async move { step.register::<i64>("count").increment(1).await },
+        )
+    };
+    let counts = try_join_all((0..8).map(|_| increment())).await.unwrap();
+    assert_eq!(BTreeSet::from_iter(counts), (2..=9).collect());
+}
