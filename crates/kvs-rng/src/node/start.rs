@@ -71,6 +71,11 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     if store.has_lost_writes() && held.as_ref().is_some_and(is_only_copy) {
         return Err(NodeError::LostAlone);
     }
+    if store.has_gap() {
+        tracing::error!("writes are missing from the middle of the log; all entities are fetched again from other replicas");
+        Logs::discard_entries(store).await?;
+        Replica::rebuild_digests(store).await?;
+    }
     let replica =
         Replica::open(store, id, clock, config.boot_id.clone(), store.is_durable()).await?;
 

@@ -1,8 +1,11 @@
 //! Finding out whether the digests of a bucket are still those of its rows.
 
-use kvs_core::Order;
+use std::ops::Bound::{Excluded, Included};
+
 use kvs_core::engine::WriteSet;
 use kvs_core::env::uncancelled;
+use kvs_core::store::StoredRows;
+use kvs_core::{DbaError, Order, RowKind, Store};
 use tokio::task::yield_now;
 
 use super::error::ReplicaError;
@@ -29,7 +32,7 @@ impl Replica {
         if before == Leaves::default() {
             return Ok(false);
         }
-        let found = self.hashed(bucket).await?;
+        let found = Self::hashed(raw, bucket).await?;
         if found == before {
             return Ok(false);
         }
@@ -37,10 +40,7 @@ impl Replica {
         if locked.stored_leaves(raw).await? != before {
             return Ok(false);
         }
-        let mut writes = WriteSet::default();
-        for leaf in found.differing(&before) {
-            writes.stored(&rows::leaf_key(bucket, leaf), Some(&rows::number(found.sum(leaf))));
-        }
+        let writes = changes(bucket, &before, &found);
         let raw = raw.clone();
         uncancelled(async move {
             locked.forget();
@@ -50,14 +50,31 @@ impl Replica {
         Ok(true)
     }
 
-    /// The leaves that the rows come to.
-    async fn hashed(&self, bucket: Bucket) -> Result<Leaves, ReplicaError> {
+    /// Computes all digests again in a store that [has a gap](Store::has_gap), before its replica is opened. They may
+    /// cover rows that are lost, and anti-entropy would then never repair those.
+    pub(crate) async fn rebuild_digests(store: &Store) -> Result<(), DbaError> {
+        let (raw, mut rest) = (store.raw(), rows::everything());
+        let digests = RowKind::Digest as u8;
+        raw.delete_range((Included(vec![digests]), Excluded(vec![digests + 1]))).await?;
+        loop {
+            let first = raw.scan_once(rest.clone(), Order::Ascending, 1, PAGE_BYTES).await?;
+            let Some(bucket) = first.first().and_then(|row| rows::bucket_of(&row.key)) else {
+                return Ok(());
+            };
+            let leaves = Self::hashed(&raw, bucket).await?;
+            raw.write_unsynced(changes(bucket, &Leaves::default(), &leaves)).await?;
+            let Some(next) = bucket.0.checked_add(1) else { return Ok(()) };
+            rest.0 = rows::bucket_range(Bucket(next), None).0;
+        }
+    }
+
+    /// Computes the leaves of a bucket from its rows.
+    async fn hashed(raw: &StoredRows, bucket: Bucket) -> Result<Leaves, DbaError> {
         let mut leaves = Leaves::default();
         let mut after = None;
         loop {
             let range = rows::bucket_range(bucket, after.as_ref());
-            let page =
-                self.inner().raw.scan_once(range, Order::Ascending, PAGE_ROWS, PAGE_BYTES).await?;
+            let page = raw.scan_once(range, Order::Ascending, PAGE_ROWS, PAGE_BYTES).await?;
             for row in &page {
                 let inner = rows::inner(&row.key);
                 let item = rows::read(row)?;
@@ -72,4 +89,13 @@ impl Replica {
             yield_now().await;
         }
     }
+}
+
+/// The writes that turn the stored leaves `old` into `new`.
+fn changes(bucket: Bucket, old: &Leaves, new: &Leaves) -> WriteSet {
+    let mut writes = WriteSet::default();
+    for leaf in new.differing(old) {
+        writes.stored(&rows::leaf_key(bucket, leaf), Some(&rows::number(new.sum(leaf))));
+    }
+    writes
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::hash::Bucket;
 use crate::log::Logs;
 use crate::log::disk::format::{self, Head};
+use crate::log::entry::Position;
 
 const WHAT: &str = "losses of a node";
 const VERSION: u8 = 2;
@@ -177,6 +178,26 @@ impl Doubts {
 }
 
 impl Logs {
+    /// Empties the bucket logs of a store that [has a gap](Store::has_gap), before they are opened.
+    ///
+    /// In such a store, a log may claim that rows were applied which are lost, and no replica would notice. With empty logs,
+    /// each bucket is in doubt, and its owner sends all entries or a snapshot. The rows stay until then, in case no other
+    /// replica has survived. The next synced write makes the change durable.
+    pub(crate) async fn discard_entries(store: &Store) -> Result<()> {
+        let rows = store.raw();
+        let count = Losses::read(&rows).await?.count.saturating_add(1);
+        // A bucket's head may be among what is lost.
+        Losses { count, replaced: true }.write(&store.synced().raw()).await?;
+        let mut writes = WriteSet::default();
+        for (bucket, head) in format::heads(&rows).await? {
+            let head = Head { floor: Position::start(), commit: 0, losses: 0, ..head };
+            writes
+                .stored(&format::head_key(bucket), Some(&format::encode("head of a log", &head)?));
+        }
+        rows.write(writes).await?;
+        rows.delete_range(format::all_entries()).await.map(drop)
+    }
+
     /// Says that this node takes the place of one whose disk is lost, and has nothing of what that one
     /// acknowledged and promised: each bucket is in doubt from then on, until it has
     /// [caught up](Self::catch_up), whenever it is first used. Written and synced; to be said before anybody

@@ -195,3 +195,27 @@ fn an_older_entry_ends_no_doubt() {
     assert!(!told(append(first.position, vec![second])));
     assert!(!told(Event::NothingLost));
 }
+
+/// The disk lost rows, and kept the later write that says they were applied.
+#[tokio::test(start_paused = true)]
+async fn rows_that_were_lost_in_a_gap_come_back() {
+    // The owner still has all entries, or has to send a snapshot.
+    for adds in [2, 300] {
+        let cluster = Cluster::new(3, "3,2,2").await;
+        for _ in 0..adds {
+            cluster.add(0, "a").await;
+        }
+        cluster.settled("a", adds).await;
+        cluster.kill(2, true);
+        let store = &cluster.stores[2];
+        store.raw().delete_range(crate::log::disk::rows::everything()).await.unwrap();
+
+        Logs::discard_entries(store).await.unwrap();
+        cluster.start(2, true).await;
+        let logs = cluster.logs(2).unwrap();
+        assert_eq!(logs.buckets_in_doubt(), BUCKETS as usize);
+        let _catching_up = logs.catch_up();
+        cluster.settled("a", adds).await;
+        assert_eq!(cluster.add(2, "a").await, adds);
+    }
+}

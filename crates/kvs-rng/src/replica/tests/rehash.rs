@@ -33,3 +33,27 @@ async fn a_bucket_without_digests_gets_none() {
     assert!(!replica.rehash(BUCKET).await.unwrap());
     assert_eq!(replica.digests(BUCKET).await.unwrap(), Leaves::default());
 }
+
+#[tokio::test]
+async fn digests_are_rebuilt_after_a_gap() {
+    let store = Store::memory();
+    let replica = open(&store, 1).await;
+    let [lost_rows, lost_digests, whole] = [Bucket(1), Bucket(2), Bucket(9)];
+    for bucket in [lost_rows, lost_digests, whole] {
+        replica.mint(bucket, b"p", vec![Write::put("a", "1")]).await.unwrap();
+    }
+    let expected = [
+        (lost_rows, Leaves::default()),
+        (lost_digests, replica.digests(lost_digests).await.unwrap()),
+        (whole, replica.digests(whole).await.unwrap()),
+    ];
+    drop(replica);
+    store.raw().delete_range(rows::bucket_range(lost_rows, None)).await.unwrap();
+    store.raw().delete_range(rows::leaves_range(lost_digests)).await.unwrap();
+
+    Replica::rebuild_digests(&store).await.unwrap();
+    let replica = open(&store, 1).await;
+    for (bucket, leaves) in expected {
+        assert_eq!(replica.digests(bucket).await.unwrap(), leaves, "{bucket}");
+    }
+}
