@@ -72,7 +72,9 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         return Err(NodeError::LostAlone);
     }
     if store.has_gap() {
-        tracing::error!("writes are missing from the middle of the log; all entities are fetched again from other replicas");
+        tracing::error!(
+            "writes are missing from the middle of the log; all entities are fetched again from other replicas"
+        );
         Logs::discard_entries(store).await?;
         Replica::rebuild_digests(store).await?;
     }
