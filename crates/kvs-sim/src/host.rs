@@ -94,6 +94,9 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         config.disk_patience = Duration::ZERO;
     }
     let node = Node::start(&store, config).await?;
+    if world.scenario.without == Some(Rule::SlowTransfers) {
+        node.logs().ignore_transfers();
+    }
     let entities = entities::start(&node, node.env(), world.scenario.without)?;
     let probes = probes::run(world, index, &node, &entities);
     let entities = |name: &str| {

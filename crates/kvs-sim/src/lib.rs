@@ -23,7 +23,8 @@
 //!   refused is, and in the end all nodes show the same;
 //! - a command is applied once, however often it is sent, by whichever client through whichever node.
 //!
-//! A key with a TTL outlasts a compaction under a wrong clock. With one link cut, every node serves every key.
+//! A key with a TTL outlasts a compaction under a wrong clock. With one link cut, every node serves every key. A big
+//! bucket is served again even if its only majority needs a slow snapshot first.
 //!
 //! Of [backups](backup): nothing is written while one is made, and what is loaded of it is what was saved.
 //!
@@ -44,6 +45,7 @@
 
 mod alone;
 pub mod backup;
+mod big_bucket;
 mod changes;
 pub mod check;
 mod client;

@@ -14,6 +14,7 @@ use kvs_core::{Dba, Key};
 use kvs_rng::node::Node;
 use tokio::time::sleep;
 
+use crate::big_bucket;
 use crate::draw::Draw;
 use crate::scenario::{Fault, Scenario};
 use crate::world::World;
@@ -37,6 +38,10 @@ pub(crate) enum Probe {
     ReadExpiring,
     /// Every node writes and reads registers and records.
     UseAll,
+    /// This node fills the [big bucket](big_bucket).
+    GrowBigBucket(usize),
+    /// This node writes to it.
+    UseBigBucket(usize),
 }
 
 /// The probe that is due, and its results. Clones share them.
@@ -116,6 +121,9 @@ async fn attempt(
         Probe::StoreExpiring if index > 0 => Ok(true),
         Probe::StoreExpiring => expiring.set_until(&1, Condition::Always, Expiry::After(TTL)).await,
         Probe::ReadExpiring => expiring.exists().await,
+        Probe::GrowBigBucket(at) | Probe::UseBigBucket(at) if at != index || key > 0 => Ok(true),
+        Probe::GrowBigBucket(_) => big_bucket::grow(entities).await.map(|()| true),
+        Probe::UseBigBucket(_) => big_bucket::append(entities).await,
         Probe::UseAll => {
             let name = format!("probe/{index}/{key}");
             let (register, record) =

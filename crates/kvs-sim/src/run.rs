@@ -10,6 +10,7 @@ use kvs_core::engine::ExpiryHorizon;
 use turmoil::Sim;
 
 use crate::alone::alone;
+use crate::big_bucket;
 use crate::check::{self, Violation};
 use crate::disk::Room;
 use crate::draw::Draw;
@@ -182,11 +183,9 @@ impl Driver<'_> {
         self.world.enter(Phase::Healing);
         self.replace_old();
         self.until_ms(start + lasts_ms + SETTLING_MS)?;
-        self.until("some node is not well again", HEALING_MS, |world| {
-            let is_well = world.all_reports().is_some_and(|all| all.values().all(Report::is_well));
-            is_well && world.have_left()
-        })?;
+        self.until_well()?;
         self.until("the layout did not change", CHANGING_MS, World::names_are_known)?;
+        self.transfer_big_bucket()?;
 
         for round in 1..=ROUNDS {
             self.world.enter(Phase::Reading(round));
@@ -201,6 +200,29 @@ impl Driver<'_> {
             self.probe(Probe::ReadExpiring, "keys last until they expire")?;
         }
         self.cut_link()
+    }
+
+    fn until_well(&mut self) -> Result<(), Violation> {
+        self.until("some node is not well again", HEALING_MS, |world| {
+            let is_well = world.all_reports().is_some_and(|all| all.values().all(Report::is_well));
+            is_well && world.have_left()
+        })
+    }
+
+    /// Makes a [big bucket](big_bucket) depend on a slow transfer if the seed says so, and checks that it is served.
+    fn transfer_big_bucket(&mut self) -> Result<(), Violation> {
+        let Some(plan) = big_bucket::Plan::draw(&self.world) else { return Ok(()) };
+        let (links, returning) = (self.world.links.clone(), address_of(plan.returning));
+        self.apply(Fault::Kill(plan.returning));
+        self.probe(Probe::GrowBigBucket(plan.survivor), "two of three replicas serve")?;
+        links.set_bandwidth(returning, Some(plan.bandwidth));
+        self.apply(Fault::Start(plan.returning));
+        self.until_ms(self.world.time.ms() + plan.pause_ms)?;
+        self.apply(Fault::Kill(plan.stopped));
+        self.probe(Probe::UseBigBucket(plan.survivor), "a slow transfer finishes")?;
+        links.set_bandwidth(returning, None);
+        self.apply(Fault::Start(plan.stopped));
+        self.until_well()
     }
 
     /// Cuts one link if the seed says so, and checks that every node still serves.

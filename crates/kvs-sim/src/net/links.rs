@@ -16,6 +16,8 @@ struct State {
     cut: BTreeSet<(IpAddr, IpAddr)>,
     /// Nodes whose process has ended.
     down: BTreeSet<IpAddr>,
+    /// The bytes per second that each stream to a node carries, where that is limited.
+    bandwidths: BTreeMap<IpAddr, u64>,
     /// How often the streams between two nodes have been broken.
     breaks: BTreeMap<(IpAddr, IpAddr), u64>,
     /// Who waits for a change, in the order of their tickets.
@@ -52,6 +54,19 @@ impl Links {
                 state.down.remove(&node);
             }
         });
+    }
+
+    /// Limits each stream to `node` to `bandwidth` bytes per second, or lifts the limit.
+    pub fn set_bandwidth(&self, node: IpAddr, bandwidth: Option<u64>) {
+        let bandwidths = &mut self.lock().bandwidths;
+        match bandwidth {
+            Some(bandwidth) => bandwidths.insert(node, bandwidth),
+            None => bandwidths.remove(&node),
+        };
+    }
+
+    pub(super) fn bandwidth(&self, node: IpAddr) -> Option<u64> {
+        self.lock().bandwidths.get(&node).copied()
     }
 
     /// Whether nothing comes through.

@@ -3,14 +3,19 @@
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 use turmoil::net::TcpStream;
 
 use super::SimNetwork;
 use super::links::{Links, Ticket};
 use super::repeats::Repeats;
+
+/// How much a link with limited bandwidth delivers at once.
+const BURST_BYTES: u64 = 32 << 10;
 
 /// A stream between two nodes. While the direction to this end is cut, nothing arrives; once the
 /// streams of the link are broken, it fails.
@@ -24,6 +29,9 @@ pub(super) struct Stream {
     reader: Ticket,
     writer: Ticket,
     repeats: Repeats,
+    /// With limited bandwidth: the bytes read since the last pause, and the pause that makes up for them.
+    unpaid: u64,
+    pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Stream {
@@ -31,6 +39,8 @@ impl Stream {
         let SimNetwork { here, links, noise, draw, .. } = network.clone();
         Self {
             inner,
+            unpaid: 0,
+            pause: None,
             repeats: Repeats::new(noise, draw),
             breaks: links.breaks(here, there),
             reader: Ticket::new(links.clone()),
@@ -38,6 +48,16 @@ impl Stream {
             links,
             here,
             there,
+        }
+    }
+
+    /// Pauses reading for as long as `bytes` take on a limited link.
+    fn pay(&mut self, bytes: usize) {
+        let Some(bandwidth) = self.links.bandwidth(self.here) else { return };
+        self.unpaid += bytes as u64;
+        if self.unpaid >= BURST_BYTES {
+            let micros = std::mem::take(&mut self.unpaid) * 1_000_000 / bandwidth.max(1);
+            self.pause = Some(Box::pin(sleep(Duration::from_micros(micros))));
         }
     }
 
@@ -60,8 +80,15 @@ impl AsyncRead for Stream {
         if self.links.is_cut(self.there, self.here) {
             return Poll::Pending;
         }
+        if let Some(pause) = &mut self.pause {
+            ready!(pause.as_mut().poll(cx));
+            self.pause = None;
+        }
+        let before = buffer.filled().len();
         let Self { inner, repeats, .. } = &mut *self;
-        repeats.poll_read(Pin::new(inner), cx, buffer)
+        ready!(repeats.poll_read(Pin::new(inner), cx, buffer))?;
+        self.pay(buffer.filled().len() - before);
+        Poll::Ready(Ok(()))
     }
 }
 

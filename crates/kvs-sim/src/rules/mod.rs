@@ -48,6 +48,8 @@ pub enum Rule {
     ExpiryHorizon,
     /// Requests go through a third node while the link between two is cut.
     Relays,
+    /// An owner doesn't step down while a transfer that its majority needs is advancing.
+    SlowTransfers,
 }
 
 impl Rule {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use kvs_rng::layout::Quorum;
 
 use super::Rule;
+use crate::big_bucket;
 use crate::disk::Room;
 use crate::draw::Draw;
 use crate::scenario::{Fault, Scenario};
@@ -62,6 +63,11 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             Scenario { clients: 6, short_logs: true, faults, ..calm }
         }
         Rule::CommandIds | Rule::NamedOwners => calm,
+        // The next ordinary seed that draws a big bucket.
+        Rule::SlowTransfers => {
+            let mut ordinary = (0..).map(|later| Scenario::new(seed.wrapping_add(later), None));
+            Scenario { without: Some(rule), ..ordinary.find(big_bucket::is_drawn).unwrap_or(calm) }
+        }
         // The faults of ordinary seeds are enough.
         Rule::ExpiryHorizon | Rule::Relays => {
             Scenario { without: Some(rule), ..Scenario::new(seed, None) }
