@@ -32,6 +32,12 @@ pub(crate) struct RingStatus {
     pub(crate) quorum: QuorumStatus,
     /// What the ring can do now.
     pub(crate) state: RingState,
+    /// Whether any one node can be stopped now: all members are up, and all replicas are in sync.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) safe_to_stop: Option<bool>,
+    /// Why not, for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stop_blockers: Vec<String>,
     /// How far data is that moves at present, if any does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) moving: Option<MovingStatus>,

@@ -117,7 +117,7 @@ pub use kvs_rng::log::Logs;
 pub use kvs_rng::membership::{GossipKey, State};
 pub use kvs_rng::node::{
     Exposed, MemberStatus, Node, NodeConfig, NodeError, READ_LEASE, Release, RingState, Status,
-    StoppedNode, Unready,
+    StopBlocker, StoppedNode, Unready,
 };
 pub use kvs_rng::replica::Condition;
 pub use kvs_rng::transport::PeerCounters;

@@ -215,6 +215,7 @@ impl Health {
         let Some(layout) = self.ring.coordinator().layout() else { return Ok(()) };
         let others = layout.members().values().filter(|member| member.id != me);
         let others = others.filter_map(|member| Some((member, seen.get(&member.id)?.address)));
+        let others = others.filter(|(member, _)| self.transport.relay_to(member.id).is_none());
         let failed = others.filter(|(_, address)| self.transport.has_failed(*address));
         let tried = failed.map(|(member, address)| async move {
             let peer = self.transport.peer(address, Channel::Control, LINK_TIMEOUT).await;

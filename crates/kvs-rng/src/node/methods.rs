@@ -37,6 +37,9 @@ pub const RELAY: u16 = 10;
 /// A request that the caller forwards for another member.
 pub(super) const RELAYED: u16 = 11;
 
+/// What the node has left to do before another node may be stopped. Needs feature level 2.
+pub(super) const BACKLOG: u16 = 12;
+
 /// Faults, as the answers of [`Service`](super::service::Service) carry them.
 pub(super) mod faults {
     /// The node is starting or ending. It may be asked again.

@@ -52,6 +52,7 @@ impl Service for Inbox {
             methods::CLOCK => methods::encode(&part(&self.clock)?.system_ms()),
             methods::RELAY => part(&self.relay)?.forward(from, body).await,
             methods::RELAYED => relay::serve(self, from, body).await,
+            methods::BACKLOG => super::safe_stop::serve(self).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
                 let (replica, incarnations) = (part(&self.replica)?, part(&self.incarnations)?);

@@ -12,6 +12,7 @@ mod moved;
 mod old_folder;
 mod recovering;
 mod refused;
+mod restarting;
 mod saving;
 mod support;
 mod upgrade;

@@ -7,6 +7,9 @@ use kvs::cluster::Quorum;
 pub(crate) enum RingCommand {
     /// Prints the ring and its members, as the server sees them
     ///
+    /// "safe to stop" says whether one node can be stopped now: wait for it between the steps of a
+    /// rolling restart.
+    ///
     /// The share is the part of all replicas that a member holds; hints are writes that the server
     /// keeps for it until it is back. With --json: what the server says, as it is.
     Status,

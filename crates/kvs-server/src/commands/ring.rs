@@ -196,6 +196,10 @@ fn about(status: &RingStatus) -> Vec<[String; 2]> {
             None => level.to_string(),
         }
     });
+    let safe_to_stop = status.safe_to_stop.map(|is_safe| match is_safe {
+        true => "yes, any one node".to_owned(),
+        false => format!("no: {}", status.stop_blockers.join("; ")),
+    });
     let lines = [
         ("cluster", cluster),
         ("layout", layout),
@@ -204,6 +208,7 @@ fn about(status: &RingStatus) -> Vec<[String; 2]> {
         ("groups", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
         ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
         ("state", Some(status.state.name().to_owned())),
+        ("safe to stop", safe_to_stop),
         ("moving", status.moving.as_ref().map(MovingStatus::to_string)),
         (
             "writes",

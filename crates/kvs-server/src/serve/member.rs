@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use futures_util::future::{BoxFuture, FutureExt};
+use futures_util::future::{BoxFuture, FutureExt, join};
 use kvs::Kvs;
-use kvs::cluster::{self, Condition, NodeId, Release, State, Status};
+use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker};
 use kvs::env::blocking;
 use serde_json::{Value, json};
 
@@ -87,7 +87,8 @@ impl Node for Member {
             let Some(node) = self.0.node() else { return Value::Null };
             let Some(status) = node.status().await else { return Value::Null };
             let entities = Some(EntityStatus::from(node.logs()));
-            json!(RingStatus { entities, ..ring(&status, &node.releases().await) })
+            let (releases, blockers) = join(node.releases(), node.stop_blockers()).await;
+            json!(RingStatus { entities, ..ring(&status, &releases, &blockers) })
         }
         .boxed()
     }
@@ -98,7 +99,11 @@ fn is_flawed(status: &Status) -> bool {
     status.condition != Condition::Clean || status.logs_in_doubt > 0
 }
 
-fn ring(status: &Status, releases: &BTreeMap<NodeId, Release>) -> RingStatus {
+fn ring(
+    status: &Status,
+    releases: &BTreeMap<NodeId, Release>,
+    blockers: &[StopBlocker],
+) -> RingStatus {
     let copies: u32 = status.members.iter().map(|member| member.share.replicas).sum();
     RingStatus {
         node: Some(status.node.to_string()),
@@ -116,6 +121,8 @@ fn ring(status: &Status, releases: &BTreeMap<NodeId, Release>) -> RingStatus {
             cluster::RingState::ReadOnly => RingState::Readonly,
             cluster::RingState::Effective => RingState::Effective,
         },
+        safe_to_stop: Some(blockers.is_empty()),
+        stop_blockers: blockers.iter().map(ToString::to_string).collect(),
         moving: moving(status),
         saved_by: status.saver.as_ref().map(|saver| saver.name.clone()),
         warning: status.warning.map(str::to_owned),

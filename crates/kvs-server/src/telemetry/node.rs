@@ -26,6 +26,7 @@ pub(super) async fn look(kvs: Option<&Kvs>) {
     if let Some(status) = node.status().await {
         ring(&status);
     }
+    flag("kvs_ring_safe_to_stop", node.stop_blockers().await.is_empty());
     let coordinator = node.ring().coordinator();
     gauge!("kvs_ring_buckets_out_of_reach").set(coordinator.buckets_out_of_reach() as f64);
     let layout = coordinator.layout();
@@ -125,5 +126,7 @@ fn entities(node: &Node) {
         counter!("kvs_entity_reads_total", "by" => by).absolute(count);
     }
     gauge!("kvs_entity_buckets").set(logs.buckets_open() as f64);
+    gauge!("kvs_entity_logs_out_of_sync").set(logs.buckets_out_of_sync() as f64);
+    gauge!("kvs_entity_logs_size_bytes").set(logs.held_bytes() as f64);
     gauge!("kvs_entity_buckets_unserved").set(logs.buckets_unserved() as f64);
 }

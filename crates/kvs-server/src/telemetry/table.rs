@@ -52,6 +52,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ("kvs_engine_stall_seconds_total", Counter, "Time spent in write stalls."),
     ("kvs_ring_state", Gauge, "1 for the ring's current state, 0 for the others."),
     (
+        "kvs_ring_safe_to_stop",
+        Gauge,
+        "1 if any one node can be stopped now: all members are up, and all replicas are in sync.",
+    ),
+    (
         "kvs_ring_replicas_missing",
         Gauge,
         "Replicas that every key lacks because the ring has fewer members than N.",
@@ -156,6 +161,16 @@ const METRICS: &[(&str, Kind, &str)] = &[
         "kvs_entity_buckets_unserved",
         Gauge,
         "Entity buckets requested through this node that have no owner.",
+    ),
+    (
+        "kvs_entity_logs_out_of_sync",
+        Gauge,
+        "Entity logs on which this node, or a replica of a bucket that it owns, may be behind.",
+    ),
+    (
+        "kvs_entity_logs_size_bytes",
+        Gauge,
+        "Size of the entries in this node's entity logs. The budget is 128 MiB.",
     ),
     (
         "kvs_entity_logs_in_doubt",

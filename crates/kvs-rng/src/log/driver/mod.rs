@@ -36,7 +36,7 @@ use crate::peers::{Layouts, Peers};
 use batching::Batching;
 use buckets::{Buckets, HEADER_BYTES_MAX, HEADERS_BYTES_MAX, voters};
 
-pub(crate) use ticker::about;
+pub(crate) use ticker::{MAJORITY_TIMEOUT, about};
 
 /// The logs of one node.
 pub(crate) struct Driver {

@@ -34,7 +34,7 @@ use crate::layout::Level;
 use crate::log::bucket::{Answer, BucketLog, State};
 use crate::log::core::Event;
 use crate::log::disk::writes::Writes;
-use crate::log::driver::Driver;
+use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
 use crate::log::entry::{Epoch, Payload};
 use crate::log::error;
 use alone::Group;
@@ -211,6 +211,10 @@ impl Entities {
     fn check_room(&self, state: &State, size: usize) -> Result<()> {
         if state.bytes > 0 && state.bytes + size > UNCOMMITTED_BYTES_MAX || !state.core.has_room() {
             return Err(error::busy("too many bytes wait for a majority there"));
+        }
+        // A certain refusal is more useful than a write that times out and is applied later.
+        if state.longest_wait() > MAJORITY_TIMEOUT {
+            return Err(error::busy("earlier commands still wait for replicas to catch up"));
         }
         if self.driver.writer.is_full() {
             return Err(error::busy("too many bytes wait for the disk there"));
