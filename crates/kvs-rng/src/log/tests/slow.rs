@@ -46,7 +46,7 @@ async fn add(cluster: &Cluster, n: usize, name: &str) -> Duration {
     }
 }
 
-async fn cluster_of_adders() -> Cluster {
+async fn cluster_of_adders() -> Arc<Cluster> {
     let cluster = Cluster::new(3, "3,2,2").await;
     for n in 0..3 {
         let logs = cluster.logs(n).unwrap();
