@@ -1,18 +1,21 @@
 //! One connection to a server.
 
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::env::Background;
 use kvs_core::{
     Batch, CommandId, Key, Order, Page, RecordPage, RecordPlace, RecordRow, ResumeToken, Scan,
 };
 use redis::aio::MultiplexedConnection;
 use redis::{
     AsyncConnectionConfig, Client, Cmd, ConnectionAddr, FromRedisValue, IntoConnectionInfo,
-    RedisConnectionInfo, TlsCertificates, cmd,
+    RedisConnectionInfo, cmd,
 };
+use tokio::time::timeout;
 
-use crate::{Address, Authority, ClientError};
+use crate::{Address, ClientError, tls};
 
 /// How long a server may take to accept a connection.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
@@ -27,6 +30,8 @@ type Result<T> = std::result::Result<T, ClientError>;
 pub struct Connection {
     address: Address,
     redis: MultiplexedConnection,
+    /// Reads and writes a TLS stream. `redis` runs this task itself for a plain one.
+    _driver: Option<Arc<Background>>,
     /// How long an answer may take, to a short request.
     answer_max: Duration,
 }
@@ -47,26 +52,28 @@ impl Connection {
         if let Some(password) = password {
             login = login.set_password(password);
         }
-        let (host, port) = (address.host.clone(), address.port);
-        let at = match address.authority {
-            None => ConnectionAddr::Tcp(host, port),
-            Some(_) => ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None },
-        };
-        let info = at.into_connection_info().map_err(failed)?.set_redis_settings(login);
         let config = AsyncConnectionConfig::new()
             .set_connection_timeout(Some(CONNECT_MAX))
             .set_response_timeout(Some(answer_max));
-        let client = match &address.authority {
-            None => Client::open(info),
-            Some(Authority(pem)) => {
-                let certificates =
-                    TlsCertificates { client_tls: None, root_cert: Some(pem.to_vec()) };
-                Client::build_with_tls(info, certificates)
-            }
+        let connect = async {
+            let Some(authority) = &address.authority else {
+                let at = ConnectionAddr::Tcp(address.host.clone(), address.port);
+                let client = Client::open(at.into_connection_info()?.set_redis_settings(login))?;
+                return Ok((
+                    client.get_multiplexed_async_connection_with_config(&config).await?,
+                    None,
+                ));
+            };
+            let secured = async {
+                let stream = tls::connect(address, authority).await?;
+                MultiplexedConnection::new_with_config(&login, stream, config).await
+            };
+            let (redis, driver) =
+                timeout(CONNECT_MAX, secured).await.map_err(std::io::Error::from)??;
+            Ok((redis, Some(Arc::new(Background::run(driver)))))
         };
-        let client = client.map_err(failed)?;
-        let redis = client.get_multiplexed_async_connection_with_config(&config).await;
-        let this = Self { address: address.clone(), redis: redis.map_err(failed)?, answer_max };
+        let (redis, driver) = connect.await.map_err(failed)?;
+        let this = Self { address: address.clone(), redis, _driver: driver, answer_max };
         if password.is_none() {
             // That one is wanted is only said to a command.
             this.ping().await?;

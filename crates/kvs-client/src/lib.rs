@@ -22,6 +22,7 @@ mod error;
 mod link;
 mod records;
 mod servers;
+mod tls;
 
 pub use address::{Address, AddressError, Authority};
 pub use connection::Connection;
