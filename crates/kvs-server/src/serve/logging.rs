@@ -1,6 +1,6 @@
 //! What a node tells about itself, on the standard error.
 
-use std::io;
+use std::io::{self, Write};
 
 use clap::ValueEnum;
 use serde::Serialize;
@@ -35,13 +35,52 @@ pub(super) fn start(format: LogFormat) -> Result {
     let said = std::env::var(FILTER).ok().filter(|said| !said.trim().is_empty());
     let filter = filter(said.as_deref().unwrap_or(FILTER_DEFAULT));
     let filter = filter.map_err(|problem| Failure::Refused(format!("{FILTER}: {problem}")))?;
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Line::default);
     // An error means that somebody logs already, which is as good.
     let _ = match format {
         LogFormat::Text => log.try_init(),
         LogFormat::Json => log.json().flatten_event(true).try_init(),
     };
     Ok(())
+}
+
+/// Collects one event and writes it to the standard error as exactly one line, so that no text from a client or
+/// another node can forge a line or control a terminal.
+#[derive(Default)]
+struct Line(Vec<u8>);
+
+impl Write for Line {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for Line {
+    fn drop(&mut self) {
+        // A node outlives its terminal, and keeps serving when its log can't be written.
+        let _ = io::stderr().write_all(escaped(&String::from_utf8_lossy(&self.0)).as_bytes());
+    }
+}
+
+/// Escapes control characters, line separators and bidirectional overrides in a way that is valid in JSON strings.
+fn escaped(event: &str) -> String {
+    let mut line = String::with_capacity(event.len());
+    for c in event.strip_suffix('\n').unwrap_or(event).chars() {
+        match c {
+            '\n' => line.push_str("\\n"),
+            c if c.is_control()
+                || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') =>
+            {
+                line.push_str(&format!("\\u{:04x}", u32::from(c)));
+            }
+            c => line.push(c),
+        }
+    }
+    line + "\n"
 }
 
 /// A list of levels, each for all or, as in `kvs_rng=debug`, for a part of the program.
@@ -70,6 +109,12 @@ fn filter(said: &str) -> Result<EnvFilter, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_event_is_one_line() {
+        let line = escaped("zone=a\nERROR \r\x1b[31m\u{85}\u{2028}ä\n");
+        assert_eq!(line, "zone=a\\nERROR \\u000d\\u001b[31m\\u0085\\u2028ä\n");
+    }
 
     #[test]
     fn levels_are_understood_or_refused() {
