@@ -5,14 +5,17 @@
 //! would say little), and for authenticating both servers and clients.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use kvs_core::env::net::BoxByteStream;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -29,17 +32,20 @@ const LINGER: Duration = Duration::from_millis(500);
 /// How much more of what a refused peer says is thrown away, in bytes.
 const LINGER_BYTES: u64 = 64 << 10;
 
-/// The certificates of a node.
+/// The certificates of a node. Clones share them, so that [`reload`](Self::reload) reaches a running node.
 #[derive(Clone)]
-pub struct Certificates {
+pub struct Certificates(Arc<RwLock<Configs>>);
+
+struct Configs {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
+    chain: Vec<CertificateDer<'static>>,
+    server_verifier: Arc<WebPkiServerVerifier>,
+    client_verifier: Arc<dyn ClientCertVerifier>,
 }
 
-impl Certificates {
-    /// From PEM: the certificates of the authority (one or more, for rotation), this node's own with
-    /// those between it and the authority, and its private key.
-    pub fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Self, CertificateError> {
+impl Configs {
+    fn new(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Self, CertificateError> {
         let mut roots = RootCertStore::empty();
         for certificate in certificates("authority", authority)? {
             roots.add(certificate).map_err(|error| problem("authority", error))?;
@@ -49,22 +55,79 @@ impl Certificates {
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| problem("key", error))?;
         let provider = Arc::new(ring::default_provider());
         let wrong = |error| problem("certificate", error);
+        let server_verifier =
+            WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
+                .build()
+                .map_err(|error| problem("authority", error))?;
         let client = ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(wrong)?
-            .with_root_certificates(roots.clone())
+            .with_webpki_verifier(server_verifier.clone())
             .with_client_auth_cert(chain.clone(), key.clone_key())
             .map_err(wrong)?;
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
+        let client_verifier = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
             .build()
             .map_err(|error| problem("authority", error))?;
         let server = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(wrong)?
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(chain, key)
+            .with_client_cert_verifier(client_verifier.clone())
+            .with_single_cert(chain.clone(), key)
             .map_err(wrong)?;
-        Ok(Self { client: Arc::new(client), server: Arc::new(server) })
+        let (client, server) = (Arc::new(client), Arc::new(server));
+        Ok(Self { client, server, chain, server_verifier, client_verifier })
+    }
+
+    /// Checks this node's certificate as a peer with the same authority would.
+    fn verify(&self) -> Result<(), rustls::Error> {
+        let (own, intermediates) =
+            self.chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+        let name = ServerName::try_from(SERVER_NAME)
+            .map_err(|_invalid| rustls::Error::UnsupportedNameType)?;
+        let now = UnixTime::now();
+        self.server_verifier.verify_server_cert(own, intermediates, &name, &[], now)?;
+        self.client_verifier.verify_client_cert(own, intermediates, now).map(drop)
+    }
+}
+
+impl Certificates {
+    /// From PEM: the certificates of the authority (one or more, for rotation), this node's own with
+    /// those between it and the authority, and its private key.
+    pub fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Self, CertificateError> {
+        Ok(Self(Arc::new(RwLock::new(Configs::new(authority, chain, key)?))))
+    }
+
+    /// Uses other certificates for new connections. Open connections are not affected.
+    ///
+    /// ```
+    /// # use kvs_rng::transport::secure::tls::{CertificateError, Certificates};
+    /// # let issue = || rcgen::generate_simple_self_signed(["kvs".to_owned()]).unwrap();
+    /// # let [old, new] = [issue(), issue()].map(|it| [it.cert.pem(), it.signing_key.serialize_pem()].map(String::into_bytes));
+    /// # let ([old, old_key], [new, new_key]) = (old, new);
+    /// # let authority = [&old[..], &new[..]].concat();
+    /// let certificates = Certificates::from_pem(&authority, &old, &old_key)?;
+    /// assert!(certificates.reload(&authority, &new, &old_key).is_err());
+    /// certificates.reload(&authority, &new, &new_key)?;
+    /// # Ok::<(), CertificateError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Those of [`from_pem`](Self::from_pem), and a certificate that other nodes would refuse: expired, not signed by
+    /// `authority`, or not valid for [`SERVER_NAME`]. The previous certificates stay in use.
+    pub fn reload(
+        &self,
+        authority: &[u8],
+        chain: &[u8],
+        key: &[u8],
+    ) -> Result<(), CertificateError> {
+        let configs = Configs::new(authority, chain, key)?;
+        configs.verify().map_err(|error| problem("certificate", error))?;
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = configs;
+        Ok(())
+    }
+
+    fn current<T>(&self, part: impl FnOnce(&Configs) -> T) -> T {
+        part(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(super) async fn connecting(
@@ -72,7 +135,7 @@ impl Certificates {
         stream: BoxByteStream,
     ) -> Result<BoxByteStream, SecureError> {
         let name = ServerName::try_from(SERVER_NAME).map_err(tls)?;
-        let connector = TlsConnector::from(self.client.clone());
+        let connector = TlsConnector::from(self.current(|configs| configs.client.clone()));
         Ok(Box::new(connector.connect(name, stream).await.map_err(tls)?))
     }
 
@@ -80,7 +143,8 @@ impl Certificates {
         &self,
         stream: BoxByteStream,
     ) -> Result<BoxByteStream, SecureError> {
-        let accept = TlsAcceptor::from(self.server.clone()).accept(stream).into_fallible();
+        let config = self.current(|configs| configs.server.clone());
+        let accept = TlsAcceptor::from(config).accept(stream).into_fallible();
         match accept.await {
             Ok(stream) => Ok(Box::new(stream)),
             Err((error, stream)) => {
