@@ -1,6 +1,19 @@
 //! Who may do what: by the password that they give.
 
+use std::net::SocketAddr;
+
 use crate::secret::Secret;
+use crate::throttle::Throttle;
+
+/// Logs and counts a wrong password. The user name is left out, because people type passwords there by mistake.
+pub(crate) fn report_wrong_password(port: &'static str, from: SocketAddr) {
+    static LINES: Throttle = Throttle::per_minute(100);
+    metrics::counter!("kvs_authentication_failures_total").increment(1);
+    if let Some(suppressed) = LINES.admit() {
+        let suppressed = (suppressed > 0).then_some(suppressed);
+        tracing::warn!(port, %from, suppressed, "authentication failed: wrong password");
+    }
+}
 
 /// What a password allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

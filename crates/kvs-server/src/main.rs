@@ -70,6 +70,8 @@ mod store;
 mod telemetry;
 mod text;
 #[cfg(feature = "server")]
+mod throttle;
+#[cfg(feature = "server")]
 mod tls;
 
 use std::process::ExitCode;

@@ -1,8 +1,13 @@
-//! Being told to stop.
+//! The signals that stop the process or reload its certificates.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::error::{Failure, Result};
+
+/// Receives a signal from now on, which also disables its default action.
+pub(crate) fn listen(kind: SignalKind) -> Result<Signal> {
+    signal(kind).map_err(|source| Failure::input("signals can't be received", source))
+}
 
 /// SIGTERM and SIGINT, noted from the moment this is made.
 pub(crate) struct Signals {
@@ -12,9 +17,6 @@ pub(crate) struct Signals {
 
 impl Signals {
     pub(crate) fn new() -> Result<Self> {
-        let listen = |kind| {
-            signal(kind).map_err(|source| Failure::input("signals can't be received", source))
-        };
         Ok(Self {
             terminate: listen(SignalKind::terminate())?,
             interrupt: listen(SignalKind::interrupt())?,

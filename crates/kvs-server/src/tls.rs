@@ -1,9 +1,8 @@
 //! TLS on the ports of clients.
 
 use std::io::{self, ErrorKind, IoSlice};
-use std::path::Path;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::task::{Context, Poll, ready};
 
 use rustls::ServerConfig;
@@ -15,42 +14,52 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, TlsAcceptor};
 
-use crate::error::{Failure, Result};
-use crate::secret::Secret;
-
-/// The certificate that clients see, if connections are encrypted.
+/// The certificate that clients see, if connections are encrypted. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct Tls(Option<TlsAcceptor>);
+pub(crate) struct Tls(Option<Arc<RwLock<TlsAcceptor>>>);
 
 impl Tls {
-    /// With the certificate and the key in these files, as PEM.
+    /// From a certificate chain and its key, as PEM.
     ///
     /// # Errors
-    /// Files that can't be read, or don't belong together.
-    pub(crate) fn read(certificate: &Path, key: &Path) -> Result<Self> {
-        const FLAGS: &str = "--client-cert, --client-key";
-        let refused =
-            |problem: &dyn std::fmt::Display| Failure::Refused(format!("{FLAGS}: {problem}"));
-        let chain = Secret::read(certificate, "--client-cert")?;
-        let key = Secret::read(key, "--client-key")?;
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain.as_bytes()).collect();
-        let chain = chain.map_err(|problem| refused(&problem))?;
-        let key =
-            PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|problem| refused(&problem))?;
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key))
-            .map_err(|problem| refused(&problem))?;
-        Ok(Self(Some(TlsAcceptor::from(Arc::new(config)))))
+    /// They are malformed, or don't belong together.
+    pub(crate) fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, String> {
+        Ok(Self(Some(Arc::new(RwLock::new(acceptor(chain, key)?)))))
     }
 
-    /// A connection that was taken in.
-    pub(crate) fn accept(&self, stream: TcpStream) -> Stream {
-        match &self.0 {
-            None => Stream::Plain(stream),
-            Some(acceptor) => Stream::Shaking(Box::new(acceptor.accept(stream))),
+    /// Uses another certificate for new connections.
+    ///
+    /// # Errors
+    /// As for [`from_pem`](Self::from_pem). The previous certificate stays in use.
+    pub(crate) fn reload(&self, chain: &[u8], key: &[u8]) -> Result<(), String> {
+        let new = acceptor(chain, key)?;
+        if let Some(current) = &self.0 {
+            *current.write().unwrap_or_else(PoisonError::into_inner) = new;
         }
+        Ok(())
     }
+
+    /// Wraps an accepted connection.
+    pub(crate) fn accept(&self, stream: TcpStream) -> Stream {
+        let Some(acceptor) = &self.0 else { return Stream::Plain(stream) };
+        let acceptor = acceptor.read().unwrap_or_else(PoisonError::into_inner);
+        Stream::Shaking(Box::new(acceptor.accept(stream)))
+    }
+}
+
+fn acceptor(chain: &[u8], key: &[u8]) -> Result<TlsAcceptor, String> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
+    let chain = chain.map_err(|problem| format!("the certificate: {problem}"))?;
+    if chain.is_empty() {
+        return Err("no certificate in the PEM".to_owned());
+    }
+    let key =
+        PrivateKeyDer::from_pem_slice(key).map_err(|problem| format!("the key: {problem}"))?;
+    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key))
+        .map_err(|problem| problem.to_string())?;
+    Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
 /// A connection of a client. If it is encrypted, the first use of it waits for the handshake.

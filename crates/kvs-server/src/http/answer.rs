@@ -85,7 +85,8 @@ impl<E: Into<kvs::Error>> From<E> for Refused {
             | (kvs::Error::Table(TableError::NoTable { .. }), _) => StatusCode::NOT_FOUND,
             #[cfg(feature = "search")]
             (kvs::Error::Search(kvs::search::SearchError::NoIndex), _) => StatusCode::NOT_FOUND,
-            (kvs::Error::File(FileError::Exists { .. }), _)
+            (kvs::Error::File(FileError::Replaced { .. }), _) => StatusCode::PRECONDITION_FAILED,
+            (kvs::Error::File(FileError::Exists { .. } | FileError::Reserved { .. }), _)
             | (_, Some(DbaError::WrongType { .. })) => StatusCode::CONFLICT,
             (_, Some(DbaError::Engine { .. } | DbaError::Poisoned { .. })) => {
                 StatusCode::INTERNAL_SERVER_ERROR

@@ -4,11 +4,12 @@
 //! page of another site is refused (`Origin`), and without a password also one to a name that anybody could have made
 //! lead here (`Host`).
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::header::{AUTHORIZATION, HOST, HeaderMap, HeaderValue, ORIGIN, WWW_AUTHENTICATE};
-use axum::http::{Method, StatusCode};
+use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
@@ -16,15 +17,17 @@ use base64::engine::general_purpose::STANDARD_PAD_INDIFFERENT;
 use tokio::time::sleep;
 
 use super::answer::Refused;
-use super::listener::Client;
-use crate::access::{Access, Passwords};
+use crate::access::{Access, Passwords, report_wrong_password};
 
-/// How long who gave a wrong password waits for the answer. With all connections that is some hundred tries a second.
+/// Delay of the response to a wrong password, to slow down guessing.
 const WRONG_PAUSE: Duration = Duration::from_millis(500);
+/// Characters of a user name that are logged.
+const USER_CHARS_MAX: usize = 128;
 
 /// Lets a request through that may be answered, and notes in the log who changes something.
 pub(super) async fn check(
     State(passwords): State<Passwords>,
+    ConnectInfo(from): ConnectInfo<SocketAddr>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -36,6 +39,7 @@ pub(super) async fn check(
     let password = given.as_ref().map(|(_, password)| &password[..]);
     let Some(access) = passwords.access(password.unwrap_or_default()) else {
         if password.is_some() {
+            report_wrong_password("http", from);
             sleep(WRONG_PAUSE).await;
         }
         let refused = Refused::new(StatusCode::UNAUTHORIZED, "the password is missing or wrong");
@@ -47,17 +51,49 @@ pub(super) async fn check(
     if matches!(*request.method(), Method::GET | Method::HEAD) {
         return next.run(request).await;
     }
-    if access == Access::Reading {
+    let user = given.iter().flat_map(|(user, _)| user.chars()).take(USER_CHARS_MAX).collect();
+    let (method, uri) = (request.method().clone(), request.uri().clone());
+    let mut audit = Audit { user, from, method, uri, status: None };
+    let response = if access == Access::Reading {
         let refused = "this password may only read; nothing was done";
-        return Refused::new(StatusCode::FORBIDDEN, refused).into_response();
-    }
-    let user = given.map(|(user, _)| user).unwrap_or_default();
-    let from = request.extensions().get::<ConnectInfo<Client>>().map(|client| client.0.address);
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-    let response = next.run(request).await;
-    let status = response.status().as_u16();
-    tracing::info!(%user, from = from.map(display), %method, %path, status, "asked to change something");
+        Refused::new(StatusCode::FORBIDDEN, refused).into_response()
+    } else {
+        next.run(request).await
+    };
+    audit.answered(response.status());
     response
+}
+
+/// The log line of a change. It is written on drop, because hyper drops the handler of a client that disconnects, and
+/// the change may be applied all the same.
+struct Audit {
+    user: String,
+    from: SocketAddr,
+    method: Method,
+    uri: Uri,
+    status: Option<StatusCode>,
+}
+
+impl Audit {
+    fn answered(&mut self, status: StatusCode) {
+        self.status = Some(status);
+    }
+}
+
+impl Drop for Audit {
+    fn drop(&mut self) {
+        tracing::info!(
+            // A string is quoted, so it can't imitate other fields.
+            user = self.user.as_str(),
+            from = %self.from,
+            method = %self.method,
+            path = %self.uri.path(),
+            query = self.uri.query(),
+            status = self.status.map(|status| status.as_u16()),
+            outcome = self.status.is_none().then_some("unknown: the connection closed first"),
+            "asked to change something",
+        );
+    }
 }
 
 /// Refuses what a page of another site has a browser ask for.

@@ -1,191 +1,108 @@
-//! Connections with limits: how many there are, and how long one may wait for its answer.
+//! Accepts connections and limits their number.
+//!
+//! At the limit a new client waits in the accept queue while a slot is freed for it: responses carry
+//! `Connection: close`, and the connection that has been idle longest is closed. A request in progress is never cut
+//! off to make space.
 
-use std::io::{self, ErrorKind, IoSlice};
-use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use axum::extract::connect_info::Connected;
-use axum::serve::{IncomingStream, Listener};
-use kvs::env::{Place, WaitingRoom};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use axum::Router;
+use axum::serve::Listener;
 use tokio::net::TcpListener;
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::JoinSet;
 
-use super::transfer::Transfers;
-use crate::tls::{Stream, Tls};
+use super::connection;
+use crate::serve::stopped;
+use crate::throttle::Throttle;
+use crate::tls::Tls;
 
-/// Most connections at a time, beside those with [transfers](super::transfer); for one more the oldest is closed. Each
-/// may have the server hold some 400 KiB, the longest head of a request.
-pub(super) const CONNECTIONS_MAX: usize = 128;
-/// A connection on which nothing is answered for so long is closed, whatever comes in meanwhile, unless that is a
-/// transfer which moves.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
-
-/// Who is at the other end of a connection.
-#[derive(Clone, Debug)]
-pub(super) struct Client {
-    pub(super) address: SocketAddr,
-    pub(super) transfers: Arc<Transfers>,
-}
-
-impl Connected<IncomingStream<'_, Bounded>> for Client {
-    fn connect_info(stream: IncomingStream<'_, Bounded>) -> Self {
-        Self { address: *stream.remote_addr(), transfers: stream.io().transfers.clone() }
-    }
-}
-
-/// A listener whose connections are bounded.
-pub(super) struct Bounded {
-    listener: TcpListener,
+/// Serves `router` until `stop` is set and the requests in progress are answered.
+pub(super) async fn serve(
+    mut listener: TcpListener,
+    router: Router,
     tls: Tls,
-    connections: WaitingRoom,
-}
-
-impl Bounded {
-    pub(super) fn new(listener: TcpListener, tls: Tls) -> Self {
-        Self { listener, tls, connections: WaitingRoom::new(CONNECTIONS_MAX) }
-    }
-}
-
-impl Listener for Bounded {
-    type Io = Connection<Stream>;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (Connection<Stream>, SocketAddr) {
-        let (stream, from) = Listener::accept(&mut self.listener).await;
-        (Connection::new(self.tls.accept(stream), self.connections.enter()), from)
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
-    }
-}
-
-/// A connection that fails once nothing was answered for [`ANSWER_MAX`], or its place is needed.
-pub(super) struct Connection<S> {
-    stream: S,
-    place: Place,
-    overdue: Pin<Box<Sleep>>,
-    transfers: Arc<Transfers>,
-}
-
-impl<S> Connection<S> {
-    pub(super) fn new(stream: S, place: Place) -> Self {
-        Self { stream, place, overdue: Box::pin(sleep(ANSWER_MAX)), transfers: Arc::default() }
-    }
-
-    /// An error once the connection has to end.
-    fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        while self.overdue.as_mut().poll(cx).is_ready() {
-            if !self.transfers.have_moved() {
-                return Err(ErrorKind::TimedOut.into());
-            }
-            self.overdue.as_mut().reset(Instant::now() + ANSWER_MAX);
+    connections_max: usize,
+    mut stop: watch::Receiver<bool>,
+) {
+    let (pool, mut connections) = (Arc::new(Pool::new(connections_max)), JoinSet::new());
+    let connections_stop = stop.clone();
+    let accept = async {
+        loop {
+            // axum's `accept` waits and retries after errors such as too many open files.
+            let (stream, from) = Listener::accept(&mut listener).await;
+            // Without this, each piece of a streamed response waits for a delayed ACK. It fails only if the client is gone.
+            let _ = stream.set_nodelay(true);
+            let slot = pool.admit().await;
+            while connections.try_join_next().is_some() {}
+            let (stream, stop) = (tls.accept(stream), connections_stop.clone());
+            let served = connection::serve(stream, from, router.clone(), pool.clone(), stop);
+            connections.spawn(async move {
+                served.await;
+                drop(slot);
+            });
         }
-        if !self.transfers.are_under_way() && Pin::new(&mut self.place).poll(cx).is_ready() {
-            return Err(ErrorKind::TimedOut.into());
+    };
+    tokio::select! {
+        biased;
+        () = stopped(&mut stop) => {}
+        () = accept => {}
+    }
+    drop(listener);
+    while connections.join_next().await.is_some() {}
+}
+
+/// The slots for connections.
+pub(super) struct Pool {
+    slots: Arc<Semaphore>,
+    is_exhausted: AtomicBool,
+    /// Idle connections wait here, in the order in which they became idle.
+    eviction: Notify,
+    warnings: Throttle,
+}
+
+impl Pool {
+    pub(super) fn new(slots: usize) -> Self {
+        Self {
+            slots: Arc::new(Semaphore::new(slots)),
+            is_exhausted: AtomicBool::new(false),
+            eviction: Notify::new(),
+            warnings: Throttle::per_minute(1),
         }
-        Ok(())
     }
 
-    /// Bytes of an answer were taken, or may be later.
-    fn answered(&mut self, attempt: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        let written = ready!(attempt)?;
-        self.overdue.as_mut().reset(Instant::now() + ANSWER_MAX);
-        Poll::Ready(Ok(written))
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        self.check(cx)?;
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.check(cx)?;
-        let attempt = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.answered(attempt)
+    /// Waits for a slot. Only one task may call this.
+    async fn admit(&self) -> Option<OwnedSemaphorePermit> {
+        if let Ok(slot) = self.slots.clone().try_acquire_owned() {
+            return Some(slot);
+        }
+        if self.warnings.admit().is_some() {
+            tracing::warn!(
+                "HTTP clients are waiting for a free connection; see --http-max-connections"
+            );
+        }
+        self.is_exhausted.store(true, Ordering::Relaxed);
+        self.eviction.notify_one();
+        // The semaphore is never closed.
+        let slot = self.slots.clone().acquire_owned().await.ok();
+        self.is_exhausted.store(false, Ordering::Relaxed);
+        slot
     }
 
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        self.check(cx)?;
-        let attempt = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.answered(attempt)
+    /// Whether a new client is waiting for a slot.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.is_exhausted.load(Ordering::Relaxed)
     }
 
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn letter_by_letter_there_is_no_more_time() {
-        let (mut near, far) = duplex(64);
-        let mut far = Connection::new(far, WaitingRoom::new(1).enter());
-        let began = Instant::now();
-        let dawdler = async {
-            while near.write_all(b"a").await.is_ok() {
-                sleep(ANSWER_MAX / 10).await;
+    /// Returns when the calling idle connection has to give up its slot.
+    pub(super) async fn evicted(&self) {
+        loop {
+            self.eviction.notified().await;
+            // Another connection may have closed since the notification.
+            if self.is_exhausted() {
+                return;
             }
-        };
-        let reader = async {
-            loop {
-                if let Err(error) = far.read_u8().await {
-                    return error;
-                }
-            }
-        };
-        let error = tokio::select! {
-            biased;
-            error = reader => error,
-            () = dawdler => panic!("nobody ended it"),
-        };
-        assert_eq!(error.kind(), ErrorKind::TimedOut);
-        assert_eq!(began.elapsed().as_secs(), ANSWER_MAX.as_secs());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn with_each_answer_time_begins_anew() {
-        let (mut near, far) = duplex(64);
-        let mut far = Connection::new(far, WaitingRoom::new(1).enter());
-        for _ in 0..10 {
-            sleep(ANSWER_MAX * 9 / 10).await;
-            near.write_all(b"?").await.unwrap();
-            assert_eq!(far.read_u8().await.unwrap(), b'?');
-            far.write_all(b"!").await.unwrap();
-            assert_eq!(near.read_u8().await.unwrap(), b'!');
         }
     }
 }

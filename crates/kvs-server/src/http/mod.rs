@@ -15,17 +15,20 @@
 //! - [`table`]: the routes of `/v1`, each a [`route`], with the functions in [`api`]. [`openapi`]: their description.
 //! - [`request`] and [`answer`]: reading and writing them. [`cursor`]: where lists go on. [`turn`]: how many at a time.
 //! - [`transfer`]: files and archives ([`archive`]), which don't fit into memory. [`jobs`]: what takes long.
-//! - [`listener`]: bounded connections.
+//! - [`validate`]: refuses what a route would ignore. [`preconditions`]: conditional requests.
+//! - [`listener`]: accepts and limits connections. [`connection`]: serves one, with timeouts.
 
 mod answer;
 mod api;
 mod archive;
+mod connection;
 mod console;
 mod cursor;
 mod guard;
 mod jobs;
 mod listener;
 mod openapi;
+mod preconditions;
 mod request;
 mod route;
 mod routes;
@@ -34,6 +37,7 @@ mod table;
 mod tests;
 mod transfer;
 mod turn;
+mod validate;
 
 use std::io;
 use std::net::SocketAddr;
@@ -41,15 +45,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kvs::{Kvs, env};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::access::Passwords;
-use crate::serve::stopped;
 use crate::tls::Tls;
-use listener::{Bounded, Client};
 
 pub(crate) use routes::App;
 
@@ -81,24 +82,18 @@ pub(crate) struct Listening {
 ///
 /// # Errors
 /// The address can't be listened at.
-pub(crate) async fn listen(
+pub(crate) fn listen(
     address: SocketAddr,
     app: App,
     passwords: Passwords,
     tls: Tls,
+    connections_max: usize,
 ) -> io::Result<Listening> {
-    let listener = TcpListener::bind(address).await?;
+    let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
-    let (stop, mut stopping) = watch::channel(false);
-    let server = axum::serve(
-        Bounded::new(listener, tls),
-        routes::router(app, passwords).into_make_service_with_connect_info::<Client>(),
-    )
-    .with_graceful_shutdown(async move { stopped(&mut stopping).await });
-    let task = env::spawn(async move {
-        // It never fails: connections do, each for itself.
-        let _ = server.await;
-    });
+    let (stop, stopping) = watch::channel(false);
+    let router = routes::router(app, passwords);
+    let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
     Ok(Listening { address, stop, task })
 }
 

@@ -60,7 +60,7 @@ fn operation(route: &Route) -> Value {
         let kind = if ["eid", "id"].contains(&name) { "integer" } else { "string" };
         json!({ "name": name, "in": "path", "required": true, "schema": { "type": kind } })
     });
-    let in_query = route.parameters.iter().map(|(name, kind, about)| {
+    let in_query = route.accepts.parameters.iter().map(|(name, kind, about)| {
         json!({ "name": name, "in": "query", "description": about, "schema": { "type": kind } })
     });
     let about = if status == 204 { "It is done" } else { "What was asked for" };

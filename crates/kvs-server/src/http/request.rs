@@ -5,12 +5,14 @@ use std::str::FromStr;
 
 use axum::body::Bytes;
 use axum::extract::{self, FromRequest, FromRequestParts, Query, Request};
-use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::http::{StatusCode, Uri};
 use kvs::Kvs;
 use serde::de::DeserializeOwned;
+use tokio::time::timeout;
 
 use super::answer::Refused;
+use super::connection::CLIENT_TIMEOUT;
 use super::routes::App;
 
 /// How many items a list has unless it is said.
@@ -45,22 +47,29 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Path<T>
     }
 }
 
-/// The parameters behind the `?`. A handler takes those that it knows and refuses the rest, so that nobody is misled by
-/// a typing error.
+/// The parameters behind the `?`. The router has [refused](super::validate) those that the route does not declare.
 pub(super) struct Parameters(Vec<(String, String)>);
 
 impl<S: Sync> FromRequestParts<S> for Parameters {
     type Rejection = Refused;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refused> {
-        match Query::try_from_uri(&parts.uri) {
-            Ok(Query(parameters)) => Ok(Self(parameters)),
-            Err(problem) => Err(Refused::bad(problem.body_text())),
-        }
+        Self::of(&parts.uri)
     }
 }
 
 impl Parameters {
+    pub(super) fn of(uri: &Uri) -> Result<Self, Refused> {
+        match Query::try_from_uri(uri) {
+            Ok(Query(parameters)) => Ok(Self(parameters)),
+            Err(problem) => Err(Refused::bad(problem.body_text())),
+        }
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| name.as_str())
+    }
+
     /// The next value of a parameter.
     pub(super) fn take(&mut self, name: &str) -> Option<String> {
         let place = self.0.iter().position(|(found, _)| found == name)?;
@@ -93,14 +102,6 @@ impl Parameters {
             limit => Err(Refused::bad(format!("limit={limit}: the most is {LIMIT_MAX}"))),
         }
     }
-
-    /// Refuses what is left.
-    pub(super) fn end(self) -> Result<(), Refused> {
-        match self.0.first() {
-            None => Ok(()),
-            Some((name, _)) => Err(Refused::bad(format!("there is no parameter {name:?} here"))),
-        }
-    }
 }
 
 /// A whole body, as far as the route takes so much.
@@ -110,7 +111,13 @@ impl FromRequest<App> for Whole {
     type Rejection = Refused;
 
     async fn from_request(request: Request, app: &App) -> Result<Self, Refused> {
-        match Bytes::from_request(request, app).await {
+        let late = |_| {
+            Refused::new(
+                StatusCode::REQUEST_TIMEOUT,
+                "the body did not arrive in time; nothing was done",
+            )
+        };
+        match timeout(CLIENT_TIMEOUT, Bytes::from_request(request, app)).await.map_err(late)? {
             Ok(bytes) => Ok(Self(bytes)),
             Err(problem) => Err(Refused::new(problem.status(), problem.body_text())),
         }

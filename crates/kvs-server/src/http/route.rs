@@ -11,11 +11,21 @@ pub(super) struct Route {
     pub(super) method: &'static str,
     pub(super) path: &'static str,
     pub(super) about: &'static str,
-    pub(super) parameters: &'static [Parameter],
+    pub(super) accepts: Accepts,
     pub(super) example: Example,
     /// Whether it moves more than fits into memory.
     pub(super) is_transfer: bool,
     pub(super) handler: MethodRouter<App>,
+}
+
+/// What a handler understands. [`validate`](super::validate) refuses everything else.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Accepts {
+    pub(super) parameters: &'static [Parameter],
+    /// The parameter that may be given more than once.
+    pub(super) repeatable: Option<&'static str>,
+    /// Whether the handler of a write evaluates [`preconditions`](super::preconditions).
+    pub(super) preconditions: bool,
 }
 
 /// What may stand behind the `?`: name, type in JSON, meaning.
@@ -73,12 +83,30 @@ impl Route {
         status: u16,
     ) -> Self {
         let example = Example { url: path, status, ..Example::default() };
-        Self { method, path, about, parameters: &[], example, is_transfer: false, handler }
+        Self {
+            method,
+            path,
+            about,
+            accepts: Accepts::default(),
+            example,
+            is_transfer: false,
+            handler,
+        }
     }
 
     /// The same with these parameters.
     pub(super) fn with(self, parameters: &'static [Parameter]) -> Self {
-        Self { parameters, ..self }
+        Self { accepts: Accepts { parameters, ..self.accepts }, ..self }
+    }
+
+    /// Allows the parameter `name` more than once.
+    pub(super) fn repeatable(self, name: &'static str) -> Self {
+        Self { accepts: Accepts { repeatable: Some(name), ..self.accepts }, ..self }
+    }
+
+    /// Marks a write whose handler evaluates preconditions.
+    pub(super) fn conditional(self) -> Self {
+        Self { accepts: Accepts { preconditions: true, ..self.accepts }, ..self }
     }
 
     /// The same as something that moves more than fits into memory.

@@ -18,8 +18,8 @@ use tokio::time::Instant;
 use super::answer::Refused;
 use super::jobs::Jobs;
 use super::transfer::TRANSFERS_MAX;
-use super::turn::TURNS_MAX;
-use super::{Node, console, guard, openapi, table, turn};
+use super::turn::Turns;
+use super::{Node, console, guard, openapi, table, turn, validate};
 use crate::access::Passwords;
 use crate::telemetry::Telemetry;
 
@@ -67,7 +67,7 @@ pub(super) fn router(app: App, passwords: Passwords) -> Router {
 
 /// All of `/v1`.
 fn api() -> Router<App> {
-    let (routes, turns) = (table::routes(), Arc::new(Semaphore::new(TURNS_MAX)));
+    let (routes, turns) = (table::routes(), Turns::default());
     let document = openapi::document(&routes).to_string();
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
     let api = routes.into_iter().fold(Router::new(), |api, route| {
@@ -75,6 +75,7 @@ fn api() -> Router<App> {
         if !route.is_transfer {
             handler = handler.layer(middleware::from_fn_with_state(turns.clone(), turn::take));
         }
+        handler = handler.layer(middleware::from_fn_with_state(route.accepts, validate::check));
         let labels = Labels { method: route.method, route: route.path };
         api.route(route.path, handler.layer(middleware::from_fn_with_state(labels, time)))
     });

@@ -98,6 +98,7 @@ fn ring_and_records() -> Vec<Route> {
             ("for", "string", "ends the value after this time, as in 30s, 12h or 7d"),
             ("keep_expiry", "boolean", "ends it when the value before it would have ended"),
         ])
+        .conditional()
         .asked("/v1/registers/visitors")
         .sent("41"),
         Route::get("/v1/registers/{register}", "Gives the value of a register; the header kvs-expires-in has its last seconds if it ends", registers::get)
@@ -188,6 +189,7 @@ fn entities() -> Vec<Route> {
                 AFTER,
                 LIMIT,
             ])
+            .repeatable("equal")
             .asked("/v1/tables/players/records?by=team,goals&equal=Arsenal&from=50")
             .answered(200, r#"{"records":[{"key":7,"record":{"id":7,"name":"Saka","team":"Arsenal","goals":58}}],"more":false,"next":null}"#),
         Route::get("/v1/tables/{table}/records/{key}", "Gives a record", tables::get)
@@ -242,12 +244,14 @@ fn searched() -> Vec<Route> {
 fn stored() -> Vec<Route> {
     vec![
         Route::put("/v1/files/{directory}/{*file}", "Stores the body as a file, in place of the one that is there", files::put)
+            .conditional()
             .transfer()
             .with(&[("copy", "string", "stores what this file of the directory holds, and not the body")])
             .asked("/v1/files/photos/2026/cat.jpg")
             .sent("all of the ")
             .answered(201, r#"{"size":11}"#),
         Route::post("/v1/files/{directory}/{*file}", "Adds the body to the end of a file", files::append)
+            .conditional()
             .transfer()
             .asked("/v1/files/photos/2026/cat.jpg")
             .sent("cat")
@@ -261,8 +265,10 @@ fn stored() -> Vec<Route> {
             .asked("/v1/files/photos/2026/cat.jpg")
             .answered(200, "all of the cat"),
         Route::delete("/v1/files/{directory}/{*file}", "Deletes a file", files::delete)
+            .conditional()
             .asked("/v1/files/photos/2026/cat.jpg"),
         Route::put("/v1/archives/{archive}", "Takes in an archive, for a job to load", archives::put)
+            .conditional()
             .transfer()
             .asked("/v1/archives/old.zip")
             .sent("zip")
@@ -274,13 +280,14 @@ fn stored() -> Vec<Route> {
             .asked("/v1/archives/old.zip")
             .answered(200, "zip"),
         Route::delete("/v1/archives/{archive}", "Removes an archive", archives::delete)
+            .conditional()
             .asked("/v1/archives/old.zip"),
     ]
 }
 
 fn managed() -> Vec<Route> {
     vec![
-        Route::post("/v1/jobs", "Begins to `save` the cluster to an archive, to `load` one, or to `compact` this node. While it is saved the cluster takes no writes, unless `online` is true", jobs::start)
+        Route::post("/v1/jobs", "Begins to `save` the cluster to an archive, to `load` one, or to `compact` this node. Saving over an existing archive needs `replace`. While it is saved the cluster takes no writes, unless `online` is true", jobs::start)
             .sent(r#"{"job":"save","archive":"monday.zip"}"#)
             .answered(202, r#"{"id":1,"job":"save","archive":"monday.zip","state":"running","rows":0,"total":null,"started_ms":1,"ended_ms":null,"error":null}"#),
         Route::get("/v1/jobs", "Gives all jobs, the newest first", jobs::list),

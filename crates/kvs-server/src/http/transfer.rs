@@ -1,86 +1,60 @@
 //! Long transfers: files and archives, which don't fit into memory and take their time.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use axum::body::Body;
-use axum::extract::{ConnectInfo, FromRequestParts};
+use axum::BoxError;
+use axum::body::{Body, Bytes};
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
-use futures_util::StreamExt;
+use futures_util::{Stream, TryStreamExt, stream};
 use kvs::file::source::Source;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
 
 use super::answer::Refused;
-use super::listener::Client;
+use super::connection::CLIENT_TIMEOUT;
 use super::routes::App;
 
 /// Most transfers at a time. Each holds some MiB.
 pub(super) const TRANSFERS_MAX: usize = 64;
 
-/// What a connection has to know of its transfers.
-#[derive(Debug, Default)]
-pub(super) struct Transfers {
-    under_way: AtomicUsize,
-    has_moved: AtomicBool,
-}
-
-impl Transfers {
-    /// Whether there is one.
-    pub(super) fn are_under_way(&self) -> bool {
-        self.under_way.load(Ordering::Relaxed) > 0
-    }
-
-    /// Whether anything has moved since this was asked last.
-    pub(super) fn have_moved(&self) -> bool {
-        self.has_moved.swap(false, Ordering::Relaxed)
-    }
-}
-
-/// A transfer, which keeps its connection as long as something moves.
+/// The permit for one transfer.
 pub(super) struct Transfer {
-    connection: Arc<Transfers>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl FromRequestParts<App> for Transfer {
     type Rejection = Refused;
 
-    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Refused> {
+    async fn from_request_parts(_: &mut Parts, app: &App) -> Result<Self, Refused> {
         let busy = |_| {
             let busy = format!("{TRANSFERS_MAX} files are being transferred, which is the most");
             Refused::new(StatusCode::SERVICE_UNAVAILABLE, busy)
         };
-        let permit = app.transfers.clone().try_acquire_owned().map_err(busy)?;
-        let connection = match parts.extensions.get::<ConnectInfo<Client>>() {
-            Some(ConnectInfo(client)) => client.transfers.clone(),
-            None => Arc::default(),
-        };
-        connection.under_way.fetch_add(1, Ordering::Relaxed);
-        Ok(Self { connection, _permit: permit })
+        Ok(Self { _permit: app.transfers.clone().try_acquire_owned().map_err(busy)? })
     }
 }
 
 impl Transfer {
-    /// Something has moved.
-    pub(super) fn moved(&self) {
-        self.connection.has_moved.store(true, Ordering::Relaxed);
-    }
-
-    /// The pieces of a body as they come.
-    pub(super) fn receive(self, body: Body) -> Source<'static> {
-        Box::pin(body.into_data_stream().map(move |piece| {
-            self.moved();
-            piece.map(Vec::from).map_err(io::Error::other)
+    /// The pieces of a request body. The upload may take any time, but fails if it stalls.
+    pub(super) fn receive(&self, body: Body) -> Source<'_> {
+        Box::pin(stream::try_unfold(body.into_data_stream(), |mut pieces| async move {
+            let stalled = |_| io::Error::new(ErrorKind::TimedOut, "the client stopped sending");
+            let piece = timeout(CLIENT_TIMEOUT, pieces.try_next()).await.map_err(stalled)?;
+            Ok(piece.map_err(io::Error::other)?.map(|piece| (Vec::from(piece), pieces)))
         }))
     }
-}
 
-impl Drop for Transfer {
-    fn drop(&mut self) {
-        self.connection.under_way.fetch_sub(1, Ordering::Relaxed);
+    /// A response body that holds the permit until it is sent.
+    pub(super) fn send<T: Into<Bytes>, E: Into<BoxError>>(
+        self,
+        pieces: impl Stream<Item = Result<T, E>> + Send + 'static,
+    ) -> Body {
+        Body::from_stream(pieces.inspect_ok(move |_| {
+            let _held = &self;
+        }))
     }
 }
 

@@ -1,52 +1,66 @@
-//! Requests about values, which are held in memory as a whole: so many at a time.
+//! Limits the memory of requests whose body or response is held as a whole.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::time::Duration;
 
-use axum::body::{Body, Bytes, HttpBody};
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request, State};
+use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
-use http_body::{Frame, SizeHint};
+use kvs::Outcome;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 
-/// Most requests at a time. Each holds a value that was sent, up to 16 MiB, or an answer of about that size.
-pub(super) const TURNS_MAX: usize = 32;
+use super::answer::{Answer, Refused};
 
-/// Has a request wait for its turn, which ends when the answer is sent.
-pub(super) async fn take(
-    State(turns): State<Arc<Semaphore>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    // Nobody closes it.
-    let turn = turns.acquire_owned().await.ok();
-    next.run(request).await.map(|body| Body::new(InTurn { body, _turn: turn }))
+/// Requests that run at a time. Each holds a body of up to 16 MiB, or a response of about that size.
+const TURNS_MAX: usize = 32;
+/// Bytes of responses that may wait for slow clients without blocking other requests.
+const UNSENT_BYTES_MAX: usize = 256 << 20;
+/// How long a request waits for its turn before it is refused.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The limits that all requests of a port share.
+#[derive(Clone)]
+pub(super) struct Turns {
+    running: Arc<Semaphore>,
+    unsent_bytes: Arc<Semaphore>,
 }
 
-/// A body that holds its turn.
-struct InTurn {
-    body: Body,
-    _turn: Option<OwnedSemaphorePermit>,
+impl Default for Turns {
+    fn default() -> Self {
+        Self {
+            running: Arc::new(Semaphore::new(TURNS_MAX)),
+            unsent_bytes: Arc::new(Semaphore::new(UNSENT_BYTES_MAX)),
+        }
+    }
 }
 
-impl HttpBody for InTurn {
-    type Data = Bytes;
-    type Error = axum::Error;
+/// Runs a request when its turn comes, and accounts for the response until it is sent.
+pub(super) async fn take(State(turns): State<Turns>, request: Request, next: Next) -> Answer {
+    let Ok(Ok(turn)) = timeout(WAIT_MAX, turns.running.acquire_owned()).await else {
+        let busy = "too many requests are in progress; nothing was done";
+        return Err(Refused::of(&busy, Outcome::NotApplied, true));
+    };
+    let (head, body) = next.run(request).await.into_parts();
+    let failed =
+        |error: axum::Error| Refused::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+    let bytes = to_bytes(body, usize::MAX).await.map_err(failed)?;
+    let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
+    // A response that exceeds the budget keeps its turn instead.
+    let permit = turns.unsent_bytes.try_acquire_many_owned(size).unwrap_or(turn);
+    Ok(Response::from_parts(head, Body::from(Bytes::from_owner(Unsent { bytes, _permit: permit }))))
+}
 
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        Pin::new(&mut self.body).poll_frame(cx)
-    }
+/// A response body. It is dropped when its last byte is written to the socket.
+struct Unsent {
+    bytes: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
 
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }

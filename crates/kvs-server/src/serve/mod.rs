@@ -2,12 +2,14 @@
 //!
 //! Settings come from flags, else from the environment (`KVS_…`), else from a TOML file, else from
 //! defaults. On SIGTERM or SIGINT a node takes in nobody else, answers what was asked, and ends with
-//! exit code 0.
+//! exit code 0. SIGHUP reloads its [`certificates`], whose [`expiry`] it monitors.
 //!
 //! - [`options`]: what can be said, and where. [`settings`]: what is meant, checked. [`values`]:
 //!   its parts.
 //! - [`logging`]: what a node tells about itself. [`member`]: what the ports tell of the ring.
 
+mod certificates;
+mod expiry;
 mod logging;
 mod member;
 mod options;
@@ -19,18 +21,20 @@ mod values;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs::cluster::NodeError;
-use kvs::env::Env;
+use kvs::cluster::{NodeError, Security};
+use kvs::env::{Background, Env};
 use kvs::{ClusterConfig, DbaError, Kvs};
 use serde_json::json;
+use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 
 use crate::error::{Failure, Result};
 use crate::output::Output;
-use crate::signals::Signals;
+use crate::signals::{self, Signals};
 use crate::store::StoreArgs;
 use crate::telemetry::Telemetry;
 use crate::{http, resp};
+use certificates::Reloader;
 use member::Awaited;
 
 pub(crate) use member::Member;
@@ -43,10 +47,15 @@ const TRY_EVERY: Duration = Duration::from_secs(2);
 
 /// Serves as a member of a cluster until a signal says stop.
 pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Output) -> Result {
+    let hangup = signals::listen(SignalKind::hangup())?;
     let settings = Settings::new(options.with_store(store).complete()?)?;
-    let cluster = settings.cluster()?;
+    let mut cluster = settings.cluster()?;
     logging::start(settings.log_format)?;
-    let (passwords, tls) = (settings.passwords()?, settings.client_tls()?);
+    let mut certificates = Reloader::default();
+    if let Some(tls) = certificates.load_node(&settings)? {
+        cluster.node.security = Security::Tls(tls);
+    }
+    let (passwords, tls) = (settings.passwords()?, certificates.load_client(&settings)?);
     let mut signals = Signals::new()?;
     let unusable = |flag: &str, address| {
         let what = format!("{flag}: {address} can't be listened at");
@@ -57,8 +66,15 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
     let awaited = Arc::new(Awaited::default());
     let http_addr = settings.http_addr;
     let telemetry = Telemetry::start(settings.metrics)?;
+    let _reloading = Background::run(certificates.run(hangup));
     let app = http::App::new(awaited.clone(), telemetry, settings.archive_dir.clone());
-    let http = http::listen(http_addr, app, passwords.clone(), tls.clone()).await;
+    let http = http::listen(
+        http_addr,
+        app,
+        passwords.clone(),
+        tls.clone(),
+        settings.http_connections_max(),
+    );
     let http = http.map_err(unusable("--http-addr", http_addr))?;
     tracing::info!(http = %http.address(), "starting");
     let kvs = tokio::select! {

@@ -44,6 +44,10 @@ pub(crate) struct ServeOptions {
     /// Where to listen for HTTP, for administration [default: 127.0.0.1:8343]
     #[arg(long, env = "KVS_HTTP_ADDR", hide_env_values = true, value_name = "ADDRESS")]
     pub(crate) http_addr: Option<Listen>,
+    /// Most HTTP connections at a time; further clients wait. Limited to an eighth of the open files limit
+    /// [default: 4096]
+    #[arg(long, env = "KVS_HTTP_MAX_CONNECTIONS", hide_env_values = true, value_name = "N")]
+    pub(crate) http_max_connections: Option<u32>,
     /// What other nodes connect to [default: the RPC address]
     #[arg(long, env = "KVS_ADVERTISE_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
     pub(crate) advertise_addr: Option<String>,
@@ -196,6 +200,7 @@ impl ServeOptions {
             rpc_addr: self.rpc_addr.or(beneath.rpc_addr),
             resp_addr: self.resp_addr.or(beneath.resp_addr),
             http_addr: self.http_addr.or(beneath.http_addr),
+            http_max_connections: self.http_max_connections.or(beneath.http_max_connections),
             advertise_addr: self.advertise_addr.or(beneath.advertise_addr),
             join: self.join.or(beneath.join),
             quorum: self.quorum.or(beneath.quorum),

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use kvs::ClusterConfig;
-use kvs::cluster::{CLUSTER_NAME_MAX, Certificates, Exposed, Hashing, Quorum, Security};
+use kvs::cluster::{CLUSTER_NAME_MAX, Exposed, Hashing, Quorum};
+use kvs::env::open_files_max;
 use serde::Serialize;
 
 use super::logging::LogFormat;
@@ -17,7 +18,6 @@ use crate::error::{Failure, Result};
 use crate::period::Period;
 use crate::secret::{self, Secret};
 use crate::store::{DATA_DIR, Durability, StoreArgs};
-use crate::tls::Tls;
 
 /// The settings of a node. See [`ServeOptions`] for their meaning.
 #[derive(Clone, Debug, Serialize)]
@@ -29,6 +29,7 @@ pub(super) struct Settings {
     pub(super) rpc_addr: SocketAddr,
     pub(super) resp_addr: SocketAddr,
     pub(super) http_addr: SocketAddr,
+    pub(super) http_max_connections: u32,
     pub(super) advertise_addr: Option<String>,
     pub(super) join: Vec<String>,
     pub(super) quorum: Option<Quorum>,
@@ -76,6 +77,7 @@ impl Settings {
             rpc_addr: address(options.rpc_addr, 4343),
             resp_addr: address(options.resp_addr, 6380),
             http_addr: address(options.http_addr, 8343),
+            http_max_connections: options.http_max_connections.unwrap_or(4_096),
             advertise_addr: options.advertise_addr,
             join: members.iter().map(|member| member.trim().to_owned()).collect(),
             quorum: options.quorum,
@@ -117,6 +119,7 @@ impl Settings {
         }
         self.hashing()?;
         within("--virtual-nodes", self.virtual_nodes.unwrap_or(128), 1, 1_024)?;
+        within("--http-max-connections", self.http_max_connections, 1, 100_000)?;
         within("--weight", self.weight, 1, 1_000)?;
         for (flag, name, least, most) in [
             ("--node-name", &self.node_name, 1, NAME_BYTES_MAX),
@@ -183,7 +186,7 @@ impl Settings {
     /// How the node takes part in its cluster.
     ///
     /// # Errors
-    /// Key and certificate files that can't be read, an address that stands for nothing.
+    /// A key file that can't be read, an address that stands for nothing.
     pub(super) fn cluster(&self) -> Result<ClusterConfig> {
         let refused =
             |flag: &str, problem: &dyn Display| Failure::Refused(format!("{flag}: {problem}"));
@@ -219,17 +222,20 @@ impl Settings {
             let protect = node.protect(key.as_bytes());
             protect.map_err(|problem| refused("--cluster-key-file", &problem))?;
         }
-        if let (Some(ca), Some(cert), Some(key)) = (&self.tls_ca, &self.tls_cert, &self.tls_key) {
-            let ca = Secret::read(ca, "--tls-ca")?;
-            let cert = Secret::read(cert, "--tls-cert")?;
-            let key = Secret::read(key, "--tls-key")?;
-            let certificates =
-                Certificates::from_pem(ca.as_bytes(), cert.as_bytes(), key.as_bytes());
-            let certificates = certificates
-                .map_err(|problem| refused("--tls-ca, --tls-cert, --tls-key", &problem))?;
-            node.security = Security::Tls(certificates);
-        }
         Ok(cluster)
+    }
+
+    /// The limit of HTTP connections, lowered to their share of the open files limit.
+    pub(super) fn http_connections_max(&self) -> usize {
+        let (wanted, allowed) = (self.http_max_connections as usize, (open_files_max() / 8).max(1));
+        if wanted > allowed {
+            tracing::info!(
+                "HTTP connections are limited to {allowed}, not {wanted}: raise the open files limit to {} (ulimit -n, \
+                 LimitNOFILE)",
+                wanted * 8
+            );
+        }
+        wanted.min(allowed)
     }
 
     /// The passwords of clients, if there are to be any.
@@ -243,14 +249,6 @@ impl Settings {
             full: read(&self.password_file, "--password-file")?.map(secret),
             reading: read(&self.read_password_file, "--read-password-file")?.map(secret),
         })
-    }
-
-    /// How connections of clients are encrypted, if they are.
-    pub(super) fn client_tls(&self) -> Result<Tls> {
-        match (&self.client_cert, &self.client_key) {
-            (Some(certificate), Some(key)) => Tls::read(certificate, key),
-            _ => Ok(Tls::default()),
-        }
     }
 
     /// Which store, as other commands have it.

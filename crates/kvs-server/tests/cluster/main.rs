@@ -12,6 +12,7 @@
 //!   one replica. [`damaged`]: a disk that loses what was safe. [`demo`]: the command line's feeds and leaderboards. [`football`]: its records, loaded
 //!   while nodes die.
 //!   [`idle`]: more clients than open files. [`starting`]: what is told before the first write.
+//!   [`certificates`]: renewal and expiry. [`audit`]: what the log records about clients.
 //!   [`console`]: in a browser. [`libraries`]: sessions and caches of other languages. [`transactions`]: several keys in one step.
 //!   [`watching`]: news of a feed. [`archives`]: backups. [`tables`]: indexes that are added meanwhile. `search`: full-text indexes.
 //!
@@ -26,6 +27,8 @@
 )]
 
 mod archives;
+mod audit;
+mod certificates;
 mod client;
 mod cluster;
 mod console;

@@ -190,6 +190,20 @@ impl Node {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
 
+    /// Waits until its log contains `text`.
+    #[track_caller]
+    pub(crate) fn wait_for_log(&self, text: &str) {
+        until(
+            || format!("{} does not log {text}", self.name),
+            || self.log().contains(text).then_some(()),
+        );
+    }
+
+    /// Sends it SIGHUP.
+    pub(crate) fn hang_up(&self) {
+        self.signal("-HUP");
+    }
+
     /// The memory it holds, in MiB.
     #[cfg(target_os = "linux")]
     pub(crate) fn memory_mib(&self) -> u64 {

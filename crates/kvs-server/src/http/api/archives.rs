@@ -1,22 +1,25 @@
 //! Archives on this node: what jobs have saved, and are to load.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{ErrorKind, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::IntoResponse;
-use futures_util::{StreamExt, TryStreamExt};
+use futures_util::StreamExt;
+use kvs::Condition;
 use kvs::env::blocking;
 use kvs::file::{Draft, source};
 use serde_json::json;
 
 use crate::http::answer::{Answer, Refused, created, done, json};
 use crate::http::archive::{path, unless_full};
+use crate::http::preconditions::{Preconditions, Validators};
 use crate::http::request::{Path, Store};
 use crate::http::routes::App;
 use crate::http::transfer::Transfer;
@@ -30,11 +33,38 @@ fn failed(path: &std::path::Path) -> impl Fn(std::io::Error) -> Refused + use<> 
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     move |error| match error.kind() {
         ErrorKind::NotFound => Refused::nothing(format!("there is no archive {name:?}")),
+        ErrorKind::ResourceBusy => Refused::new(
+            StatusCode::CONFLICT,
+            format!("the archive {name:?} is being written; nothing was done"),
+        ),
         _ => Refused::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             format!("the archive {name:?}: {error}"),
         ),
     }
+}
+
+fn modified_ms(file: &Metadata) -> Option<u64> {
+    u64::try_from(file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
+}
+
+fn validators(file: &Metadata) -> Validators {
+    let version = format!("{:x}-{:x}-{:x}", file.ino(), file.mtime(), file.mtime_nsec());
+    Validators::new(version, file.len(), modified_ms(file).unwrap_or_default())
+}
+
+/// Starts a draft of an archive, which locks out other writers, and returns the state of the existing archive.
+pub(super) async fn lock(path: PathBuf) -> Result<(Draft, File, Option<Validators>), Refused> {
+    let failed = failed(&path);
+    let locked = blocking(move || {
+        fs::create_dir_all(path.parent().unwrap_or(&path))?;
+        let (draft, file) = Draft::create(&path)?;
+        match fs::metadata(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok((draft, file, None)),
+            current => Ok((draft, file, Some(validators(&current?)))),
+        }
+    });
+    locked.await.map_err(failed)
 }
 
 /// All archives with their sizes.
@@ -45,9 +75,7 @@ pub(in crate::http) async fn list(State(app): State<App>) -> Answer {
         let archives = files.filter_map(|file| {
             let (name, about) = (file.file_name().into_string().ok()?, file.metadata().ok()?);
             path(&app.archives, &name).ok().filter(|_| about.is_file())?;
-            let modified = about.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
-            let modified_ms = u64::try_from(modified.as_millis()).ok()?;
-            Some((name, about.len(), modified_ms))
+            Some((name, about.len(), modified_ms(&about)?))
         });
         let mut archives: Vec<_> = archives.take(ARCHIVES_MAX).collect();
         archives.sort();
@@ -65,23 +93,24 @@ pub(in crate::http) async fn get(
     transfer: Transfer,
     State(app): State<App>,
     Path(name): Path<String>,
+    preconditions: Preconditions,
 ) -> Answer {
     let path = path(&app.archives, &name)?;
     let opened = path.clone();
-    let (file, size) = blocking(move || {
+    let (file, about) = blocking(move || {
         let file = File::open(opened)?;
-        let size = file.metadata()?.len();
-        Ok((file, size))
+        let about = file.metadata()?;
+        Ok((file, about))
     })
     .await
     .map_err(failed(&path))?;
-    let pieces = source::reader(file).map_ok(move |piece| {
-        transfer.moved();
-        Bytes::from(piece)
-    });
+    let current = validators(&about);
+    if let Some(response) = preconditions.check_read(&current) {
+        return Ok(response);
+    }
     let headers =
-        [(CONTENT_TYPE, "application/zip".to_owned()), (CONTENT_LENGTH, size.to_string())];
-    Ok((headers, Body::from_stream(pieces)).into_response())
+        [(CONTENT_TYPE, "application/zip".to_owned()), (CONTENT_LENGTH, about.len().to_string())];
+    Ok((current.headers(), headers, transfer.send(source::reader(file))).into_response())
 }
 
 /// Takes in an archive, in place of the one that has the name.
@@ -90,23 +119,25 @@ pub(in crate::http) async fn put(
     State(app): State<App>,
     Store(kvs): Store,
     Path(name): Path<String>,
+    preconditions: Preconditions,
     body: Body,
 ) -> Answer {
     let path = path(&app.archives, &name)?;
-    let received = receive(transfer, path, body);
+    let received = receive(transfer, path, preconditions, body);
     let full = |problem| Refused::new(StatusCode::INSUFFICIENT_STORAGE, problem);
     let size = unless_full(&kvs, received).await.map_err(full)??;
     created(json!({ "size": size }))
 }
 
-async fn receive(transfer: Transfer, path: PathBuf, body: Body) -> Result<u64, Refused> {
+async fn receive(
+    transfer: Transfer,
+    path: PathBuf,
+    preconditions: Preconditions,
+    body: Body,
+) -> Result<u64, Refused> {
     let failed = failed(&path);
-    let (mut draft, mut file) = blocking(move || {
-        fs::create_dir_all(path.parent().unwrap_or(&path))?;
-        Draft::create(&path)
-    })
-    .await
-    .map_err(&failed)?;
+    let (mut draft, mut file, current) = lock(path).await?;
+    preconditions.check_write(current.as_ref())?;
     let (mut pieces, mut size) = (transfer.receive(body).ready_chunks(PIECES_AT_ONCE), 0);
     while let Some(some) = pieces.next().await {
         let some = some.into_iter().collect::<Result<Vec<_>, _>>();
@@ -126,9 +157,25 @@ async fn receive(transfer: Transfer, path: PathBuf, body: Body) -> Result<u64, R
 }
 
 /// Removes an archive.
-pub(in crate::http) async fn delete(State(app): State<App>, Path(name): Path<String>) -> Answer {
+pub(in crate::http) async fn delete(
+    State(app): State<App>,
+    Path(name): Path<String>,
+    preconditions: Preconditions,
+) -> Answer {
     let path = path(&app.archives, &name)?;
-    let removed = path.clone();
-    blocking(move || fs::remove_file(removed)).await.map_err(failed(&path))?;
+    let failed = failed(&path);
+    // The lock is a new file, so a plain delete does without it and works on a full disk.
+    let mut locked = None;
+    if preconditions.on_existence() != Some(Condition::Always) {
+        let (draft, file, current) = lock(path.clone()).await?;
+        let current = current.ok_or_else(|| failed(ErrorKind::NotFound.into()))?;
+        preconditions.check_write(Some(&current))?;
+        locked = Some((draft, file));
+    }
+    let removed = blocking(move || {
+        let _locked = locked;
+        fs::remove_file(path)
+    });
+    removed.await.map_err(failed)?;
     done()
 }

@@ -1,6 +1,5 @@
 //! Feeds of texts.
 
-use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -9,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::http::answer::{Answer, Refused, created, done, json, page};
 use crate::http::request::{Parameters, Path, Store, Whole};
+use crate::http::transfer::Transfer;
 use crate::limits;
 
 /// An entry. One of another type than text has no value here, but what of it can be read.
@@ -34,7 +34,6 @@ pub(in crate::http) async fn list(
     mut parameters: Parameters,
 ) -> Answer {
     let (from, limit) = (parameters.parse("from")?.map(Eid), parameters.limit()?);
-    parameters.end()?;
     let entries = kvs.feed::<Raw>(&*feed).all(from);
     let (entries, next) = page(entries, limit, |entry| entry.value.0.len()).await?;
     let entries: Vec<_> = entries.iter().map(shown).collect();
@@ -42,13 +41,17 @@ pub(in crate::http) async fn list(
 }
 
 /// All entries as lines, the newest first, however many there are.
-pub(in crate::http) async fn text(Store(kvs): Store, Path(feed): Path<String>) -> Answer {
+pub(in crate::http) async fn text(
+    transfer: Transfer,
+    Store(kvs): Store,
+    Path(feed): Path<String>,
+) -> Answer {
     let mut entries = kvs.feed::<String>(&*feed).all(None);
     // What is wrong from the start is told; later the answer can only break off.
     let first = entries.try_next().await?;
     let line = |entry: Entry<String>| format!("{}\t{}\n", entry.eid.0, entry.value);
     let lines = stream::iter(first.map(Ok)).chain(entries).map_ok(line);
-    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], Body::from_stream(lines)).into_response())
+    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], transfer.send(lines)).into_response())
 }
 
 /// Adds an entry as the newest.

@@ -1,19 +1,36 @@
 //! Files in directories: the cluster as a network file system.
 
-use axum::body::{Body, Bytes};
-use axum::http::header::{
-    ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, IF_RANGE, RANGE,
-};
+use axum::body::Body;
+use axum::http::header::{CONTENT_RANGE, IF_RANGE, RANGE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
-use futures_util::{StreamExt, TryStreamExt};
-use kvs::file::FileInfo;
+use futures_util::TryStreamExt;
+use headers::{AcceptRanges, ContentLength, ContentRange, ContentType, HeaderMapExt, IfRange};
+use kvs::cluster::Level;
+use kvs::file::{FileError, FileInfo};
+use kvs::{Condition, Kvs};
 use serde_json::{Value, json};
 
 use crate::http::answer::{Answer, Refused, created, done, json, page};
+use crate::http::preconditions::{self, Preconditions, Validators};
 use crate::http::request::{Parameters, Path, Store};
 use crate::http::transfer::{NoSuchBytes, Transfer, range};
 use crate::leftovers::clean;
+
+fn validators(file: &FileInfo) -> Validators {
+    Validators::new(file.id, file.size, file.modified_ms)
+}
+
+/// Checks the preconditions of a write to an existing file. The write must then be one of the `_if_unchanged` methods.
+fn check(kvs: &Kvs, preconditions: &Preconditions, file: &FileInfo) -> Result<(), Refused> {
+    preconditions.check_write(Some(&validators(file)))?;
+    let layout = kvs.node().and_then(|node| node.layout());
+    if layout.is_some_and(|layout| layout.level() < Level::V2) {
+        let problem = "conditional changes of a file need feature level 2: run `kvs ring upgrade`; nothing was done";
+        return Err(Refused::new(StatusCode::NOT_IMPLEMENTED, problem));
+    }
+    Ok(())
+}
 
 fn shown(file: &FileInfo) -> Value {
     json!({
@@ -32,7 +49,6 @@ pub(in crate::http) async fn list(
 ) -> Answer {
     let prefix = parameters.take("prefix").unwrap_or_default();
     let (after, limit) = (parameters.take("after"), parameters.limit()?);
-    parameters.end()?;
     let files = kvs.files(&*directory).list(&prefix).await?;
     let is_before = move |file: &FileInfo| {
         std::future::ready(Ok(after.as_ref().is_some_and(|after| file.name <= *after)))
@@ -51,10 +67,13 @@ pub(in crate::http) async fn get(
     headers: HeaderMap,
 ) -> Answer {
     let file = kvs.files(&*directory).open(&name).await?;
-    let FileInfo { id, size, .. } = file.info();
-    // What was appended to is another state of the same file.
-    let tag = format!("\"{id}-{size}\"");
-    let is_same = headers.get(IF_RANGE).is_none_or(|known| known == &tag);
+    let (size, current) = (file.info().size, validators(&file.info()));
+    if let Some(response) = Preconditions::of(&headers).check_read(&current) {
+        return Ok(response);
+    }
+    // A date has a resolution of one second, which is too coarse to combine ranges.
+    let is_current = |known: IfRange| !known.is_modified(Some(&current.etag), None);
+    let is_same = !headers.contains_key(IF_RANGE) || headers.typed_get().is_some_and(is_current);
     let wanted = headers.get(RANGE).and_then(|range| range.to_str().ok()).filter(|_| is_same);
     let (status, part) = match wanted.map(|wanted| range(wanted, size)) {
         None | Some(Ok(None)) => (StatusCode::OK, 0..size),
@@ -65,42 +84,53 @@ pub(in crate::http) async fn get(
             return Ok(([(CONTENT_RANGE, format!("bytes */{size}"))], refused).into_response());
         }
     };
-    let headers = [
-        (CONTENT_TYPE, "application/octet-stream".to_owned()),
-        (CONTENT_LENGTH, (part.end - part.start).to_string()),
-        (ACCEPT_RANGES, "bytes".to_owned()),
-        (ETAG, tag),
-    ];
-    let place = (status == StatusCode::PARTIAL_CONTENT)
-        .then(|| [(CONTENT_RANGE, format!("bytes {}-{}/{size}", part.start, part.end - 1))]);
-    let pieces = file.read(part)?.map_ok(move |piece| {
-        transfer.moved();
-        Bytes::from(piece)
-    });
-    Ok((status, headers, place, Body::from_stream(pieces)).into_response())
+    let mut headers = current.headers();
+    headers.typed_insert(ContentType::octet_stream());
+    headers.typed_insert(ContentLength(part.end - part.start));
+    headers.typed_insert(AcceptRanges::bytes());
+    if status == StatusCode::PARTIAL_CONTENT
+        && let Ok(range) = ContentRange::bytes(part.clone(), size)
+    {
+        headers.typed_insert(range);
+    }
+    Ok((status, headers, transfer.send(file.read(part)?)).into_response())
 }
 
-/// Makes a file of the body, or of another file, in place of the one that has the name.
+/// Creates or replaces a file, from the body or from another file.
 pub(in crate::http) async fn put(
     transfer: Transfer,
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     mut parameters: Parameters,
+    preconditions: Preconditions,
     body: Body,
 ) -> Answer {
-    let copied = parameters.take("copy");
-    parameters.end()?;
     let files = kvs.files(&*directory);
-    let source = match copied {
+    let source = match parameters.take("copy") {
         None => transfer.receive(body),
-        Some(other) => Box::pin(files.read(&other).await?.map(move |piece| {
-            transfer.moved();
-            piece.map_err(std::io::Error::other)
-        })),
+        Some(other) => Box::pin(files.read(&other).await?.map_err(std::io::Error::other)),
     };
-    let size = files.put(&name, source).await?;
+    let stored = if preconditions.on_existence() == Some(Condition::Always) {
+        files.put(&name, source).await
+    } else {
+        match files.stat(&name).await {
+            Ok(seen) => {
+                check(&kvs, &preconditions, &seen)?;
+                files.put_if_unchanged(&seen, source).await
+            }
+            Err(FileError::NotFound { .. }) => {
+                preconditions.check_write(None)?;
+                files.put_new(&name, source).await
+            }
+            Err(error) => Err(error),
+        }
+    };
+    // An upload that lost a race leaves chunks behind, too.
     clean(files);
-    created(json!({ "size": size }))
+    match stored {
+        Err(FileError::Exists { .. }) => Err(preconditions::failed()),
+        size => created(json!({ "size": size? })),
+    }
 }
 
 /// Adds the body to the end of a file.
@@ -108,9 +138,18 @@ pub(in crate::http) async fn append(
     transfer: Transfer,
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
+    preconditions: Preconditions,
     body: Body,
 ) -> Answer {
-    let added = kvs.files(&*directory).append(&name, transfer.receive(body)).await?;
+    let (files, source) = (kvs.files(&*directory), transfer.receive(body));
+    let added = match preconditions.on_existence() {
+        Some(Condition::Always | Condition::IfPresent) => files.append(&name, source).await?,
+        _ => {
+            let seen = files.stat(&name).await?;
+            check(&kvs, &preconditions, &seen)?;
+            files.append_if_unchanged(&seen, source).await.inspect_err(|_| clean(files))?
+        }
+    };
     json(json!({ "size": added.end }))
 }
 
@@ -118,10 +157,19 @@ pub(in crate::http) async fn append(
 pub(in crate::http) async fn delete(
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
+    preconditions: Preconditions,
 ) -> Answer {
     let files = kvs.files(&*directory);
-    if !files.delete(&name).await? {
-        return Err(Refused::nothing(format!("the directory {directory:?} has no file {name:?}")));
+    if let Some(Condition::Always | Condition::IfPresent) = preconditions.on_existence() {
+        if !files.delete(&name).await? {
+            return Err(Refused::nothing(format!(
+                "the directory {directory:?} has no file {name:?}"
+            )));
+        }
+    } else {
+        let seen = files.stat(&name).await?;
+        check(&kvs, &preconditions, &seen)?;
+        files.delete_if_unchanged(&seen).await?;
     }
     clean(files);
     done()

@@ -15,7 +15,6 @@ pub(in crate::http) async fn list(
     mut parameters: Parameters,
 ) -> Answer {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(0), parameters.limit()?);
-    parameters.end()?;
     let (fields, next) = kvs.hash::<Raw>(&*hash).page(from, limit).await?;
     let fields = fields.into_iter().map(|(field, Raw(value))| {
         let field = String::from_utf8_lossy(&field).into_owned();

@@ -88,7 +88,6 @@ pub(in crate::http) async fn search(
     if parameters.flag("highlight")? {
         search = search.highlight();
     }
-    parameters.end()?;
     let Found { total, hits, .. } = search.await?;
     json(json!({ "total": total, "hits": hits.iter().map(shown).collect::<Vec<_>>() }))
 }

@@ -11,6 +11,7 @@ use kvs::env::blocking;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::archives;
 use crate::http::answer::{Answer, Refused, json};
 use crate::http::archive::{path, unless_full};
 use crate::http::jobs::Work;
@@ -26,6 +27,9 @@ pub(in crate::http) struct Wanted {
     /// Whether writes go on while the cluster is saved.
     #[serde(default)]
     online: bool,
+    /// Whether a save may replace an existing archive.
+    #[serde(default)]
+    replace: bool,
 }
 
 /// All jobs, the newest first.
@@ -42,10 +46,10 @@ pub(in crate::http) async fn get(State(app): State<App>, InPath(id): InPath<u64>
 pub(in crate::http) async fn start(
     State(app): State<App>,
     Store(kvs): Store,
-    Given(Wanted { job, archive, online }): Given<Wanted>,
+    Given(Wanted { job, archive, online, replace }): Given<Wanted>,
 ) -> Answer {
-    if online && job != Work::Save {
-        return Err(Refused::bad("`online` is for saving"));
+    if (online || replace) && job != Work::Save {
+        return Err(Refused::bad("`online` and `replace` are for saving"));
     }
     let path = match (job, &archive) {
         (Work::Compact, None) => None,
@@ -53,6 +57,13 @@ pub(in crate::http) async fn start(
         (_, Some(archive)) => Some(path(&app.archives, archive)?),
         (_, None) => return Err(Refused::bad("the name of an archive is missing")),
     };
+    if let (Work::Save, false, Some(path)) = (job, replace, &path)
+        && let (.., Some(_existing)) = archives::lock(path.clone()).await?
+    {
+        let exists =
+            r#"an archive of this name exists; choose another name, or add "replace": true"#;
+        return Err(Refused::new(StatusCode::CONFLICT, exists));
+    }
     let job = app.jobs.start(job, archive, move |report| {
         Box::pin(async move {
             let done = match (job, path) {

@@ -22,7 +22,6 @@ pub(in crate::http) async fn list(
     mut parameters: Parameters,
 ) -> Answer {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(1), parameters.limit()?);
-    parameters.end()?;
     let standings = kvs.leaderboard::<String>(&*board).standings_from(from);
     let (standings, next) = page(standings, limit, |standing| standing.member.len()).await?;
     let standings: Vec<_> = standings.iter().map(shown).collect();
@@ -36,7 +35,6 @@ pub(in crate::http) async fn get(
     mut parameters: Parameters,
 ) -> Answer {
     let around = parameters.parse("around")?.unwrap_or(AROUND);
-    parameters.end()?;
     let standings = kvs.leaderboard::<String>(&*board).around(&member, around).await?;
     if standings.is_empty() {
         return Err(missing(&board, &member));

@@ -20,7 +20,6 @@ pub(in crate::http) async fn list(Store(kvs): Store, mut parameters: Parameters)
     let (prefix, kind) = (parameters.take("prefix").unwrap_or_default(), parameters.take("type"));
     let mut place = parameters.parse("after")?.map_or(Ok(Place::default()), place_of)?;
     let limit = parameters.limit()?;
-    parameters.end()?;
     let mut names = Vec::new();
     let next = 'read: loop {
         let page = kvs.entities().names_from(prefix.as_bytes(), place.clone(), PAGE).await?;

@@ -17,7 +17,6 @@ pub(in crate::http) async fn get(
     mut parameters: Parameters,
 ) -> Answer {
     let is_typed = parameters.flag("typed")?;
-    parameters.end()?;
     let (found, left) = read(&kvs, &Key::from(&*key)).await?;
     let value = found.ok_or_else(|| Refused::nothing(format!("there is no record {key:?}")))?;
     let answer = if is_typed { text(String::from_bytes(&value)?) } else { bytes(value) };
@@ -48,7 +47,6 @@ pub(in crate::http) async fn put(
     body: Whole,
 ) -> Answer {
     let (is_typed, lasting) = (parameters.flag("typed")?, parameters.parse::<Period>("for")?);
-    parameters.end()?;
     let length = body.0.len();
     let value = if is_typed { body.text("the value")?.to_bytes()? } else { body.0.into() };
     let options = match lasting {

@@ -1,8 +1,9 @@
 //! Registers: the strings of the Redis port.
 
-use kvs::{Condition, Expiry, Lifetime, Raw};
+use kvs::{Expiry, Lifetime, Raw};
 
 use crate::http::answer::{Answer, Refused, bytes, done, expiring};
+use crate::http::preconditions::{self, Preconditions};
 use crate::http::request::{Parameters, Path, Store, Whole};
 use crate::period::Period;
 
@@ -21,18 +22,21 @@ pub(in crate::http) async fn put(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
+    preconditions: Preconditions,
     Whole(value): Whole,
 ) -> Answer {
+    let condition = preconditions.on_existence().ok_or_else(|| preconditions.unsupported())?;
     let (is_kept, lasting) = (parameters.flag("keep_expiry")?, parameters.parse("for")?);
-    parameters.end()?;
     let expiry = match (is_kept, lasting) {
         (false, None) => Expiry::Never,
         (true, None) => Expiry::Kept,
         (false, Some(Period(time))) => Expiry::After(time),
         (true, Some(_)) => return Err(Refused::bad("keep_expiry or for, not both")),
     };
-    kvs.register(&*name).set_until(&Raw(value.into()), Condition::Always, expiry).await?;
-    done()
+    match kvs.register(&*name).set_until(&Raw(value.into()), condition, expiry).await? {
+        true => done(),
+        false => Err(preconditions::failed()),
+    }
 }
 
 /// Removes the value of a register.

@@ -22,7 +22,6 @@ pub(in crate::http) async fn plan(Store(kvs): Store, mut parameters: Parameters)
     let (leave, quorum) = (parameters.take("leave"), parameters.parse("quorum")?);
     let place = parameters.take("place");
     let (weight, zone) = (parameters.parse("weight")?, parameters.take("zone"));
-    parameters.end()?;
     let node = node(&kvs)?;
     let member = |named: String| node.member(&named).map_err(Refused::bad);
     let change = match (leave, quorum, place) {
@@ -81,7 +80,6 @@ pub(in crate::http) async fn leave(
     mut parameters: Parameters,
 ) -> Answer {
     let (is_gone, accepts_loss) = (parameters.flag("gone")?, parameters.flag("accept_loss")?);
-    parameters.end()?;
     let node = node(&kvs)?;
     let member = node.member(&member).map_err(Refused::bad)?;
     let changed = match (is_gone, accepts_loss) {

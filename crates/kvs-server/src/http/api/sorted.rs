@@ -16,7 +16,6 @@ pub(in crate::http) async fn list(
 ) -> Answer {
     let after = parameters.take("after").map_or(Unbounded, Excluded);
     let (is_descending, limit) = (parameters.flag("descending")?, parameters.limit()?);
-    parameters.end()?;
     let set = kvs.sorted::<String>(&*set);
     let elements = match is_descending {
         false => set.range((after, Unbounded)),

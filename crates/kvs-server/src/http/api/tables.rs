@@ -75,7 +75,6 @@ pub(in crate::http) async fn find(
         query = query.after(after);
     }
     query = query.limit(parameters.limit()?);
-    parameters.end()?;
     let (rows, next) = query.page().await?;
     let records = rows.into_iter().map(|row| {
         let record = RawValue::from_string(row.record.text).map_err(damaged)?;

@@ -31,14 +31,14 @@ async fn serve(folder: &Path, passwords: Passwords) -> Listening {
     listening(Arc::new(Lonely(kvs)), folder.join("archives"), passwords).await
 }
 
-async fn node() -> (TempDir, Listening) {
+pub(super) async fn node() -> (TempDir, Listening) {
     let folder = tempfile::tempdir().unwrap();
     let listening = serve(folder.path(), Passwords::default()).await;
     (folder, listening)
 }
 
 /// Status, head and body of the answer to a request.
-async fn ask(
+pub(super) async fn ask(
     at: &Listening,
     method: &str,
     url: &str,
@@ -89,7 +89,7 @@ fn timeless(text: &str) -> Value {
 }
 
 /// Waits until the newest job has ended, and gives its state.
-async fn job_ended(at: &Listening) -> Value {
+pub(super) async fn job_ended(at: &Listening) -> Value {
     loop {
         let (_, _, jobs) = ask(at, "get", "/v1/jobs", "", "").await;
         let jobs: Value = serde_json::from_str(&jobs).unwrap();
@@ -119,23 +119,6 @@ async fn each_route_does_what_its_description_shows() {
         assert_eq!(status, example.status, "{method} {}: {body}", example.url);
         if !example.answer.is_empty() {
             assert_eq!(timeless(&body), timeless(example.answer), "{method} {}", example.url);
-        }
-        // Each parameter that is described is known, and no other.
-        let url = example.url.split('?').next().unwrap();
-        if method == "get" {
-            for (name, kind, _) in route.parameters {
-                let value = if *kind == "string" { "team" } else { "1" };
-                let value = if *kind == "boolean" { "true" } else { value };
-                let (_, _, body) = ask(&at, method, &format!("{url}?{name}={value}"), "", "").await;
-                assert!(!body.contains("there is no parameter"), "{url}?{name}: {body}");
-            }
-            if !route.parameters.is_empty() {
-                assert_eq!(
-                    ask(&at, method, &format!("{url}?limt=1"), "", "").await.0,
-                    400,
-                    "{url}"
-                );
-            }
         }
     }
     let (_, _, served) = ask(&at, "get", "/v1/openapi.json", "", "").await;

@@ -1,6 +1,8 @@
 //! The admin port over real sockets.
 
 mod api;
+mod connections;
+mod refusals;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,6 +16,8 @@ use tokio::net::TcpStream;
 use super::*;
 use crate::secret::Secret;
 use crate::telemetry::Telemetry;
+
+const CONNECTIONS_MAX: usize = 8;
 
 struct Fake {
     ready: AtomicBool,
@@ -32,7 +36,7 @@ impl Node for Fake {
 
 async fn listening(node: Arc<dyn Node>, archives: PathBuf, passwords: Passwords) -> Listening {
     let app = App::new(node, Telemetry::start(true).unwrap(), archives);
-    listen("127.0.0.1:0".parse().unwrap(), app, passwords, Tls::default()).await.unwrap()
+    listen("127.0.0.1:0".parse().unwrap(), app, passwords, Tls::default(), CONNECTIONS_MAX).unwrap()
 }
 
 async fn start(password: Option<&str>) -> (Arc<Fake>, Listening) {
@@ -119,19 +123,6 @@ async fn garbage_is_refused_and_others_are_served() {
     let post =
         "POST /v1/ring HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
     assert!(exchange(&listening, post.as_bytes()).await.starts_with("HTTP/1.1 405"));
-}
-
-#[tokio::test]
-async fn those_who_ask_nothing_keep_nobody_out() {
-    let (_node, listening) = start(None).await;
-    let mut silent = Vec::new();
-    for _ in 0..listener::CONNECTIONS_MAX {
-        silent.push(TcpStream::connect(listening.address()).await.unwrap());
-    }
-    assert_eq!(get(&listening, "/healthz", "").await.0, 200);
-    // It made room.
-    assert_eq!(silent[0].read(&mut [0]).await.unwrap_or(0), 0);
-    assert_eq!(get(&listening, "/healthz", "").await.0, 200);
 }
 
 #[tokio::test]

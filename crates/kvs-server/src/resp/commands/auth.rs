@@ -1,7 +1,7 @@
 //! The connection itself: `AUTH`, `HELLO`, `PING`, `ECHO`, `SELECT`, `RESET`, `QUIT`.
 
 use super::{Answer, Refused, client as clients, is};
-use crate::access::Access;
+use crate::access::{Access, report_wrong_password};
 use crate::resp::client::Client;
 use crate::resp::reply::Protocol;
 
@@ -92,6 +92,7 @@ fn log_in(client: &mut Client, user: &[u8], given: &[u8]) -> Answer {
     let access = client.server.passwords.access(given).filter(|_| user == b"default");
     client.was_wrong = access.is_none();
     let Some(access) = access else {
+        report_wrong_password("redis", client.seen.from);
         return Err(Refused::new("WRONGPASS invalid username-password pair or user is disabled."));
     };
     client.authenticated = true;

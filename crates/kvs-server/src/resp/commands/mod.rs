@@ -187,7 +187,9 @@ fn check(
         ));
     }
     if command.changes_much() {
-        tracing::info!(from = %client.seen.from, command = command.name, "asked to change something");
+        let arguments = request.iter().skip(1).take(LOGGED_ARGUMENTS_MAX);
+        let arguments: Vec<_> = arguments.map(|argument| shown(argument)).collect();
+        tracing::info!(from = %client.seen.from, command = command.name, ?arguments, "asked to change something");
     }
     let now = client.server.env.clock.monotonic();
     let mut about = client.seen.about();
@@ -227,6 +229,8 @@ fn unknown(client: &mut Client, request: &[Vec<u8>]) -> Refused {
     Refused(format!("ERR unknown command '{name}', with args beginning with: {shown_arguments}"))
 }
 
+/// Arguments of an administrative command that are logged.
+const LOGGED_ARGUMENTS_MAX: usize = 8;
 /// How much of a request an error repeats.
 const SHOWN_BYTES_MAX: usize = 128;
 

@@ -1,0 +1,132 @@
+//! Conditional requests (RFC 9110, section 13).
+
+use std::fmt::Display;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use headers::{
+    CacheControl, ETag, HeaderMapExt, IfMatch, IfModifiedSince, IfNoneMatch, IfUnmodifiedSince,
+    LastModified,
+};
+use kvs::Condition;
+
+use super::answer::Refused;
+
+/// The last second that an HTTP date can express, in the year 9999.
+const DATE_MAX: Duration = Duration::from_secs(253_402_300_799);
+
+/// What identifies the current content of a file or archive.
+pub(super) struct Validators {
+    pub(super) etag: ETag,
+    modified: SystemTime,
+}
+
+impl Validators {
+    /// `version` has to change whenever the content is replaced, and consist of letters, digits and dashes.
+    #[expect(clippy::expect_used, reason = "the tag is made of our own numbers")]
+    pub(super) fn new(version: impl Display, size: u64, modified_ms: u64) -> Self {
+        let etag = format!("\"{version}-{size}\"").parse().expect("a version has no quotes");
+        Self { etag, modified: UNIX_EPOCH + Duration::from_millis(modified_ms).min(DATE_MAX) }
+    }
+
+    /// The headers that give them to the client.
+    pub(super) fn headers(&self) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        headers.typed_insert(self.etag.clone());
+        headers.typed_insert(LastModified::from(self.modified));
+        // Otherwise caches would guess from the date how long they may serve a copy.
+        headers.typed_insert(CacheControl::new().with_no_cache());
+        headers
+    }
+}
+
+/// The precondition headers of a request.
+#[derive(Clone)]
+pub(super) struct Preconditions {
+    if_match: Option<IfMatch>,
+    if_none_match: Option<IfNoneMatch>,
+    if_unmodified_since: Option<IfUnmodifiedSince>,
+    if_modified_since: Option<IfModifiedSince>,
+}
+
+impl<S: Sync> FromRequestParts<S> for Preconditions {
+    type Rejection = Refused;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refused> {
+        Ok(Self::of(&parts.headers))
+    }
+}
+
+impl Preconditions {
+    /// As the RFC requires, an invalid date is ignored and an invalid tag matches nothing.
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        Self {
+            if_match: headers.typed_get(),
+            if_none_match: headers.typed_get(),
+            if_unmodified_since: headers.typed_get(),
+            if_modified_since: headers.typed_get(),
+        }
+    }
+
+    /// The condition of a write, unless it depends on more than whether the target exists.
+    pub(super) fn on_existence(&self) -> Option<Condition> {
+        match (&self.if_match, &self.if_none_match, self.if_unmodified_since) {
+            (None, None, None) => Some(Condition::Always),
+            (Some(tags), None, _) if tags.is_any() => Some(Condition::IfPresent),
+            (None, Some(tags), _) if *tags == IfNoneMatch::any() => Some(Condition::IfAbsent),
+            _ => None,
+        }
+    }
+
+    /// Checks a write against the target's `current` state. The caller has to make sure that this state still holds
+    /// when it writes.
+    pub(super) fn check_write(&self, current: Option<&Validators>) -> Result<(), Refused> {
+        let passes = match current {
+            None => self.if_match.is_none(),
+            Some(current) => {
+                let is_other = |tags: &IfNoneMatch| tags.precondition_passes(&current.etag);
+                self.is_expected(current) && self.if_none_match.as_ref().is_none_or(is_other)
+            }
+        };
+        if passes { Ok(()) } else { Err(failed()) }
+    }
+
+    /// The response to a read, 304 or 412, if the content is not to be sent.
+    pub(super) fn check_read(&self, current: &Validators) -> Option<Response> {
+        if !self.is_expected(current) {
+            return Some(failed().into_response());
+        }
+        let is_modified = match (&self.if_none_match, self.if_modified_since) {
+            (Some(tags), _) => tags.precondition_passes(&current.etag),
+            (None, since) => since.is_none_or(|since| since.is_modified(current.modified)),
+        };
+        (!is_modified).then(|| (StatusCode::NOT_MODIFIED, current.headers()).into_response())
+    }
+
+    /// Evaluates `If-Match` or, without it, `If-Unmodified-Since`.
+    fn is_expected(&self, current: &Validators) -> bool {
+        match (&self.if_match, self.if_unmodified_since) {
+            (Some(tags), _) => tags.precondition_passes(&current.etag),
+            (None, since) => since.is_none_or(|since| since.precondition_passes(current.modified)),
+        }
+    }
+
+    /// The error for a write to a target that has no validators.
+    pub(super) fn unsupported(&self) -> Refused {
+        if self.if_match.as_ref().is_some_and(|tags| !tags.is_any()) {
+            let problem =
+                "If-Match can't match: only files and archives have an ETag; nothing was done";
+            return Refused::new(StatusCode::PRECONDITION_FAILED, problem);
+        }
+        Refused::bad("this route does not support the request's If-* header; nothing was done")
+    }
+}
+
+/// Status 412.
+pub(super) fn failed() -> Refused {
+    let problem = "the precondition in the request's If-* header is false; nothing was done";
+    Refused::new(StatusCode::PRECONDITION_FAILED, problem)
+}

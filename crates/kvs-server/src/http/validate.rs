@@ -1,0 +1,59 @@
+//! Refuses a request that contains something its route would ignore. Ignoring a mistyped parameter or a
+//! precondition could delete or overwrite more than the client asked for.
+
+use axum::body::HttpBody;
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::http::header::CONTENT_RANGE;
+use axum::middleware::Next;
+use kvs::Condition;
+
+use super::answer::{Answer, Refused};
+use super::preconditions::Preconditions;
+use super::request::Parameters;
+use super::route::Accepts;
+
+/// Runs before the handler of every route of `/v1`.
+pub(super) async fn check(State(accepts): State<Accepts>, request: Request, next: Next) -> Answer {
+    check_parameters(accepts, &Parameters::of(request.uri())?)?;
+    if !request.method().is_safe() {
+        check_write(accepts, &request)?;
+    }
+    Ok(next.run(request).await)
+}
+
+fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), Refused> {
+    let known = || accepts.parameters.iter().map(|(name, ..)| *name);
+    if let Some(name) = given.names().find(|name| known().all(|known| known != *name)) {
+        let known = known().collect::<Vec<_>>().join(", ");
+        let known = if known.is_empty() { "none" } else { &known };
+        return Err(Refused::bad(format!(
+            "there is no parameter {name:?} here (this route takes {known}); nothing was done"
+        )));
+    }
+    let is_repeated = |known: &&str| given.names().filter(|name| name == known).count() > 1;
+    match known().filter(|name| Some(*name) != accepts.repeatable).find(is_repeated) {
+        Some(name) => {
+            Err(Refused::bad(format!("the parameter {name:?} is given twice; nothing was done")))
+        }
+        None => Ok(()),
+    }
+}
+
+fn check_write(accepts: Accepts, request: &Request) -> Result<(), Refused> {
+    // RFC 9110, section 14.5.
+    if request.headers().contains_key(CONTENT_RANGE) {
+        return Err(Refused::bad(
+            "partial writes (Content-Range) are not supported; nothing was done. Send all of it, or append to a file \
+             with POST",
+        ));
+    }
+    if request.method() == Method::DELETE && request.body().size_hint().lower() > 0 {
+        return Err(Refused::bad("DELETE takes no body; nothing was done"));
+    }
+    let preconditions = Preconditions::of(request.headers());
+    if !accepts.preconditions && preconditions.on_existence() != Some(Condition::Always) {
+        return Err(preconditions.unsupported());
+    }
+    Ok(())
+}

@@ -1,0 +1,65 @@
+//! What the log records about clients.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use tempfile::TempDir;
+
+use crate::cluster::Cluster;
+use crate::node::Node;
+use crate::secured::write;
+
+/// Sends a request that makes the server close the connection, and returns the response.
+pub(crate) fn exchange(port: SocketAddr, request: &str) -> String {
+    let mut stream = TcpStream::connect(port).unwrap();
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+#[test]
+fn clients_are_logged_and_cannot_forge_lines() {
+    let folder = TempDir::new().unwrap();
+    let password = write(folder.path(), "password", "secret");
+    let mut node = Node::new(folder.path(), "n", &["--password-file", &password]);
+    node.start();
+    let (http, resp) = (node.addresses().http, node.addresses().resp);
+    for login in ["ann\nFORGED \x1b[31m status=200:secret", "ann:guess"] {
+        let login = STANDARD.encode(login);
+        let head =
+            format!("Host: kvs\r\nConnection: close\r\nAuthorization: Basic {login}\r\n\r\n");
+        exchange(http, &format!("DELETE /v1/ring/members/n8?gone HTTP/1.1\r\n{head}"));
+    }
+    exchange(resp, "AUTH guess\r\nAUTH secret\r\nRING.REMOVE n9 ACCEPT-LOSS\r\nQUIT\r\n");
+    let log = node.log();
+    for expected in [
+        r#"user="ann\nFORGED \u{1b}[31m status=200""#,
+        r#"path=/v1/ring/members/n8 query="gone" status=400"#,
+        r#"wrong password port="http" from=127."#,
+        r#"wrong password port="redis" from=127."#,
+        r#"command="RING.REMOVE" arguments=["n9", "ACCEPT-LOSS"]"#,
+    ] {
+        assert!(log.contains(expected), "{expected}");
+    }
+    for unwanted in ["\nFORGED", "\x1b", "guess", "secret"] {
+        assert!(!log.contains(unwanted), "{unwanted}");
+    }
+}
+
+#[test]
+fn a_change_is_logged_when_its_client_disconnects() {
+    let cluster = Cluster::start(3, &[]);
+    // Without a quorum the handler is still waiting when the client leaves.
+    cluster[1].freeze();
+    cluster[2].freeze();
+    let mut stream = TcpStream::connect(cluster[0].addresses().http).unwrap();
+    let head = "PUT /v1/registers/left HTTP/1.1\r\nHost: kvs\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n";
+    stream.write_all(head.as_bytes()).unwrap();
+    stream.read_exact(&mut [0; b"HTTP/1.1 100 Continue\r\n\r\n".len()]).unwrap();
+    stream.write_all(b"v").unwrap();
+    drop(stream);
+    cluster[0].wait_for_log("method=PUT path=/v1/registers/left ");
+}

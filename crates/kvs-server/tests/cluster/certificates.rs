@@ -1,0 +1,101 @@
+//! Certificates that are renewed, damaged or expired while a node runs.
+
+use std::path::Path;
+use std::process::Command;
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
+use tempfile::TempDir;
+
+use crate::audit::exchange;
+use crate::cluster::Cluster;
+use crate::node::Node;
+use crate::secured::write;
+use crate::until;
+
+/// A self-signed CA certificate for `name` that expires at the start of `year`.
+fn authority(name: &str, year: i32) -> CertifiedIssuer<'static, KeyPair> {
+    let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.not_after = date_time_ymd(year, 1, 1);
+    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+}
+
+/// Writes a node's certificate and key, and returns their paths.
+fn issue(folder: &Path, authority: &CertifiedIssuer<'_, KeyPair>) -> [String; 2] {
+    let key = KeyPair::generate().unwrap();
+    let params = CertificateParams::new(["kvs".to_owned()]).unwrap();
+    let certificate = params.signed_by(&key, authority).unwrap();
+    [write(folder, "node.pem", &certificate.pem()), write(folder, "node.key", &key.serialize_pem())]
+}
+
+#[test]
+fn running_nodes_switch_to_a_new_authority() {
+    let (old, new) = (authority("old", 2100), authority("new", 2200));
+    let folder = TempDir::new().unwrap();
+    let ca = write(folder.path(), "ca.pem", &old.pem());
+    let [cert, key] = issue(folder.path(), &old);
+    let flags = ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key].map(str::to_owned);
+    let mut cluster = Cluster::start_with(folder, 3, |_, _| flags.to_vec());
+
+    // The other nodes would refuse this certificate: it is not signed by the CA in the file.
+    issue(cluster.folder(), &new);
+    cluster[0].wait_for_log("invalid peer certificate");
+    assert!(!cluster[0].log().contains("reloaded a certificate"));
+
+    write(cluster.folder(), "ca.pem", &new.pem());
+    cluster.nodes().iter().for_each(|node| node.wait_for_log("reloaded a certificate"));
+    cluster[2].kill();
+    cluster[2].start();
+    cluster.wait_for_all();
+    let request = "GET /metrics HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n";
+    let expected = "kvs_certificate_expiry_timestamp_seconds{certificate=\"ca\"} 7258118400\n";
+    let http = cluster[0].addresses().http;
+    until(|| format!("no {expected}"), || exchange(http, request).contains(expected).then_some(()));
+}
+
+#[test]
+fn the_certificate_for_clients_is_renewed() {
+    let folder = TempDir::new().unwrap();
+    let install = |own: &CertifiedIssuer<'_, KeyPair>| {
+        [
+            write(folder.path(), "cert.pem", &own.pem()),
+            write(folder.path(), "key.pem", &own.key().serialize_pem()),
+        ]
+    };
+    let (expired, renewed) = (authority("127.0.0.1", 2001), authority("127.0.0.1", 2100));
+    let [cert, key] = install(&expired);
+    let mut node = Node::new(folder.path(), "n", &["--client-cert", &cert, "--client-key", &key]);
+    node.resp_addr("127.0.0.1:0".parse().unwrap());
+    node.start();
+    let port = node.addresses().resp.port();
+    let connects = |host: &str, trusted: &CertifiedIssuer<'_, KeyPair>| {
+        let ca = write(folder.path(), "trusted.pem", &trusted.pem());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
+        command.args([
+            "ring",
+            "status",
+            "--connect",
+            &format!("{host}:{port}"),
+            "--connect-ca",
+            &ca,
+        ]);
+        command.output().unwrap().status.success()
+    };
+    node.wait_for_log("a certificate has expired");
+    assert!(!connects("127.0.0.1", &expired));
+
+    install(&renewed);
+    node.wait_for_log("reloaded a certificate");
+    assert!(connects("127.0.0.1", &renewed));
+    assert!(!connects("localhost", &renewed), "the name is checked");
+    assert!(!connects("127.0.0.1", &authority("127.0.0.1", 2100)), "the key is checked");
+
+    install(&expired);
+    node.wait_for_log("the certificate expired at 2001-01-01");
+    write(folder.path(), "cert.pem", "not a certificate");
+    node.hang_up();
+    node.wait_for_log("SIGHUP");
+    node.wait_for_log("no certificate in the PEM");
+    assert!(connects("127.0.0.1", &renewed));
+    assert_eq!(node.terminate(), Some(0));
+}
