@@ -148,6 +148,18 @@ groups:
         annotations:
           summary: "The machine of {{ $labels.instance }} runs out of memory"
           manual: docs/OPERATIONS.md#memory-runs-short
+      - alert: KvsCertificateExpires
+        expr: kvs_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days"
+          manual: docs/OPERATIONS.md#renewing-certificates
+      - alert: KvsCertificateExpired
+        expr: kvs_certificate_expiry_timestamp_seconds < time()
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired"
+          manual: docs/OPERATIONS.md#renewing-certificates
       - alert: KvsSearchFails
         expr: 'increase(kvs_search_documents_total{outcome="failed"}[10m]) > 0'
         labels: { severity: warning }

@@ -28,6 +28,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ("kvs_process_cpu_seconds_total", Counter, "CPU time used by the process."),
     ("kvs_process_open_files", Gauge, "Open file descriptors, including sockets."),
     ("kvs_process_open_files_limit", Gauge, "Limit on open file descriptors."),
+    (
+        "kvs_certificate_expiry_timestamp_seconds",
+        Gauge,
+        "Time at which the first certificate in a loaded file expires, in seconds since 1970.",
+    ),
     ("kvs_machine_memory_size_bytes", Gauge, "Total memory of the machine."),
     ("kvs_machine_memory_available_bytes", Gauge, "Memory available without swapping."),
     ("kvs_machine_swap_size_bytes", Gauge, "Total swap space."),
@@ -184,6 +189,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ),
     ("kvs_redis_command_duration_seconds", Histogram, "Time from a Redis command to its reply."),
     ("kvs_redis_commands_shed_total", Counter, "Commands refused because the node was overloaded."),
+    ("kvs_authentication_failures_total", Counter, "Wrong passwords on the Redis and HTTP ports."),
     ("kvs_redis_errors_total", Counter, "Error replies on the Redis port."),
     (
         "kvs_redis_connections_total",
@@ -202,6 +208,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
 
 /// Counters of what may never happen. They have to be there before: else nobody sees them grow the first time.
 const RARE: &[(&str, &[&str])] = &[
+    ("kvs_authentication_failures_total", &[]),
     ("kvs_redis_errors_total", &[]),
     ("kvs_redis_commands_shed_total", &[]),
     ("kvs_redis_connections_total", &["accepted", "refused"]),
