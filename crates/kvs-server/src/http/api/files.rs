@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_RANGE, IF_RANGE, RANGE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use headers::{AcceptRanges, ContentLength, ContentRange, ContentType, HeaderMapExt, IfRange};
 use kvs::cluster::Level;
 use kvs::file::{FileError, FileInfo};
@@ -93,7 +93,11 @@ pub(in crate::http) async fn get(
     {
         headers.typed_insert(range);
     }
-    Ok((status, headers, transfer.send(file.read(part)?)).into_response())
+    let mut pieces = file.read(part)?;
+    // An error here still gets a status. After the head is sent, it can only cut the response short.
+    let first = pieces.try_next().await?;
+    let body = transfer.send(stream::iter(first.map(Ok)).chain(pieces));
+    Ok((status, headers, body).into_response())
 }
 
 /// Creates or replaces a file, from the body or from another file.
