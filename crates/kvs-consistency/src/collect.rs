@@ -158,13 +158,13 @@ mod tests {
         let (feed, set) = (entities.feed::<u64>("feed"), entities.sorted::<u64>("set"));
         let board = entities.leaderboard::<u64>("board");
         let indexes = kvs_sort::table::Indexes::new();
-        let table = entities.table::<u64, u64>("table", &indexes).await.unwrap();
+        let table = entities.table::<u64, serde_json::Value>("table", &indexes).await.unwrap();
         for n in &numbers {
             feed.add(n).await.unwrap();
             set.insert(n).await.unwrap();
         }
         board.set(&1, 1.0).await.unwrap();
-        table.put(&1, &1).await.unwrap();
+        table.put(&1, &serde_json::json!({ "goals": 1 })).await.unwrap();
         feed.remove(kvs_feed::Eid(2_499)).await.unwrap();
         feed.remove_after(kvs_feed::Eid(2_498)).await.unwrap();
         set.clear().await.unwrap();

@@ -93,8 +93,8 @@
 //! them.
 //!
 //! A replica that has missed more than the log still holds gets a *snapshot*: the bucket's rows, page by
-//! page, laid down as the other of two generations, which becomes the one that counts in the write that
-//! ends it.
+//! page, written as the spare generation, which becomes the live one in the write that ends the transfer.
+//! A flush also switches to a new generation (`entities/flush.rs`).
 //!
 //! # Doubts
 //! A node whose store doesn't sync each write, and that lost power, may have forgotten entries that it had

@@ -108,7 +108,7 @@ impl Driver {
             cut = Some((head.floor.seq, state.last));
             head.floor = install.position;
             head.commit = install.position.seq;
-            head.generation = 1 - (head.generation & 1);
+            head.generation = head.spare_generation();
             state.last = install.position.seq;
             headers.forget_all();
             state.pending.clear();

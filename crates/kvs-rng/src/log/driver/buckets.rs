@@ -109,7 +109,7 @@ impl Buckets {
         head.losses = losses;
         let entries = self.entries(id, &head).await?;
         // What is left of a snapshot that was not finished, or of the rows before one.
-        let other = 1 - (head.generation & 1);
+        let other = head.spare_generation();
         self.rows.delete_range(rows::bucket_range(id, other, None)).await?;
 
         let voters = voters(layout, id);

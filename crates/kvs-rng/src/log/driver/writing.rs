@@ -90,6 +90,10 @@ impl Driver {
             if let Err(error) = state.overlay.drop_to(head.commit, &self.buckets.headers) {
                 tracing::error!(node = %self.id, bucket = %bucket.id, %error, "a log is unreadable");
             }
+            if head.generation != bucket.now().generation {
+                self.buckets.headers.forget_all();
+                self.purge();
+            }
             let is_in_doubt = head.doubt.is_some();
             if std::mem::replace(&mut state.is_in_doubt, is_in_doubt) != is_in_doubt {
                 self.buckets.doubts.note(bucket.id, is_in_doubt);

@@ -7,6 +7,7 @@ mod commands;
 mod crashes;
 mod doubts;
 mod failing;
+mod flush;
 mod headers;
 mod holding;
 mod idle;

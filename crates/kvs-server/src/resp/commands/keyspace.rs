@@ -156,12 +156,21 @@ pub(super) async fn flush(call: &mut Call, request: Request) -> Answer {
         _ => return Err(Refused::syntax()),
     }
     let kvs = listed(call)?.clone();
+    // A key that this node doesn't know of yet is removed, too.
+    let options = call.options().consistency(Consistency::Linearizable);
+    if !kvs.flush_buckets(&options).await? {
+        flush_keys(kvs, options).await?;
+    }
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// Removes the keys one by one, for a cluster that has not been upgraded.
+async fn flush_keys(kvs: Kvs, options: CallOptions) -> Result<(), Refused> {
     let mut names = kvs.names("");
     // If they can't be listed, nothing is removed.
     let first = names.try_next().await?;
     let names = stream::iter(first.map(Ok)).chain(names).map_err(Refused::from);
-    // A key that this node doesn't know of yet is removed, too.
-    let options = call.options().consistency(Consistency::Linearizable);
     let removed = names.map_ok(move |name| remove(kvs.clone(), name, options.clone()));
     let mut removed = pin!(removed.try_buffer_unordered(REMOVED_AT_ONCE));
     let mut count = 0_u64;
@@ -171,7 +180,6 @@ pub(super) async fn flush(call: &mut Call, request: Request) -> Answer {
         })?;
         count += 1;
     }
-    call.reply.simple("OK");
     Ok(())
 }
 
