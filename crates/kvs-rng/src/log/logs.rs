@@ -126,6 +126,9 @@ impl Logs {
             SETTLE => self.driver.handle_settle(from, body).await,
             FAILS => Ok(self.driver.handle_fails(from)),
             READS_GROUPS => Ok(Vec::new()),
+            CALL if self.driver.participation.is_isolated() => {
+                Err(super::error::elsewhere("it can't connect to any other member"))
+            }
             CALL => self.regions.handle(from, body).await,
             _ => Err(DbaError::decode("request", format!("there is no method {method:#06x}"))),
         }

@@ -1,5 +1,5 @@
 //! Finds a [relay](super::relay) for each member that is up but can't be connected to, and drops it when the direct link
-//! works again.
+//! works again. Tells the logs if no member can be connected to at all.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::layouts::Published;
 use super::link::Line;
+use super::service::Inbox;
 use super::{methods, relay};
 use crate::identity::NodeId;
 use crate::layout::{Layout, Level};
@@ -34,6 +35,7 @@ type Located = (NodeId, SocketAddr);
 pub(super) struct RouteFinder {
     pub(super) id: NodeId,
     pub(super) line: Line,
+    pub(super) inbox: Arc<Inbox>,
     pub(super) layouts: Arc<Published>,
 }
 
@@ -56,13 +58,28 @@ impl RouteFinder {
             };
             self.report(&layout, &relays, &mut detours);
             self.line.transport.set_relays(relays);
+            if let Some(logs) = self.inbox.logs.get() {
+                logs.set_isolated(self.is_isolated(&layout));
+            }
         }
+    }
+
+    /// The other members that are up.
+    fn others(&self, layout: &Layout) -> Vec<Located> {
+        let others = layout.members().keys().filter(|id| **id != self.id);
+        others.filter_map(|id| Some((*id, self.line.address(*id)?))).collect()
+    }
+
+    /// Whether this node needs other replicas, some are up, and it can connect to none of them.
+    fn is_isolated(&self, layout: &Layout) -> bool {
+        let others = self.others(layout);
+        let has_failed = |(_, address): &Located| self.line.transport.has_failed(*address);
+        layout.quorum().n > 1 && !others.is_empty() && others.iter().all(has_failed)
     }
 
     /// The members that need a relay and have one.
     async fn relays(&self, layout: &Layout, round: usize) -> BTreeMap<NodeId, Target> {
-        let others = layout.members().keys().filter(|id| **id != self.id);
-        let up = others.filter_map(|id| Some((*id, self.line.address(*id)?)));
+        let up = self.others(layout).into_iter();
         let (cut, mut direct): (Vec<_>, Vec<_>) = up.partition(|(id, address)| {
             self.line.transport.has_failed(*address) || self.line.transport.relay_to(*id).is_some()
         });

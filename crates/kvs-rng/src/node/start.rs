@@ -129,7 +129,8 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         ..Member::new(id, &config.name, address)
     };
     let seeds = || Seeds::new(config.join.clone(), config.network.clone());
-    let routes = RouteFinder { id, line: line.clone(), layouts: layouts.clone() };
+    let routes =
+        RouteFinder { id, line: line.clone(), inbox: inbox.clone(), layouts: layouts.clone() };
     let mut background =
         vec![Background::run(rest::mark(store.clone())), Background::run(routes.run())];
     if held.is_some() && !config.join.is_empty() {

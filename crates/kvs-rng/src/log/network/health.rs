@@ -61,6 +61,11 @@ impl PeerHealth {
         self.peers.is_up(node)
     }
 
+    /// Whether another node is up by gossip, and has answered since the last call that failed, however long ago that was.
+    pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
+        self.peers.is_up(node) && !self.failures().contains_key(&node)
+    }
+
     /// Whether another node seems to be there, by gossip and by what calls have shown.
     pub(crate) fn seems_up(&self, node: NodeId) -> bool {
         let is_shunned =

@@ -3,6 +3,7 @@
 mod cache;
 mod lost;
 mod owners;
+mod pre_vote;
 mod take_over;
 mod unserved;
 

@@ -7,6 +7,7 @@ use kvs_core::{Outcome, Result};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::pre_vote::PreVote;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::bucket::{Answer, BucketLog, Role};
@@ -106,6 +107,10 @@ impl Driver {
             let voters = bucket.lock().voters.all().len();
             error::no_majority(voters, "take-over", Outcome::NotApplied)
         };
+        let defer_to = |bucket: &BucketLog, owner| {
+            self.ownership.cache.note(bucket.id, Some(owner));
+            error::not_owner(name, Some(owner))
+        };
         loop {
             self.participation.check()?;
             let (now, seen) = bucket.progress.seen();
@@ -118,12 +123,13 @@ impl Driver {
                     *bucket = self.bucket(bucket.id).await?;
                     continue;
                 }
-                Role::Replica { .. } => {
-                    if let Some(owner) = self.other_owner(bucket) {
+                Role::Replica { refused_by } => {
+                    // The log doesn't know a successor whose messages don't arrive here.
+                    let successor = refused_by.map(|by| by.node).filter(|node| *node != self.id);
+                    if let Some(owner) = self.other_owner(bucket).or(successor) {
                         let owns = timeout_at(until, self.owns(bucket, owner));
                         if owns.await.unwrap_or(false) {
-                            self.ownership.cache.note(bucket.id, Some(owner));
-                            return Err(error::not_owner(name, Some(owner)));
+                            return Err(defer_to(bucket, owner));
                         }
                     }
                     if std::mem::replace(&mut has_tried, true) {
@@ -132,8 +138,10 @@ impl Driver {
                         }
                         sleep(about(&self.env, PAUSE)).await;
                     }
-                    if Instant::now() < until {
-                        self.take_over(bucket);
+                    match timeout_at(until, self.pre_vote(bucket)).await {
+                        Ok(PreVote::TakeOver) if Instant::now() < until => self.take_over(bucket),
+                        Ok(PreVote::OwnedBy(owner)) => return Err(defer_to(bucket, owner)),
+                        _ => return Err(no_majority(bucket)),
                     }
                 }
             }
@@ -214,7 +222,8 @@ impl Driver {
         let bucket = self.buckets.get(Bucket(format::decode(OWNER_QUESTION, body)?));
         let owns = bucket
             .is_some_and(|it| matches!(it.now().role, Role::Serving { .. } | Role::Trying))
-            && self.participation.why_not().is_none();
+            && self.participation.why_not().is_none()
+            && !self.participation.is_isolated();
         format::encode(OWNER_QUESTION, &owns)
     }
 }

@@ -27,6 +27,7 @@ const UNSOUND: &str = "its data folder is an old copy, or has lost writes unnoti
 pub(crate) struct Participation {
     is_sound: Box<dyn Fn() -> bool + Send + Sync>,
     is_closed: AtomicBool,
+    is_isolated: AtomicBool,
     pub(crate) failing: Failing,
     /// No bucket is used while it is on.
     pub(crate) freeze: WriteFreeze,
@@ -36,7 +37,13 @@ impl Participation {
     /// That of a node whose data folder is what it last left as long as `is_sound` says so.
     pub(crate) fn new(is_sound: Box<dyn Fn() -> bool + Send + Sync>) -> Self {
         let is_closed = AtomicBool::new(false);
-        Self { is_sound, is_closed, failing: Failing::default(), freeze: WriteFreeze::default() }
+        Self {
+            is_sound,
+            is_closed,
+            is_isolated: AtomicBool::new(false),
+            failing: Failing::default(),
+            freeze: WriteFreeze::default(),
+        }
     }
 
     /// Ends it for good.
@@ -46,6 +53,11 @@ impl Participation {
 
     pub(crate) fn is_closed(&self) -> bool {
         self.is_closed.load(Ordering::Acquire)
+    }
+
+    /// See [`Logs::set_isolated`].
+    pub(crate) fn is_isolated(&self) -> bool {
+        self.is_isolated.load(Ordering::Relaxed)
     }
 
     pub(crate) fn is_sound(&self) -> bool {
@@ -75,6 +87,12 @@ impl Participation {
 }
 
 impl Logs {
+    /// Notes whether this node can connect to none of the members that are up. Other nodes may still reach it, but it can't
+    /// commit. So it refuses the commands that they forward, and they take over its buckets. It still votes.
+    pub(crate) fn set_isolated(&self, is_isolated: bool) {
+        self.driver.participation.is_isolated.store(is_isolated, Ordering::Relaxed);
+    }
+
     /// Whether the last write of the logs failed a moment ago.
     pub fn is_failing(&self) -> bool {
         self.driver.participation.failing.why().is_some()
