@@ -1,0 +1,59 @@
+//! A check before a take-over, like Raft's pre-vote.
+//!
+//! Even a take-over that fails raises the candidate's promise, and the candidate then deposes the owner by refusing its
+//! next entry. A node behind a one-way cut would do so with every command that it receives. So a node that has reason to
+//! doubt its links asks the other voters first. This affects only availability: the log is safe without it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use crate::identity::NodeId;
+use crate::log::bucket::BucketLog;
+use crate::log::driver::Driver;
+
+/// How long the voters are asked until a majority answers.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The pause between two rounds of questions.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Whether a take-over is worth trying.
+pub(super) enum PreVote {
+    /// A majority seems reachable, and no owner is known.
+    TakeOver,
+    /// This node has answered that it owns the bucket.
+    OwnedBy(NodeId),
+    /// Too few voters answer.
+    NoMajority,
+}
+
+impl Driver {
+    /// Sends nothing while a majority of the bucket's voters is up and has answered its last call.
+    pub(super) async fn pre_vote(&self, bucket: &BucketLog) -> PreVote {
+        let began = Instant::now();
+        loop {
+            let voters = bucket.lock().voters.clone();
+            if voters.majority(|node| node == self.id || self.peers.is_responsive(node)) {
+                return PreVote::TakeOver;
+            }
+            let others = voters.all().into_iter().filter(|node| *node != self.id);
+            let asked = others.map(|node| async move {
+                Some((node, self.peers.ask_owner(bucket.id, node).await.ok()?))
+            });
+            let answers: BTreeMap<_, _> = join_all(asked).await.into_iter().flatten().collect();
+            let mut owners = answers.iter().filter(|(_, owns)| **owns).map(|(node, _)| *node);
+            if let Some(owner) = owners.find(|node| !self.peers.is_slow(*node)) {
+                return PreVote::OwnedBy(owner);
+            }
+            if voters.majority(|node| node == self.id || answers.contains_key(&node)) {
+                return PreVote::TakeOver;
+            }
+            if began.elapsed() >= PATIENCE {
+                return PreVote::NoMajority;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+}
