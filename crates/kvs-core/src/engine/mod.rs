@@ -33,8 +33,12 @@ pub mod leveldb;
 #[cfg(feature = "rocksdb")]
 pub mod rocksdb;
 
+#[cfg(any(feature = "leveldb", feature = "rocksdb"))]
+mod crc32c;
 #[allow(dead_code, reason = "each engine needs a part of it")]
 mod expiry;
+#[cfg(any(feature = "leveldb", feature = "rocksdb"))]
+mod log_format;
 #[cfg(any(feature = "fjall", feature = "rocksdb"))]
 mod read_latency;
 #[cfg(any(feature = "fjall", feature = "rocksdb"))]

@@ -6,7 +6,7 @@
 //! - flushes tables, manifests and, if asked to, logs, with the folder that names them;
 //! - **stops at the first failure**: from then on nothing is read, written or deleted any more, so
 //!   nothing is built on what went wrong, and whoever opens the folder next finds all there was;
-//! - checks what is read: see [`log`](super::log) and [`table`](super::table);
+//! - checks what is read: see [`log_format`] and [`table`](super::table);
 //! - keeps deleted tables while a scan may still have to open them.
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -21,8 +21,8 @@ use std::time::Duration;
 use rusty_leveldb::env::{Env, FileLock, Logger, RandomAccess};
 use rusty_leveldb::{Result, Status, StatusCode};
 
-use super::log;
 use super::table::{FOOTER_BYTES, Table};
+use crate::engine::log_format;
 
 /// What is shared by all open files.
 #[derive(Default)]
@@ -115,7 +115,7 @@ impl Env for DiskEnv {
             Err(error) => return Err(self.disk.fail(path, error)),
         };
         if is_log(path) || is_manifest(path) {
-            let whole = log::whole_bytes(&bytes)
+            let whole = log_format::whole_bytes(&bytes)
                 .map_err(|at| self.disk.fail(path, format!("it is damaged at byte {at}")))?;
             bytes.truncate(whole);
         }
@@ -271,7 +271,7 @@ pub(super) fn logs_end(folder: &Path) -> io::Result<Option<LogPlace>> {
         if is_log(&path) {
             let bytes = fs::read(&path)?;
             // Whoever opens the database tells of damage, and where it is.
-            let whole = log::whole_bytes(&bytes).unwrap_or(bytes.len());
+            let whole = log_format::whole_bytes(&bytes).unwrap_or(bytes.len());
             end = end.max(log_place(&path, whole as u64));
         }
     }

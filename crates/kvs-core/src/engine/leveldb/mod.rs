@@ -22,11 +22,9 @@
 //! store is opened again. What a loss of power does to the end of a log can't be told from damage in
 //! every case; then the log is refused. So is one that ends before what was synced.
 
-mod crc32c;
 mod database;
 mod disk;
 mod keys;
-mod log;
 mod owner;
 mod table;
 #[cfg(test)]

@@ -23,8 +23,8 @@ use std::rc::Rc;
 
 use rusty_leveldb::env::RandomAccess;
 
-use super::crc32c;
 use super::disk::Disk;
+use crate::engine::crc32c;
 
 pub(super) const FOOTER_BYTES: usize = 48;
 const MAGIC: [u8; 8] = 0xDB47_7524_8B80_FB57_u64.to_le_bytes();

@@ -14,9 +14,7 @@
 //! write with the first write that the store lets through. The one to read is closed then, once nobody reads
 //! there any more: it keeps the files that it has open on the disk, and what was in the log in memory.
 
-use std::fs;
 use std::ops::Deref;
-use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use rocksdb::{
@@ -24,6 +22,7 @@ use rocksdb::{
     ErrorKind, Options,
 };
 
+use super::logs;
 use crate::engine::{EngineError, EngineResult, ExpiryHorizon, Wait, expiry};
 use crate::error::{DbaError, Result};
 use crate::format::stored_key::RowKind;
@@ -132,15 +131,15 @@ impl Database {
 fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Result<DB> {
     let problem = |error| folder.problem("RocksDB can't open its data", error);
     let data = folder.data();
-    if data.join("CURRENT").exists() && !has_log(data) {
+    // Every database that was ever opened has a log, but RocksDB would not miss it.
+    if data.join("CURRENT").exists() && logs::list(data).is_empty() {
         folder.check_synced(None)?;
     }
     options.set_wal_recovery_mode(DBRecoveryMode::AbsoluteConsistency);
     options.set_track_and_verify_wals_in_manifest(true);
     let opened = match DB::open_cf_descriptors(&options, data, families(&options, horizon)) {
         Err(error) if lacks_logs(&error) => {
-            folder.check_gap()?;
-            options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
+            skip_damage(&mut options, folder)?;
             options.set_track_and_verify_wals_in_manifest(false);
             DB::open_cf_descriptors(&options, data, families(&options, horizon))
         }
@@ -162,25 +161,31 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Resul
     Ok(db)
 }
 
-/// Opens what is left of the logs without changing them, and leaves the recovery mode that worked in `options`.
+/// Opens what is left of the logs, read-only, and leaves the recovery mode that worked in `options`.
 fn open_to_read(options: &mut Options, folder: &Folder) -> Result<DB> {
-    let problem = |error| folder.problem("RocksDB can't open its data", error);
-    let mut open = |mode| {
-        options.set_wal_recovery_mode(mode);
+    let open = |options: &Options| {
         let families = families(options, &ExpiryHorizon::opening());
         DB::open_cf_descriptors_read_only(options, folder.data(), families, false)
     };
-    let db = match open(DBRecoveryMode::PointInTime) {
-        Err(error) if error.kind() == ErrorKind::Corruption => {
-            // If this succeeds, the damage is in a log and not in a table or the manifest.
-            let db = open(DBRecoveryMode::SkipAnyCorruptedRecord).map_err(problem)?;
-            folder.check_gap()?;
-            db
-        }
-        opened => opened.map_err(problem)?,
-    };
+    options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    let mut opened = open(options);
+    if opened.as_ref().is_err_and(|error| error.kind() == ErrorKind::Corruption)
+        && logs::is_closed_log_damaged(folder.data())
+    {
+        skip_damage(options, folder)?;
+        opened = open(options);
+    }
+    let db = opened.map_err(|error| folder.problem("RocksDB can't open its data", error))?;
     folder.check_synced(Some(db.latest_sequence_number()))?;
     Ok(db)
+}
+
+/// Prepares to recover every batch that is still readable, if the loss of the others is accepted.
+fn skip_damage(options: &mut Options, folder: &Folder) -> Result<()> {
+    folder.check_gap()?;
+    options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
+    logs::blank_unfinished_batches(folder.data())
+        .map_err(|error| folder.problem("a damaged log can't be repaired", error))
 }
 
 /// A column family for each kind of rows. The default one is always there, and empty. With its own options
@@ -208,12 +213,6 @@ fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescr
 fn lacks_logs(error: &rocksdb::Error) -> bool {
     let text = error.as_ref();
     text.contains("Missing WAL") || text.contains("Size mismatch: WAL")
-}
-
-/// Whether there is a log, as in each database that was ever opened: RocksDB would not miss it.
-fn has_log(data: &Path) -> bool {
-    let mut files = fs::read_dir(data).into_iter().flatten().flatten();
-    files.any(|file| file.path().extension().is_some_and(|extension| extension == "log"))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@
 mod bulk;
 mod compaction;
 mod database;
+mod logs;
 mod reclaim;
 mod stats;
 #[cfg(test)]
@@ -123,6 +124,7 @@ pub struct RocksDb {
     size: Size,
     latency: ReadLatency,
     reclaimer: Reclaimer,
+    write_buffer_bytes: u64,
     read_cached: ReadOptions,
     read: ReadOptions,
     write_at_once: WriteOptions,
@@ -171,6 +173,7 @@ impl RocksDb {
             size: Size { cache_bytes: tuning.block_cache_bytes as u64, ..Size::default() },
             latency: ReadLatency::default(),
             reclaimer: Reclaimer::new(write_buffer_bytes as u64),
+            write_buffer_bytes: write_buffer_bytes as u64,
             read_cached: read_options(Wait::Never),
             read: read_options(Wait::Allowed),
             write_at_once,
@@ -378,7 +381,8 @@ impl Engine for RocksDb {
     }
 
     fn reclaim_space(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
-        self.reclaimer.pass(self, proceed)
+        self.reclaimer.pass(self, proceed)?;
+        self.release_logs()
     }
 
     fn compact(&self) -> EngineResult<()> {

@@ -4,13 +4,22 @@ use std::cmp::Reverse;
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile, properties};
 
-use super::{RocksDb, compaction, family};
+use super::{RocksDb, compaction, family, logs};
 use crate::engine::reclaim::{Candidate, KeyRange, Lsm, Table};
-use crate::engine::{EngineError, EngineResult};
+use crate::engine::{Engine, EngineError, EngineResult};
 use crate::format::stored_key::RowKind;
 
 /// The assumed size of a row in a file whose counts RocksDB has not loaded.
 const ROW_BYTES: u64 = 128;
+
+impl RocksDb {
+    /// Flushes if old logs take more space than the tables do. RocksDB lets them grow to four write buffers, even if nothing
+    /// is left of the rows in them.
+    pub(super) fn release_logs(&self) -> EngineResult<()> {
+        let allowed = self.stats().tables_bytes.unwrap_or(0).max(self.write_buffer_bytes);
+        if logs::closed_bytes(self.folder.data()) > allowed { self.flush_all() } else { Ok(()) }
+    }
+}
 
 impl Lsm for RocksDb {
     const COMPACTS_RANGES: bool = true;

@@ -1,5 +1,6 @@
 //! What is particular to RocksDB: its memory, its block cache and its logs.
 
+use std::fs;
 use std::ops::Bound;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::reclaim::Lsm;
 use crate::engine::tests::{get, put};
+use crate::error::DbaError;
 
 #[test]
 fn filters_leave_the_write_buffer_to_writes() {
@@ -119,4 +121,52 @@ fn a_table_with_a_long_run_of_tombstones_is_compacted() {
     database.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).unwrap();
     let tables = db.tables(RowKind::Plain).unwrap();
     assert_eq!(tables.iter().map(|table| table.rows).sum::<u64>(), 80_000);
+}
+
+/// Overwrites a plain row, with values that span several blocks of the log, and flushes only that kind. A row of another
+/// kind before and after each value keeps the log in use.
+fn close_a_log(db: &RocksDb, values: u8) {
+    let entity = |n: u8| [RowKind::Entity as u8, n];
+    put(db, &entity(0), b"").unwrap();
+    for n in 1..=values {
+        put(db, &key(0), &[n; 70_000]).unwrap();
+        put(db, &entity(n), b"").unwrap();
+    }
+    let database = db.database.writable().unwrap();
+    database.flush_cf(family(database, &key(0)).unwrap()).unwrap();
+}
+
+#[test]
+fn damage_in_any_block_of_an_older_log_is_skipped() {
+    for block in 0..6 {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || RocksDb::open(folder.path(), Tuning::default());
+        close_a_log(&open().unwrap(), 4);
+        let [older, _] = &logs::list(&folder.path().join("rocksdb"))[..] else { panic!("not two") };
+        let mut bytes = fs::read(older).unwrap();
+        bytes[block * (32 << 10) + 20_000] ^= 1;
+        fs::write(older, &bytes).unwrap();
+
+        assert!(matches!(open(), Err(DbaError::LostWrites { .. })), "block {block}");
+        assert!(fs::read(older).unwrap() == bytes, "it was refused, and changed");
+        Folder::accept_loss(folder.path()).unwrap();
+        let db = open().unwrap();
+        assert_eq!(get(&db, &key(0)).unwrap(), Some(vec![4; 70_000]));
+        for n in [0, 4] {
+            assert!(get(&db, &[RowKind::Entity as u8, n]).unwrap().is_some(), "block {block}");
+        }
+    }
+}
+
+#[test]
+fn logs_that_outweigh_the_tables_are_released() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
+    db.write_buffer_bytes = 1 << 20;
+    let unflushed_rows = |db: &RocksDb| db.tables(RowKind::Entity).unwrap().is_empty();
+    for is_kept in [true, false] {
+        close_a_log(&db, 10);
+        db.reclaim_space(&|| true).unwrap();
+        assert_eq!(unflushed_rows(&db), is_kept);
+    }
 }

@@ -1,4 +1,4 @@
-//! Logs and manifests: which part of one is whole.
+//! The format of LevelDB's logs and manifests, which RocksDB's logs share: which part of a file is whole.
 //!
 //! Both are sequences of blocks of 32 KiB, of records that don't cross blocks:
 //!
@@ -19,7 +19,7 @@
 use super::crc32c;
 
 const BLOCK_BYTES: usize = 32 << 10;
-const HEADER_BYTES: usize = 7;
+pub(super) const HEADER_BYTES: usize = 7;
 /// Full, first, middle, last.
 const TYPES: std::ops::RangeInclusive<u8> = 1..=4;
 
@@ -50,6 +50,32 @@ pub(super) fn whole_bytes(file: &[u8]) -> Result<usize, usize> {
         }
     }
     Ok(file.len())
+}
+
+/// The offsets of the first fragments of batches that damage, or the end of the file, interrupts. A batch that doesn't fit
+/// its block is split into several records, and a reader skips from damage to the next block.
+#[cfg(feature = "rocksdb")]
+pub(super) fn unfinished_batches(file: &[u8]) -> Vec<usize> {
+    const FIRST: u8 = 2;
+    const MIDDLE: u8 = 3;
+    let (mut unfinished, mut begun) = (Vec::new(), None);
+    for (number, block) in file.chunks(BLOCK_BYTES).enumerate() {
+        let mut rest = block;
+        while let Some(&kind) = rest.get(HEADER_BYTES - 1) {
+            let Found::Whole(after) = record(rest, false) else {
+                unfinished.extend(begun.take());
+                break;
+            };
+            match kind {
+                FIRST => begun = Some(number * BLOCK_BYTES + block.len() - rest.len()),
+                MIDDLE => {}
+                _ => begun = None,
+            }
+            rest = after;
+        }
+    }
+    unfinished.extend(begun);
+    unfinished
 }
 
 /// Looks at the record at the start of `bytes`, which may be cut off at their end.
