@@ -250,6 +250,15 @@ pub enum DbaError {
         is_retryable: bool,
     },
 
+    /// A backup blocks all writes to the ring until it is done. Not applied; may be retried afterwards.
+    #[error(
+        "the ring takes no writes while {by} saves it: try again when that is done; nothing was changed"
+    )]
+    WritesBlocked {
+        /// Who takes the backup.
+        by: String,
+    },
+
     /// The entity belongs to another node at present. Not applied; may be retried there.
     #[error(
         "{name:?} is owned by {}; nothing was changed",
@@ -307,6 +316,7 @@ impl DbaError {
             | Self::Changed { .. }
             | Self::DiskFull { .. }
             | Self::Quorum { .. }
+            | Self::WritesBlocked { .. }
             | Self::NotOwner { .. } => true,
             Self::Ring { is_retryable, .. } => *is_retryable,
             Self::Halfway { source, .. } => source.is_retryable(),

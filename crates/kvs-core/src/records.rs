@@ -1,5 +1,6 @@
 //! All records of a store that is in parts, page by page.
 
+use crate::dba::StoredRow;
 use crate::key::Key;
 
 /// A record, or another row of its partition.
@@ -29,4 +30,15 @@ pub struct RecordPage {
     pub records: Vec<RecordRow>,
     /// Where the others are; `None` at the end.
     pub next: Option<RecordPlace>,
+}
+
+/// Some rows of a ring's snapshot, in the form that an embedded store has them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SnapshotPage {
+    /// The bucket of these rows.
+    pub bucket: u32,
+    /// Rows of entities or records, in key order. A page may be empty without being the last.
+    pub rows: Vec<StoredRow>,
+    /// The opaque cursor of the next page; `None` after the last page.
+    pub next: Option<Vec<u8>>,
 }

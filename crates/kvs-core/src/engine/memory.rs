@@ -11,7 +11,7 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use super::{Engine, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet, expiry};
+use super::{Engine, EngineResult, ExpiryHorizon, SnapshotScan, Visit, Wait, WriteSet, expiry};
 use crate::scan::{Order, Range, is_empty};
 
 /// The memory engine.
@@ -52,6 +52,17 @@ impl Memory {
     }
 }
 
+fn scan(rows: &Rows, range: &Range, order: Order, visit: Visit<'_>) {
+    if is_empty(range) {
+        return;
+    }
+    let found = rows.range(range.clone());
+    match order {
+        Order::Ascending => walk(found, visit),
+        Order::Descending => walk(found.rev(), visit),
+    }
+}
+
 /// Visits rows until `visit` has enough.
 fn walk<'a>(mut rows: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>, visit: Visit<'_>) {
     let _: ControlFlow<()> = rows.try_for_each(|(key, value)| visit(key, value));
@@ -88,15 +99,16 @@ impl Engine for Memory {
     }
 
     fn scan(&self, range: &Range, order: Order, _: Wait, visit: Visit<'_>) -> EngineResult<()> {
-        if is_empty(range) {
-            return Ok(());
-        }
-        let rows = self.rows.read().unwrap_or_else(PoisonError::into_inner);
-        let found = rows.range(range.clone());
-        match order {
-            Order::Ascending => walk(found, visit),
-            Order::Descending => walk(found.rev(), visit),
-        }
+        scan(&self.rows.read().unwrap_or_else(PoisonError::into_inner), range, order, visit);
+        Ok(())
+    }
+
+    fn with_snapshot(&self, read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
+        let rows = self.rows.read().unwrap_or_else(PoisonError::into_inner).clone();
+        read(&|range, order, visit| {
+            scan(&rows, range, order, visit);
+            Ok(())
+        });
         Ok(())
     }
 

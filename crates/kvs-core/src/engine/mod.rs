@@ -105,6 +105,9 @@ pub type EngineResult<T> = std::result::Result<T, EngineError>;
 /// Called with the key and value of each row; says whether to go on.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
+/// Scans a range of a snapshot, like [`Engine::scan_once`]. It may wait for the disk.
+pub type SnapshotScan<'a> = &'a dyn Fn(&Range, Order, Visit<'_>) -> EngineResult<()>;
+
 /// An ordered map from stored keys to stored values, shared by many threads.
 ///
 /// Stored keys begin with their [`RowKind`](crate::RowKind); an engine may keep kinds apart, as a
@@ -154,6 +157,12 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Visits all rows of all kinds in ascending order, as of one moment. May wait for the disk.
     fn scan_all(&self, visit: Visit<'_>) -> EngineResult<()>;
+
+    /// Takes a snapshot, and calls `read` with a function that scans it. `read` may run for hours, while writes
+    /// continue. An engine without snapshots doesn't call it.
+    fn with_snapshot(&self, _read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
+        Ok(())
+    }
 
     /// Makes every write that has returned so far survive the loss of power. Others may write
     /// meanwhile.

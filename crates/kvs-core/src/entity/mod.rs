@@ -158,6 +158,11 @@ pub trait EntityStore: Send + Sync + 'static {
         false
     }
 
+    /// Fails if no entity takes writes at present, whoever owns it.
+    fn check_writable(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Whether a command that wrote nothing may be answered only once it has been submitted like one
     /// that did: where what it read might not last, or might be out of date.
     fn confirms_reads(&self) -> bool {

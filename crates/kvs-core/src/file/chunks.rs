@@ -10,11 +10,12 @@
 
 use std::sync::Arc;
 
-use super::rows::FileId;
+use super::rows::{FileId, live_extents};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
 use crate::key::Key;
+use crate::page::RowRef;
 use crate::scan::Scan;
 
 /// Chunks of a run in one partition.
@@ -67,6 +68,23 @@ impl Chunks {
         }
         Ok(())
     }
+}
+
+/// The keys of all chunks of a directory's files, given all rows of the directory in order. Chunks of deleted files
+/// and of unfinished uploads are left out.
+///
+/// ```
+/// use kvs_core::RowRef;
+/// use kvs_core::file::chunk_keys;
+///
+/// let header = RowRef { clustering: &[], value: &[] };
+/// assert!(chunk_keys([header])?.is_empty());
+/// # Ok::<(), kvs_core::DbaError>(())
+/// ```
+pub fn chunk_keys<'a>(directory: impl IntoIterator<Item = RowRef<'a>>) -> Result<Vec<Key>> {
+    let extents = live_extents(directory)?;
+    let keys = extents.iter().flat_map(|it| (0..it.chunks()).map(|chunk| key(it.run, chunk)));
+    Ok(keys.collect())
 }
 
 fn key(run: FileId, chunk: u64) -> Key {

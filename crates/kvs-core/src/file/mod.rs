@@ -119,6 +119,7 @@ use command::{Mode, Step};
 use source::Source;
 
 pub use access::Directories;
+pub use chunks::chunk_keys;
 pub use cleanup::Cleaned;
 pub use command::{DirectoryAnswer, DirectoryCommand};
 pub use directory::NAME_BYTES_MAX;

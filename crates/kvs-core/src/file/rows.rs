@@ -6,6 +6,7 @@
 //! | `11`, file id, offset in the file (u64, big-endian) | [`Extent`] |
 //! | `12`, id of a run or a file | [`Garbage`] |
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::num::NonZeroU32;
 
@@ -162,6 +163,23 @@ pub(super) fn run_of(row: RowRef<'_>) -> Result<Option<FileId>> {
         },
         _ => None,
     })
+}
+
+/// The extents of all files that exist, given all rows of a directory in order.
+pub(super) fn live_extents<'a>(rows: impl IntoIterator<Item = RowRef<'a>>) -> Result<Vec<Extent>> {
+    let (mut files, mut extents) = (BTreeSet::new(), Vec::new());
+    for row in rows {
+        match row.clustering {
+            [FILE, ..] => drop(files.insert(FileRow::from_bytes(row.value)?.id)),
+            [EXTENT, key @ ..]
+                if key.first_chunk().is_some_and(|id| files.contains(&FileId(*id))) =>
+            {
+                extents.push(Extent::from_bytes(row.value)?);
+            }
+            _ => {}
+        }
+    }
+    Ok(extents)
 }
 
 #[cfg(test)]

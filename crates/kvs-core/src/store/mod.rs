@@ -5,6 +5,7 @@
 
 mod copies;
 mod disk;
+mod engine_snapshot;
 mod folder;
 mod group;
 mod heads;
@@ -20,6 +21,7 @@ mod synced_mark;
 #[cfg(test)]
 mod tests;
 mod tombstones;
+mod write_gate;
 
 use std::sync::Arc;
 use std::thread::Builder;
@@ -43,14 +45,17 @@ use reclaim::ReclaimThread;
 use sync::{Failure, Syncer};
 use synced_mark::SyncedMark;
 use tombstones::Tombstones;
+use write_gate::WriteGate;
 
 pub use copies::Copies;
 pub use disk::DiskRoom;
+pub use engine_snapshot::EngineSnapshot;
 pub use folder::Folder;
 pub use heads::{HEAD_BYTES, Heads};
 pub use rows::Rows;
 pub use stored_rows::StoredRows;
 pub use sync::Durability;
+pub use write_gate::WritePause;
 
 /// The earlier name of [`StoredRows`].
 pub type Raw = StoredRows;
@@ -70,6 +75,7 @@ pub struct Store {
     /// these, as engines have everybody do.
     syncs_apart: bool,
     long_writes: Arc<LongWrites>,
+    gate: Arc<WriteGate>,
     failure: Arc<Failure>,
     mark: Option<Arc<SyncedMark>>,
     locks: Arc<Locks>,
@@ -97,6 +103,7 @@ impl Store {
             syncs: Arc::new(GroupSync::new(engine.clone(), failure.clone())),
             syncs_apart: false,
             long_writes: Arc::default(),
+            gate: Arc::default(),
             failure,
             locks: Arc::default(),
             tombstones: Arc::new(Tombstones::new(engine.clone(), env.clock.clone())),
@@ -271,7 +278,13 @@ impl Store {
         // Engines have writes that wait for a sync share it: these don't queue up for one thread.
         let is_long = writes.bytes() > LONG_BYTES && !syncs_alone && self.engine.folder().is_some();
         let tombstones = self.tombstones.clone();
+        let admitted = match self.gate.try_admit() {
+            Some(admitted) => admitted,
+            None => Box::pin(self.gate.admit()).await,
+        };
         let write = move |engine: &dyn Engine, wait| {
+            // The write counts as running until the engine is done, even if the caller is gone.
+            let _admitted = &admitted;
             let written = tombstones.write(&writes, || engine.write(&writes, syncs_alone, wait));
             // Here, as the caller may have gone; and after an error something may be written, too.
             if !matches!(written, Err(EngineError::WouldBlock)) {
@@ -296,8 +309,11 @@ impl Store {
         self.failure.check()?;
         self.check_room(writes.bytes(), false).await?;
         let tombstones = self.tombstones.clone();
-        let load =
-            move |engine: &dyn Engine, _| tombstones.write(&writes, || engine.bulk_load(&writes));
+        let admitted = self.gate.admit().await;
+        let load = move |engine: &dyn Engine, _| {
+            let _admitted = &admitted;
+            tombstones.write(&writes, || engine.bulk_load(&writes))
+        };
         let load = self.waiting("bulk load", &CallOptions::default(), load);
         self.long_writes.run(load).await.inspect_err(|_| self.disk.look_again())
     }
@@ -311,6 +327,7 @@ impl Store {
         if waits || matches!(writing, Some(None)) {
             return None;
         }
+        let _admitted = self.gate.try_admit()?;
         let written =
             self.tombstones.write(writes, || self.engine.write(writes, false, Wait::Never));
         if matches!(written, Err(EngineError::WouldBlock)) {

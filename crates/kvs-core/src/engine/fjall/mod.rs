@@ -44,7 +44,10 @@ use fjall::{DatabaseBuilder, Iter, KeyspaceCreateOptions, PersistMode, Readable}
 
 use super::read_latency::ReadLatency;
 use super::reclaim::Reclaimer;
-use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
+use super::{
+    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
+    WriteSet,
+};
 use crate::env::open_files_max;
 use crate::error::Result;
 use crate::format::stored_key::RowKind;
@@ -401,6 +404,17 @@ impl Engine for Fjall {
                     break;
                 }
             }
+            Ok(())
+        })
+    }
+
+    fn with_snapshot(&self, read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
+        self.with(Wait::Allowed, |database| {
+            let snapshot = database.snapshot();
+            read(&|range, order, visit| {
+                let keyspace = database.keyspace(&half_open(range).0)?;
+                walk(snapshot.range(keyspace, range.clone()), order, visit).map(drop)
+            });
             Ok(())
         })
     }

@@ -30,7 +30,10 @@ use rocksdb::{
 
 use super::read_latency::ReadLatency;
 use super::reclaim::Reclaimer;
-use super::{Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Visit, Wait, WriteSet};
+use super::{
+    Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
+    WriteSet,
+};
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
@@ -194,18 +197,29 @@ impl RocksDb {
         (wait, fills_cache): (Wait, bool),
         visit: Visit<'_>,
     ) -> EngineResult<()> {
-        let (start, end) = half_open(range);
         let db = &*self.database.to_read()?;
-        let family = family(db, &start)?;
         let mut options =
             read_options(if self.size.exceeds_cache(db) { wait } else { Wait::Allowed });
         options.fill_cache(fills_cache);
-        options.set_iterate_lower_bound(start);
-        if let Some(end) = end {
-            options.set_iterate_upper_bound(end);
-        }
-        walk(db.raw_iterator_cf_opt(family, options), order, visit).map(drop)
+        walk_with(db, options, range, order, visit)
     }
+}
+
+/// Visits the rows of a range, read with `options`.
+fn walk_with(
+    db: &DB,
+    mut options: ReadOptions,
+    range: &Range,
+    order: Order,
+    visit: Visit<'_>,
+) -> EngineResult<()> {
+    let (start, end) = half_open(range);
+    let family = family(db, &start)?;
+    options.set_iterate_lower_bound(start);
+    if let Some(end) = end {
+        options.set_iterate_upper_bound(end);
+    }
+    walk(db.raw_iterator_cf_opt(family, options), order, visit).map(drop)
 }
 
 fn family<'a>(db: &'a DB, key: &[u8]) -> EngineResult<&'a ColumnFamily> {
@@ -346,6 +360,18 @@ impl Engine for RocksDb {
                 break;
             }
         }
+        Ok(())
+    }
+
+    fn with_snapshot(&self, read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
+        let db = &*self.database.to_read()?;
+        let snapshot = db.snapshot();
+        read(&|range, order, visit| {
+            let mut options = read_options(Wait::Allowed);
+            options.set_snapshot(&snapshot);
+            options.fill_cache(false);
+            walk_with(db, options, range, order, visit)
+        });
         Ok(())
     }
 
