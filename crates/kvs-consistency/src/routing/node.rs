@@ -125,6 +125,10 @@ impl NodeEntities {
             several.commands.push((Bytes(name.to_vec()), Bytes(encoded)));
             sent.push(place);
         }
+        // Each command is then refused by itself.
+        if !several.is_query && self.store.check_writable().is_err() {
+            return Vec::new();
+        }
         let Some((Bytes(first), _)) = several.commands.first() else { return Vec::new() };
         let (first, is_query) = (first.as_slice().into(), several.is_query);
         let ran = self.region.run(&first, Command::Several(several), options).await;
@@ -243,6 +247,11 @@ impl Entities for NodeEntities {
         {
             return Ok(answer);
         }
+        if let Err(blocked) = self.store.check_writable()
+            && !Command::from_bytes(&command)?.is_query()
+        {
+            return Err(blocked);
+        }
         self.region.execute(name, command, options).await
     }
 
@@ -273,6 +282,10 @@ impl Entities for NodeEntities {
             } else if self.region.is_here(name) {
                 Box::pin(execute::wait_and_run(store, name.clone(), &command, &options, env)).await
             } else {
+                // An owner of an older release would have the region retry until the deadline.
+                if !command.is_query() {
+                    store.check_writable()?;
+                }
                 return self.region.run(name, command, &options).await;
             };
         let first = match ran {

@@ -12,9 +12,9 @@ pub(super) fn elsewhere(reason: &str) -> DbaError {
     ring(format!("this node can't: {reason}"), Outcome::NotApplied)
 }
 
-/// Somebody saves the ring.
+/// A backup blocks writes.
 pub(super) fn saved(saver: &Saver) -> DbaError {
-    ring(format!("{saver}: try again when that is done"), Outcome::NotApplied)
+    DbaError::WritesBlocked { by: saver.name.clone() }
 }
 
 /// Too much waits at the bucket's owner.

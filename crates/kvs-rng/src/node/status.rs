@@ -125,7 +125,10 @@ impl Node {
             warning: layout.warning(),
             buckets: layout.hashing().buckets(),
             has_groups: layout.hashing().has_groups(),
-            state: coordinator.state(),
+            state: match coordinator.state() {
+                RingState::Effective if layout.saver().is_some() => RingState::ReadOnly,
+                state => state,
+            },
             leader: consensus.leader,
             condition: self.replica.condition(),
             buckets_to_recover: coordinator.buckets_to_recover().len(),

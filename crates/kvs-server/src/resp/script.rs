@@ -192,6 +192,7 @@ impl Script {
             if let Ok(Err(error)) = &committed
                 && error.outcome() == Outcome::NotApplied
                 && error.is_retryable()
+                && !matches!(error, DbaError::WritesBlocked { .. })
                 && Instant::now() < end
             {
                 // It may also be that the owner takes no writes.

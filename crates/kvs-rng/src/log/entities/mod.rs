@@ -422,6 +422,10 @@ impl EntityStore for Entities {
         }
     }
 
+    fn check_writable(&self) -> Result<()> {
+        self.driver.check_writes()
+    }
+
     fn confirms_reads(&self) -> bool {
         true
     }
