@@ -46,25 +46,25 @@ impl Coordinator {
         }
         let wanted = Wanted::Rows { after: place.after.clone() };
         let merged = self.bucket_rows(Bucket(place.part), &wanted, options).await?;
-        let now_ms = self.inner.env.clock.now_ms();
-        let record = |key: &Key, resolved: Resolved<'_>| {
-            let expires_at_ms = match &resolved {
-                Resolved::Sibling(sibling) => sibling.expires_at_ms,
-                _ => None,
-            };
-            let value = resolved.into_value()?;
-            Some(RecordRow { key: key.clone(), value, expires_at_ms })
-        };
-        let records = merged.rows.iter().filter_map(|(key, versions)| {
-            record(key, resolver.resolve(key, versions.siblings(), now_ms))
-        });
+        let records = resolve(&merged, resolver, self.inner.env.clock.now_ms());
         let next = match merged.frontier {
             Some(after) => Some(RecordPlace { after: Some(after), ..place }),
             None => Some(place.part + 1)
                 .filter(|part| *part < buckets)
                 .map(|part| RecordPlace { part, after: None }),
         };
-        Ok(RecordPage { records: records.collect(), next })
+        Ok(RecordPage { records, next })
+    }
+
+    /// Merges pages of one bucket that replicas gave, each with whether it has more. Returns the records, and the key
+    /// after which to continue.
+    pub(crate) fn merge_records(
+        pages: Vec<(NodeId, (Vec<Item>, bool))>,
+        resolver: &dyn Resolver,
+        now_ms: u64,
+    ) -> (Vec<RecordRow>, Option<Key>) {
+        let merged = merge::merge(pages, Order::Ascending);
+        (resolve(&merged, resolver, now_ms), merged.frontier)
     }
 
     /// Rows of a bucket, as enough of its replicas have them.
@@ -155,4 +155,17 @@ impl Coordinator {
         }
         Ok((items, more))
     }
+}
+
+/// The records that a read would return for these rows.
+fn resolve(merged: &Merged, resolver: &dyn Resolver, now_ms: u64) -> Vec<RecordRow> {
+    let records = merged.rows.iter().filter_map(|(key, versions)| {
+        let resolved = resolver.resolve(key, versions.siblings(), now_ms);
+        let expires_at_ms = match &resolved {
+            Resolved::Sibling(sibling) => sibling.expires_at_ms,
+            _ => None,
+        };
+        Some(RecordRow { key: key.clone(), value: resolved.into_value()?, expires_at_ms })
+    });
+    records.collect()
 }

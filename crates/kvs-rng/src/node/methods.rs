@@ -40,6 +40,9 @@ pub(super) const RELAYED: u16 = 11;
 /// What the node has left to do before another node may be stopped. Needs feature level 2.
 pub(super) const BACKLOG: u16 = 12;
 
+/// A request about a snapshot for a backup. It needs feature level 2.
+pub(super) const SNAPSHOT: u16 = 16;
+
 /// Faults, as the answers of [`Service`](super::service::Service) carry them.
 pub(super) mod faults {
     /// The node is starting or ending. It may be asked again.

@@ -33,6 +33,7 @@
 
 mod admission;
 mod arrivals;
+mod backup;
 mod collection;
 mod collector;
 mod config;
@@ -120,6 +121,7 @@ pub struct Node {
     ring: Ring,
     logs: Logs,
     holders: Holders,
+    snapshots: Arc<backup::Snapshots>,
     health: health::Health,
     releases: upgrade::KnownReleases,
     _closing: start::Closing,

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 
+use super::backup::Snapshots;
 use super::freeze::Held;
 use super::methods::{self, faults};
 use super::peer_incarnations::PeerIncarnations;
@@ -32,6 +33,7 @@ pub(super) struct Inbox {
     pub(super) holders: OnceLock<Holders>,
     pub(super) coordinator: OnceLock<Coordinator>,
     pub(super) logs: OnceLock<Logs>,
+    pub(super) snapshots: OnceLock<Arc<Snapshots>>,
     /// Why writes are held back, if they are.
     pub(super) held: Mutex<Option<Held>>,
 }
@@ -53,6 +55,7 @@ impl Service for Inbox {
             methods::RELAY => part(&self.relay)?.forward(from, body).await,
             methods::RELAYED => relay::serve(self, from, body).await,
             methods::BACKLOG => super::safe_stop::serve(self).await,
+            methods::SNAPSHOT => part(&self.snapshots)?.handle(&body).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
                 let (replica, incarnations) = (part(&self.replica)?, part(&self.incarnations)?);

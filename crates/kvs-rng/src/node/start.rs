@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use kvs_core::Store;
 use kvs_core::env::Background;
 
+use super::backup::{Registry, Snapshots};
 use super::collector::Collector;
 use super::config::{NodeConfig, READ_LEASE};
 use super::error::NodeError;
@@ -167,6 +168,17 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let _ = inbox.holders.set(holders.clone());
     let _ = inbox.coordinator.set(coordinator.clone());
     let _ = inbox.logs.set(logs.clone());
+    let snapshots = Arc::new(Snapshots {
+        node: id,
+        store: store.clone(),
+        line: line.clone(),
+        layouts: layouts.clone(),
+        replica: replica.clone(),
+        logs: logs.clone(),
+        resolver: config.resolver.clone(),
+        registry: Registry::new(config.saver_silence),
+    });
+    let _ = inbox.snapshots.set(snapshots.clone());
     let mover = Mover {
         id,
         line: line.clone(),
@@ -274,6 +286,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         ring,
         logs,
         holders,
+        snapshots,
         health,
         releases: upgrade::KnownReleases::default(),
         _closing: closing,

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use kvs_core::limits::{self, PAGE_ROWS_MAX};
-use kvs_core::{Key, Order, Range};
+use kvs_core::{DbaError, Key, Order, Range, StoredRow};
 
 use super::error::ReplicaError;
 use super::handle::Replica;
@@ -63,6 +63,16 @@ impl Replica {
             self.read(bucket, range, Order::Ascending, rows, PAGE_BYTES_MAX).await?;
         items.iter_mut().for_each(|item| item.versions.drop_values());
         Ok((items, more))
+    }
+
+    /// The stored keys of a bucket's rows after the key `after`, for reading an engine snapshot.
+    pub(crate) fn stored_range(bucket: Bucket, after: Option<&Key>) -> Range {
+        rows::bucket_range(bucket, after)
+    }
+
+    /// Decodes a row of that range.
+    pub(crate) fn decode(row: &StoredRow) -> Result<Item, DbaError> {
+        rows::read(row)
     }
 
     async fn read(

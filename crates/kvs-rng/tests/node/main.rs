@@ -14,6 +14,7 @@ mod recovering;
 mod refused;
 mod restarting;
 mod saving;
+mod snapshots;
 mod support;
 mod upgrade;
 mod wiped;

@@ -1,5 +1,6 @@
 //! What the logs of a node have on disk: the formats, the one writer, and the rows as of one entry.
 
+mod backup;
 mod changes;
 #[cfg(test)]
 mod fixtures;

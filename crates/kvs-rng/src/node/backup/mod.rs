@@ -1,0 +1,206 @@
+//! Point-in-time snapshots of a whole ring, for backups.
+//!
+//! # Taking one
+//! Any node can coordinate (`take.rs`). It needs no consensus.
+//!
+//! 1. **Probe.** The coordinator finds the members that answer. Without a quorum for every bucket it stops here.
+//! 2. **Pause.** Each of these members pauses the writes to its store and takes an engine snapshot. Writes wait; they
+//!    don't fail.
+//! 3. **Resume.** When all have answered, or after a second, the coordinator tells them to resume. A member that
+//!    hears nothing resumes after [`PAUSE_MAX`], and drops its snapshot.
+//!
+//! Every snapshot that is kept comes from a store that stood still from before step 3 began until after it began.
+//! Together they are what a crash of all these nodes at that instant would have left on disk.
+//!
+//! # Reading it
+//! Such a state is read the way that the ring recovers from a crash (`read.rs`): records from a read quorum, and
+//! entities from a log that a majority would accept in a take-over. So the snapshot has every write that was
+//! acknowledged before that instant, and none that began after it. Any node can serve any page, and a replica that
+//! fails is replaced by another one.
+//!
+//! # Limits
+//! A snapshot keeps old data on disk. So a node holds at most four, and drops one when its reader falls silent, when
+//! it is a day old, or when the node restarts (`registry.rs`).
+
+mod message;
+mod read;
+mod registry;
+mod serve;
+mod take;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kvs_core::env::uncancelled;
+use kvs_core::{DbaError, Outcome, Result, SnapshotPage, Store};
+use serde::de::DeserializeOwned;
+
+use super::Node;
+use super::layouts::Published;
+use super::link::Line;
+use super::methods;
+use crate::identity::NodeId;
+use crate::layout::{Layout, Level};
+use crate::log::Logs;
+use crate::peers::Layouts;
+use crate::replica::Replica;
+use crate::transport::{CallError, Channel};
+use crate::version::Resolver;
+use message::Request;
+pub(super) use registry::Registry;
+
+/// The longest that a node pauses writes for a snapshot.
+const PAUSE_MAX: Duration = Duration::from_millis(1_500);
+/// How long a member has to answer a request that reads no rows.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A node's part in snapshots, as a coordinator and as a member.
+pub(super) struct Snapshots {
+    pub(super) node: NodeId,
+    pub(super) store: Store,
+    pub(super) line: Line,
+    pub(super) layouts: Arc<Published>,
+    pub(super) replica: Replica,
+    pub(super) logs: Logs,
+    pub(super) resolver: Arc<dyn Resolver>,
+    pub(super) registry: Arc<Registry>,
+}
+
+impl Node {
+    /// Takes a point-in-time snapshot of the whole ring, and returns its id. Writes wait for a few milliseconds, and for
+    /// 1.5 s at worst. Returns `None` if the ring can't take snapshots: its feature level is too low, or a backend has
+    /// none.
+    ///
+    /// The caller has to [keep](Self::keep_snapshot) the snapshot alive and [release](Self::release_snapshot) it.
+    ///
+    /// ```
+    /// use kvs_core::{Dba, Key, Store};
+    /// use kvs_rng::node::{Node, NodeConfig};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
+    /// # let config = NodeConfig::new("ada", "127.0.0.1:0".parse()?);
+    /// let node = Node::start(&Store::memory(), config).await?;
+    /// node.ring().put(&Key::from("before"), b"1".to_vec()).await?;
+    /// let id = node.take_snapshot().await?.ok_or("no snapshots")?;
+    /// node.ring().put(&Key::from("after"), b"2".to_vec()).await?;
+    ///
+    /// let (mut rows, mut cursor) = (0, Some(Vec::new()));
+    /// while let Some(at) = cursor {
+    ///     let page = node.read_snapshot(id, &at).await?;
+    ///     rows += page.rows.len();
+    ///     cursor = page.next;
+    ///     node.keep_snapshot(id).await;
+    /// }
+    /// node.release_snapshot(id).await;
+    /// assert_eq!(rows, 1);
+    /// # node.shutdown().await;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Too few replicas of some bucket took part. The call may be retried.
+    pub async fn take_snapshot(&self) -> Result<Option<u64>> {
+        let snapshots = self.snapshots.clone();
+        // If the caller gives up, the members must still be told to resume.
+        uncancelled(async move { snapshots.take().await }).await
+    }
+
+    /// A page of a snapshot that any node has taken. The first page has the empty cursor.
+    ///
+    /// # Errors
+    /// Too few replicas that hold the snapshot answer. The call may be retried, also at another node.
+    pub async fn read_snapshot(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
+        self.snapshots.read(id, cursor).await
+    }
+
+    /// Tells all members that a snapshot is still needed. Call it every few seconds: they drop the snapshot after
+    /// [`saver_silence`](super::NodeConfig::saver_silence).
+    pub async fn keep_snapshot(&self, id: u64) {
+        self.snapshots.tell_all(&Request::Keep { id }).await;
+    }
+
+    /// Tells all members to drop a snapshot.
+    pub async fn release_snapshot(&self, id: u64) {
+        self.snapshots.tell_all(&Request::Release { id }).await;
+    }
+
+    /// How many snapshots this node holds.
+    pub fn snapshots_held(&self) -> usize {
+        self.snapshots.registry.len()
+    }
+}
+
+impl Snapshots {
+    /// The layout, if the ring's feature level has snapshots.
+    fn layout(&self) -> Option<Arc<Layout>> {
+        self.layouts.current().filter(|layout| layout.level() >= Level::V2)
+    }
+
+    /// Sends a request to a member, which may be this node. An error is a sentence that names the member.
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        layout: &Layout,
+        to: NodeId,
+        request: &Request,
+        deadline: Duration,
+    ) -> Result<T, String> {
+        let member = layout.member(to).ok_or_else(|| format!("{to} is not a member"))?;
+        let failed = |problem: &dyn std::fmt::Display| format!("{}: {problem}", member.name);
+        let reply = if to == self.node {
+            let served = tokio::time::timeout(deadline, self.serve(request.clone())).await;
+            served.map_err(|late| failed(&late))?.map_err(|fault| failed(&fault.message))?
+        } else {
+            let channel = if request.reads_rows() { Channel::Bulk } else { Channel::Control };
+            let body = methods::encode(request).map_err(|fault| failed(&fault.message))?;
+            let how = (channel, methods::SNAPSHOT);
+            let reply = self.line.call(to, member.address, how, body, deadline).await;
+            reply.map_err(|error| match error {
+                CallError::Fault { fault, .. } => failed(&fault.message),
+                error => failed(&error),
+            })?
+        };
+        methods::decode(&reply).map_err(|error| failed(&error))
+    }
+
+    /// Sends a request to several members at once. Returns the replies, and adds the errors to `problems`.
+    async fn ask_all<T: DeserializeOwned>(
+        &self,
+        layout: &Layout,
+        nodes: &[NodeId],
+        request: &Request,
+        problems: &mut Vec<String>,
+    ) -> Vec<(NodeId, T)> {
+        let asked = nodes.iter().map(|to| self.ask(layout, *to, request, CONTROL_TIMEOUT));
+        let mut replies = Vec::new();
+        for (node, reply) in nodes.iter().zip(join_all(asked).await) {
+            match reply {
+                Ok(reply) => replies.push((*node, reply)),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        replies
+    }
+
+    /// Sends a request to all members, and ignores those that don't answer.
+    async fn tell_all(&self, request: &Request) {
+        if let Some(layout) = self.layout() {
+            self.ask_all::<()>(&layout, &members(&layout), request, &mut Vec::new()).await;
+        }
+    }
+}
+
+fn members(layout: &Layout) -> Vec<NodeId> {
+    layout.members().keys().copied().collect()
+}
+
+/// An error after which the call may be retried.
+fn unavailable(what: &str, problems: &[String]) -> DbaError {
+    let reason = format!("{what} ({})", problems.join("; "));
+    DbaError::Ring {
+        operation: "snapshot",
+        reason,
+        outcome: Outcome::NotApplied,
+        is_retryable: true,
+    }
+}

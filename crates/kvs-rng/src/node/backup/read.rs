@@ -1,0 +1,300 @@
+//! Reading a snapshot from its replicas: bucket by bucket, first entities and then records.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use kvs_core::format::envelope::Envelope;
+use kvs_core::format::stored_key;
+use kvs_core::{DbaError, Key, RecordRow, Result, RowKind, SnapshotPage, StoredRow};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::message::{Request, Rows, Tail};
+use super::{Snapshots, members, unavailable};
+use crate::bytes::Bytes;
+use crate::coordinator::Coordinator;
+use crate::hash::Bucket;
+use crate::identity::NodeId;
+use crate::layout::{Layout, ReplicaSet};
+use crate::log::Position;
+use crate::node::methods;
+use crate::replica::{Item, Replica};
+use crate::version::Versions;
+
+/// How long a replica has to answer before another one is asked.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a suspect has, which is only asked when the others are not enough.
+const LAST_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long one call skips empty buckets before it returns an empty page.
+const SKIP_MAX: Duration = Duration::from_millis(200);
+const CURSOR: &str = "cursor of a snapshot";
+
+/// All state of a reader. The reader holds it, so it can continue at any node.
+#[derive(Default, Serialize, Deserialize)]
+struct Cursor {
+    bucket: u32,
+    step: Step,
+    /// The stored key of the last row that this step returned.
+    after: Option<Bytes>,
+    /// Nodes whose last request failed. They are asked last.
+    suspects: BTreeSet<NodeId>,
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+enum Step {
+    #[default]
+    ChoosePosition,
+    Entities(Position),
+    Records,
+}
+
+struct Reader<'a> {
+    snapshots: &'a Snapshots,
+    id: u64,
+    layout: &'a Layout,
+    cursor: Cursor,
+}
+
+impl Snapshots {
+    /// See [`Node::read_snapshot`](crate::node::Node::read_snapshot).
+    pub(super) async fn read(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
+        let cursor = match cursor {
+            [] => Cursor::default(),
+            bytes => methods::decode(bytes).map_err(|error| DbaError::decode(CURSOR, error))?,
+        };
+        let layout = self.layout_of(id).await?;
+        let mut reader = Reader { snapshots: self, id, layout: &layout, cursor };
+        let (mut page, until) = (SnapshotPage::default(), Instant::now() + SKIP_MAX);
+        while reader.cursor.bucket < layout.hashing().buckets() {
+            if !page.rows.is_empty() || Instant::now() >= until {
+                let next = methods::encode(&reader.cursor);
+                page.next = Some(next.map_err(|fault| DbaError::encode(CURSOR, fault.message))?);
+                break;
+            }
+            page.bucket = reader.cursor.bucket;
+            page.rows = reader.step().await?;
+        }
+        Ok(page)
+    }
+
+    /// The layout under which a snapshot was taken. If this node has no part of the snapshot, it asks the others.
+    async fn layout_of(&self, id: u64) -> Result<Arc<Layout>> {
+        if let Ok(part) = self.registry.renew(id) {
+            return Ok(part.layout.clone());
+        }
+        let mut problems = Vec::new();
+        if let Some(layout) = self.layout() {
+            for node in members(&layout).into_iter().filter(|node| self.seems_up(*node)) {
+                match self.ask(&layout, node, &Request::Layout { id }, TIMEOUT).await {
+                    Ok(Bytes(bytes)) => {
+                        let layout = Layout::decode(&bytes).map(Arc::new);
+                        return layout.map_err(|error| DbaError::decode("layout", error));
+                    }
+                    Err(problem) => problems.push(problem),
+                }
+            }
+        }
+        Err(unavailable("no node has the snapshot; start the backup again", &problems))
+    }
+
+    fn seems_up(&self, node: NodeId) -> bool {
+        node == self.node || self.line.address(node).is_some()
+    }
+}
+
+impl Reader<'_> {
+    /// Does the cursor's step, and advances the cursor.
+    async fn step(&mut self) -> Result<Vec<StoredRow>> {
+        let (id, layout, bucket) = (self.id, self.layout, Bucket(self.cursor.bucket));
+        let after = self.cursor.after.take();
+        match self.cursor.step {
+            Step::ChoosePosition => {
+                let choose = |tails: &[(NodeId, Tail)]| lowest_complete(layout, bucket, tails);
+                // The more tails are known, the more replicas hold the chosen position.
+                let tails = self.gather(&Request::Tail { id, bucket }, |_| false, choose).await?;
+                self.cursor.step = Step::Entities(tails.1);
+                Ok(Vec::new())
+            }
+            Step::Entities(upto) => {
+                let request = Request::Entities { id, bucket, upto, after };
+                let any = |pages: &[(NodeId, Rows)]| (!pages.is_empty()).then_some(());
+                let (pages, ()) = self.gather(&request, |nodes| !nodes.is_empty(), any).await?;
+                let mut rows = Vec::new();
+                if let Some((_, page)) = pages.into_iter().next() {
+                    (rows, self.cursor.after) = (stored(page.rows).collect(), page.end);
+                }
+                if self.cursor.after.is_none() {
+                    self.cursor.step = Step::Records;
+                }
+                Ok(rows)
+            }
+            Step::Records => {
+                let (records, end) = self.records(bucket, after).await?;
+                self.cursor.after = end.map(|key| Bytes(plain_key(&key)));
+                if self.cursor.after.is_none() {
+                    (self.cursor.bucket, self.cursor.step) = (bucket.0 + 1, Step::ChoosePosition);
+                }
+                let row = |RecordRow { key, value, expires_at_ms }| StoredRow {
+                    key: plain_key(&key),
+                    value: Envelope { expires_at_ms, payload: &value }.encode(),
+                };
+                Ok(records.into_iter().map(row).collect())
+            }
+        }
+    }
+
+    /// A page of records, merged from a read quorum.
+    async fn records(
+        &mut self,
+        bucket: Bucket,
+        after: Option<Bytes>,
+    ) -> Result<(Vec<RecordRow>, Option<Key>)> {
+        let (layout, request) = (self.layout, Request::Records { id: self.id, bucket, after });
+        let needed = layout.needed_to_read(bucket);
+        let is_quorum = |nodes: &[NodeId]| needed.are_met(|node| nodes.contains(&node));
+        let has_quorum = |pages: &[(NodeId, Rows)]| {
+            needed.are_met(|node| pages.iter().any(|(from, _)| *from == node)).then_some(())
+        };
+        let (pages, ()) = self.gather(&request, is_quorum, has_quorum).await?;
+        let item = |row: StoredRow| -> Result<Item> {
+            let mut item = Replica::decode(&row)?;
+            if layout.collection().is_some_and(|gc| gc.covers(bucket, &item.versions)) {
+                item.versions = Versions::default();
+            }
+            Ok(item)
+        };
+        let mut decoded = Vec::with_capacity(pages.len());
+        for (node, Rows { rows, end }) in pages {
+            decoded.push((node, (stored(rows).map(item).collect::<Result<_>>()?, end.is_some())));
+        }
+        let now_ms = self.snapshots.store.env().clock.now_ms();
+        Ok(Coordinator::merge_records(decoded, &*self.snapshots.resolver, now_ms))
+    }
+
+    /// Asks replicas of the cursor's bucket until `conclude` accepts their replies.
+    ///
+    /// Each round asks just enough replicas for `is_enough`. A replica that fails becomes a suspect. Suspects get one
+    /// more try each, after all other replicas.
+    async fn gather<T: DeserializeOwned, C>(
+        &mut self,
+        request: &Request,
+        is_enough: impl Fn(&[NodeId]) -> bool,
+        conclude: impl Fn(&[(NodeId, T)]) -> Option<C>,
+    ) -> Result<(Vec<(NodeId, T)>, C)> {
+        let (snapshots, layout, bucket) = (self.snapshots, self.layout, self.cursor.bucket);
+        let mut replicas = Vec::from_iter(voters(layout, Bucket(bucket)));
+        replicas.sort_by_key(|node| *node != snapshots.node);
+        let (mut trusted, mut suspects): (VecDeque<NodeId>, VecDeque<NodeId>) = replicas
+            .into_iter()
+            .partition(|node| snapshots.seems_up(*node) && !self.cursor.suspects.contains(node));
+        let (mut replies, mut problems) = (Vec::<(NodeId, T)>::new(), Vec::new());
+        loop {
+            if let Some(conclusion) = conclude(&replies) {
+                return Ok((replies, conclusion));
+            }
+            let is_last_try = trusted.is_empty();
+            let mut nodes: Vec<NodeId> = replies.iter().map(|(node, _)| *node).collect();
+            if is_last_try {
+                nodes.extend(suspects.pop_front());
+            }
+            while !is_enough(&nodes)
+                && let Some(node) = trusted.pop_front()
+            {
+                nodes.push(node);
+            }
+            let round = nodes.split_off(replies.len());
+            if round.is_empty() {
+                let what = format!("too few replicas can read bucket {bucket} of the snapshot");
+                return Err(unavailable(&what, &problems));
+            }
+            let timeout = if is_last_try { LAST_TIMEOUT } else { TIMEOUT };
+            let asked = round.iter().map(|node| snapshots.ask(layout, *node, request, timeout));
+            let answers = join_all(asked).await;
+            for (node, answer) in round.into_iter().zip(answers) {
+                match answer {
+                    Ok(reply) => {
+                        self.cursor.suspects.remove(&node);
+                        replies.push((node, reply));
+                    }
+                    Err(problem) if is_last_try => problems.push(problem),
+                    Err(_) => {
+                        self.cursor.suspects.insert(node);
+                        suspects.push_back(node);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The lowest of these tails that includes every committed entry; `None` if too few replicas have answered.
+///
+/// The rule is that of a take-over: the highest tail of a majority that has lost nothing, or of all replicas. Choosing
+/// the lowest such tail means that the replicas with longer logs can serve it too.
+fn lowest_complete(layout: &Layout, bucket: Bucket, tails: &[(NodeId, Tail)]) -> Option<Position> {
+    let is_complete = |position: &Position| {
+        let tail = |node| tails.iter().find(|(from, _)| *from == node).map(|(_, tail)| *tail);
+        let behind = |node| tail(node).filter(|tail| tail.position <= *position);
+        is_majority(layout, bucket, |node| behind(node).is_some_and(|tail| !tail.is_in_doubt))
+            || voters(layout, bucket).into_iter().all(|node| behind(node).is_some())
+    };
+    tails.iter().map(|(_, tail)| tail.position).filter(is_complete).min()
+}
+
+/// The replicas of a bucket that count; while it migrates, the old and the new ones.
+fn voters(layout: &Layout, bucket: Bucket) -> BTreeSet<NodeId> {
+    let (old, new) = layout.replica_sets(bucket);
+    old.nodes.iter().chain(new.iter().flat_map(|new| new.nodes)).copied().collect()
+}
+
+/// Whether the nodes for which `has` is true are a majority of each of the bucket's replica sets.
+pub(super) fn is_majority(layout: &Layout, bucket: Bucket, has: impl Fn(NodeId) -> bool) -> bool {
+    let of = |set: ReplicaSet<'_>| {
+        set.nodes.iter().filter(|node| has(**node)).count() * 2 > set.nodes.len()
+    };
+    let (old, new) = layout.replica_sets(bucket);
+    of(old) && new.is_none_or(of)
+}
+
+fn stored(rows: Vec<(Bytes, Bytes)>) -> impl Iterator<Item = StoredRow> {
+    rows.into_iter().map(|(Bytes(key), Bytes(value))| StoredRow { key, value })
+}
+
+fn plain_key(key: &Key) -> Vec<u8> {
+    stored_key::encode(RowKind::Plain, key.partition(), key.clustering())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::layout::Change;
+    use crate::layout::tests::{node, third_joins};
+    use crate::log::Epoch;
+
+    #[test]
+    fn the_position_covers_all_that_a_majority_may_have_committed() {
+        let layout = third_joins(4).0.apply(&Change::Join(node(2))).unwrap();
+        // The last entry of each replica that answers. A negative one is in doubt.
+        for (answers, expected) in [
+            (&[5_i64, 5, 5][..], Some(5)),
+            (&[4, 6, 5], Some(5)),
+            (&[4, 4, 6], Some(4)),
+            (&[4, 6], Some(6)),
+            (&[6], None),
+            (&[-4, 6], None),
+            (&[-4, 4, 6], Some(6)),
+            (&[-7, -4, 6], Some(7)),
+        ] {
+            let tail = |(number, seq): (u8, &i64)| {
+                let position = Position::new(Epoch::none(), seq.unsigned_abs());
+                (node(number).id, Tail { position, is_in_doubt: *seq < 0 })
+            };
+            let tails: Vec<_> = (0..).zip(answers).map(tail).collect();
+            let found = lowest_complete(&layout, Bucket(0), &tails);
+            assert_eq!(found.map(|position| position.seq), expected, "{answers:?}");
+        }
+    }
+}

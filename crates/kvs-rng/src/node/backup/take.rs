@@ -1,0 +1,60 @@
+//! The coordinator's side of taking a snapshot: probe, pause, resume.
+
+use futures_util::future::join;
+use kvs_core::Result;
+
+use super::message::Request;
+use super::read::is_majority;
+use super::{Snapshots, members, unavailable};
+use crate::identity::NodeId;
+use crate::layout::Layout;
+
+impl Snapshots {
+    /// See [`Node::take_snapshot`](crate::node::Node::take_snapshot).
+    pub(super) async fn take(&self) -> Result<Option<u64>> {
+        let Some(layout) = self.layout() else { return Ok(None) };
+        let (id, version) = (self.store.env().random.next_u64(), layout.version());
+        let (all, problems) = (members(&layout), &mut Vec::new());
+
+        let probe = Request::Probe { layout: version };
+        let ready = nodes(self.ask_all::<()>(&layout, &all, &probe, problems).await);
+        check_quorums(&layout, &ready, problems)?;
+
+        let pause = Request::Pause { id, layout: version };
+        let paused = self.ask_all::<bool>(&layout, &ready, &pause, problems).await;
+        if paused.iter().any(|(_, has_snapshots)| !has_snapshots) {
+            self.tell_all(&Request::Release { id }).await;
+            return Ok(None);
+        }
+
+        // A member that paused too late may hold writes from after the others resumed.
+        let paused = nodes(paused);
+        let late: Vec<NodeId> = ready.into_iter().filter(|node| !paused.contains(node)).collect();
+        let (resumed, _) = join(
+            self.ask_all::<()>(&layout, &paused, &Request::Resume { id }, problems),
+            self.ask_all::<()>(&layout, &late, &Request::Release { id }, &mut Vec::new()),
+        )
+        .await;
+        if let Err(error) = check_quorums(&layout, &nodes(resumed), problems) {
+            self.tell_all(&Request::Release { id }).await;
+            return Err(error);
+        }
+        tracing::info!(node = %self.node, absent = ?problems, "took a snapshot of the ring");
+        Ok(Some(id))
+    }
+}
+
+fn nodes<T>(replies: Vec<(NodeId, T)>) -> Vec<NodeId> {
+    replies.into_iter().map(|(node, _)| node).collect()
+}
+
+/// Fails unless the records and entities of every bucket can be read from these nodes.
+fn check_quorums(layout: &Layout, nodes: &[NodeId], problems: &[String]) -> Result<()> {
+    let has = |node| nodes.contains(&node);
+    let is_readable =
+        |bucket| layout.needed_to_read(bucket).are_met(has) && is_majority(layout, bucket, has);
+    if layout.buckets().all(is_readable) {
+        return Ok(());
+    }
+    Err(unavailable("too few nodes can take a snapshot", problems))
+}
