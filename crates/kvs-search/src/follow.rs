@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::DbaError;
-use kvs_core::env::blocking;
+use kvs_core::env::{Env, blocking};
 use serde::{Deserialize, Serialize};
 
 use crate::document::{Change, DOCUMENT_BYTES_MAX};
@@ -83,6 +83,17 @@ impl Followed {
         }
     }
 
+    /// The same source after a restore. No change log knows the new number of an index of hashes, so the next search
+    /// starts from scratch.
+    pub(crate) fn detached(&self, env: &Env) -> Self {
+        let Moment { number, changes } = self.moment;
+        let moment = match self.is_hashes() {
+            true => Moment { number: next_number(number, env), changes: changes + 1 },
+            false => self.moment,
+        };
+        Self { table: self.table.clone(), moment }
+    }
+
     fn is_hashes(&self) -> bool {
         self.table.starts_with(HASHES)
     }
@@ -95,6 +106,12 @@ impl Followed {
             false => moment >= self.moment,
         }
     }
+}
+
+/// A higher number for an index of hashes. It is random, so that nodes that choose one concurrently differ.
+fn next_number(number: u32, env: &Env) -> u32 {
+    let step = env.random.next_u64() % NUMBERS_MAX;
+    number.wrapping_add(1 + u32::try_from(step).unwrap_or_default())
 }
 
 /// Records that have changed.
@@ -294,17 +311,17 @@ impl Shared {
         let (mut number, changes) = (known.number, known.changes + 1);
         let mut news = source.news_of_hashes(schema, number).await?;
         if news.is_none() {
-            // Others who do the same take another one.
-            let step = self.env.random.next_u64() % NUMBERS_MAX;
-            number = number.wrapping_add(1 + u32::try_from(step).unwrap_or_default());
-            source.begin_hashes(schema, &self.name, number).await?;
+            number = next_number(number, &self.env);
+            // An index that skipped the initial scan must still find the hashes that it had before.
+            let all = (known.changes > 0).then(|| schema.clone().finding_earlier());
+            source.begin_hashes(all.as_ref().unwrap_or(schema), &self.name, number).await?;
             news = source.news_of_hashes(schema, number).await?;
         }
         let mut news = news.ok_or(SearchError::Overtaken)?;
         news.moment = Moment { number, changes };
         if !news.records.is_empty() {
             // What has ended goes along with the others.
-            let (loaded, now_ms) = (self.load(0).await?, self.env.clock.now_ms());
+            let (loaded, now_ms) = (self.load(0).await?, self.env.clock.confirmed_ms());
             let ended = blocking(move || ended(&loaded, now_ms)).await?;
             news.records.splice(..0, ended.into_iter().map(|name| (name, None)));
         }

@@ -233,6 +233,11 @@ impl HashSchema {
         Self { finds_earlier: false, ..self }
     }
 
+    /// Undoes [`only_later`](Self::only_later).
+    pub(crate) fn finding_earlier(self) -> Self {
+        Self { finds_earlier: true, ..self }
+    }
+
     /// What the names of the hashes begin with.
     pub fn prefixes(&self) -> &[String] {
         &self.prefixes

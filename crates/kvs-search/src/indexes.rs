@@ -245,8 +245,12 @@ impl Indexes {
 
     /// Removes the index `name`, stored in `files`; tells whether there was one.
     pub async fn remove(&self, name: &str, files: &Files) -> Result<bool> {
-        // Of a list that can't be read nobody knows what it follows.
-        let list = current(files).await.ok().flatten().map(|(_, list)| list);
+        let list = current(files).await;
+        if let (Err(_), Some(source)) = (&list, &self.source) {
+            // The list is unreadable, so the index may follow hashes. Dropping it must not depend on that.
+            let _ = source.end_hashes(name).await;
+        }
+        let list = list.ok().flatten().map(|(_, list)| list);
         let followed = list.and_then(|list| list.followed).zip(self.source.as_deref());
         if let Some((followed, source)) = &followed {
             followed.end(*source, name).await?;
@@ -273,6 +277,21 @@ impl Indexes {
             shared.forget().await?;
         }
         Ok(existed)
+    }
+
+    /// Empties the index `name` if it follows a table or hashes, so that the next search rebuilds it. Call this after
+    /// these were replaced without the index's knowledge, as by a restore. Returns whether the index was emptied.
+    ///
+    /// ```
+    /// # async fn example(indexes: kvs_search::Indexes, files: kvs_core::file::Files) -> Result<(), kvs_search::SearchError> {
+    /// if indexes.reset("players", files.clone()).await? {
+    ///     let players = indexes.open::<serde_json::Value>("players", files, None).await?;
+    ///     println!("{} players were indexed again", players.len().await?);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn reset(&self, name: &str, files: Files) -> Result<bool> {
+        self.existing(name, files).await?.reset().await
     }
 
     /// Removes the copies of indexes that others have removed. These `names` are those of all indexes that there are.

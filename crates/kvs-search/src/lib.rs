@@ -71,6 +71,7 @@ mod indexes;
 mod local;
 mod published;
 mod query;
+mod rebuild;
 mod replacement;
 mod request;
 #[cfg(test)]
