@@ -21,12 +21,18 @@ groups:
           summary: "{{ $labels.instance }} does not take its full part; /readyz says why"
           manual: docs/OPERATIONS.md#a-node-is-not-ready
       - alert: KvsRingNotEffective
-        expr: 'max by (job) (kvs_ring_state{state="effective"}) == 0'
+        expr: 'max by (job) (kvs_ring_state{state="effective"}) == 0 unless on (job) kvs_ring_writes_blocked == 1'
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "No node can serve all reads and writes"
           manual: docs/OPERATIONS.md#too-few-nodes-are-up
+      - alert: KvsWritesBlocked
+        expr: max by (job) (kvs_ring_writes_blocked) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "A backup blocks all writes; kvs ring status says whose it is"
+          manual: docs/OPERATIONS.md#backups-without-snapshots
       - alert: KvsOutOfReach
         expr: max by (job) (kvs_ring_buckets_out_of_reach) > 0
         for: 2m

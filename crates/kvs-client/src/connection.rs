@@ -379,12 +379,12 @@ impl Connection {
     }
 
     /// Only `OK` acknowledges a write.
-    async fn write(&self, command: &Cmd) -> Result<()> {
+    pub(crate) async fn write(&self, command: &Cmd) -> Result<()> {
         let answer: String = self.ask(command, true).await?;
         if answer == "OK" { Ok(()) } else { Err(self.strange(true, &format!("{answer:?}"))) }
     }
 
-    async fn ask<T: FromRedisValue>(&self, command: &Cmd, writing: bool) -> Result<T> {
+    pub(crate) async fn ask<T: FromRedisValue>(&self, command: &Cmd, writing: bool) -> Result<T> {
         let words = command.args_iter().map(|word| match word {
             redis::Arg::Simple(word) => word.len(),
             _ => 0,

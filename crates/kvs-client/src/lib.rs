@@ -22,6 +22,7 @@ mod error;
 mod link;
 mod records;
 mod servers;
+mod snapshot;
 mod tls;
 
 pub use address::{Address, AddressError, Authority};

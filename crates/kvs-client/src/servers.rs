@@ -111,6 +111,17 @@ impl Servers {
         self.insist(&CallOptions::default(), again, ask).await
     }
 
+    /// Drops the full-text index `name`, and returns whether there was one.
+    ///
+    /// # Errors
+    /// [`DbaError::Ring`] with what was wrong with the last attempt.
+    pub async fn drop_index(&self, name: &str) -> Result<bool, DbaError> {
+        let ask = |server: Connection| async move {
+            Ok(server.ask(redis::cmd("SEARCH.DROP").arg(name), true).await?)
+        };
+        self.insist(&CallOptions::default(), Again::Overwrites, ask).await
+    }
+
     /// A page of all records from `place` on.
     ///
     /// # Errors

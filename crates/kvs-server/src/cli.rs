@@ -620,12 +620,12 @@ pub(crate) enum FileCommand {
 pub(crate) enum DumpCommand {
     /// Saves the whole store to the zip file PATH
     ///
-    /// With --connect the cluster takes no writes meanwhile, so that all is saved as of one moment. Writes that are refused
-    /// may be tried again. They go on when it is done or stopped, and at most 30 s after it was killed.
+    /// The backup is point-in-time, and writes continue. Only a cluster that can't take snapshots (it has older nodes, or
+    /// the backend fs or leveldb) refuses writes until the backup is done.
     Save {
         /// Replaced, if it is there, once the new one is whole
         path: PathBuf,
-        /// Lets writes to a cluster go on: each record, feed and so on is saved as of a moment of its own
+        /// Never refuses writes. A cluster that can't take snapshots is then not saved at one point in time
         #[arg(long)]
         online: bool,
     },

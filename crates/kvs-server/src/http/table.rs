@@ -287,7 +287,7 @@ fn stored() -> Vec<Route> {
 
 fn managed() -> Vec<Route> {
     vec![
-        Route::post("/v1/jobs", "Begins to `save` the cluster to an archive, to `load` one, or to `compact` this node. Saving over an existing archive needs `replace`. While it is saved the cluster takes no writes, unless `online` is true", jobs::start)
+        Route::post("/v1/jobs", "Begins to `save` the cluster to an archive, to `load` one, or to `compact` this node. Saving over an existing archive needs `replace`. A cluster that can't take snapshots refuses writes during a save, unless `online` is true", jobs::start)
             .sent(r#"{"job":"save","archive":"monday.zip"}"#)
             .answered(202, r#"{"id":1,"job":"save","archive":"monday.zip","state":"running","rows":0,"total":null,"started_ms":1,"ended_ms":null,"error":null}"#),
         Route::get("/v1/jobs", "Gives all jobs, the newest first", jobs::list),

@@ -27,6 +27,7 @@ pub(super) async fn look(kvs: Option<&Kvs>) {
         ring(&status);
     }
     flag("kvs_ring_safe_to_stop", node.stop_blockers().await.is_empty());
+    gauge!("kvs_backup_snapshots").set(node.snapshots_held() as f64);
     let coordinator = node.ring().coordinator();
     gauge!("kvs_ring_buckets_out_of_reach").set(coordinator.buckets_out_of_reach() as f64);
     let layout = coordinator.layout();
@@ -85,6 +86,7 @@ fn ring(status: &Status) {
     ] {
         gauge!("kvs_ring_state", "state" => name).set(u8::from(status.state == state));
     }
+    flag("kvs_ring_writes_blocked", status.saver.is_some());
     gauge!("kvs_ring_layout_version").set(status.layout_version as f64);
     let moving = status.moving.map_or(0, |moving| moving.moving - moving.settled);
     gauge!("kvs_ring_buckets_moving").set(moving);

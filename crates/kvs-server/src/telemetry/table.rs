@@ -66,6 +66,12 @@ const METRICS: &[(&str, Kind, &str)] = &[
         Gauge,
         "Replicas that every key lacks because the ring has fewer members than N.",
     ),
+    (
+        "kvs_ring_writes_blocked",
+        Gauge,
+        "1 while a backup without snapshots blocks all writes to the ring.",
+    ),
+    ("kvs_backup_snapshots", Gauge, "Engine snapshots that this node holds for running backups."),
     ("kvs_ring_layout_version", Gauge, "This node's layout version."),
     ("kvs_ring_member_up", Gauge, "1 if this node considers the member up."),
     ("kvs_ring_member_buckets", Gauge, "Buckets with a replica on the member."),

@@ -1,7 +1,7 @@
 //! A whole cluster in one file, into another one.
 
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{scope, sleep};
 use std::time::Duration;
@@ -123,7 +123,10 @@ fn all_is_saved_as_of_one_moment_while_clients_write() {
             let before = written.load(Ordering::Relaxed);
             let writes = || (written.load(Ordering::Relaxed) > before + 5).then_some(());
             until(|| "nobody writes".to_owned(), writes);
-            let saved = cluster.command_line(&["dump", "save", file]).output().unwrap();
+            // With snapshots, an online backup is point-in-time too.
+            let online = file.ends_with("1.zip").then_some("--online");
+            let words: Vec<&str> = ["dump", "save", file].into_iter().chain(online).collect();
+            let saved = cluster.command_line(&words).output().unwrap();
             is_over.store(!saved.status.success(), Ordering::Relaxed);
             done(saved);
         }
@@ -148,12 +151,13 @@ fn all_is_saved_as_of_one_moment_while_clients_write() {
     });
 }
 
-/// Saves until it is seen that the cluster takes no writes for that.
-fn saving(cluster: &Cluster, client: &mut Client) -> Child {
+/// Starts backups until one is seen to block writes.
+#[cfg(feature = "leveldb")]
+fn saving(cluster: &Cluster, client: &mut Client) -> std::process::Child {
     let file = cluster.folder().join("unsaved.zip");
     let save = || {
         let mut save = cluster.command_line(&["dump", "save", file.to_str().unwrap()]);
-        save.stderr(Stdio::piped()).spawn().unwrap()
+        save.stderr(std::process::Stdio::piped()).spawn().unwrap()
     };
     let mut saver = save();
     until(
@@ -169,9 +173,10 @@ fn saving(cluster: &Cluster, client: &mut Client) -> Child {
     saver
 }
 
+#[cfg(feature = "leveldb")]
 #[test]
-fn writes_go_on_when_a_save_is_broken_off() {
-    let cluster = Cluster::start(3, &[]);
+fn a_backup_without_snapshots_blocks_writes_until_it_is_broken_off() {
+    let cluster = Cluster::start(3, &["--backend", "leveldb"]);
     done(cluster.command_line(&["load", "--json"]).output().unwrap());
     let mut client = Client::new(cluster.doors()[0]);
     let mut writes = || until(|| "no write is taken".to_owned(), || client.put("a", "b").ok());
@@ -195,6 +200,7 @@ fn writes_go_on_when_a_save_is_broken_off() {
     let shown = cluster.command_line(&["ring", "status"]).output().unwrap();
     let shown = String::from_utf8_lossy(&shown.stdout);
     assert!(shown.contains("refused while somebody, through n2, saves the ring"), "{shown}");
+    assert!(shown.contains("readonly"), "{shown}");
     let file = cluster.folder().join("all.zip").display().to_string();
     let refused = cluster.command_line(&["dump", "save", &file]).output().unwrap();
     let error = String::from_utf8_lossy(&refused.stderr);

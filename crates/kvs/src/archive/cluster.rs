@@ -8,15 +8,17 @@ use futures_util::future::{BoxFuture, Either, select};
 use futures_util::stream::{FuturesUnordered, iter};
 use futures_util::{StreamExt, TryStreamExt};
 use kvs_consistency::EntityLoader;
-use kvs_core::entity::{Names, Place};
+use kvs_core::entity::{EntityName, Names, Place};
 use kvs_core::env::uncancelled;
+use kvs_core::file::Files;
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{
-    BoxStream, CallOptions, Dba, DbaError, RecordPage, RecordPlace, RecordRow, Result, RowKind,
-    StoredRow, stream,
+    BoxStream, CallOptions, Dba, DbaError, Key, RecordPage, RecordPlace, RecordRow, Result,
+    RowKind, StoredRow, stream,
 };
 
+use super::directories;
 use crate::chunks::{self, Chunks};
 use crate::kvs::{Form, Kvs};
 
@@ -31,6 +33,8 @@ const BYTES_AT_ONCE: usize = 8 << 20;
 
 /// Rows, and the bucket that they are in.
 pub(super) type RowsOfBucket = (u32, Vec<StoredRow>);
+/// The clustering key and the value of an entity's row.
+pub(super) type Row = (Vec<u8>, Vec<u8>);
 
 impl Kvs {
     /// A page of all records of a cluster from `place` on, bucket by bucket; chunks of files are among them.
@@ -51,57 +55,61 @@ impl Kvs {
         }
     }
 
-    /// Everything in a cluster, as an embedded store would have it, with the bucket of each page: entities first, each as
-    /// of one moment, so that files that are added meanwhile leave nothing but chunks.
-    pub(super) fn rows_of_cluster(&self) -> BoxStream<'static, RowsOfBucket> {
+    /// Reads a cluster without a snapshot: first each entity at a point in time of its own, then the records. If writes
+    /// continue (`is_online`), the chunks of files are read with their directory instead of with the records.
+    pub(super) fn rows_of_cluster(&self, is_online: bool) -> BoxStream<'static, RowsOfBucket> {
         let this = self.clone();
         let records = stream::pages(RecordPlace::default(), move |place| {
             let this = this.clone();
             Box::pin(async move {
                 let bucket = place.part;
-                let page = this.record_page(place, &CallOptions::default()).await?;
+                let mut page = this.record_page(place, &CallOptions::default()).await?;
+                page.records
+                    .retain(|row| !is_online || chunks::name(row.key.partition()).is_none());
                 let rows = page.records.into_iter().map(stored_record).collect();
                 Ok((vec![(bucket, rows)], page.next))
             })
         });
-        Box::pin(self.rows_of_entities().chain(records))
+        Box::pin(self.rows_of_entities(is_online).chain(records))
     }
 
-    fn rows_of_entities(&self) -> BoxStream<'static, RowsOfBucket> {
+    fn rows_of_entities(&self, is_online: bool) -> BoxStream<'static, RowsOfBucket> {
         let entities = self.entities().clone();
-        let names: BoxStream<'static, (u32, Vec<u8>)> =
+        let names: BoxStream<'static, (u32, EntityName)> =
             stream::pages(Place::default(), move |place| {
                 let entities = entities.clone();
                 Box::pin(async move {
                     let Names { part, names, next } =
                         entities.names_from(b"", place, NAMES).await?;
-                    Ok((names.into_iter().map(|found| (part, found.name)).collect(), next))
+                    Ok((names.into_iter().map(|found| (part, found)).collect(), next))
                 })
             });
         let entities = self.entities().clone();
-        let begun = names.map_ok(move |(bucket, name)| {
-            let mut pages = entities.rows_of(name.clone());
-            // It holds up the entity, and goes on while nobody looks as another one is written.
+        let begun = names.map_ok(move |(bucket, found)| {
+            let mut pages = entities.rows_of(found.name.clone());
+            // This holds the entity's lock, so it must continue while another entity is being written out.
             uncancelled(async move {
                 let first = pages.try_next().await?;
                 let is_whole = pages.try_next().await?.is_none();
-                Ok((bucket, name, first.filter(|_| is_whole)))
+                Ok((bucket, found, first.filter(|_| is_whole)))
             })
         });
-        let entities = self.entities().clone();
-        let rows = begun.try_buffered(READ_AT_ONCE).map_ok(move |(bucket, name, whole)| {
-            // A large one is read when its turn has come, for a moment is kept for a minute at most.
-            let pages = match whole {
-                Some(rows) => Box::pin(iter([Ok(rows)])),
-                None => entities.rows_of(name.clone()),
-            };
-            pages.map_ok(move |rows| {
-                let row = |(clustering, value): (Vec<u8>, Vec<u8>)| StoredRow {
-                    key: stored_key::encode(RowKind::Entity, &name, &clustering),
-                    value: Envelope::of_entity(&clustering, &value).encode(),
+        let this = self.clone();
+        let rows = begun.try_buffered(READ_AT_ONCE).map_ok(move |(bucket, found, whole)| {
+            let EntityName { name, kind } = found;
+            let pages: BoxStream<'static, Vec<StoredRow>> = if is_online && kind == Files::TYPE {
+                directories::with_chunks(this.clone(), name)
+            } else {
+                // A large entity is read only now, because its owner keeps an unread snapshot for just a minute.
+                let pages = match whole {
+                    Some(rows) => Box::pin(iter([Ok(rows)])),
+                    None => this.entities().rows_of(name.clone()),
                 };
-                (bucket, rows.into_iter().map(row).collect())
-            })
+                Box::pin(pages.map_ok(move |rows| {
+                    rows.into_iter().map(|row| stored_entity(&name, row)).collect()
+                }))
+            };
+            pages.map_ok(move |rows| (bucket, rows))
         });
         Box::pin(rows.try_flatten())
     }
@@ -209,16 +217,29 @@ async fn finish(entity: Option<(Vec<u8>, EntityLoader)>, under_way: &mut UnderWa
     }
 }
 
-/// A record as an embedded store has it, which keeps the chunks of files apart.
+/// A row of the entity `name`, as an embedded store has it.
+pub(super) fn stored_entity(name: &[u8], (clustering, value): Row) -> StoredRow {
+    StoredRow {
+        key: stored_key::encode(RowKind::Entity, name, &clustering),
+        value: Envelope::of_entity(&clustering, &value).encode(),
+    }
+}
+
+/// A record as an embedded store has it.
 fn stored_record(RecordRow { key, value, expires_at_ms }: RecordRow) -> StoredRow {
+    StoredRow {
+        key: archive_key(&key),
+        value: Envelope { expires_at_ms, payload: &value }.encode(),
+    }
+}
+
+/// The stored key of a ring's record in an embedded store, which keeps the chunks of files apart.
+pub(super) fn archive_key(key: &Key) -> Vec<u8> {
     let (kind, partition) = match chunks::name(key.partition()) {
         Some(partition) => (RowKind::Chunk, partition),
         None => (RowKind::Plain, key.partition()),
     };
-    StoredRow {
-        key: stored_key::encode(kind, partition, key.clustering()),
-        value: Envelope { expires_at_ms, payload: &value }.encode(),
-    }
+    stored_key::encode(kind, partition, key.clustering())
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ pub(super) fn living(
     pages: BoxStream<'static, Vec<StoredRow>>,
     clock: Arc<dyn Clock>,
 ) -> BoxStream<'static, Vec<StoredRow>> {
-    let rows = Living { clock, entity: None };
+    let rows = Living::new(clock);
     stream::pages((pages, rows), |(mut pages, mut rows)| {
         Box::pin(async move {
             let Some(page) = stream::next(&mut pages).await.transpose()? else {
@@ -30,15 +30,20 @@ pub(super) fn living(
     })
 }
 
-struct Living {
+/// Tells live rows from expired ones and from those without an entity.
+pub(super) struct Living {
     clock: Arc<dyn Clock>,
     /// The stored key of the last header, if its entity has not ended. It is what the keys of the other rows begin with.
     entity: Option<Vec<u8>>,
 }
 
 impl Living {
-    /// Whether a row is one of them. The header of an entity comes before its other rows.
-    fn has(&mut self, row: &StoredRow) -> Result<bool> {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { clock, entity: None }
+    }
+
+    /// Whether a row is live. The header of an entity must come before its other rows.
+    pub(super) fn has(&mut self, row: &StoredRow) -> Result<bool> {
         let is_over = Envelope::decode(&row.value)?.is_expired(|| self.clock.now_ms());
         if RowKind::of(&row.key)? != RowKind::Entity {
             return Ok(!is_over);

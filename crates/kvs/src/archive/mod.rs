@@ -8,15 +8,16 @@
 //! └── zip comment       64 hex digits: BLAKE3 of every byte of the file before them
 //! ```
 //!
-//! The rows are of one moment. A cluster takes no writes while it is saved; if they are to go on, each entity and each
-//! record is as of a moment of its own. An archive is checked whole before anything is loaded: one that was cut off or
-//! altered, however little, is refused. Rows are the stored rows of [`kvs_core::format`], the same for all backends, so
-//! an archive of one loads into any other. Saving holds one part in memory, loading one part at a time (4 MiB, or one
-//! large row more).
+//! An archive is a point-in-time copy; [`Kvs::save_online`] describes the one exception. It is checked in full before
+//! anything is loaded, and refused if it was truncated or altered. Rows are the stored rows of [`kvs_core::format`], which
+//! are the same for all backends, so an archive of one backend loads into any other. Saving and loading hold one part in
+//! memory at a time (4 MiB, plus one large row).
 
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod cluster;
 mod counts;
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod directories;
 mod living;
 mod manifest;
 mod outlet;
@@ -25,6 +26,8 @@ mod read;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod read_only;
 mod replaced;
+#[cfg(any(feature = "cluster", feature = "client"))]
+mod snapshot;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -90,13 +93,15 @@ pub struct Progress {
 }
 
 impl Kvs {
-    /// Saves the whole store to the archive `path`, as of now, and gives the number of rows.
+    /// Saves a point-in-time copy of the whole store to the archive `path`, and returns the number of rows.
     ///
-    /// A cluster takes no writes meanwhile: they are refused with an error that says so, and may be tried again. To let
-    /// them go on use [`save_online`](Self::save_online). Writes to an embedded store always go on.
+    /// Writes continue. A cluster holds them for a few milliseconds (1.5 s at worst) while its nodes take engine
+    /// snapshots, and is then saved from these.
     ///
-    /// A file that is there is replaced once the new one is whole and on disk. `progress` is called
-    /// now and then.
+    /// A cluster can't take snapshots if its feature level is too low, or on the backends `fs` and `leveldb`. It then
+    /// refuses writes until the save is done. [`save_online`](Self::save_online) avoids that.
+    ///
+    /// An existing file is replaced once the new one is complete and on disk. `progress` is called periodically.
     pub async fn save(
         &self,
         path: impl AsRef<Path>,
@@ -105,8 +110,8 @@ impl Kvs {
         self.save_until(path, progress, pending()).await
     }
 
-    /// [`save`](Self::save), unless `stop` comes first. A cluster takes writes again when this returns; it does so within
-    /// half a minute if the process ends before.
+    /// [`save`](Self::save), unless `stop` comes first. When this returns, a cluster has released its snapshots or
+    /// takes writes again. If the process exits earlier, the cluster does that by itself within half a minute.
     ///
     /// ```
     /// # use kvs::Kvs;
@@ -128,58 +133,78 @@ impl Kvs {
         progress: impl FnMut(Progress),
         stop: impl Future<Output = ()>,
     ) -> Result<u64> {
-        let path = path.as_ref();
-        let mut stop = pin!(stop);
-        match &self.form {
-            Form::Embedded { .. } => {
-                let written = Box::pin(self.write_rows(path, progress));
-                unless(stop, path, written).await?.finish().await
-            }
-            #[cfg(any(feature = "cluster", feature = "client"))]
-            _ => {
-                let (read_only, stopped) = read_only::ReadOnly::begin(self);
-                let written = async {
-                    stopped.await?;
-                    let writer = Box::pin(self.write_rows(path, progress)).await?;
-                    read_only.check().await?;
-                    Ok(writer)
-                };
-                // On the heap, as it is deep: callers' futures hold this one.
-                let written = unless(stop.as_mut(), path, Box::pin(written)).await;
-                read_only.end().await;
-                // From here on the file takes its place whether somebody waits for that or not.
-                written?.finish().await
-            }
-        }
+        // On the heap, because the future is large and callers' futures contain it.
+        Box::pin(self.save_to(path.as_ref(), false, progress, stop)).await
     }
 
-    /// [`save`](Self::save) while writes go on. On a cluster each entity is as of one moment, and each record as it is when
-    /// it is read; what belongs together in several of them may be of different moments.
+    /// Like [`save`](Self::save), but never refuses writes.
+    ///
+    /// The two differ only on a cluster that can't take snapshots. There, each entity and each directory of files is
+    /// saved at a point in time of its own, and each record as it is when it is read.
     pub async fn save_online(
         &self,
         path: impl AsRef<Path>,
         progress: impl FnMut(Progress),
     ) -> Result<u64> {
-        Box::pin(self.write_rows(path.as_ref(), progress)).await?.finish().await
+        Box::pin(self.save_to(path.as_ref(), true, progress, pending())).await
     }
 
-    /// Begins an archive and writes all rows.
-    async fn write_rows(
+    #[cfg_attr(
+        not(any(feature = "cluster", feature = "client")),
+        expect(unused_variables, reason = "only a cluster may refuse writes")
+    )]
+    async fn save_to(
         &self,
         path: &Path,
+        is_online: bool,
         progress: impl FnMut(Progress),
-    ) -> Result<Box<ArchiveWriter>> {
-        let writer = ArchiveWriter::create(path).await?;
-        match &self.form {
+        stop: impl Future<Output = ()>,
+    ) -> Result<u64> {
+        let mut stop = pin!(stop);
+        let writer = unless(stop.as_mut(), path, ArchiveWriter::create(path)).await?;
+        let written = match &self.form {
             Form::Embedded { store, .. } => {
-                write_all(writer, store.save(), |rows| (None, rows), progress).await
+                let written = write_all(writer, store.save(), |rows| (None, rows), progress);
+                unless(stop, path, written).await
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
-            _ => {
-                let pages = self.rows_of_cluster();
-                write_all(writer, pages, |(bucket, rows)| (Some(bucket), rows), progress).await
-            }
+            _ => self.write_cluster(writer, path, is_online, progress, stop).await,
+        };
+        // From here on, the file replaces the old one even if the caller stops waiting.
+        written?.finish().await
+    }
+
+    /// Writes all rows of a cluster, from a snapshot if it can take one.
+    #[cfg(any(feature = "cluster", feature = "client"))]
+    async fn write_cluster(
+        &self,
+        writer: Box<ArchiveWriter>,
+        path: &Path,
+        is_online: bool,
+        progress: impl FnMut(Progress),
+        mut stop: Pin<&mut impl Future<Output = ()>>,
+    ) -> Result<Box<ArchiveWriter>> {
+        let write =
+            |pages| write_all(writer, pages, |(bucket, rows)| (Some(bucket), rows), progress);
+        let taken = async { Ok(snapshot::ClusterSnapshot::take(self).await?) };
+        if let Some(snapshot) = unless(stop.as_mut(), path, taken).await? {
+            let written = unless(stop, path, write(snapshot.rows())).await;
+            snapshot.release().await;
+            return written;
         }
+        if is_online {
+            return unless(stop, path, write(self.rows_of_cluster(true))).await;
+        }
+        let (read_only, stopped) = read_only::ReadOnly::begin(self);
+        let written = async {
+            stopped.await?;
+            let writer = write(self.rows_of_cluster(false)).await?;
+            read_only.check().await?;
+            Ok(writer)
+        };
+        let written = unless(stop, path, written).await;
+        read_only.end().await;
+        written
     }
 
     /// Loads the archive `path` into the store, over what is there, and gives the number of rows.
@@ -189,6 +214,8 @@ impl Kvs {
     /// Chunks of files that only a replaced directory knew are removed in the end. The archive is checked
     /// whole before the first row is written. Should a write fail after that, loading again mends it. No
     /// command should run on the loaded entities meanwhile.
+    ///
+    /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
     pub async fn load(
         &self,
         path: impl AsRef<Path>,
@@ -221,6 +248,8 @@ impl Kvs {
             // What it leaves goes with the next one.
             let _ = Box::pin(self.files(directory.as_slice()).cleanup()).await;
         }
+        #[cfg(feature = "search")]
+        Box::pin(self.rebuild_indexes()).await?;
         Ok(loaded - noted.values().sum::<u64>())
     }
 }

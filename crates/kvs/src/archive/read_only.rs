@@ -1,4 +1,4 @@
-//! Has a cluster write nothing while it is saved.
+//! Makes a cluster that has no snapshots refuse writes while it is saved.
 
 use std::path::Path;
 use std::time::Duration;

@@ -139,6 +139,6 @@ async fn before(entities: &Executor, header: &[u8]) -> Result<Orphans> {
 }
 
 /// Whether the value of a header is that of a directory.
-fn is_directory(value: &[u8]) -> bool {
+pub(super) fn is_directory(value: &[u8]) -> bool {
     header::read::<()>(value, b"", Files::TYPE).is_ok()
 }

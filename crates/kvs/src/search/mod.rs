@@ -222,7 +222,39 @@ impl Kvs {
 
     /// Removes the full-text index `name`, and tells whether there was one.
     pub async fn remove_index(&self, name: &str) -> Result<bool> {
+        // Only a node can detach an index from the hashes that it follows.
+        #[cfg(feature = "client")]
+        if let crate::kvs::Form::Servers(servers) = &self.form {
+            return Ok(servers::remove(servers, name).await?);
+        }
         let files = self.index_files(name);
         Ok(self.indexes.remove(name, &files).await?)
+    }
+
+    /// Rebuilds all indexes that follow a table or hashes, after an archive was loaded.
+    pub(crate) async fn rebuild_indexes(&self) -> Result<()> {
+        let mut emptied = Vec::new();
+        for name in self.indexes().await? {
+            match self.indexes.reset(&name, self.index_files(&name)).await {
+                Ok(is_emptied) => emptied.extend(is_emptied.then_some(name)),
+                Err(error) if error.is_retryable() => {
+                    let source = Box::new(kvs_core::DbaError::Ring {
+                        operation: "rebuilding a search index",
+                        reason: format!("{name}: {error}"),
+                        outcome: error.outcome(),
+                        is_retryable: true,
+                    });
+                    return Err(kvs_core::DbaError::Halfway { operation: "load", source }.into());
+                }
+                Err(error) => tracing::warn!(index = name, %error, "can't rebuild a damaged index"),
+            }
+        }
+        for name in emptied {
+            let built = async { Ok(self.existing_index::<()>(&name).await?.len().await?) };
+            if let Err::<_, crate::Error>(error) = built.await {
+                tracing::debug!(index = name, %error, "the next search finishes the rebuild");
+            }
+        }
+        Ok(())
     }
 }

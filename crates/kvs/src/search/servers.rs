@@ -23,6 +23,11 @@ impl OnServers {
     }
 }
 
+/// Makes a server remove the index `name`; returns whether there was one.
+pub(super) async fn remove(servers: &Servers, name: &str) -> kvs_core::Result<bool> {
+    servers.answering_within(CHANGE_MAX).drop_index(name).await
+}
+
 #[async_trait]
 impl Remote for OnServers {
     async fn carry_out(

@@ -105,7 +105,7 @@ where
 }
 
 /// Nodes that see each other.
-async fn cluster(folder: &Path, count: usize) -> Vec<Kvs> {
+pub(crate) async fn cluster(folder: &Path, count: usize) -> Vec<Kvs> {
     let mut nodes: Vec<Kvs> = Vec::new();
     for node in 0..count {
         let dir = folder.join(node.to_string());

@@ -4,6 +4,8 @@
 
 mod archives;
 #[cfg(feature = "cluster")]
+mod backups;
+#[cfg(feature = "cluster")]
 mod clocks;
 #[cfg(feature = "cluster")]
 mod cluster;

@@ -52,8 +52,8 @@ export function show(view) {
 
   view.replaceChildren(
     panel("Back up the cluster", form(async () => { await start("save", name.value, { online: online.checked }); await refresh(); },
-      field("Archive", name), field("Let writes go on meanwhile", online), make("button", { class: "main" }, "Save")),
-    make("p", { class: "quiet" }, "It goes on when this page is closed, and stays on this node. The cluster takes no writes until it is done, unless you let them go on: then what belongs together may be saved at different moments.")),
+      field("Archive", name), field("Never block writes", online), make("button", { class: "main" }, "Save")),
+    make("p", { class: "quiet" }, "The backup continues when this page is closed, and is stored on this node. Writes continue too. Only a cluster that can't take snapshots blocks them; if you forbid that, its backup is not point-in-time.")),
     panel("Jobs", jobs, make("div", { class: "row" },
       button("Give back the room of what was removed", async () => { await start("compact"); await refresh(); }))),
     panel("Archives", archives));

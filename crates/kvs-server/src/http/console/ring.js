@@ -99,6 +99,7 @@ export function show(view) {
     const figure = (name) => all.find((metric) => metric.name === name)?.value;
     const { moving } = ring;
     const about = [
+      ...(ring.saved_by ? [["Writes", make("span", { class: "badge bad" }, `refused while ${ring.saved_by} takes a backup`)]] : []),
       ...(moving ? [["Moving", progress(moving)]] : []),
       ["Quorum", `${ring.quorum.n},${ring.quorum.w},${ring.quorum.r}`],
       ["Layout", `version ${ring.layout_version}, ${ring.buckets} buckets`],

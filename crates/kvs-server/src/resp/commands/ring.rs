@@ -1,5 +1,5 @@
 //! `RING.QUORUM`, `RING.LEAVE`, `RING.REMOVE`, `RING.PLACE`, `RING.CANCEL`: changes of the ring, for which its data moves.
-//! `RING.PLAN` tells how much. `RING.WRITES` has nothing written while the ring is saved.
+//! `RING.PLAN` tells how much. `RING.SNAPSHOT` and `RING.WRITES` are for backups.
 
 use std::sync::Arc;
 
@@ -73,6 +73,45 @@ pub(super) async fn writes(call: &mut Call, request: Request) -> Answer {
         None => return Err(Refused::syntax()),
     };
     done.map_err(refused)?;
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// `RING.SNAPSHOT TAKE`, `RING.SNAPSHOT READ id cursor`, `RING.SNAPSHOT KEEP id`, `RING.SNAPSHOT RELEASE id`
+pub(super) async fn snapshot(call: &mut Call, request: Request) -> Answer {
+    let ([_, step], mut options) = words_and_options(request, "ring.snapshot")?;
+    if is(&step, "TAKE") {
+        options.end()?;
+        match node(call)?.take_snapshot().await? {
+            Some(id) => call.reply.bulk(id.to_string()),
+            None => call.reply.null(),
+        }
+        return Ok(());
+    }
+    let id = number(&options.value()?)?;
+    let cursor = if is(&step, "READ") { Some(options.value()?) } else { None };
+    options.end()?;
+    let node = node(call)?;
+    match cursor {
+        Some(cursor) => {
+            let page = node.read_snapshot(id, &cursor).await?;
+            call.reply.array(3);
+            match page.next {
+                Some(next) => call.reply.bulk(next),
+                None => call.reply.null(),
+            }
+            call.reply.integer(page.bucket.into());
+            call.reply.array(2 * page.rows.len());
+            for row in page.rows {
+                call.reply.bulk(row.key);
+                call.reply.bulk(row.value);
+            }
+            return Ok(());
+        }
+        None if is(&step, "KEEP") => node.keep_snapshot(id).await,
+        None if is(&step, "RELEASE") => node.release_snapshot(id).await,
+        None => return Err(Refused::syntax()),
+    }
     call.reply.simple("OK");
     Ok(())
 }

@@ -343,3 +343,28 @@ async fn a_node_finds_hashes_whatever_is_done_with_them() {
     }
     kvs.shutdown().await;
 }
+
+#[tokio::test]
+async fn damaged_indexes_are_listed_and_dropped() {
+    use futures_util::TryStreamExt;
+
+    let kvs = Kvs::memory();
+    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    let said = raw.answers("HSET p:1 name Saka\r\nFT.CREATE good SCHEMA name TEXT\r\n").await;
+    assert_eq!(said, ":1\r\n+OK\r\n");
+    let list = kvs.index_files("good").read("list").await.unwrap().try_concat().await.unwrap();
+    // One lacks its segments, and the other has an unreadable list.
+    for list in [&list[..], b"no list"] {
+        kvs.index_files("bad").put("list", kvs::file::source::bytes(list)).await.unwrap();
+        assert!(raw.answers("FT.SEARCH bad *\r\n").await.starts_with('-'));
+        assert_eq!(raw.answers("FT._LIST\r\n").await, "*2\r\n$3\r\nbad\r\n$4\r\ngood\r\n");
+        let said = raw.answers("FT.DROPINDEX bad DD\r\n").await;
+        assert!(said.contains("drop it without DD"), "{said}");
+        assert_eq!(raw.answers("FT.DROPINDEX bad\r\nEXISTS p:1\r\n").await, "+OK\r\n:1\r\n");
+        assert_eq!(kvs.indexes().await.unwrap(), ["good"]);
+    }
+    let client = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    assert!(client.remove_index("good").await.unwrap());
+    assert!(!client.remove_index("good").await.unwrap());
+}

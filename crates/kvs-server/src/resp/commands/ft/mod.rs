@@ -42,6 +42,11 @@ async fn index(call: &Call, name: &str) -> Result<Option<(Index<Value>, HashSche
     }
 }
 
+/// Whether an index failed to open because of what is stored, and not because the store is unavailable.
+fn is_damage(error: &SearchError) -> bool {
+    !error.is_retryable() || matches!(error, SearchError::Engine(_))
+}
+
 /// The error for `what`, which RediSearch has and this server doesn't.
 fn unsupported(what: &[u8]) -> Refused {
     let what = shown(what).to_uppercase();
@@ -66,8 +71,11 @@ fn count(word: &[u8]) -> Result<usize, Refused> {
 pub(super) async fn list(call: &mut Call, _: Request) -> Answer {
     let mut found = Vec::new();
     for name in call.server.kvs.indexes().await? {
-        if index(call, &name).await?.is_some() {
-            found.push(name);
+        match index(call, &name).await {
+            Ok(None) => {}
+            Err(error) if !is_damage(&error) => return Err(error.into()),
+            // A damaged index is listed, so that it can be found and dropped.
+            Ok(Some(_)) | Err(_) => found.push(name),
         }
     }
     call.reply.set(found.len());
@@ -83,8 +91,19 @@ pub(super) async fn drop_index(call: &mut Call, request: Request) -> Answer {
     options.next_is("");
     options.end()?;
     let name = self::name(name)?;
-    let (index, _) = index(call, &name).await?.ok_or_else(unknown)?;
-    while with_hashes && remove_some(call, &index).await? {}
+    match index(call, &name).await {
+        Ok(found) => {
+            let (index, _) = found.ok_or_else(unknown)?;
+            while with_hashes && remove_some(call, &index).await? {}
+        }
+        Err(error) if !is_damage(&error) => return Err(error.into()),
+        Err(error) if with_hashes => {
+            return Err(Refused::new(format!(
+                "ERR the index is damaged, so it can't tell which hashes to delete; drop it without DD: {error}"
+            )));
+        }
+        Err(_) => {}
+    }
     call.server.kvs.remove_index(&name).await?;
     call.reply.simple("OK");
     Ok(())

@@ -1,0 +1,67 @@
+//! Point-in-time snapshots of a cluster, over `RING.SNAPSHOT`.
+
+use kvs_core::{CallOptions, Result, SnapshotPage, StoredRow};
+use redis::cmd;
+
+use crate::servers::Again;
+use crate::{ClientError, Connection, Servers};
+
+const COMMAND: &str = "RING.SNAPSHOT";
+
+impl Servers {
+    /// Takes a point-in-time snapshot of the cluster, and returns its id. Returns `None` if the cluster has no
+    /// snapshots, or this client may not take one.
+    ///
+    /// ```no_run
+    /// # async fn example(servers: kvs_client::Servers) -> kvs_core::Result<()> {
+    /// if let Some(id) = servers.take_snapshot().await? {
+    ///     let mut cursor = Some(Vec::new());
+    ///     while let Some(at) = cursor {
+    ///         let page = servers.read_snapshot(id, &at).await?;
+    ///         println!("{} rows of bucket {}", page.rows.len(), page.bucket);
+    ///         cursor = page.next;
+    ///         servers.keep_snapshot(id).await?;
+    ///     }
+    ///     servers.release_snapshot(id).await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn take_snapshot(&self) -> Result<Option<u64>> {
+        let ask = |server: Connection| async move {
+            match server.ask(cmd(COMMAND).arg("TAKE"), false).await {
+                // An older release doesn't know the command, and the read-only password doesn't allow it.
+                Err(ClientError::Refused { .. }) => Ok(None),
+                taken => Ok(taken?),
+            }
+        };
+        self.insist(&CallOptions::default(), Again::Reads, ask).await
+    }
+
+    /// A page of a snapshot. The first page has the empty cursor.
+    pub async fn read_snapshot(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
+        type Reply = (Option<Vec<u8>>, u32, Vec<(Vec<u8>, Vec<u8>)>);
+        let ask = |server: Connection| async move {
+            Ok(server.ask::<Reply>(cmd(COMMAND).arg("READ").arg(id).arg(cursor), false).await?)
+        };
+        let (next, bucket, rows) = self.insist(&CallOptions::default(), Again::Reads, ask).await?;
+        let rows = rows.into_iter().map(|(key, value)| StoredRow { key, value });
+        Ok(SnapshotPage { bucket, rows: rows.collect(), next })
+    }
+
+    /// Tells the cluster that a snapshot is still needed. The nodes drop it after 30 s of silence.
+    pub async fn keep_snapshot(&self, id: u64) -> Result<()> {
+        self.tell_snapshot("KEEP", id).await
+    }
+
+    /// Tells the cluster to drop a snapshot.
+    pub async fn release_snapshot(&self, id: u64) -> Result<()> {
+        self.tell_snapshot("RELEASE", id).await
+    }
+
+    async fn tell_snapshot(&self, step: &str, id: u64) -> Result<()> {
+        let ask = |server: Connection| async move {
+            Ok(server.write(cmd(COMMAND).arg(step).arg(id)).await?)
+        };
+        self.insist(&CallOptions::default(), Again::AppliedOnce, ask).await
+    }
+}

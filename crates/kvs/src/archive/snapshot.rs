@@ -1,0 +1,127 @@
+//! Saves a cluster from a point-in-time snapshot, while writes continue.
+
+use std::time::Duration;
+
+use kvs_core::entity::header;
+use kvs_core::env::spawn;
+use kvs_core::format::stored_key;
+use kvs_core::{BoxStream, Result, RowKind, SnapshotPage, StoredRow, stream};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::cluster::{RowsOfBucket, archive_key};
+use super::living::Living;
+use crate::kvs::{Form, Kvs};
+
+/// How often the cluster is told that the snapshot is still needed. It drops the snapshot after 30 s of silence.
+const KEEP_PERIOD: Duration = Duration::from_secs(2);
+
+/// A snapshot of a cluster. The nodes keep it until this is dropped.
+pub(super) struct ClusterSnapshot {
+    kvs: Kvs,
+    id: u64,
+    _release: oneshot::Sender<()>,
+    keeper: JoinHandle<()>,
+}
+
+impl ClusterSnapshot {
+    /// Takes one; `None` if the cluster can't.
+    pub(super) async fn take(kvs: &Kvs) -> Result<Option<Self>> {
+        let taken = match &kvs.form {
+            Form::Embedded { .. } => None,
+            #[cfg(feature = "cluster")]
+            Form::Cluster { node, .. } => retried(|| node.take_snapshot()).await?,
+            #[cfg(feature = "client")]
+            Form::Servers(servers) => servers.take_snapshot().await?,
+        };
+        let Some(id) = taken else { return Ok(None) };
+        let (_release, mut released) = oneshot::channel();
+        let cluster = kvs.clone();
+        // A separate task releases the snapshot even if the save is cancelled.
+        let keeper = spawn(async move {
+            while timeout(KEEP_PERIOD, &mut released).await.is_err() {
+                tell(&cluster, id, true).await;
+            }
+            tell(&cluster, id, false).await;
+        });
+        Ok(Some(Self { kvs: kvs.clone(), id, _release, keeper }))
+    }
+
+    /// All rows that belong into an archive.
+    pub(super) fn rows(&self) -> BoxStream<'static, RowsOfBucket> {
+        let (kvs, id) = (self.kvs.clone(), self.id);
+        let start = (Vec::new(), Living::new(kvs.env.clock.clone()));
+        stream::pages(start, move |(cursor, mut living): (Vec<u8>, Living)| {
+            let kvs = kvs.clone();
+            Box::pin(async move {
+                let SnapshotPage { bucket, rows, next } = read(&kvs, id, &cursor).await?;
+                let mut saved = Vec::with_capacity(rows.len());
+                for row in rows {
+                    if living.has(&row)? {
+                        saved.extend(archived(row)?);
+                    }
+                }
+                Ok((vec![(bucket, saved)], next.map(|next| (next, living))))
+            })
+        })
+    }
+
+    /// Releases the snapshot, and waits until the nodes have been told.
+    pub(super) async fn release(self) {
+        let Self { _release, keeper, .. } = self;
+        drop(_release);
+        let _ = keeper.await;
+    }
+}
+
+/// A row as an archive has it; `None` for the stored result of a command, which no backup restores.
+fn archived(row: StoredRow) -> Result<Option<StoredRow>> {
+    let (kind, key) = stored_key::decode(&row.key)?;
+    if kind != RowKind::Entity {
+        return Ok(Some(StoredRow { key: archive_key(&key), ..row }));
+    }
+    let is_result = *key.clustering() != header::CLUSTERING && key.clustering().starts_with(&[0]);
+    Ok((!is_result).then_some(row))
+}
+
+async fn read(kvs: &Kvs, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
+    match &kvs.form {
+        Form::Embedded { .. } => Ok(SnapshotPage::default()),
+        #[cfg(feature = "cluster")]
+        Form::Cluster { node, .. } => retried(|| node.read_snapshot(id, cursor)).await,
+        #[cfg(feature = "client")]
+        Form::Servers(servers) => servers.read_snapshot(id, cursor).await,
+    }
+}
+
+/// Tells the cluster whether the snapshot is still needed. If the message is lost, the snapshot expires at worst, and
+/// then reading it fails.
+async fn tell(kvs: &Kvs, id: u64, is_needed: bool) {
+    match &kvs.form {
+        Form::Embedded { .. } => {}
+        #[cfg(feature = "cluster")]
+        Form::Cluster { node, .. } if is_needed => node.keep_snapshot(id).await,
+        #[cfg(feature = "cluster")]
+        Form::Cluster { node, .. } => node.release_snapshot(id).await,
+        #[cfg(feature = "client")]
+        Form::Servers(servers) if is_needed => drop(servers.keep_snapshot(id).await),
+        #[cfg(feature = "client")]
+        Form::Servers(servers) => drop(servers.release_snapshot(id).await),
+    }
+}
+
+/// Retries a call of the local node for as long as a client would.
+#[cfg(feature = "cluster")]
+async fn retried<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<T> {
+    use tokio::time::{Instant, sleep};
+
+    let until = Instant::now() + Duration::from_secs(30);
+    loop {
+        match call().await {
+            Err(error) if error.is_retryable() && Instant::now() < until => {}
+            done => return done,
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+}
