@@ -141,8 +141,9 @@ async fn doubts_after_a_loss_of_power_end_by_themselves_too() {
 async fn a_doubt_about_nothing_ends_too() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
-    cluster.kill(replicas[1], true);
-    cluster.kill(replicas[2], true);
+    // Unnoticed, or the first replica would not even promise.
+    cluster.kill(replicas[1], false);
+    cluster.kill(replicas[2], false);
     nobody_commits(&cluster, &replicas[..1]).await;
     cluster.kill(replicas[0], true);
     for n in &replicas {
