@@ -115,7 +115,8 @@ async fn indexes_agree_with_the_data_after_a_restore_into_the_same_cluster() {
     use serde_json::{Value, json};
 
     let directory = tempfile::tempdir().unwrap();
-    let kvs = cluster(directory.path(), 1).await.remove(0);
+    let config = ClusterConfig::new(directory.path().join("node"), "127.0.0.1:0".parse().unwrap());
+    let kvs = Kvs::cluster(config).await.unwrap();
     let [first, second] = ["1.zip", "2.zip"].map(|name| directory.path().join(name));
     let clubs = kvs.table::<u8, Value>("clubs", &Indexes::new()).await.unwrap();
     let put = async |number: u8, team: &str| {
