@@ -168,7 +168,7 @@ impl Kvs {
                 unless(stop, path, written).await
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
-            _ => self.write_cluster(writer, path, is_online, progress, stop).await,
+            _ => Box::pin(self.write_cluster(writer, path, is_online, progress, stop)).await,
         };
         // From here on, the file replaces the old one even if the caller stops waiting.
         written?.finish().await
@@ -184,9 +184,10 @@ impl Kvs {
         progress: impl FnMut(Progress),
         mut stop: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<Box<ArchiveWriter>> {
-        let write =
-            |pages| write_all(writer, pages, |(bucket, rows)| (Some(bucket), rows), progress);
-        let taken = async { Ok(snapshot::ClusterSnapshot::take(self).await?) };
+        let write = |pages| {
+            Box::pin(write_all(writer, pages, |(bucket, rows)| (Some(bucket), rows), progress))
+        };
+        let taken = async { Ok(Box::pin(snapshot::ClusterSnapshot::take(self)).await?) };
         if let Some(snapshot) = unless(stop.as_mut(), path, taken).await? {
             let written = unless(stop, path, write(snapshot.rows())).await;
             snapshot.release().await;
@@ -202,7 +203,7 @@ impl Kvs {
             read_only.check().await?;
             Ok(writer)
         };
-        let written = unless(stop, path, written).await;
+        let written = unless(stop, path, Box::pin(written)).await;
         read_only.end().await;
         written
     }

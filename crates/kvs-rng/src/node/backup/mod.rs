@@ -103,7 +103,7 @@ impl Node {
     pub async fn take_snapshot(&self) -> Result<Option<u64>> {
         let snapshots = self.snapshots.clone();
         // If the caller gives up, the members must still be told to resume.
-        uncancelled(async move { snapshots.take().await }).await
+        uncancelled(Box::pin(async move { snapshots.take().await })).await
     }
 
     /// A page of a snapshot that any node has taken. The first page has the empty cursor.
@@ -111,7 +111,7 @@ impl Node {
     /// # Errors
     /// Too few replicas that hold the snapshot answer. The call may be retried, also at another node.
     pub async fn read_snapshot(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
-        self.snapshots.read(id, cursor).await
+        Box::pin(self.snapshots.read(id, cursor)).await
     }
 
     /// Tells all members that a snapshot is still needed. Call it every few seconds: they drop the snapshot after
@@ -148,7 +148,8 @@ impl Snapshots {
         let member = layout.member(to).ok_or_else(|| format!("{to} is not a member"))?;
         let failed = |problem: &dyn std::fmt::Display| format!("{}: {problem}", member.name);
         let reply = if to == self.node {
-            let served = tokio::time::timeout(deadline, self.serve(request.clone())).await;
+            let served =
+                tokio::time::timeout(deadline, Box::pin(self.serve(request.clone()))).await;
             served.map_err(|late| failed(&late))?.map_err(|fault| failed(&fault.message))?
         } else {
             let channel = if request.reads_rows() { Channel::Bulk } else { Channel::Control };
