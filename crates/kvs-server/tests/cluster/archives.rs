@@ -132,6 +132,7 @@ fn all_is_saved_as_of_one_moment_while_clients_write() {
         }
         is_over.store(true, Ordering::Relaxed);
     });
+    assert!((0..3).any(|n| cluster[n].log().contains("took a snapshot")));
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
         for file in &files {

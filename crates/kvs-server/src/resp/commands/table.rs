@@ -262,10 +262,10 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("RING.QUORUM", "n,w,r", 2, ADMIN, NO_KEYS, "ring", "Changes the quorum, and moves data for it.", stored!(ring::quorum)),
     command("RING.REMOVE", "node [ACCEPT-LOSS]", -2, ADMIN, NO_KEYS, "ring", "Takes a node out of the ring at once that is gone for good.", stored!(ring::remove)),
     command("RING.SCAN", "key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]", -2, READ, ONE_KEY, "ring", "Gives the rows of a record's partition in order.", stored!(rows::scan)),
+    command("RING.SNAPSHOT", "TAKE|READ id cursor|KEEP id|RELEASE id", -2, REMOVE, NO_KEYS, "ring", "Takes and reads a point-in-time snapshot for a backup.", stored!(ring::snapshot)),
     command("RING.STATUS", "", 1, FAST, NO_KEYS, "ring", "Tells about the ring and its members, as JSON.", stored!(info::ring_status)),
     command("RING.UPGRADE", "", 1, ADMIN, NO_KEYS, "ring", "Raises the feature level of the ring after its last node was upgraded.", stored!(ring::upgrade)),
     command("RING.WRITE", "key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value|DELETE row…]", -2, WRITE, ONE_KEY, "ring", "Writes and removes rows of a record's partition in one step.", stored!(rows::write)),
-    command("RING.SNAPSHOT", "TAKE|READ id cursor|KEEP id|RELEASE id", -2, REMOVE, NO_KEYS, "ring", "Takes and reads a point-in-time snapshot for a backup.", stored!(ring::snapshot)),
     command("RING.WRITES", "STOP id who|KEEP id|RESUME id", -2, REMOVE, NO_KEYS, "ring", "Has nothing written while the ring is saved.", stored!(ring::writes)),
     command("SCAN", "cursor [MATCH pattern] [COUNT count] [TYPE type]", -2, READ, NO_KEYS, "generic", "Gives some keys, and where to go on.", stored!(keyspace::scan)),
     #[cfg(feature = "search")]
