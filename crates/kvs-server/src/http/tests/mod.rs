@@ -101,7 +101,7 @@ async fn prometheus_reads_metrics() {
     let (status, metrics) = get(&listening, "/metrics", "").await;
     assert_eq!(status, 200);
     for line in [
-        "# HELP kvs_ring_write_size_bytes Bytes of a write",
+        "# HELP kvs_ring_write_size_bytes Size of a record write",
         "# TYPE kvs_ring_write_size_bytes histogram",
         "kvs_ring_write_size_bytes_bucket{le=\"256\"} ",
     ] {
