@@ -171,6 +171,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let snapshots = Arc::new(Snapshots {
         node: id,
         store: store.clone(),
+        env: config.env.clone(),
         line: line.clone(),
         layouts: layouts.clone(),
         replica: replica.clone(),

@@ -1,6 +1,6 @@
 //! Rolling restarts: when a node is ready, and when the next one may be stopped.
 
-use kvs_core::{Dba, Key};
+use kvs_core::Key;
 use kvs_rng::layout::Level;
 use kvs_rng::node::{StopBlocker, Unready};
 

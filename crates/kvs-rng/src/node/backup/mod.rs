@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use kvs_core::env::uncancelled;
+use kvs_core::env::{Env, uncancelled};
 use kvs_core::{DbaError, Outcome, Result, SnapshotPage, Store};
 use serde::de::DeserializeOwned;
 
@@ -59,6 +59,8 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Snapshots {
     pub(super) node: NodeId,
     pub(super) store: Store,
+    /// Has the ring's clock, so that a wrong system clock drops no live record from a backup.
+    pub(super) env: Env,
     pub(super) line: Line,
     pub(super) layouts: Arc<Published>,
     pub(super) replica: Replica,

@@ -13,7 +13,7 @@ impl Snapshots {
     /// See [`Node::take_snapshot`](crate::node::Node::take_snapshot).
     pub(super) async fn take(&self) -> Result<Option<u64>> {
         let Some(layout) = self.layout() else { return Ok(None) };
-        let (id, version) = (self.store.env().random.next_u64(), layout.version());
+        let (id, version) = (self.env.random.next_u64(), layout.version());
         let (all, problems) = (members(&layout), &mut Vec::new());
 
         let probe = Request::Probe { layout: version };

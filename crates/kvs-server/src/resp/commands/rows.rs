@@ -52,9 +52,10 @@ pub(super) async fn put_until(
     Ok(())
 }
 
-/// The options of records that end at `expiry`.
+/// The options of records that expire at `expiry`, by the ring's clock.
 fn lasting(call: &Call, expiry: Option<Expiry>) -> CallOptions {
-    let now_ms = || call.server.env.clock.now_ms();
+    let env = call.server.kvs.node().map_or(&call.server.env, |node| node.env());
+    let now_ms = || env.clock.now_ms();
     match expiry {
         Some(Expiry::After(time)) => CallOptions::default().lasting(time),
         Some(Expiry::AtMs(ms)) => {
