@@ -69,7 +69,11 @@ pub(crate) async fn collect<P>(
 
 /// Collects the garbage of the next entities. Returns whether there was any, and where to continue. Failures are left to
 /// the next walk.
-async fn step(store: &dyn EntityStore, place: &Place, env: &Env) -> (bool, Option<Place>) {
+pub(crate) async fn step(
+    store: &dyn EntityStore,
+    place: &Place,
+    env: &Env,
+) -> (bool, Option<Place>) {
     let _unloaded = store.unloaded().await;
     let Survey { gone, live, next, .. } = match store.survey(place, LOOKED_AT).await {
         Ok(survey) => survey,
@@ -146,37 +150,6 @@ mod tests {
         let (name, options) = (Arc::from(name.as_bytes()), CallOptions::default());
         let answer = execute::run(store, name, &Command::Hash(it), &options, env).await;
         answer.unwrap().take().unwrap()
-    }
-
-    #[tokio::test]
-    async fn cleared_entities_are_cleaned_up() {
-        let (env, _) = Env::manual(1_000, 7);
-        let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
-        let store = Arc::new(LocalEntities::new(rows.clone()));
-        let entities = crate::Executor::local(store.clone(), env.clone());
-        let numbers: Vec<u64> = (1..=2_500).collect();
-        let (feed, set) = (entities.feed::<u64>("feed"), entities.sorted::<u64>("set"));
-        let board = entities.leaderboard::<u64>("board");
-        let indexes = kvs_sort::table::Indexes::new();
-        let table = entities.table::<u64, serde_json::Value>("table", &indexes).await.unwrap();
-        for n in &numbers {
-            feed.add(n).await.unwrap();
-            set.insert(n).await.unwrap();
-        }
-        board.set(&1, 1.0).await.unwrap();
-        table.put(&1, &serde_json::json!({ "goals": 1 })).await.unwrap();
-        feed.remove(kvs_feed::Eid(2_499)).await.unwrap();
-        feed.remove_after(kvs_feed::Eid(2_498)).await.unwrap();
-        set.clear().await.unwrap();
-        board.clear().await.unwrap();
-        table.clear().await.unwrap();
-
-        assert_eq!(step(&*store, &Place::default(), &env).await, (true, None));
-        for (name, expected) in [("feed", 3), ("set", 0), ("board", 0), ("table", 1)] {
-            let left = rows.scan(name.as_bytes(), &Scan::all()).await.unwrap();
-            assert_eq!(left.len(), expected, "{name}");
-        }
-        assert_eq!(step(&*store, &Place::default(), &env).await, (false, None));
     }
 
     #[tokio::test]

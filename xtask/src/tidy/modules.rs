@@ -95,6 +95,7 @@ pub(super) const MODULES: &[Layer] = &[
         "node",
         "all of it, connected. **API boundary:** `Node`, `NodeConfig`, `Status`",
         &[
+            "bytes",
             "hash",
             "identity",
             "layout",

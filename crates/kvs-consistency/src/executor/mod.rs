@@ -261,3 +261,46 @@ impl Entities for Executor {
         self.0.rows()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kvs_core::entity::{LocalEntities, Place};
+    use kvs_core::env::Env;
+    use kvs_core::{Dba, RowKind, Scan, Store};
+
+    use super::Executor;
+    use crate::collect::step;
+
+    #[tokio::test]
+    async fn cleared_entities_are_cleaned_up() {
+        let (env, _) = Env::manual(1_000, 7);
+        let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
+        let store = Arc::new(LocalEntities::new(rows.clone()));
+        let entities = Executor::local(store.clone(), env.clone());
+        let numbers: Vec<u64> = (1..=2_500).collect();
+        let (feed, set) = (entities.feed::<u64>("feed"), entities.sorted::<u64>("set"));
+        let board = entities.leaderboard::<u64>("board");
+        let indexes = kvs_sort::table::Indexes::new();
+        let table = entities.table::<u64, serde_json::Value>("table", &indexes).await.unwrap();
+        for n in &numbers {
+            feed.add(n).await.unwrap();
+            set.insert(n).await.unwrap();
+        }
+        board.set(&1, 1.0).await.unwrap();
+        table.put(&1, &serde_json::json!({ "goals": 1 })).await.unwrap();
+        feed.remove(kvs_feed::Eid(2_499)).await.unwrap();
+        feed.remove_after(kvs_feed::Eid(2_498)).await.unwrap();
+        set.clear().await.unwrap();
+        board.clear().await.unwrap();
+        table.clear().await.unwrap();
+
+        assert_eq!(step(&*store, &Place::default(), &env).await, (true, None));
+        for (name, expected) in [("feed", 3), ("set", 0), ("board", 0), ("table", 1)] {
+            let left = rows.scan(name.as_bytes(), &Scan::all()).await.unwrap();
+            assert_eq!(left.len(), expected, "{name}");
+        }
+        assert_eq!(step(&*store, &Place::default(), &env).await, (false, None));
+    }
+}
