@@ -68,10 +68,10 @@ const BACKLOG: u32 = 16_384;
 /// wait a second or more for a retransmission.
 ///
 /// ```
-/// # tokio::runtime::Builder::new_current_thread().enable_io().build()?.block_on(async {
+/// # tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap().block_on(async {
 /// let listener = kvs_core::env::net::bind(([127, 0, 0, 1], 0).into())?;
 /// assert_ne!(listener.local_addr()?.port(), 0);
-/// # Ok::<(), std::io::Error>(()) })
+/// # Ok::<(), std::io::Error>(()) }).unwrap();
 /// ```
 ///
 /// # Errors

@@ -186,6 +186,11 @@ impl Reloader {
 
     /// Keeps the certificates up to date and reports their expiry. Never returns.
     pub(super) async fn run(mut self, mut hangup: Signal) {
+        if self.0.is_empty() {
+            // Monitoring can then tell a node without TLS from a missing metric.
+            metrics::gauge!("kvs_certificate_expiry_timestamp_seconds", "certificate" => "none")
+                .set(f64::INFINITY);
+        }
         let (clock, mut is_forced) = (Env::system().clock, false);
         loop {
             let now = Duration::from_millis(clock.now_ms());

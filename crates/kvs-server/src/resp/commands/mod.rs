@@ -92,6 +92,12 @@ impl From<DbaError> for Refused {
     }
 }
 
+impl From<kvs::Error> for Refused {
+    fn from(error: kvs::Error) -> Self {
+        Self::new(store::told(&error, error.outcome(), error.is_retryable()))
+    }
+}
+
 impl From<RegisterError> for Refused {
     fn from(error: RegisterError) -> Self {
         match error {

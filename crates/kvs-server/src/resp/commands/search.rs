@@ -22,12 +22,6 @@ impl From<SearchError> for Refused {
     }
 }
 
-impl From<kvs::Error> for Refused {
-    fn from(error: kvs::Error) -> Self {
-        Self::new(store::told(&error, error.outcome(), error.is_retryable()))
-    }
-}
-
 async fn index(call: &Call, name: Vec<u8>) -> Result<Index<Document>, Refused> {
     Ok(call.server.kvs.existing_index(&self::name(name)?).await?)
 }
