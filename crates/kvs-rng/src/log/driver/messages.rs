@@ -70,7 +70,7 @@ impl Driver {
     pub(crate) async fn handle(self: &Arc<Self>, from: NodeId, body: &[u8]) -> Result<Vec<u8>> {
         let items: Vec<Item> = format::decode(MESSAGES, body)?;
         self.participation.check()?;
-        self.peers.pace.note_work(from, body.len());
+        self.peers.pace.note_work(from, items.len(), body.len());
         let serving = Serving::begin(self, from);
         for (bucket, number) in self.receive(from, items).await {
             let done = bucket.progress.until(|it| it.persisted >= number || it.role == Role::Dead);

@@ -102,7 +102,7 @@ impl PeerHealth {
         match &answer {
             Ok(answer) => {
                 self.answered(to);
-                self.pace.note_work(to, answer.len());
+                self.pace.note_work(to, 1, answer.len());
             }
             Err(_) if began.elapsed() < deadline => self.failed(to),
             Err(_) => {}

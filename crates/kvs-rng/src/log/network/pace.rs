@@ -34,7 +34,7 @@ const LATE_WITHIN: Duration = Duration::from_secs(10);
 const SLOW: Duration = Duration::from_secs(30);
 /// How often a node is asked at most.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
-/// A node is loaded if it exchanges this much work with this node within [`LOAD_WINDOW`]. Each request and each KiB counts as one.
+/// A node is loaded if it exchanges this much work with this node within [`LOAD_WINDOW`]. Each message and each KiB counts as one.
 const LOADED_WORK: usize = 1_000;
 const LOAD_WINDOW: Duration = Duration::from_secs(1);
 /// How long it then counts as loaded.
@@ -84,13 +84,13 @@ impl Pace {
         });
     }
 
-    /// Records that `node` has sent a request or an answer of `bytes`.
-    pub(crate) fn note_work(&self, node: NodeId, bytes: usize) {
+    /// Records that `node` has sent so many `messages`, with `bytes` in total.
+    pub(crate) fn note_work(&self, node: NodeId, messages: usize, bytes: usize) {
         let now = Instant::now();
         self.of(node, |seen| {
             let window = seen.work.filter(|(_, since)| now - *since < LOAD_WINDOW);
             let (before, since) = window.unwrap_or((0, now));
-            let work = before + 1 + (bytes >> 10);
+            let work = before + messages + (bytes >> 10);
             seen.work = Some((work, since));
             if work >= LOADED_WORK {
                 seen.loaded = Some(now);
