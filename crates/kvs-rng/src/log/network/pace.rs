@@ -35,7 +35,7 @@ const SLOW: Duration = Duration::from_secs(30);
 /// How often a node is asked at most.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 /// A node is loaded if it exchanges this much work with this node within [`LOAD_WINDOW`]. Each message and each KiB counts as one.
-const LOADED_WORK: usize = 1_000;
+const LOADED_WORK: usize = 250;
 const LOAD_WINDOW: Duration = Duration::from_secs(1);
 /// How long it then counts as loaded.
 const LOADED_FOR: Duration = Duration::from_secs(2);
@@ -185,8 +185,11 @@ impl PeerHealth {
         took > late
     }
 
-    /// Whether another node answers late.
+    /// Whether another node answers late, and its load does not explain that.
     pub(crate) fn is_slow(&self, node: NodeId) -> bool {
-        node != self.me && self.pace.is_judged && self.pace.of(node, |it| it.is_slow())
+        node != self.me
+            && self.pace.is_judged
+            && self.pace.of(node, |it| it.is_slow())
+            && !self.pace.is_loaded(node)
     }
 }
