@@ -47,6 +47,6 @@ impl Kvs {
         let records = Arc::new(RemoteRecords::new(servers.clone()));
         let entities = Executor::remote(Arc::new(RemoteEntities::new(servers.clone())));
         let env = servers.env().clone();
-        Self::over(servers, records, entities, env)
+        Self::from_client(servers, records, entities, env)
     }
 }

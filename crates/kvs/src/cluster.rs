@@ -170,7 +170,7 @@ impl Kvs {
         let env = node.env().clone();
         let sharding = Sharding::new(node.owners(), env.clone(), Config::default());
         let entities = entities(&node, &sharding, &env);
-        Ok(Self::of_cluster(node, sharding, entities, store.copies(), env))
+        Ok(Self::from_node(node, sharding, entities, store.copies(), env))
     }
 
     /// All values of the record `key` that were written at the same time, and the token to write another

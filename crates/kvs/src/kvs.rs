@@ -1,4 +1,4 @@
-//! The store as an application holds it.
+//! [`Kvs`], the application's handle to a store.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,14 +22,14 @@ use serde::de::DeserializeOwned;
 use crate::error::Result;
 use crate::options::Options;
 
-/// A store: embedded, a node of a cluster (feature `cluster`), or a running cluster from outside (feature
-/// `client`).
+/// A handle to a store: an embedded one, a cluster node (feature `cluster`), or a client connection to a running
+/// cluster (feature `client`).
 ///
-/// Clones are handles of the same store, and any number of tasks may use them at once. The store
-/// closes when the last handle (of any kind) is dropped.
+/// Clones share the same store, and any number of tasks may use them concurrently. The store closes when the last
+/// handle of any kind is dropped.
 #[derive(Clone)]
 pub struct Kvs {
-    pub(crate) form: Form,
+    pub(crate) mode: Mode,
     records: Arc<dyn Dba>,
     entities: Executor,
     #[cfg(feature = "search")]
@@ -37,23 +37,23 @@ pub struct Kvs {
     pub(crate) env: Env,
 }
 
-/// Where the data is.
+/// How the store is deployed.
 #[derive(Clone)]
-pub(crate) enum Form {
-    /// All of it in this store.
+pub(crate) enum Mode {
+    /// All data is in the local store.
     Embedded { store: Store, entities: LocalEntities },
-    /// On the nodes of a cluster, of which this is one.
+    /// This process is a node of a cluster.
     #[cfg(feature = "cluster")]
     Cluster {
         node: Arc<crate::cluster::Node>,
         sharding: Arc<kvs_sharding::Sharding>,
-        /// Kept for those who ask this node to write.
+        /// Kept alive to serve index writes that other nodes forward to this one.
         #[cfg(feature = "search")]
         _indexes: Arc<crate::search::cluster::NodeIndexes>,
     },
-    /// On a cluster that is asked over its Redis ports.
+    /// This process is a client of a cluster, connected to its Redis ports.
     #[cfg(feature = "client")]
-    Servers(Arc<kvs_client::Servers>),
+    Client(Arc<kvs_client::Servers>),
 }
 
 impl Kvs {
@@ -70,7 +70,7 @@ impl Kvs {
             #[cfg(feature = "search")]
             indexes: kvs_search::Indexes::new(store.copies(), env.clone())
                 .source(Arc::new(crate::search::tables::Tables(shared.clone()))),
-            form: Form::Embedded { store, entities },
+            mode: Mode::Embedded { store, entities },
             records,
             entities: shared,
             env,
@@ -78,7 +78,7 @@ impl Kvs {
     }
 
     #[cfg(feature = "cluster")]
-    pub(crate) fn of_cluster(
+    pub(crate) fn from_node(
         node: crate::cluster::Node,
         sharding: kvs_sharding::Sharding,
         entities: Executor,
@@ -99,7 +99,7 @@ impl Kvs {
         Self {
             #[cfg(feature = "search")]
             indexes: started.indexes.clone(),
-            form: Form::Cluster {
+            mode: Mode::Cluster {
                 node: Arc::new(node),
                 sharding: Arc::new(sharding),
                 #[cfg(feature = "search")]
@@ -112,7 +112,7 @@ impl Kvs {
     }
 
     #[cfg(feature = "client")]
-    pub(crate) fn over(
+    pub(crate) fn from_client(
         servers: Arc<kvs_client::Servers>,
         records: Arc<dyn Dba>,
         entities: Executor,
@@ -123,57 +123,56 @@ impl Kvs {
             indexes: kvs_search::Indexes::new(kvs_core::Copies::in_memory(), env.clone())
                 .remote(Arc::new(crate::search::servers::OnServers::new(&servers)))
                 .source(Arc::new(crate::search::tables::Tables(entities.clone()))),
-            form: Form::Servers(servers),
+            mode: Mode::Client(servers),
             records,
             entities,
             env,
         }
     }
 
-    /// The node, if this is one of a cluster.
+    /// Returns the cluster node, or `None` if this store is not one.
     #[cfg(feature = "cluster")]
     pub fn node(&self) -> Option<&crate::cluster::Node> {
-        match &self.form {
-            Form::Cluster { node, .. } => Some(node),
+        match &self.mode {
+            Mode::Cluster { node, .. } => Some(node),
             _ => None,
         }
     }
 
-    /// Where regions of entities of your own are started, if this is a node of a cluster; see
-    /// [`cluster`](crate::cluster#entities-of-your-own).
+    /// Returns the sharding layer, where you start regions for custom entities, or `None` if this store is not a
+    /// cluster node. See [`cluster`](crate::cluster#entities-of-your-own).
     #[cfg(feature = "cluster")]
     pub fn sharding(&self) -> Option<&kvs_sharding::Sharding> {
-        match &self.form {
-            Form::Cluster { sharding, .. } => Some(sharding),
+        match &self.mode {
+            Mode::Cluster { sharding, .. } => Some(sharding),
             _ => None,
         }
     }
 
-    /// A store in memory, for tests and caches. Records that have ended make room while others are written.
+    /// Creates an in-memory store, for tests and caches. Writes reclaim the memory of expired records as they go.
     pub fn memory() -> Self {
         Self::on(Memory::sweeping(), Durability::Os)
     }
 
-    /// Opens the store in the folder `dir` with the default [`Options`], creating it if it isn't
-    /// there.
+    /// Opens the store in the directory `dir` with the default [`Options`], creating it if needed.
     pub async fn open(dir: impl AsRef<Path>) -> Result<Self> {
         Options::new().open(dir).await
     }
 
-    /// A store on an engine of your own.
+    /// Creates a store on a custom storage engine.
     pub fn on(engine: impl Engine, durability: Durability) -> Self {
         Self::new(Store::new(engine, durability, Env::system()))
     }
 
-    /// The record `key`; `None` if there is none.
+    /// Returns the record `key`, or `None` if it doesn't exist.
     ///
     /// # Errors
-    /// A record of another shape, or of a newer schema version, is a decode error.
+    /// Fails with a decode error if the record has a different type or a newer schema version.
     pub async fn get<T: Value>(&self, key: impl Into<Key>) -> Result<Option<T>> {
         self.get_with(key, &CallOptions::default()).await
     }
 
-    /// [`get`](Self::get) with a deadline, or with another consistency.
+    /// Like [`get`](Self::get), with a deadline or another consistency level.
     ///
     /// ```
     /// use std::time::Duration;
@@ -182,7 +181,7 @@ impl Kvs {
     /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
     /// let kvs = Kvs::memory();
     /// kvs.put("greeting", &"hello".to_owned()).await?;
-    /// // On a cluster: what the nearest replica has, and within 50 ms.
+    /// // On a cluster: read from the nearest replica, and give up after 50 ms.
     /// let quick = CallOptions::default().deadline(Duration::from_millis(50));
     /// let quick = quick.consistency(Consistency::Eventual);
     /// assert_eq!(kvs.get_with("greeting", &quick).await?, Some("hello".to_owned()));
@@ -190,7 +189,7 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// Those of [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub async fn get_with<T: Value>(
         &self,
         key: impl Into<Key>,
@@ -200,20 +199,19 @@ impl Kvs {
         Ok(bytes.map(|bytes| T::from_bytes(&bytes)).transpose()?)
     }
 
-    /// Sets the record `key`; at most 16 MiB as bytes.
+    /// Sets the record `key`. The encoded value can be at most 16 MiB.
     ///
     /// # Errors
-    /// A value that would not come back is refused, and has to be put as [`Json`](crate::Json).
+    /// Refuses a value that the default encoding could not decode again. Store such types as [`Json`](crate::Json).
     pub async fn put<T: Value>(&self, key: impl Into<Key>, value: &T) -> Result<()> {
         self.put_with(key, value, &CallOptions::default()).await
     }
 
-    /// [`put`](Self::put) of a record that ends after `time`, unless it is put again before: from then on it is
-    /// absent.
+    /// Like [`put`](Self::put), with a TTL: the record expires after `time` unless it is overwritten first.
     ///
-    /// On a cluster the end is a moment by the clock of the node that is asked, and each node goes by its own clock
-    /// when it reads. The room of what has ended comes back as the store merges its files, or with
-    /// [`compact`](Self::compact). On a cluster the nodes remove it together first, when there is enough of it.
+    /// On a cluster, the node that takes the write computes the expiry time from its clock, and each node checks expiry
+    /// against its own clock when it reads. Background compaction or [`compact`](Self::compact) reclaims the disk
+    /// space. On a cluster the replicas first garbage-collect expired records together, once enough have accumulated.
     ///
     /// ```
     /// use std::time::Duration;
@@ -229,7 +227,7 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// Those of [`put`](Self::put).
+    /// Same as [`put`](Self::put).
     pub async fn put_for<T: Value>(
         &self,
         key: impl Into<Key>,
@@ -239,10 +237,10 @@ impl Kvs {
         self.put_with(key, value, &CallOptions::default().lasting(time)).await
     }
 
-    /// [`put`](Self::put) with a deadline, or for a [time](CallOptions::lasting).
+    /// Like [`put`](Self::put), with a deadline or a [TTL](CallOptions::lasting).
     ///
     /// # Errors
-    /// Those of [`put`](Self::put).
+    /// Same as [`put`](Self::put).
     pub async fn put_with<T: Value>(
         &self,
         key: impl Into<Key>,
@@ -252,31 +250,32 @@ impl Kvs {
         Ok(self.records.put_with(&key.into(), value.to_bytes()?, options).await?)
     }
 
-    /// Removes the record `key`, if it is there.
+    /// Deletes the record `key`, if it exists.
     pub async fn delete(&self, key: impl Into<Key>) -> Result<()> {
         self.delete_with(key, &CallOptions::default()).await
     }
 
-    /// [`delete`](Self::delete) with a deadline.
+    /// Like [`delete`](Self::delete), with a deadline.
     pub async fn delete_with(&self, key: impl Into<Key>, options: &CallOptions) -> Result<()> {
         Ok(self.records.delete_with(&key.into(), options).await?)
     }
 
-    /// The keys of all records whose partition begins with `prefix`, in order. On a cluster all buckets are asked first.
+    /// Streams, in order, the keys of all records whose partition starts with `prefix`. On a cluster this queries every
+    /// bucket before it yields the first key.
     pub fn keys(&self, prefix: impl AsRef<[u8]>) -> BoxStream<'static, Key> {
-        match &self.form {
-            Form::Embedded { store, .. } => store.rows(RowKind::Plain).keys(prefix.as_ref()),
+        match &self.mode {
+            Mode::Embedded { store, .. } => store.rows(RowKind::Plain).keys(prefix.as_ref()),
             #[cfg(feature = "cluster")]
-            Form::Cluster { node, .. } => crate::chunks::without(node.ring().keys(prefix.as_ref())),
+            Mode::Cluster { node, .. } => crate::chunks::without(node.ring().keys(prefix.as_ref())),
             #[cfg(feature = "client")]
-            Form::Servers(servers) => crate::chunks::without(servers.keys(prefix.as_ref())),
+            Mode::Client(servers) => crate::chunks::without(servers.keys(prefix.as_ref())),
         }
     }
 
-    /// Deletes all records whose partition begins with `prefix`, and gives their number.
+    /// Deletes all records whose partition starts with `prefix`, and returns how many it deleted.
     pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<u64> {
-        match &self.form {
-            Form::Embedded { store, .. } => {
+        match &self.mode {
+            Mode::Embedded { store, .. } => {
                 Ok(store.rows(RowKind::Plain).delete_prefix(prefix.as_ref()).await?)
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
@@ -284,17 +283,17 @@ impl Kvs {
         }
     }
 
-    /// The records as rows of bytes, for batches and scans of partitions.
+    /// Returns byte-level access to the records, for batches and partition scans.
     pub fn records(&self) -> Arc<dyn Dba> {
         self.records.clone()
     }
 
-    /// The feed `id` of entries of type `T`.
+    /// Returns a handle to the feed `id`, whose entries have type `T`.
     pub fn feed<T: Value>(&self, id: impl Into<Vec<u8>>) -> Feed<T> {
         self.entities.feed(id)
     }
 
-    /// The sorted set `id` of elements of type `T`.
+    /// Returns a handle to the sorted set `id`, whose elements have type `T`.
     pub fn sorted<T>(&self, id: impl Into<Vec<u8>>) -> SortedSet<T>
     where
         T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -302,7 +301,7 @@ impl Kvs {
         self.entities.sorted(id)
     }
 
-    /// The leaderboard `id` of members of type `M`.
+    /// Returns a handle to the leaderboard `id`, whose members have type `M`.
     pub fn leaderboard<M>(&self, id: impl Into<Vec<u8>>) -> Leaderboard<M>
     where
         M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -310,8 +309,8 @@ impl Kvs {
         self.entities.leaderboard(id)
     }
 
-    /// The table `id` of records of type `V` with keys of type `K`, and with at least these indexes. It is made if it
-    /// isn't there; an index that it doesn't have yet is built, while others go on reading and writing.
+    /// Opens the table `id`, with keys of type `K`, records of type `V` and at least the given indexes. Creates the
+    /// table if needed. A missing index is built online: other clients can keep reading and writing.
     ///
     /// ```
     /// use kvs::{Indexes, Kvs};
@@ -332,8 +331,8 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// [`Declaration`](crate::TableError::Declaration) if the table has one of the indexes otherwise, or if its records
-    /// don't allow one.
+    /// Fails with [`Declaration`](crate::TableError::Declaration) if the table already defines one of the indexes
+    /// differently, or if its existing records violate one.
     pub async fn table<K, V>(
         &self,
         id: impl Into<Vec<u8>>,
@@ -346,8 +345,8 @@ impl Kvs {
         Ok(self.entities.table(id, indexes).await?)
     }
 
-    /// The hash `id` of values of type `V` by the names of their fields. Redis clients see the same hashes, with
-    /// values of the type [`Raw`](crate::Raw).
+    /// Returns a handle to the hash `id`, which maps field names to values of type `V`. Redis clients see the same
+    /// hashes, with [`Raw`](crate::Raw) values.
     ///
     /// ```
     /// # use kvs::{Kvs, Raw};
@@ -363,16 +362,16 @@ impl Kvs {
         self.entities.hash(id)
     }
 
-    /// The register `id` of a value of type `T`: a single value whose changes have one order.
+    /// Returns a handle to the register `id`: a single linearizable value of type `T`.
     ///
-    /// Registers are entities and no records: [`get`](Self::get) and [`put`](Self::put) of the same
-    /// name neither see nor change them.
+    /// Registers are entities, not records: [`get`](Self::get) and [`put`](Self::put) with the same name neither read
+    /// nor change them.
     pub fn register<T: Value>(&self, id: impl Into<Vec<u8>>) -> Register<T> {
         self.entities.register(id)
     }
 
-    /// Puts `new` in place of `expected` in the register `id`, and tells whether `expected` was its
-    /// value; `None` stands for no value. See [`Register::compare_and_set`].
+    /// Sets the register `id` to `new` if its value is `expected`, and returns whether it did. `None` means no value.
+    /// See [`Register::compare_and_set`].
     ///
     /// ```
     /// # use kvs::Kvs;
@@ -394,7 +393,7 @@ impl Kvs {
         Ok(self.register(id).compare_and_set(expected, new).await?)
     }
 
-    /// Adds `by` to the number in the register `id`, 0 if there is none, and gives the sum. See
+    /// Adds `by` to the number in the register `id` and returns the sum. A missing register counts as 0. See
     /// [`Counter::increment`](crate::Counter::increment).
     ///
     /// ```
@@ -409,19 +408,19 @@ impl Kvs {
         Ok(self.register::<i64>(id).increment(by).await?)
     }
 
-    /// Begins a step that is done as a whole, on these feeds, sorted sets, leaderboards and registers. See
-    /// [`Transaction`]. On a cluster their names have to share a part in braces, as here.
+    /// Begins a [`Transaction`] on the named feeds, sorted sets, leaderboards and registers. On a cluster their names
+    /// must share a hash tag (the part in braces), as in this example.
     ///
     /// ```
     /// # use kvs::Kvs;
     /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
     /// let kvs = Kvs::memory();
-    /// // A goal, and what it does to the table: both or none.
-    /// let step = kvs.transaction(["{league/2016}/goals", "{league/2016}/table"]).await?;
-    /// step.feed::<String>("{league/2016}/goals").add(&"90' Welbeck".to_owned()).await?;
-    /// let table = step.leaderboard::<String>("{league/2016}/table");
+    /// // Record the goal and update the league table atomically.
+    /// let tx = kvs.transaction(["{league/2016}/goals", "{league/2016}/table"]).await?;
+    /// tx.feed::<String>("{league/2016}/goals").add(&"90' Welbeck".to_owned()).await?;
+    /// let table = tx.leaderboard::<String>("{league/2016}/table");
     /// let points = table.add(&"Arsenal".to_owned(), 2.0).await?;
-    /// step.commit().await?;
+    /// tx.commit().await?;
     /// assert_eq!(points, 2.0);
     /// # Ok::<(), kvs::Error>(()) }).unwrap();
     /// ```
@@ -432,9 +431,9 @@ impl Kvs {
         Ok(self.entities.transaction(ids, &CallOptions::default()).await?)
     }
 
-    /// The files in the directory `dir`.
+    /// Returns a handle to the files in the directory `dir`.
     ///
-    /// The directory `search/<name>` is read-only while it holds the search index `<name>`: changes fail with
+    /// The directory `search/<name>` is read-only while it holds the search index `<name>`: writes fail with
     /// [`FileError::Reserved`](crate::FileError::Reserved).
     pub fn files(&self, dir: impl Into<Vec<u8>>) -> Files {
         let dir = dir.into();
@@ -445,30 +444,30 @@ impl Kvs {
         self.unprotected_files(dir)
     }
 
-    /// [`files`](Self::files) without the protection of search indexes.
+    /// Like [`files`](Self::files), but allows writes to the directory of a search index.
     pub(crate) fn unprotected_files(&self, dir: impl Into<Vec<u8>>) -> Files {
-        let chunks: Arc<dyn Dba> = match &self.form {
-            Form::Embedded { store, .. } => Arc::new(store.rows(RowKind::Chunk)),
+        let chunks: Arc<dyn Dba> = match &self.mode {
+            Mode::Embedded { store, .. } => Arc::new(store.rows(RowKind::Chunk)),
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => Arc::new(crate::chunks::Chunks(self.records.clone())),
         };
         self.entities.files(dir, chunks, self.env.clone())
     }
 
-    /// Where this store's entities are: the handles without the rest, for code that works on this
-    /// store and on a server alike. See [`entities`](crate::entities).
+    /// Returns the executor behind the typed handles, for code that must work on both a local store and a server
+    /// connection. See [`entities`](crate::entities).
     pub fn entities(&self) -> &Executor {
         &self.entities
     }
 
-    /// What the name `id` is, as in `feed` or `leaderboard`; `None` if it is nothing.
+    /// Returns the type of the entity `id`, such as `feed` or `leaderboard`, or `None` if it doesn't exist.
     pub async fn type_of(&self, id: impl AsRef<[u8]>) -> Result<Option<String>> {
         Ok(self.entities.type_of(id.as_ref()).await?)
     }
 
-    /// The names of all feeds, sorted sets, leaderboards, tables, hashes, registers and directories that begin
-    /// with `prefix`, each with its type, as a lazy stream: in order in an embedded store, and on a cluster bucket by
-    /// bucket. What is there all the while comes once. Records are no entities; see [`keys`](Self::keys).
+    /// Streams the name and type of every entity (feed, sorted set, leaderboard, table, hash, register or directory)
+    /// whose name starts with `prefix`. An embedded store yields them in order, a cluster bucket by bucket. An entity
+    /// that exists for the whole scan is yielded exactly once. Records are not entities; see [`keys`](Self::keys).
     ///
     /// ```
     /// use futures_util::TryStreamExt;
@@ -486,27 +485,27 @@ impl Kvs {
         self.entities.names(prefix)
     }
 
-    /// A new id for a command that may have to be repeated; see
-    /// [`CallOptions::command`]. Over a connection it is made by the servers' clock.
+    /// Returns a new idempotency id for a command that may need a retry; see [`CallOptions::command`]. On a client
+    /// connection the id's timestamp comes from the servers' clock.
     pub fn command_id(&self) -> CommandId {
         CommandId::new(&self.env)
     }
 
-    /// Gives back the room of what was deleted or overwritten: on a cluster, on this node; over a connection,
-    /// on the first of its nodes that can be reached. May take minutes; reads and writes go on meanwhile. Whoever drops
-    /// the future stops it, but for the part that is under way.
+    /// Reclaims disk space from deleted and overwritten data. A cluster node compacts only itself, and a client
+    /// connection compacts the first node that it can reach. This may take minutes; reads and writes continue. Dropping
+    /// the future stops the compaction after the part in progress.
     pub async fn compact(&self) -> Result<()> {
-        match &self.form {
-            Form::Embedded { store, .. } => Ok(store.compact().await?),
+        match &self.mode {
+            Mode::Embedded { store, .. } => Ok(store.compact().await?),
             #[cfg(feature = "cluster")]
-            Form::Cluster { node, .. } => Ok(node.compact().await?),
+            Mode::Cluster { node, .. } => Ok(node.compact().await?),
             #[cfg(feature = "client")]
-            Form::Servers(servers) => Ok(servers.compact().await?),
+            Mode::Client(servers) => Ok(servers.compact().await?),
         }
     }
 
-    /// Ends a node of a cluster in good order, and work on full-text indexes that goes on in the background. Otherwise
-    /// an embedded store, and a connection, need no end: they close with their last handle.
+    /// Shuts down a cluster node gracefully, and stops background work on full-text indexes. Apart from that work,
+    /// embedded stores and client connections need no shutdown: they close when their last handle is dropped.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
@@ -516,7 +515,7 @@ impl Kvs {
     /// ```
     pub async fn shutdown(&self) {
         #[cfg(feature = "search")]
-        if let Form::Embedded { .. } = self.form {
+        if let Mode::Embedded { .. } = self.mode {
             self.indexes.close().await;
         }
         #[cfg(feature = "cluster")]
@@ -525,29 +524,29 @@ impl Kvs {
         }
     }
 
-    /// `Ok` when reads and writes are served, otherwise the error that they would get. A node of a cluster is
-    /// ready when it also has all data that it is to have.
+    /// Returns `Ok` if the store serves reads and writes, and otherwise the error that they would get. A cluster node
+    /// is ready only once it has also received all the data assigned to it.
     pub async fn ready(&self) -> Result<()> {
-        match &self.form {
-            Form::Embedded { store, .. } => Ok(store.ready().await?),
+        match &self.mode {
+            Mode::Embedded { store, .. } => Ok(store.ready().await?),
             #[cfg(feature = "cluster")]
-            Form::Cluster { node, .. } => {
+            Mode::Cluster { node, .. } => {
                 Ok(node.ready().await.map_err(kvs_core::DbaError::from)?)
             }
             #[cfg(feature = "client")]
-            Form::Servers(servers) => Ok(servers.ready().await?),
+            Mode::Client(servers) => Ok(servers.ready().await?),
         }
     }
 
-    /// The name of the backend underneath, as in `rocksdb`; `cluster` for a node of one, or a connection to
-    /// one.
+    /// Returns the name of the storage backend, such as `rocksdb`, or `cluster` for a cluster node or a client
+    /// connection.
     pub fn backend_name(&self) -> &'static str {
-        match &self.form {
-            Form::Embedded { store, .. } => store.engine_name(),
+        match &self.mode {
+            Mode::Embedded { store, .. } => store.engine_name(),
             #[cfg(feature = "cluster")]
-            Form::Cluster { .. } => "cluster",
+            Mode::Cluster { .. } => "cluster",
             #[cfg(feature = "client")]
-            Form::Servers(_) => "cluster",
+            Mode::Client(_) => "cluster",
         }
     }
 }

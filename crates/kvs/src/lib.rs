@@ -1,4 +1,4 @@
-//! A key-value store for feeds, leaderboards, records and files, in your own application.
+//! A key-value store for feeds, leaderboards, records and files, embedded in your application.
 //!
 //! ```
 //! use futures_util::TryStreamExt;
@@ -25,39 +25,41 @@
 //!
 //! | | what it is | how to get it |
 //! |---|---|---|
-//! | records | any `serde` type by key | [`Kvs::put`], [`Kvs::get`], [`Kvs::delete`] |
-//! | feeds | numbered entries, newest first | [`Kvs::feed`] |
+//! | records | any `serde` value, stored by key | [`Kvs::put`], [`Kvs::get`], [`Kvs::delete`] |
+//! | feeds | append-only numbered entries, read newest first | [`Kvs::feed`] |
 //! | sorted sets | distinct elements in order | [`Kvs::sorted`] |
-//! | leaderboards | members by score, with ranks | [`Kvs::leaderboard`] |
-//! | tables | records by key, and by indexes on their fields | [`Kvs::table`] |
-//! | hashes | values by the names of their fields, as in Redis | [`Kvs::hash`] |
-//! | registers | single values in one order: compare and set, count | [`Kvs::register`], [`Kvs::increment`] |
-//! | transactions | several of these, changed in one step | [`Kvs::transact`], [`Kvs::transaction`] |
-//! | files | in chunks, by name, in directories | [`Kvs::files`] |
-//! | full-text indexes | documents by their words and fields | `Kvs::index` (feature `search`, on by default) |
-//! | archives | the whole store in one zip file | [`Kvs::save`], [`Kvs::load`] |
+//! | leaderboards | members ordered by score, with ranks | [`Kvs::leaderboard`] |
+//! | tables | records with a primary key and secondary indexes | [`Kvs::table`] |
+//! | hashes | maps from field names to values, as in Redis | [`Kvs::hash`] |
+//! | registers | linearizable values: compare-and-set, counters | [`Kvs::register`], [`Kvs::increment`] |
+//! | transactions | atomic changes to several entities | [`Kvs::transact`], [`Kvs::transaction`] |
+//! | files | large blobs, stored in chunks and grouped in directories | [`Kvs::files`] |
+//! | full-text indexes | documents searched by text and fields | `Kvs::index` (feature `search`, on by default) |
+//! | archives | a backup of the whole store in one zip file | [`Kvs::save`], [`Kvs::load`] |
 //!
-//! Feeds, sorted sets, leaderboards, tables, hashes, registers and directories are *entities*. Changes of one entity are
-//! applied one at a time, and different entities don't wait for each other. All entities share one
-//! namespace: a handle of another type on an existing name is refused with `WrongType`.
+//! Feeds, sorted sets, leaderboards, tables, hashes, registers and directories are *entities*. Writes to one
+//! entity are serialized, and different entities don't block each other. All entities share one namespace: using an
+//! existing name with a handle of another type fails with `WrongType`.
 //!
-//! Types whose shape changes over time are stored as [`Versioned`]. Types that need their names to be read,
-//! such as `serde_json::Value`, are stored as [`Json`]. With the feature `cluster`,
-//! `Kvs::cluster` opens a store on many nodes, with the same handles; with `client`, `Kvs::connect` uses a
-//! running cluster from outside.
+//! Use [`Versioned`] for types whose schema changes over time, and [`Json`] for types that need a self-describing
+//! format, such as `serde_json::Value`. With the feature `cluster`, `Kvs::cluster` runs your process as a cluster node.
+//! With `client`, `Kvs::connect` connects to a running cluster. Both give you the same handles.
+//!
+//! `docs/GUIDE.md` in the repository builds a small backend step by step.
 //!
 //! # Backends
-//! [`Options`] chooses the backend, how durable writes are, and how much memory is used. RocksDB is
+//! [`Options`] sets the storage backend, write durability and the memory budget. RocksDB is
 //! the default, and needs a C++ compiler and libclang to build. Without them, use `fjall`:
 //!
 //! ```toml
 //! kvs = { package = "kvs-store", git = "URL", default-features = false, features = ["fjall"] }
 //! ```
 //!
-//! `URL` is where the repository comes from, or `file://` and the folder of a clone.
+//! `URL` is the repository's URL, or `file://` followed by the path of a local clone.
 
 pub mod archive;
 
+mod bulk;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod chunks;
 #[cfg(feature = "client")]
@@ -66,10 +68,10 @@ pub mod client;
 pub mod cluster;
 
 pub mod entities {
-    //! Typed handles over a connection of your own.
+    //! Typed handles over a custom transport.
     //!
-    //! An [`Executor`] hands out the same typed handles as [`Kvs`](crate::Kvs). What carries an encoded
-    //! [`Command`] to an entity, and its [`Answer`] back, is up to you: any [`Entities`].
+    //! An [`Executor`] provides the same typed handles as [`Kvs`](crate::Kvs). Implement [`Entities`] to
+    //! carry an encoded [`Command`] to an entity and its [`Answer`] back.
     //!
     //! ```
     //! use std::sync::Arc;
@@ -78,9 +80,9 @@ pub mod entities {
     //!
     //! # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
     //! let kvs = Kvs::memory();
-    //! // In the place of the store itself, something that sends commands to it.
-    //! let elsewhere = Executor::remote(Arc::new(kvs.entities().clone()));
-    //! elsewhere.feed::<String>("goals").add(&"12' Saka".to_owned()).await?;
+    //! // An executor that sends encoded commands to the store instead of calling it directly.
+    //! let remote = Executor::remote(Arc::new(kvs.entities().clone()));
+    //! remote.feed::<String>("goals").add(&"12' Saka".to_owned()).await?;
     //! assert_eq!(kvs.feed::<String>("goals").len().await?, 1);
     //! # Ok::<(), kvs::Error>(()) }).unwrap();
     //! ```
@@ -96,7 +98,6 @@ mod error;
 #[cfg(feature = "cluster")]
 mod flush;
 mod kvs;
-mod loading;
 mod options;
 #[cfg(feature = "search")]
 pub mod search;

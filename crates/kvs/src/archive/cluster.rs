@@ -20,7 +20,7 @@ use kvs_core::{
 
 use super::directories;
 use crate::chunks::{self, Chunks};
-use crate::kvs::{Form, Kvs};
+use crate::kvs::{Kvs, Mode};
 
 /// How many names are asked for at a time.
 const NAMES: u32 = 1_024;
@@ -43,15 +43,15 @@ impl Kvs {
         place: RecordPlace,
         options: &CallOptions,
     ) -> Result<RecordPage> {
-        match &self.form {
-            Form::Embedded { .. } => {
+        match &self.mode {
+            Mode::Embedded { .. } => {
                 let operation = "reading records by bucket";
                 Err(DbaError::Unsupported { operation, on: "in an embedded store" })
             }
             #[cfg(feature = "cluster")]
-            Form::Cluster { node, .. } => node.ring().records(place, options).await,
+            Mode::Cluster { node, .. } => node.ring().records(place, options).await,
             #[cfg(feature = "client")]
-            Form::Servers(servers) => servers.records(&place, options).await,
+            Mode::Client(servers) => servers.records(&place, options).await,
         }
     }
 

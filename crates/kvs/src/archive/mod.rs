@@ -43,7 +43,7 @@ use kvs_core::{BoxStream, Dba, DbaError, Key, Outcome, RowKind, Snapshot, Stored
 use thiserror::Error;
 
 use crate::error::Result;
-use crate::kvs::{Form, Kvs};
+use crate::kvs::{Kvs, Mode};
 use living::living;
 use write::ArchiveWriter;
 
@@ -162,8 +162,8 @@ impl Kvs {
     ) -> Result<u64> {
         let mut stop = pin!(stop);
         let writer = unless(stop.as_mut(), path, ArchiveWriter::create(path)).await?;
-        let written = match &self.form {
-            Form::Embedded { store, .. } => {
+        let written = match &self.mode {
+            Mode::Embedded { store, .. } => {
                 let written = write_all(writer, store.save(), |rows| (None, rows), progress);
                 unless(stop, path, written).await
             }
@@ -225,8 +225,8 @@ impl Kvs {
         let pages = read::ArchiveReader::open(path.as_ref()).await?.pages(progress);
         let pages = living(pages, self.env.clock.clone());
         let (pages, noted) = replaced::with_orphans(pages, self.entities().clone());
-        let loaded = match &self.form {
-            Form::Embedded { store, entities } => {
+        let loaded = match &self.mode {
+            Mode::Embedded { store, entities } => {
                 let _loading = entities.loading().await;
                 // Indexes of hashes miss what is loaded, so they begin anew: those that are there, and those that come.
                 let (rows, followers) = (store.rows(RowKind::Entity), ledger::name(0));

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::kvs::{Form, Kvs};
+use crate::kvs::{Kvs, Mode};
 
 /// How often the cluster is told that the save goes on. It takes writes again after 30 s of silence.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -84,10 +84,10 @@ impl ReadOnly {
 impl Kvs {
     /// Has the cluster stop writing, or go on.
     async fn tell_writes(&self, writes: Writes, id: u64) -> Result<()> {
-        match &self.form {
-            Form::Embedded { .. } => Ok(()),
+        match &self.mode {
+            Mode::Embedded { .. } => Ok(()),
             #[cfg(feature = "cluster")]
-            Form::Cluster { node, .. } => {
+            Mode::Cluster { node, .. } => {
                 let told = match writes {
                     Writes::Stop => node.stop_writes(id, &who()).await,
                     Writes::Keep => node.keep_stopped(id).await,
@@ -96,7 +96,7 @@ impl Kvs {
                 told.map_err(|it| error(it.to_string(), it.outcome(), it.is_retryable()))
             }
             #[cfg(feature = "client")]
-            Form::Servers(servers) => {
+            Mode::Client(servers) => {
                 let id = id.to_string();
                 match writes {
                     Writes::Stop => servers.ring_writes(&["STOP", &id, &who()]).await,

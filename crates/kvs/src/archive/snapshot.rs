@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::cluster::{RowsOfBucket, archive_key};
 use super::living::Living;
-use crate::kvs::{Form, Kvs};
+use crate::kvs::{Kvs, Mode};
 
 /// How often the cluster is told that the snapshot is still needed. It drops the snapshot after 30 s of silence.
 const KEEP_PERIOD: Duration = Duration::from_secs(2);
@@ -28,12 +28,12 @@ pub(super) struct ClusterSnapshot {
 impl ClusterSnapshot {
     /// Takes one; `None` if the cluster can't.
     pub(super) async fn take(kvs: &Kvs) -> Result<Option<Self>> {
-        let taken = match &kvs.form {
-            Form::Embedded { .. } => None,
+        let taken = match &kvs.mode {
+            Mode::Embedded { .. } => None,
             #[cfg(feature = "cluster")]
-            Form::Cluster { node, .. } => retried(|| node.take_snapshot()).await?,
+            Mode::Cluster { node, .. } => retried(|| node.take_snapshot()).await?,
             #[cfg(feature = "client")]
-            Form::Servers(servers) => servers.take_snapshot().await?,
+            Mode::Client(servers) => servers.take_snapshot().await?,
         };
         let Some(id) = taken else { return Ok(None) };
         let (_release, mut released) = oneshot::channel();
@@ -86,28 +86,28 @@ fn archived(row: StoredRow) -> Result<Option<StoredRow>> {
 }
 
 async fn read(kvs: &Kvs, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
-    match &kvs.form {
-        Form::Embedded { .. } => Ok(SnapshotPage::default()),
+    match &kvs.mode {
+        Mode::Embedded { .. } => Ok(SnapshotPage::default()),
         #[cfg(feature = "cluster")]
-        Form::Cluster { node, .. } => retried(|| node.read_snapshot(id, cursor)).await,
+        Mode::Cluster { node, .. } => retried(|| node.read_snapshot(id, cursor)).await,
         #[cfg(feature = "client")]
-        Form::Servers(servers) => servers.read_snapshot(id, cursor).await,
+        Mode::Client(servers) => servers.read_snapshot(id, cursor).await,
     }
 }
 
 /// Tells the cluster whether the snapshot is still needed. If the message is lost, the snapshot expires at worst, and
 /// then reading it fails.
 async fn tell(kvs: &Kvs, id: u64, is_needed: bool) {
-    match &kvs.form {
-        Form::Embedded { .. } => {}
+    match &kvs.mode {
+        Mode::Embedded { .. } => {}
         #[cfg(feature = "cluster")]
-        Form::Cluster { node, .. } if is_needed => node.keep_snapshot(id).await,
+        Mode::Cluster { node, .. } if is_needed => node.keep_snapshot(id).await,
         #[cfg(feature = "cluster")]
-        Form::Cluster { node, .. } => node.release_snapshot(id).await,
+        Mode::Cluster { node, .. } => node.release_snapshot(id).await,
         #[cfg(feature = "client")]
-        Form::Servers(servers) if is_needed => drop(servers.keep_snapshot(id).await),
+        Mode::Client(servers) if is_needed => drop(servers.keep_snapshot(id).await),
         #[cfg(feature = "client")]
-        Form::Servers(servers) => drop(servers.release_snapshot(id).await),
+        Mode::Client(servers) => drop(servers.release_snapshot(id).await),
     }
 }
 

@@ -224,7 +224,7 @@ impl Kvs {
     pub async fn remove_index(&self, name: &str) -> Result<bool> {
         // Only a node can detach an index from the hashes that it follows.
         #[cfg(feature = "client")]
-        if let crate::kvs::Form::Servers(servers) = &self.form {
+        if let crate::kvs::Mode::Client(servers) = &self.mode {
             return Ok(servers::remove(servers, name).await?);
         }
         let files = self.index_files(name);

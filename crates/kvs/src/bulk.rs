@@ -3,7 +3,7 @@
 use kvs_core::{DbaError, Key, RowKind, Value};
 
 use crate::error::Result;
-use crate::kvs::{Form, Kvs};
+use crate::kvs::{Kvs, Mode};
 
 /// How many records are written in one step, and about how many bytes.
 const RECORDS_AT_ONCE: usize = 1_000;
@@ -58,8 +58,8 @@ impl Kvs {
         {
             return self.records().put(&key, value).await;
         }
-        match &self.form {
-            Form::Embedded { store, .. } => store.rows(RowKind::Plain).put_all(&records).await,
+        match &self.mode {
+            Mode::Embedded { store, .. } => store.rows(RowKind::Plain).put_all(&records).await,
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => {
                 let mut records = records.into_iter();
