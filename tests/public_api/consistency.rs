@@ -1,0 +1,129 @@
+//! The public API of `kvs-consistency`.
+
+mod root {
+    use std::future::Ready as Done;
+
+    use kvs_consistency::{
+        AROUND_MAX, Answer, COMMAND_BYTES_MAX, Command, Condition, Counter, Entities,
+        EntityHandler, EntityLoader, EntityRegion, EntityRows, Executor, Expiry, ExpiryCondition,
+        Failure, Feed, FeedCommand, FeedEntry, FeedPage, Follower, Hash, HashCleared, HashCommand,
+        HashPage, Integers, Leaderboard, LeaderboardCommand, LeaseCommand, LedgerCommand, Lifetime,
+        Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX, REGION, Register,
+        RegisterChange, RegisterCommand, RegisterError, Registers, Several, SortedCommand,
+        SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow, Together, Transaction,
+        Unchanged, Watched, WholeCommand, apply, execute, start,
+    };
+
+    methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }
+    variants! { Command {
+        TypeOf, Feed, Sorted, Leaderboard, Register, Directory, Hold, At, Vacate, Watch, Together,
+        Become, Names, Table, Several, Hash, Ledger, Whole, Lease, Count, Flush, ..
+    } }
+    methods! { Command { from_bytes, is_query, to_bytes } }
+    variants! { Condition { Always, IfAbsent, IfPresent } }
+    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows } }
+    methods! { EntityHandler { new } }
+    methods! { EntityLoader { add, finish } }
+    fields! { EntityRows { rows, more } }
+    methods! { Executor {
+        count, existing_table::<String, String>(_, &str), feed::<String>(_, &str),
+        files(_, &str, _, _), hash::<String>(_, &str), leaderboard::<String>(_, &str),
+        load(_, &str), local, local_persistent, names(_, &str), names_from,
+        put_in_place(_, _, &str, _), register::<String>(_, &str), registers::<String>, remote,
+        remove(_, &str, _), rows_of(_, &str), run_all::<String>, sorted::<String>(_, &str),
+        table::<String, String>(_, &str, _),
+        transact::<(), kvs::Error, Done<_>>(_, Vec<&str>, _, _, fn(_) -> _),
+        transaction(_, Vec<&str>, _), transaction_if(_, Vec<&str>, _, _), type_of(_, &str),
+        watch(_, &str, _),
+    } }
+    variants! { Expiry { Never, Kept, After, AtMs, .. } }
+    variants! { ExpiryCondition { Always, IfNone, IfAny, IfLater, IfEarlier, IfAnyEarlier, .. } }
+    variants! { Failure { Dba, Leaderboard, Register, File, Table, .. } }
+    methods! { Failure { is_conflict, is_retryable, is_unknown_command, outcome } }
+    methods! { Feed<String> {
+        add, add_all, all, cleanup, clear, get, head, is_empty, len, next, page, prev, remove,
+        remove_after, watch, with,
+    } }
+    variants! { FeedCommand {
+        Add, Remove, RemoveAfter, Clear, Cleanup, Get, Page, Prev, Len, AddAll, Newer, ..
+    } }
+    methods! { FeedCommand { is_query } }
+    fields! { FeedEntry { eid, value } }
+    methods! { FeedEntry { decode::<String> } }
+    fields! { FeedPage { entries, next } }
+    fields! { Follower { index, number, prefixes } }
+    methods! { Hash<String> {
+        TYPE, all, clear, compare_and_set(_, &str, _, _), contains(_, &str), expire, fields,
+        get(_, &str), get_all(_, Vec<&str>), is_empty, len, lifetime, page, put(_, &str, _),
+        put_all(_, Vec<(&str, _)>), remove(_, &str), remove_all(_, Vec<&str>), with,
+    } }
+    methods! { Hash<i64> { increment(_, &str, _) } }
+    methods! { Hash<kvs::Raw> { increment_decimal(_, &str, _) } }
+    fields! { HashCleared { fields, after } }
+    variants! { HashCommand {
+        Get, Page, Len, Put, Delete, CompareAndSet, Increment, Clear, Expire, Lifetime, ..
+    } }
+    methods! { HashCommand { is_query } }
+    fields! { HashPage { fields, next } }
+    variants! { Integers { Encoded, Decimal } }
+    methods! { Leaderboard<String> {
+        add, around, at, by::<String>, cleanup, clear, is_empty, len, rank, remove, score, set,
+        set_all, standings, standings_from, top, with,
+    } }
+    variants! { LeaderboardCommand {
+        Set, Add, Remove, Clear, Cleanup, Score, Rank, Around, From, Below, Len, SetAll, ..
+    } }
+    methods! { LeaderboardCommand { is_query } }
+    variants! { LeaseCommand { Acquire, Step, Release, .. } }
+    methods! { LeaseCommand { holds_locks, is_query } }
+    variants! { LedgerCommand { Follow, Unfollow, Marked, Seen, .. } }
+    methods! { LedgerCommand { is_query } }
+    fields! { Lifetime { end_ms, left } }
+    fields! { Mark { stamp, name } }
+    fields! { Marks { marks, more } }
+    methods! { NodeEntities { new } }
+    trait_items! { OpenTransaction { run, commit, has_conflict } }
+    methods! { Register<String> {
+        compare_and_set, delete, exists, expire, get, get_and_expire, lifetime, replace, replace_if,
+        replace_until, set, set_if, set_until, take, with,
+    } }
+    methods! { Register<i64> { increment } }
+    methods! { Register<kvs::Raw> { increment_decimal } }
+    fields! { RegisterChange { applied, before } }
+    variants! { RegisterCommand {
+        Get, Exists, Set, Delete, CompareAndSet, Increment, SetUntil, Expire, Lifetime, ..
+    } }
+    methods! { RegisterCommand { is_query } }
+    variants! { RegisterError { NotAnInteger, Overflow, Dba, .. } }
+    methods! { RegisterError { is_conflict, is_retryable, outcome } }
+    methods! { Registers<String> {
+        delete(_, Vec<&str>), exist(_, Vec<&str>), get(_, Vec<&str>), set(_, Vec<(&str, _)>), with,
+    } }
+    variants! { SortedCommand {
+        Insert, Remove, Clear, Cleanup, Contains, Page, Len, InsertAll, ..
+    } }
+    methods! { SortedCommand { is_query } }
+    fields! { SortedPage { elements, more } }
+    methods! { SortedSet<String> {
+        by::<String>, cleanup, clear, contains, descending, first, flatten, insert, insert_all,
+        is_empty, last, len, page(_, std::ops::RangeFull, _, _), range(_, std::ops::RangeFull),
+        range_descending(_, std::ops::RangeFull), remove, with,
+    } }
+    methods! { Table<String, kvs::Versioned<kvs::Initial>> { upgrade } }
+    methods! { Table<String, String> {
+        TYPE, all, cleanup, clear, delete::<String>, drop_index(_, Vec<&str>), find(_, Vec<&str>),
+        get::<String>, info, is_empty, len, put::<String>, put_all, verify, versions, with,
+    } }
+    variants! { TableCommand {
+        Declare, Put, Delete, Clear, Cleanup, Get, Find, Info, Build, DropIndex, Check, Older,
+        Replace, Follow, Unfollow, Changes, Seen, ..
+    } }
+    methods! { TableCommand { is_query } }
+    methods! { TableQuery<String, String> {
+        after, descending, equal(_, &str), limit, page, range::<String>(_, std::ops::RangeFull),
+        stream,
+    } }
+    fields! { TableRow<String, String> { key, record } }
+    methods! { Transaction { commit, copy(_, &str, &str), rename(_, &str, &str) } }
+    variants! { WholeCommand { Read, Clear, Write, Put, Begin, Add, .. } }
+}

@@ -1,0 +1,354 @@
+//! The public API of `kvs-core`.
+
+mod root {
+    use kvs_core::{
+        Batch, BoxStream, CallOptions, CommandId, Compact, Consistency, Copies, Dba, DbaError,
+        Durability, EntityStore, Iterate, Key, Op, Order, Outcome, Page, Range, Ready, RecordPage,
+        RecordPlace, RecordRow, Result, ResumeToken, Row, RowKind, RowRef, Scan, Schema, Session,
+        Snapshot, SnapshotPage, Store, StoredRow, Value, Versioned, delete_all, prefix_end,
+    };
+
+    methods! { Batch {
+        bytes, check, delete(_, &str), is_empty, len, makes_room, making_room, new, ops, push,
+        put(_, &str, &str),
+    } }
+    fields! { CallOptions { deadline, consistency, session, command, lasting, .. } }
+    methods! { CallOptions { command, consistency, deadline, expires_at_ms, lasting, session } }
+    variants! { Consistency { Linearizable, Session, Eventual, All, .. } }
+    variants! { DbaError {
+        Limit, Deadline, WrongType, Encode, Decode, ResumeToken, CommandForgotten, CommandReused,
+        CommandAhead, Changed, Apart, DiskFull, Halfway, Folder, LostWrites, Engine, Poisoned,
+        Unsupported, Quorum, Ring, WritesBlocked, NotOwner, Io, ..
+    } }
+    methods! { DbaError { decode(_, &str), encode(_, &str), is_conflict, is_retryable, outcome } }
+    methods! { Key { check, clustering, new(&str, &str), partition } }
+    variants! { Op { Put, Delete } }
+    methods! { Op { clustering, value } }
+    variants! { Outcome { NotApplied, Unknown } }
+    fields! { Page { resume, .. } }
+    methods! { Page {
+        bytes, first, is_empty, last, len, push, read::<String>(_, fn(RowRef) -> _), rows, truncate,
+        with_capacity,
+    } }
+    fields! { RecordPage { records, next } }
+    fields! { RecordPlace { part, after } }
+    fields! { RecordRow { key, value, expires_at_ms } }
+    fields! { Row { clustering, value } }
+    methods! { Row { as_ref } }
+    fields! { RowRef { clustering, value } }
+    methods! { RowRef { to_row } }
+    fields! { SnapshotPage { bucket, rows, next } }
+}
+
+mod codec {
+    use kvs_core::codec::{
+        Bytes, Encoded, Initial, Json, JsonRecord, Raw, Record, Schema, Value, Versioned,
+    };
+
+    fields! { Bytes(0) }
+    fields! { Encoded(0) }
+    methods! { Encoded { check, decode::<String>, new::<String>, version } }
+    fields! { Json<String>(0) }
+    fields! { JsonRecord { version, text } }
+    fields! { Raw(0) }
+    trait_items! { Record { to_record, from_record } }
+    trait_items! { Schema { VERSION, type Previous, migrate } }
+    trait_items! { Value { encode_into, from_bytes, to_bytes } }
+    fields! { Versioned<String>(0) }
+}
+
+mod codec_ordered {
+    use kvs_core::codec::ordered::{
+        KeyOf, OrderedBytes, encode_into, from_bytes, to_bytes, to_key, to_key_of,
+    };
+
+    fields! { OrderedBytes(0) }
+    methods! { OrderedBytes { decode::<String>, new::<String> } }
+}
+
+mod conformance {
+    use kvs_core::conformance::{InTurn, dba, iterate, model};
+
+    methods! { InTurn<String> { new } }
+}
+
+mod dba {
+    use kvs_core::dba::{BoxStream, Compact, Dba, Iterate, Ready, Snapshot, StoredRow, delete_all};
+
+    trait_items! { Compact { compact } }
+    trait_items! { Dba {
+        get_with, put_with, delete_with, write_with, scan_with, try_write, write_all_with, locks,
+        ranks, heads, changes, get, put, delete, write, scan, stream,
+    } }
+    trait_items! { Iterate { keys, delete_prefix } }
+    trait_items! { Ready { ready } }
+    trait_items! { Snapshot { save, load } }
+    fields! { StoredRow { key, value } }
+}
+
+mod engine {
+    use kvs_core::engine::{
+        Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
+        WriteSet,
+    };
+
+    trait_items! { Engine {
+        name, folder, get, write, scan, scan_all, sync, compact, can_bulk_load, bulk_load,
+        scan_once, with_snapshot, sync_time, working_bytes, make_room, stats, expiry_horizon,
+        reclaim_space, compact_while,
+    } }
+    variants! { EngineError { WouldBlock, Failed } }
+    methods! { EngineError { read(&str), write(&str) } }
+    fields! { EngineStats {
+        tables_bytes, write_buffer_bytes, cache_bytes, cache_hits, cache_misses,
+        compactions_running, compacted_bytes, background_errors, stalled, is_stalled, ..
+    } }
+    methods! { ExpiryHorizon { may_drop, new, set_limit, time_ms } }
+    variants! { Wait { Never, Allowed } }
+    methods! { WriteSet {
+        batch, bytes, expiring, is_empty, iter, len, makes_room, making_room, row, row_behind,
+        stored, with_capacity,
+    } }
+}
+
+mod engine_fjall {
+    use kvs_core::engine::fjall::{Fjall, Tuning};
+
+    methods! { Fjall { open } }
+    fields! { Tuning { cache_bytes, write_buffer_bytes } }
+    methods! { Tuning { database, keyspace } }
+}
+
+mod engine_fs {
+    use kvs_core::engine::fs::Fs;
+
+    methods! { Fs { open } }
+}
+
+mod engine_leveldb {
+    use kvs_core::engine::leveldb::LevelDb;
+
+    methods! { LevelDb { open } }
+}
+
+mod engine_memory {
+    use kvs_core::engine::memory::Memory;
+
+    methods! { Memory { sweeping } }
+}
+
+mod engine_rocksdb {
+    use kvs_core::engine::rocksdb::{RocksDb, Tuning};
+
+    methods! { RocksDb { open } }
+    fields! { Tuning { block_cache_bytes, write_buffer_bytes, counts } }
+    methods! { Tuning { options } }
+}
+
+mod entity {
+    use kvs_core::entity::{
+        Begun, By, Changed, Changes, CommandId, EntityName, EntityStore, Gone, HeaderCache, Held,
+        KeyCount, Loading, LocalEntities, Locks, Names, Part, Place, RESULTS_KEPT, Ranks, Scanned,
+        Scope, Started, Submitted, Survey, Turn, View, Watches, alone, lay_over, run, start,
+        start_beside, start_with_header, try_start_with_header, with_counts,
+    };
+
+    variants! { Begun { Turn, Done } }
+    methods! { Changed { next } }
+    methods! { Changes { of } }
+    methods! { CommandId { as_bytes, from_bytes, made_ms, new } }
+    fields! { EntityName { name, kind } }
+    trait_items! { EntityStore {
+        begin, submit, rows, try_begin, begin_all, submit_all, resume, neighbour, is_upgraded,
+        watch, is_unchanged, check_writable, confirms_reads, view, header, try_header, hold, held,
+        names, count, part, gone, survey, flush, unloaded, ledger, ledgers, settled, rows_of,
+        header_of,
+    } }
+    methods! { HeaderCache { forget, forget_all, get, keep, new } }
+    fields! { KeyCount { keys, expiring, next, .. } }
+    methods! { KeyCount { of } }
+    methods! { LocalEntities { forget, loading, new, with_clock } }
+    methods! { Locks { lock, lock_all, lock_with, settled, try_lock } }
+    fields! { Names { part, names, next } }
+    methods! { Names { gone, of } }
+    fields! { Part { name, prefix, by, counts, in_turn, options } }
+    fields! { Place { part, after } }
+    methods! { Place { part } }
+    trait_items! { Ranks { rank, select, beyond } }
+    fields! { Scanned(0) }
+    methods! { Scope { add, new(Vec<u8>, _), over(Vec<u8>, _, _), replaced_by, take } }
+    fields! { Survey { live, gone, next, .. } }
+    methods! { Survey { of } }
+    methods! { Turn { command, hold, into_parts, name, new(_, _, u8) } }
+    methods! { View { end, new(_, fn() -> _), rows } }
+    methods! { Watches { all_changed, changed, is_unchanged, starting_at, watch } }
+}
+
+mod entity_header {
+    use kvs_core::entity::header::{
+        CLUSTERING, LOADING, OUTLASTING, encode, encode_bytes, ending, load, load_with_end, read,
+        read_bytes, type_of, unless_expired, vacate,
+    };
+}
+
+mod entity_history {
+    use kvs_core::entity::history::{
+        AHEAD_MAX, RECENT_KEPT_MAX, RESULTS_KEPT, check_time, find, record, record_among,
+    };
+}
+
+mod entity_ledger {
+    use kvs_core::entity::ledger::{FOLLOWERS, ROWS, name};
+}
+
+mod entity_whole {
+    use kvs_core::entity::whole::{copied, removed};
+}
+
+mod env {
+    use std::future::Ready as Done;
+
+    use kvs_core::env::{
+        Background, Clock, Env, ManualClock, Pause, Place, Random, SeededRandom, SystemClock,
+        SystemRandom, WaitingRoom, after, blocking, boot_id, in_background, open_files_max, quick,
+        raise_open_files_max, spawn, uncancelled,
+    };
+
+    methods! { Background { is_over, run(Done<()>) } }
+    trait_items! { Clock { now_ms, monotonic, confirmed_ms, since_boot } }
+    fields! { Env { clock, random } }
+    methods! { Env { manual, system } }
+    methods! { ManualClock { advance, new } }
+    methods! { Pause { begin, end, over::<Done<()>> } }
+    trait_items! { Random { fill, next_u64 } }
+    methods! { SeededRandom { new } }
+    methods! { WaitingRoom { enter, new } }
+}
+
+mod env_net {
+    use kvs_core::env::net::{
+        BoxByteStream, ByteStream, Datagrams, Listener, Network, Sockets, bind,
+    };
+
+    trait_items! { Datagrams { send, receive, address } }
+    trait_items! { Listener { accept, address } }
+    trait_items! { Network { listen, connect, datagrams, resolve } }
+}
+
+mod file {
+    use kvs_core::file::{
+        CHUNK_BYTES_DEFAULT, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, Cleaned, Directories,
+        DirectoryAnswer, DirectoryCommand, Draft, FileError, FileId, FileInfo, FileStream, Files,
+        GRACE_DEFAULT, NAME_BYTES_MAX, OpenFile, Orphans, Result, chunk_keys,
+    };
+
+    fields! { Cleaned { runs, chunks, .. } }
+    trait_items! { Directories { run } }
+    methods! { DirectoryCommand { apply, is_query } }
+    methods! { Draft { create, keep } }
+    variants! { FileError {
+        NotFound, Exists, Name, Range, Changed, Damaged, Source, Expired, Replaced, Reserved,
+        Upload, Dba, ..
+    } }
+    methods! { FileError { is_conflict, is_retryable, outcome } }
+    methods! { FileId { random } }
+    fields! { FileInfo { name, id, size, created_ms, modified_ms, .. } }
+    methods! { Files {
+        TYPE, append, append_bytes, append_if_unchanged, chunk_bytes, cleanup, copy, create, delete,
+        delete_if_unchanged, grace, list, new(_, _, &str, _), open, over(_, _, &str, _), put,
+        put_bytes, put_if, put_if_unchanged, put_new, read, read_range(_, _, std::ops::RangeFull),
+        reserved_by, size, stat,
+    } }
+    methods! { OpenFile { info, read(_, std::ops::RangeFull) } }
+    methods! { Orphans { adopt, is_empty, lose, next_note } }
+}
+
+mod file_source {
+    use kvs_core::file::source::{Source, bytes, reader};
+}
+
+mod format {
+    use kvs_core::format;
+}
+
+mod format_ending {
+    use kvs_core::format::ending::ending;
+}
+
+mod format_envelope {
+    use kvs_core::format::envelope::{Envelope, OVERHEAD};
+
+    fields! { Envelope { expires_at_ms, payload } }
+    methods! { Envelope { decode, encode, encode_into, is_expired(_, fn() -> _), new, of_entity } }
+}
+
+mod format_stored_key {
+    use kvs_core::format::stored_key::{
+        RowKind, decode, encode, encode_into, partition_length, partition_prefix, partition_range,
+        prefix_range, prefix_range_after,
+    };
+
+    variants! { RowKind { Plain, Entity, Chunk, Meta, Log, Replica, Digest, Hint, .. } }
+    methods! { RowKind { ALL, name, of } }
+}
+
+mod limits {
+    use kvs_core::limits::{
+        BATCH_BYTES_MAX, BATCH_OPS_MAX, CLUSTERING_BYTES_MAX, LimitError, PAGE_BYTES_MAX,
+        PAGE_ROWS_MAX, PARTITION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, at_most,
+        check_clustering, check_partition, check_transaction, check_value,
+    };
+
+    fields! { LimitError { what, found, limit } }
+}
+
+mod scan {
+    use kvs_core::scan::{Order, Range, ResumeToken, Scan, half_open, is_empty, prefix_end};
+
+    variants! { Order { Ascending, Descending } }
+    methods! { ResumeToken { as_bytes, from_bytes(&str), last, new } }
+    methods! { Scan {
+        LIMIT_DEFAULT, all, descending, limit, longer, order, ordering, page_rows, prefix(&str),
+        range, remaining, resume, short,
+    } }
+}
+
+mod session {
+    use kvs_core::session::{POSITION_BYTES_MAX, Reached, SESSION_BUCKETS_MAX, Session};
+
+    variants! { Reached { Nothing, Position, Forgotten } }
+    methods! { Session { advance, from_bytes, join, new, reached, to_bytes } }
+}
+
+mod store {
+    use kvs_core::store::{
+        Copies, DiskRoom, Durability, EngineSnapshot, Folder, HEAD_BYTES, Heads, Raw, Rows, Store,
+        StoredRows, WritePause,
+    };
+
+    methods! { Copies { check_room, folder, in_memory, retain(_, fn(&str) -> _) } }
+    fields! { DiskRoom { total, free, reserve, .. } }
+    variants! { Durability { Always, Interval, Os } }
+    methods! { EngineSnapshot { get, scan } }
+    methods! { Folder {
+        accept_loss, breaks_off, check_free, check_synced, data, engine_in, forget_synced,
+        has_spare_room, is_new, knows_synced, open, path, problem(_, _, &str), ready, sync_files,
+        synced, write_buffer_bytes_max,
+    } }
+    fields! { Heads { rows, headless, next } }
+    methods! { Rows { put_all } }
+    methods! { Store {
+        copies, disk_room, engine_name, engine_snapshot, engine_stats, env, expiry_horizon,
+        forget_loss, has_gap, has_lost_writes, is_durable, mark_if_synced, memory,
+        new(kvs_core::engine::memory::Memory, _, _), pause_writes, raw, rows, synced, vital,
+        with_synced_mark,
+    } }
+    methods! { StoredRows {
+        bulk_load, can_bulk_load, delete_range, get, heads, holds, scan, scan_once, scan_partition,
+        synced, try_write, write, write_unsynced,
+    } }
+}
+
+mod stream {
+    use kvs_core::stream::{Fetch, Fetched, failed, filled, lazy_pages, next, pages, rows};
+}

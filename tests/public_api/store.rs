@@ -1,0 +1,124 @@
+//! The public API of `kvs-store`.
+
+mod root {
+    use std::future::Ready as Done;
+
+    use kvs::{
+        Backend, Batch, BoxStream, CallOptions, ClusterConfig, CommandId, Condition, Consistency,
+        Counter, Dba, DbaError, Durability, Eid, EntityName, Entry, Error, Expiry, ExpiryCondition,
+        Feed, FileError, FileInfo, Files, Hash, Indexes, Initial, Json, JsonRecord, Key, KeyOf,
+        Kvs, Leaderboard, LeaderboardError, Lifetime, Options, Order, OrderedBytes, Outcome, Raw,
+        Record, RecordPage, RecordPlace, RecordRow, Register, RegisterError, Registers, Result,
+        Scan, Schema, Session, SortedSet, Standing, Table, TableError, TableInfo, TableQuery,
+        TableRow, Transaction, Value, Versioned,
+    };
+
+    variants! { Backend { RocksDb, Fjall, LevelDb, Fs, .. } }
+    methods! { Backend { ALL, is_built_in, name } }
+    variants! { Error {
+        Dba, Leaderboard, Table, Register, File, Archive, Address, Search, Server, Node, NodeFolder,
+        NoBackend, ..
+    } }
+    methods! { Error { is_conflict, is_retryable, outcome } }
+    methods! { Kvs {
+        answer_search, backend_name, cluster, command_id, compact,
+        compare_and_set::<String>(_, &str, _, _), connect(Vec<&str>, _), delete(_, &str),
+        delete_prefix(_, &str), delete_with(_, &str, _), delete_with_token(_, &str, _), entities,
+        existing_index::<String>, feed::<String>(_, &str), files(_, &str), flush_buckets,
+        get::<String>(_, &str), get_siblings::<String>(_, &str), get_with::<String>(_, &str, _),
+        hash::<String>(_, &str), increment(_, &str, _), index::<String>, index_files,
+        index_of_hashes, index_of_table::<String>, indexes, keys(_, &str),
+        leaderboard::<String>(_, &str), load(_, &str, fn(_) -> _), memory, names(_, &str), node,
+        of_servers, on(kvs_core::engine::memory::Memory, _), open(&str), put::<String>(_, &str, _),
+        put_all::<String, String>(_, Vec<_>), put_for::<String>(_, &str, _, _),
+        put_with::<String>(_, &str, _, _), put_with_token::<String>(_, &str, _, _), ready,
+        record_page, record_versions(_, &str), records, register::<String>(_, &str), remove_index,
+        save(_, &str, fn(_) -> _), save_online(_, &str, fn(_) -> _),
+        save_until(_, &str, fn(_) -> _, Done<()>), sharding, shutdown, sorted::<String>(_, &str),
+        table::<String, String>(_, &str, _),
+        transact::<(), kvs::Error, Done<_>>(_, Vec<&str>, fn(_) -> _), transaction(_, Vec<&str>),
+        type_of(_, &str),
+    } }
+    methods! { Options {
+        backend, cache_bytes, counts, durability, exists(&str), new, open(_, &str),
+        write_buffer_bytes,
+    } }
+}
+
+mod archive {
+    use kvs::archive::{ArchiveError, Progress, check};
+
+    variants! { ArchiveError { Io, Refused, Stopped, .. } }
+    methods! { ArchiveError { outcome } }
+    fields! { Progress { rows, total } }
+}
+
+mod client {
+    use kvs::client::{
+        Address, AddressError, Authority, CONNECTIONS_MAX, ClientError, Connection, Link,
+        RemoteEntities, RemoteRecords, Servers,
+    };
+}
+
+mod cluster {
+    use kvs::cluster::{
+        CLUSTER_NAME_MAX, CausalToken, CertificateError, Certificates, Change, ClusterConfig,
+        ClusterId, Condition, DiskRoom, EngineStats, Exposed, Forecast, GossipKey, Hashing,
+        HashingError, KeyError, LastWriteWins, Layout, Level, Logs, Member, MemberStatus, Merge,
+        Node, NodeConfig, NodeError, NodeId, PeerCounters, ProposeError, Prospect, Quorum,
+        READ_LEASE, Release, Resolved, Resolver, Ring, RingState, Security, Sibling, Siblings,
+        State, Status, StopBlocker, StoppedNode, Unready, sharding, stopped_node,
+    };
+
+    fields! { ClusterConfig { dir, storage, node } }
+    methods! { ClusterConfig { new(&str, _) } }
+    fields! { Siblings<String> { values, token } }
+}
+
+mod entities {
+    use kvs::entities::{
+        Answer, Bytes, Command, Entities, Executor, Failure, Names, PAGE_ITEMS_MAX, Place,
+        Unchanged, Watched,
+    };
+}
+
+mod env {
+    use kvs::env::{
+        Background, Clock, Env, ManualClock, Pause, Place, Random, SeededRandom, SystemClock,
+        SystemRandom, WaitingRoom, after, blocking, boot_id, in_background, open_files_max, quick,
+        raise_open_files_max, spawn, uncancelled,
+    };
+}
+
+mod env_net {
+    use kvs::env::net::{BoxByteStream, ByteStream, Datagrams, Listener, Network, Sockets, bind};
+}
+
+mod file {
+    use kvs::file::{
+        CHUNK_BYTES_DEFAULT, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, Cleaned, Directories,
+        DirectoryAnswer, DirectoryCommand, Draft, FileError, FileId, FileInfo, FileStream, Files,
+        GRACE_DEFAULT, NAME_BYTES_MAX, OpenFile, Orphans, Result, chunk_keys,
+    };
+}
+
+mod file_source {
+    use kvs::file::source::{Source, bytes, reader};
+}
+
+mod limits {
+    use kvs::limits::{
+        BATCH_BYTES_MAX, BATCH_OPS_MAX, CLUSTERING_BYTES_MAX, LimitError, PAGE_BYTES_MAX,
+        PAGE_ROWS_MAX, PARTITION_BYTES_MAX, TRANSACTION_OPS_MAX, VALUE_BYTES_MAX, at_most,
+        check_clustering, check_partition, check_transaction, check_value,
+    };
+}
+
+mod search {
+    use kvs::search::{
+        ANSWER_BYTES_MAX, Answer, Attribute, COUNTS_MAX, DOCUMENT_BYTES_MAX, FIELDS_MAX, Fields,
+        Found, HASH_QUERY_BYTES_MAX, HITS_MAX, HashQuery, HashSchema, Highlight, Hit, Index,
+        KEY_BYTES_MAX, KEYWORD_BYTES_MAX, LANGUAGES, Language, QUERY_BYTES_MAX, QUERY_DEPTH_MAX,
+        Replacement, Request, Search, SearchError, Verified, index_in,
+    };
+}
