@@ -17,42 +17,42 @@ pub(crate) struct Client {
     /// The server it talks to.
     pub(crate) server: Arc<Server>,
     /// What others may see of it.
-    pub(crate) seen: Arc<Seen>,
+    pub(crate) info: Arc<ClientInfo>,
     /// The reply to the command that is being executed, if that doesn't wait for the store.
     pub(crate) reply: Reply,
     /// Whether it may use the store.
     pub(crate) authenticated: bool,
     /// Whether its password only allows to read.
-    pub(crate) may_only_read: bool,
+    pub(crate) is_read_only: bool,
     /// Whether it has just given a wrong password.
-    pub(crate) was_wrong: bool,
+    pub(crate) auth_failed: bool,
     /// Whether the connection ends once the replies are sent.
-    pub(crate) leaving: bool,
+    pub(crate) closing: bool,
     /// What it has queued since `MULTI`.
     pub(crate) transaction: Option<Queue>,
     /// What has to be unchanged at the next `EXEC`.
     pub(crate) watching: Watching,
     /// Whether it selected a database that there isn't. Some clients ignore the refusal; what they mean for
     /// one database must not get into the other.
-    pub(crate) selected_another: bool,
+    pub(crate) selected_invalid_db: bool,
     /// What it has seen of entities, if that is all that its reads have to see.
     pub(crate) session: Option<Session>,
 }
 
 impl Client {
-    pub(crate) fn new(server: Arc<Server>, seen: Arc<Seen>) -> Self {
+    pub(crate) fn new(server: Arc<Server>, info: Arc<ClientInfo>) -> Self {
         let authenticated = !server.passwords.are_needed();
         Self {
             server,
-            seen,
+            info,
             reply: Reply::default(),
             authenticated,
-            may_only_read: false,
-            was_wrong: false,
-            leaving: false,
+            is_read_only: false,
+            auth_failed: false,
+            closing: false,
             transaction: None,
             watching: Watching::default(),
-            selected_another: false,
+            selected_invalid_db: false,
             session: None,
         }
     }
@@ -66,11 +66,11 @@ impl Client {
     pub(crate) fn reset(&mut self) {
         self.set_protocol(Protocol::Resp2);
         self.authenticated = !self.server.passwords.are_needed();
-        self.may_only_read = false;
-        self.seen.about().name.clear();
+        self.is_read_only = false;
+        self.info.activity().name.clear();
         self.transaction = None;
         self.watching = Watching::default();
-        self.selected_another = false;
+        self.selected_invalid_db = false;
         self.session = None;
     }
 
@@ -88,7 +88,7 @@ impl Client {
     /// Has replies written in this version from now on.
     pub(crate) fn set_protocol(&mut self, protocol: Protocol) {
         self.reply.protocol = protocol;
-        self.seen.about().protocol = protocol;
+        self.info.activity().protocol = protocol;
     }
 }
 
@@ -135,19 +135,19 @@ impl Call {
 
 /// What `CLIENT LIST` shows of a client.
 #[derive(Debug)]
-pub(crate) struct Seen {
+pub(crate) struct ClientInfo {
     /// Its number, never used twice.
     pub(crate) id: u64,
     /// Where it is.
     pub(crate) from: SocketAddr,
     at: SocketAddr,
     since: Duration,
-    about: Mutex<About>,
+    activity: Mutex<Activity>,
 }
 
 /// The part of it that changes.
 #[derive(Debug, Default)]
-pub(crate) struct About {
+pub(crate) struct Activity {
     /// What it calls itself.
     pub(crate) name: String,
     /// The name of its library.
@@ -162,25 +162,25 @@ pub(crate) struct About {
     pub(crate) active: Duration,
 }
 
-impl Seen {
+impl ClientInfo {
     pub(crate) fn new(id: u64, from: SocketAddr, at: SocketAddr, now: Duration) -> Self {
-        let about = About { active: now, command: "NULL", ..About::default() };
-        Self { id, from, at, since: now, about: Mutex::new(about) }
+        let activity = Activity { active: now, command: "NULL", ..Activity::default() };
+        Self { id, from, at, since: now, activity: Mutex::new(activity) }
     }
 
-    pub(crate) fn about(&self) -> MutexGuard<'_, About> {
-        self.about.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn activity(&self) -> MutexGuard<'_, Activity> {
+        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// One line about it, as `CLIENT LIST` has it. `now` is the server's monotonic clock.
     pub(crate) fn line(&self, now: Duration) -> String {
-        let about = self.about();
+        let activity = self.activity();
         let (id, from, at) = (self.id, self.from, self.at);
         let age = now.saturating_sub(self.since).as_secs();
-        let idle = now.saturating_sub(about.active).as_secs();
-        let (name, command) = (&about.name, about.command.to_ascii_lowercase());
-        let (library, version) = (&about.library, &about.library_version);
-        let protocol = about.protocol.number();
+        let idle = now.saturating_sub(activity.active).as_secs();
+        let (name, command) = (&activity.name, activity.command.to_ascii_lowercase());
+        let (library, version) = (&activity.library, &activity.library_version);
+        let protocol = activity.protocol.number();
         format!(
             "id={id} addr={from} laddr={at} name={name} age={age} idle={idle} flags=N db=0 \
              cmd={command} user=default lib-name={library} lib-ver={version} resp={protocol}\n"

@@ -21,7 +21,7 @@ use super::admission::Admission;
 use super::client::Client;
 use super::commands::{self, Timer};
 use super::inbox::Inbox;
-use super::memory::fitting;
+use super::memory::reply_or_oom;
 use super::pipeline::{Keys, Pipeline};
 use super::request::{Limits, Request};
 use crate::serve::stopped;
@@ -69,7 +69,7 @@ where
         request_by: None,
     };
     let mut stopped = pin!(stopped(&mut stop));
-    while !connection.client.leaving {
+    while !connection.client.closing {
         let length = tokio::select! {
             biased;
             length = connection.read() => length?,
@@ -118,7 +118,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Executes the requests that have arrived, and sends their replies.
     async fn answer(&mut self) -> io::Result<()> {
-        while !self.client.leaving {
+        while !self.client.closing {
             match self.inbox.next(self.client.limits()) {
                 Ok(Some((request, bytes))) => self.begin(request, bytes).await?,
                 // Others may arrive while replies are sent.
@@ -143,17 +143,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             // Each command has to see what those before it have seen.
             Some(_) => Keys::All,
         };
-        while !self.pipeline.takes(&keys, bytes) {
+        while !self.pipeline.accepts(&keys, bytes) {
             self.advance().await?;
         }
         let timer = Timer::start(command);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
-        let answering = commands::begin(&mut self.client, command, request);
-        let answering = cost.admit(&self.client.server, answering);
-        if mem::take(&mut self.client.was_wrong) {
+        let future = commands::begin(&mut self.client, command, request);
+        let future = cost.admit(&self.client.server, future);
+        if mem::take(&mut self.client.auth_failed) {
             sleep(WRONG_PAUSE).await;
         }
-        self.pipeline.add(keys, bytes, timer, answering);
+        self.pipeline.add(keys, bytes, timer, future);
         self.request_by = None;
         Ok(())
     }
@@ -173,7 +173,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         while let Some((bytes, reply)) = self.pipeline.next_reply() {
             self.admission.finish(&reply);
             let has_room = self.inbox.settle(bytes, self.replies.len() + reply.len());
-            let mut reply = fitting(reply, has_room);
+            let mut reply = reply_or_oom(reply, has_room);
             if self.replies.is_empty() && reply.len() > self.replies.capacity() {
                 self.replies = reply;
             } else {
@@ -198,7 +198,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn end(&mut self, error: &str) {
         self.client.reply.error(error);
         self.replies.append(&mut self.client.reply.take());
-        self.client.leaving = true;
+        self.client.closing = true;
     }
 
     /// Waits until there is memory for as much of the request that is being read as was announced. Nothing

@@ -39,7 +39,7 @@ pub(crate) struct Listening {
 pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Result<Listening> {
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
-    server.share_scripts();
+    server.start_exec_router();
     let task = env::spawn(accept(listener, address, server.clone()));
     Ok(Listening { address, server, task })
 }
@@ -68,7 +68,7 @@ impl Drop for Listening {
 async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>) {
     let mut stop = server.stop.subscribe();
     let mut clients = JoinSet::new();
-    let mut strangers = WaitingRoom::new(server.strangers_max);
+    let mut strangers = WaitingRoom::new(server.unauthenticated_max);
     let connections_stop = stop.clone();
     loop {
         tokio::select! {

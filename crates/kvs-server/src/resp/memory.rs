@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// What a connection may always hold, in bytes.
-pub(crate) const OWN_BYTES: usize = 64 << 10;
+pub(crate) const RESERVED_BYTES: usize = 64 << 10;
 /// What all connections together may hold beyond that, in bytes.
 const COMMON_BYTES: usize = 512 << 20;
 /// The same for requests that are read ahead.
@@ -22,7 +22,7 @@ const NO_MEMORY: &[u8] =
     taken hold it\r\n";
 
 /// A reply, or if it has no room the error for that. One that is no longer than the error is kept.
-pub(crate) fn fitting(reply: Vec<u8>, has_room: bool) -> Vec<u8> {
+pub(crate) fn reply_or_oom(reply: Vec<u8>, has_room: bool) -> Vec<u8> {
     if has_room || reply.len() <= NO_MEMORY.len() { reply } else { NO_MEMORY.to_vec() }
 }
 
@@ -85,7 +85,7 @@ impl Share {
     /// Gives back what is held beyond so many bytes.
     pub(crate) fn shrink(&mut self, bytes: usize) {
         if let Some(held) = &mut self.held {
-            let needed = bytes.saturating_sub(OWN_BYTES);
+            let needed = bytes.saturating_sub(RESERVED_BYTES);
             drop(held.split(held.num_permits().saturating_sub(needed)));
         }
     }
@@ -93,7 +93,7 @@ impl Share {
     fn missing(&self, bytes: usize) -> u32 {
         let held = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         // Neither a request nor replies have as many bytes as this can't count.
-        u32::try_from(bytes.saturating_sub(OWN_BYTES).saturating_sub(held)).unwrap_or(u32::MAX)
+        u32::try_from(bytes.saturating_sub(RESERVED_BYTES).saturating_sub(held)).unwrap_or(u32::MAX)
     }
 
     fn add(&mut self, permit: Option<OwnedSemaphorePermit>) {

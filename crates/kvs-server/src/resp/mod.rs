@@ -5,10 +5,10 @@
 //! - [`store`]: what they need of a store.
 //! - [`connection`]: one client, from the first byte to the last. [`inbox`]: what it has sent.
 //!   [`pipeline`]: its commands that are under way. [`client`]: who it is.
-//!   [`server`]: what clients share; [`memory`]: and how much of that; [`keys`]: how many keys it has.
+//!   [`server`]: what clients share; [`memory`]: and how much of that; [`key_count`]: how many keys it has.
 //!   [`listener`]: taking them in and letting them go.
 //! - [`admission`]: limits on the commands that run at once.
-//! - [`script`]: the commands of a transaction, at the owner of their keys.
+//! - [`exec`]: the commands of a transaction, at the owner of their keys.
 //!
 //! # Errors
 //! The first word of an error reply tells what a client may do about it:
@@ -36,14 +36,14 @@ mod admission;
 mod client;
 mod commands;
 mod connection;
+mod exec;
 mod inbox;
-mod keys;
+mod key_count;
 mod listener;
 mod memory;
 mod pipeline;
 mod reply;
 mod request;
-mod script;
 mod server;
 mod store;
 #[cfg(test)]

@@ -12,15 +12,15 @@ use std::task::{Context, Poll};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::commands::{Answering, Command, Timer};
-use super::memory::{Memory, OWN_BYTES, Share, fitting};
+use super::commands::{Command, ReplyFuture, Timer};
+use super::memory::{Memory, RESERVED_BYTES, Share, reply_or_oom};
 use super::request::Request;
 
 /// Most commands of one client that are under way.
 pub(crate) const COMMANDS_MAX: usize = 32;
 /// What all of them may count for together, by their requests, and by their replies if these are as long as
 /// those before. A single one may be larger.
-const BYTES_MAX: usize = OWN_BYTES;
+const BYTES_MAX: usize = RESERVED_BYTES;
 
 /// What a command is about, and so which others it can't go on beside.
 #[derive(Debug)]
@@ -67,7 +67,7 @@ impl Keys {
 /// The commands of a client that are under way, and the replies that wait for those before.
 pub(super) struct Pipeline {
     /// In the order in which they were sent.
-    commands: VecDeque<UnderWay>,
+    commands: VecDeque<InFlight>,
     /// What their requests count for.
     request_bytes: usize,
     /// How long replies have been lately.
@@ -78,14 +78,14 @@ pub(super) struct Pipeline {
     share: Share,
 }
 
-struct UnderWay {
+struct InFlight {
     keys: Keys,
     request_bytes: usize,
     /// How many of those before it have to be done first.
     waits_for: usize,
     timer: Timer,
     /// `None` once the reply is there.
-    answering: Option<Answering>,
+    future: Option<ReplyFuture>,
     reply: Option<Vec<u8>>,
 }
 
@@ -106,7 +106,7 @@ impl Pipeline {
     }
 
     /// Whether a command may be added now; if not, once others are done.
-    pub(super) fn takes(&self, keys: &Keys, request_bytes: usize) -> bool {
+    pub(super) fn accepts(&self, keys: &Keys, request_bytes: usize) -> bool {
         let count = self.commands.len() + 1;
         let has_room = count <= COMMANDS_MAX
             && self.request_bytes + request_bytes <= BYTES_MAX
@@ -121,18 +121,18 @@ impl Pipeline {
         keys: Keys,
         request_bytes: usize,
         timer: Timer,
-        answering: Answering,
+        future: ReplyFuture,
     ) {
         let before = self.commands.iter().filter(|it| it.reply.is_none() && it.keys.meet(&keys));
         let waits_for = before.count();
-        let answering = Some(answering);
+        let future = Some(future);
         self.request_bytes += request_bytes;
-        self.commands.push_back(UnderWay {
+        self.commands.push_back(InFlight {
             keys,
             request_bytes,
             waits_for,
             timer,
-            answering,
+            future,
             reply: None,
         });
     }
@@ -151,7 +151,7 @@ impl Pipeline {
             has_advanced = true;
             self.reply_bytes = reply.len().max(self.reply_bytes / 2);
             let has_room = self.share.try_grow(self.waiting_bytes + reply.len());
-            self.waiting_bytes += command.reply.insert(fitting(reply, has_room)).len();
+            self.waiting_bytes += command.reply.insert(reply_or_oom(reply, has_room)).len();
             for later in
                 rest.iter_mut().filter(|it| it.waits_for > 0 && it.keys.meet(&command.keys))
             {
@@ -166,7 +166,7 @@ impl Pipeline {
     }
 
     fn is_running(&self) -> bool {
-        self.commands.iter().any(|command| command.answering.is_some())
+        self.commands.iter().any(|command| command.future.is_some())
     }
 
     /// Waits for something else while the commands go on.
@@ -183,7 +183,7 @@ impl Pipeline {
 
     /// The next reply, with what its request has counted for; `None` if its command isn't done.
     pub(super) fn next_reply(&mut self) -> Option<(usize, Vec<u8>)> {
-        let UnderWay { request_bytes, reply, .. } =
+        let InFlight { request_bytes, reply, .. } =
             self.commands.pop_front_if(|first| first.reply.is_some())?;
         let reply = reply?;
         self.request_bytes -= request_bytes;
@@ -193,12 +193,12 @@ impl Pipeline {
     }
 }
 
-impl UnderWay {
+impl InFlight {
     /// Lets the command go on, if it may; gives its reply if it is done by that.
     fn poll(&mut self, context: &mut Context<'_>) -> Option<Vec<u8>> {
-        let answering = self.answering.as_mut().filter(|_| self.waits_for == 0)?;
-        let Poll::Ready(reply) = answering.as_mut().poll(context) else { return None };
-        self.answering = None;
+        let future = self.future.as_mut().filter(|_| self.waits_for == 0)?;
+        let Poll::Ready(reply) = future.as_mut().poll(context) else { return None };
+        self.future = None;
         self.timer.stop();
         Some(reply)
     }
@@ -215,7 +215,7 @@ mod tests {
         let mut pipeline = Pipeline::new(&Memory::default());
         let mut add = |key, length: usize| {
             let keys = Keys::One(key);
-            let takes = pipeline.takes(&keys, 100);
+            let takes = pipeline.accepts(&keys, 100);
             if takes {
                 pipeline.add(keys, 100, Timer::start(None), Box::pin(ready(vec![0; length])));
             }
@@ -224,9 +224,9 @@ mod tests {
         assert!(add(1, BYTES_MAX) && add(2, 10));
         pipeline.advance().await;
         pipeline.advance().await;
-        assert!(!pipeline.takes(&Keys::One(3), 100));
+        assert!(!pipeline.accepts(&Keys::One(3), 100));
         assert_eq!(pipeline.next_reply().unwrap().1.len(), BYTES_MAX);
         assert_eq!(pipeline.next_reply().unwrap(), (100, vec![0; 10]));
-        assert!(pipeline.takes(&Keys::One(3), 100) && pipeline.next_reply().is_none());
+        assert!(pipeline.accepts(&Keys::One(3), 100) && pipeline.next_reply().is_none());
     }
 }

@@ -11,10 +11,10 @@ use kvs::env::{Env, open_files_max};
 use tokio::sync::watch;
 
 use super::admission::Budgets;
-use super::client::{Client, Seen};
-use super::keys::Keys;
+use super::client::{Client, ClientInfo};
+use super::exec::ExecRouter;
+use super::key_count::KeyCounter;
 use super::memory::Memory;
-use super::script::Scripts;
 use super::store::Records;
 use crate::access::Passwords;
 use crate::http::Node;
@@ -46,7 +46,7 @@ pub(crate) struct Server {
     /// What has happened so far.
     pub(crate) counters: Counters,
     /// How many keys there are.
-    pub(crate) keys: Keys,
+    pub(crate) keys: KeyCounter,
     /// Behind which name `RANDOMKEY` looks next.
     pub(crate) random_after: Mutex<Vec<u8>>,
     /// What clients may hold together.
@@ -54,15 +54,15 @@ pub(crate) struct Server {
     /// Limits the commands that run at once.
     pub(crate) budgets: Budgets,
     /// Most clients at a time that have not given the password. For one more the oldest is disconnected.
-    pub(crate) strangers_max: usize,
+    pub(crate) unauthenticated_max: usize,
     /// Most clients at a time.
     pub(crate) clients_max: usize,
     /// Where transactions go whose keys another node owns.
-    pub(crate) scripts: OnceLock<Scripts>,
+    pub(crate) exec_router: OnceLock<ExecRouter>,
     /// Whether it stops, for what would go on for long.
     pub(crate) stop: watch::Sender<bool>,
     started: Duration,
-    clients: Mutex<BTreeMap<u64, Arc<Seen>>>,
+    clients: Mutex<BTreeMap<u64, Arc<ClientInfo>>>,
 }
 
 /// What has happened since the start.
@@ -101,13 +101,13 @@ impl Server {
             tls: Tls::default(),
             run_id,
             counters: Counters::default(),
-            keys: Keys::default(),
+            keys: KeyCounter::default(),
             random_after: Mutex::default(),
             memory: Memory::default(),
             budgets: Budgets::default(),
-            strangers_max: clients_max / 2,
+            unauthenticated_max: clients_max / 2,
             clients_max,
-            scripts: OnceLock::new(),
+            exec_router: OnceLock::new(),
             stop: watch::Sender::new(false),
             started: env.clock.monotonic(),
             clients: Mutex::default(),
@@ -134,8 +134,8 @@ impl Server {
 
     /// The same for fewer clients without a password.
     #[cfg(test)]
-    pub(crate) fn strangers_max(self, strangers_max: usize) -> Self {
-        Self { strangers_max, ..self }
+    pub(crate) fn unauthenticated_max(self, unauthenticated_max: usize) -> Self {
+        Self { unauthenticated_max, ..self }
     }
 
     /// How long it has been up.
@@ -150,7 +150,7 @@ impl Server {
         at: SocketAddr,
     ) -> Option<(Client, Registration)> {
         let id = self.counters.connections.fetch_add(1, Ordering::Relaxed) + 1;
-        let seen = Arc::new(Seen::new(id, from, at, self.env.clock.monotonic()));
+        let info = Arc::new(ClientInfo::new(id, from, at, self.env.clock.monotonic()));
         let mut clients = self.clients();
         let is_refused = clients.len() >= self.clients_max;
         let outcome = if is_refused { "refused" } else { "accepted" };
@@ -159,13 +159,13 @@ impl Server {
             self.counters.refused.fetch_add(1, Ordering::Relaxed);
             return None;
         }
-        clients.insert(id, seen.clone());
+        clients.insert(id, info.clone());
         let registration = Registration { server: self.clone(), id };
-        Some((Client::new(self.clone(), seen), registration))
+        Some((Client::new(self.clone(), info), registration))
     }
 
     /// The clients, by id.
-    pub(crate) fn clients(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Seen>>> {
+    pub(crate) fn clients(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<ClientInfo>>> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -55,11 +55,11 @@ pub(crate) fn error_reply(error: &DbaError) -> String {
     if let DbaError::Apart { .. } = error {
         return format!("CROSSSLOT Keys in request don't hash to the same slot: {error}");
     }
-    told(error, error.outcome(), error.is_retryable())
+    error_text(error, error.outcome(), error.is_retryable())
 }
 
 /// An error as an error reply, by what it left behind.
-pub(crate) fn told(error: &dyn Display, outcome: Outcome, is_retryable: bool) -> String {
+pub(crate) fn error_text(error: &dyn Display, outcome: Outcome, is_retryable: bool) -> String {
     match (outcome, is_retryable) {
         (Outcome::NotApplied, false) => format!("ERR {error}"),
         (Outcome::NotApplied, true) => format!("UNAVAILABLE not applied: {error}"),

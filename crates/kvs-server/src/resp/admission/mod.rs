@@ -21,8 +21,8 @@ use kvs::limits::VALUE_BYTES_MAX;
 use tokio::time::timeout;
 
 use super::client::Client;
-use super::commands::{Answering, Command};
-use super::memory::OWN_BYTES;
+use super::commands::{Command, ReplyFuture};
+use super::memory::RESERVED_BYTES;
 use super::request::Request;
 use super::server::Server;
 use budget::Budget;
@@ -73,7 +73,7 @@ pub(super) enum Cost {
 
 impl Cost {
     /// Runs `command` once its reservation is granted, or replies that the node is overloaded.
-    pub(super) fn admit(self, server: &Arc<Server>, mut command: Answering) -> Answering {
+    pub(super) fn admit(self, server: &Arc<Server>, mut command: ReplyFuture) -> ReplyFuture {
         let (bytes, is_write) = match self {
             Self::Free => return command,
             Self::Write(bytes) => (bytes, true),
@@ -146,7 +146,7 @@ impl Admission {
         match self.per_key.iter().find(|(name, _)| *name == command.name) {
             None if keys == 1 => Cost::Guess,
             None => Cost::Read(REPLY_BYTES_MAX),
-            Some((_, bytes)) if bytes.saturating_mul(keys) <= OWN_BYTES => Cost::Free,
+            Some((_, bytes)) if bytes.saturating_mul(keys) <= RESERVED_BYTES => Cost::Free,
             Some((_, bytes)) => Cost::Read(bytes.saturating_mul(keys).min(REPLY_BYTES_MAX)),
         }
     }

@@ -8,13 +8,13 @@
 use kvs::CommandId;
 use kvs::entities::Entities;
 
-use super::words::words_and_options;
-use super::{Answer, Refused, Request};
+use super::util::args::args_and_options;
+use super::{CommandResult, ErrorReply, Request};
 use crate::resp::client::Call;
 
 /// `ENTITY.EXEC name command [ID id]`
-pub(super) async fn exec(call: &mut Call, request: Request) -> Answer {
-    let ([_, name, command], mut words) = words_and_options(request, "entity.exec")?;
+pub(super) async fn exec(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name, command], mut words) = args_and_options(request, "entity.exec")?;
     let mut options = call.options();
     if words.next_is("ID") {
         options = options.command(id(&words.value()?)?);
@@ -26,7 +26,7 @@ pub(super) async fn exec(call: &mut Call, request: Request) -> Answer {
     Ok(())
 }
 
-fn id(word: &[u8]) -> Result<CommandId, Refused> {
+fn id(word: &[u8]) -> Result<CommandId, ErrorReply> {
     let id = std::str::from_utf8(word).ok().and_then(|text| text.parse().ok());
-    id.ok_or_else(|| Refused::new("ERR the id of a command has to be a UUID. Nothing was done"))
+    id.ok_or_else(|| ErrorReply::new("ERR the id of a command has to be a UUID. Nothing was done"))
 }

@@ -11,8 +11,9 @@ use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{Eid, Entry, Feed, Raw, Value as _};
 use tokio::time::sleep;
 
-use super::words::{LIMIT_MAX, number, text, words, words_and_options};
-use super::{Answer, Refused, Request, whole};
+use super::util::args::{LIMIT_MAX, args, args_and_options, number, text};
+use super::util::collect;
+use super::{CommandResult, ErrorReply, Request};
 use crate::limits;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
@@ -27,8 +28,8 @@ fn feed(call: &Call, id: Vec<u8>) -> Feed<Raw> {
 }
 
 /// `FEED.ADD fid value [RAW]`
-pub(super) async fn add(call: &mut Call, request: Request) -> Answer {
-    let ([_, id, value], mut options) = words_and_options(request, "feed.add")?;
+pub(super) async fn add(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id, value], mut options) = args_and_options(request, "feed.add")?;
     let raw = options.next_is("RAW");
     options.end()?;
     let of_text = limits::of_text(value.len());
@@ -39,8 +40,8 @@ pub(super) async fn add(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `FEED.ALL fid [FROM eid] [LIMIT n] [RAW]`
-pub(super) async fn all(call: &mut Call, request: Request) -> Answer {
-    let ([_, id], mut options) = words_and_options(request, "feed.all")?;
+pub(super) async fn all(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id], mut options) = args_and_options(request, "feed.all")?;
     let (mut from, mut limit, mut raw) = (None, None, false);
     while !options.is_empty() {
         if from.is_none() && options.next_is("FROM") {
@@ -50,22 +51,22 @@ pub(super) async fn all(call: &mut Call, request: Request) -> Answer {
         } else if !raw && options.next_is("RAW") {
             raw = true;
         } else {
-            return Err(Refused::syntax());
+            return Err(ErrorReply::syntax());
         }
     }
     let feed = feed(call, id);
     let page = feed.page(from, limit.unwrap_or(LIMIT_MAX)).await;
     let entries = match limit {
         Some(_) => page?,
-        None => whole::all(page, || feed.all(from), |entry| entry.value.0.len()).await?,
+        None => collect::all(page, || feed.all(from), |entry| entry.value.0.len()).await?,
     };
     call.reply.array(entries.len());
     entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, raw))
 }
 
 /// `FEED.WATCH fid eid [TIMEOUT milliseconds] [LIMIT n] [RAW]`
-pub(super) async fn watch(call: &mut Call, request: Request) -> Answer {
-    let ([_, id, eid], mut options) = words_and_options(request, "feed.watch")?;
+pub(super) async fn watch(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id, eid], mut options) = args_and_options(request, "feed.watch")?;
     let (mut wait, mut limit, mut raw) = (None, None, false);
     while !options.is_empty() {
         if wait.is_none() && options.next_is("TIMEOUT") {
@@ -75,7 +76,7 @@ pub(super) async fn watch(call: &mut Call, request: Request) -> Answer {
         } else if !raw && options.next_is("RAW") {
             raw = true;
         } else {
-            return Err(Refused::syntax());
+            return Err(ErrorReply::syntax());
         }
     }
     let (feed, eid, limit) = (feed(call, id), Eid(number(&eid)?), limit.unwrap_or(LIMIT_MAX));
@@ -107,8 +108,8 @@ pub(super) async fn watch(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `FEED.GET fid eid [RAW]`
-pub(super) async fn get(call: &mut Call, request: Request) -> Answer {
-    let ([_, id, eid], mut options) = words_and_options(request, "feed.get")?;
+pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id, eid], mut options) = args_and_options(request, "feed.get")?;
     let raw = options.next_is("RAW");
     options.end()?;
     let entry = feed(call, id).get(Eid(number(&eid)?)).await?;
@@ -118,8 +119,8 @@ pub(super) async fn get(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `FEED.HEAD fid [RAW]`
-pub(super) async fn head(call: &mut Call, request: Request) -> Answer {
-    let ([_, id], mut options) = words_and_options(request, "feed.head")?;
+pub(super) async fn head(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id], mut options) = args_and_options(request, "feed.head")?;
     let raw = options.next_is("RAW");
     options.end()?;
     let entry = feed(call, id).head().await?;
@@ -127,8 +128,8 @@ pub(super) async fn head(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `FEED.NEXT fid eid [RAW]`
-pub(super) async fn next(call: &mut Call, request: Request) -> Answer {
-    let ([_, id, eid], mut options) = words_and_options(request, "feed.next")?;
+pub(super) async fn next(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id, eid], mut options) = args_and_options(request, "feed.next")?;
     let raw = options.next_is("RAW");
     options.end()?;
     let entry = feed(call, id).next(Eid(number(&eid)?)).await?;
@@ -136,8 +137,8 @@ pub(super) async fn next(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `FEED.PREV fid eid [RAW]`
-pub(super) async fn prev(call: &mut Call, request: Request) -> Answer {
-    let ([_, id, eid], mut options) = words_and_options(request, "feed.prev")?;
+pub(super) async fn prev(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id, eid], mut options) = args_and_options(request, "feed.prev")?;
     let raw = options.next_is("RAW");
     options.end()?;
     let entry = feed(call, id).prev(Eid(number(&eid)?)).await?;
@@ -145,51 +146,51 @@ pub(super) async fn prev(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `FEED.LEN fid`
-pub(super) async fn len(call: &mut Call, request: Request) -> Answer {
-    let [_, id] = words(request, "feed.len")?;
+pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id] = args(request, "feed.len")?;
     let len = feed(call, id).len().await?;
     call.reply.count(len);
     Ok(())
 }
 
 /// `FEED.REMOVE fid eid`
-pub(super) async fn remove(call: &mut Call, request: Request) -> Answer {
-    let [_, id, eid] = words(request, "feed.remove")?;
+pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, eid] = args(request, "feed.remove")?;
     let removed = feed(call, id).remove(Eid(number(&eid)?)).await?;
     call.reply.integer(removed.into());
     Ok(())
 }
 
 /// `FEED.REMOVEAFTER fid eid`
-pub(super) async fn remove_after(call: &mut Call, request: Request) -> Answer {
-    let [_, id, eid] = words(request, "feed.removeafter")?;
+pub(super) async fn remove_after(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, eid] = args(request, "feed.removeafter")?;
     let removed = feed(call, id).remove_after(Eid(number(&eid)?)).await?;
     call.reply.count(removed);
     Ok(())
 }
 
 /// `FEED.CLEAR fid`
-pub(super) async fn clear(call: &mut Call, request: Request) -> Answer {
-    let [_, id] = words(request, "feed.clear")?;
+pub(super) async fn clear(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id] = args(request, "feed.clear")?;
     let removed = feed(call, id).clear().await?;
     call.reply.count(removed);
     Ok(())
 }
 
 /// `FEED.CLEANUP fid`
-pub(super) async fn cleanup(call: &mut Call, request: Request) -> Answer {
-    let [_, id] = words(request, "feed.cleanup")?;
+pub(super) async fn cleanup(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id] = args(request, "feed.cleanup")?;
     let entries = feed(call, id).cleanup().await?;
     call.reply.count(entries);
     Ok(())
 }
 
-fn value(Entry { value: Raw(bytes), eid }: Entry<Raw>, raw: bool) -> Result<Vec<u8>, Refused> {
+fn value(Entry { value: Raw(bytes), eid }: Entry<Raw>, raw: bool) -> Result<Vec<u8>, ErrorReply> {
     if raw {
         return Ok(bytes);
     }
     let text = String::from_bytes(&bytes).map_err(|_other| {
-        Refused::new(format!("ERR entry {eid} is no text; RAW gives it as it is stored"))
+        ErrorReply::new(format!("ERR entry {eid} is no text; RAW gives it as it is stored"))
     })?;
     Ok(text.into_bytes())
 }
@@ -198,14 +199,14 @@ fn reply_eid(reply: &mut Reply, Eid(eid): Eid) {
     reply.count(eid);
 }
 
-fn reply_entry(reply: &mut Reply, entry: Entry<Raw>, raw: bool) -> Answer {
+fn reply_entry(reply: &mut Reply, entry: Entry<Raw>, raw: bool) -> CommandResult {
     reply.array(2);
     reply_eid(reply, entry.eid);
     reply.bulk(value(entry, raw)?);
     Ok(())
 }
 
-fn reply_optional(reply: &mut Reply, entry: Option<Entry<Raw>>, raw: bool) -> Answer {
+fn reply_optional(reply: &mut Reply, entry: Option<Entry<Raw>>, raw: bool) -> CommandResult {
     match entry {
         Some(entry) => reply_entry(reply, entry, raw)?,
         None => reply.null(),

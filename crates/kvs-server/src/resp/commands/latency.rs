@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use metrics::{Histogram, histogram};
 use tokio::time::Instant;
 
-use super::table::{COMMANDS, Command};
+use super::registry::{COMMANDS, Command};
 
 static DURATIONS: [OnceLock<Histogram>; COMMANDS.len()] =
     [const { OnceLock::new() }; COMMANDS.len()];

@@ -4,8 +4,8 @@
 
 use kvs::{Leaderboard, Standing};
 
-use super::words::{limit, text, words, words_and_options};
-use super::{Answer, Refused, Request};
+use super::util::args::{args, args_and_options, limit, text};
+use super::{CommandResult, ErrorReply, Request};
 use crate::limits;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
@@ -21,8 +21,8 @@ fn board(call: &Call, id: Vec<u8>) -> Leaderboard<String> {
 }
 
 /// `LEADERBOARD.SET id member score`
-pub(super) async fn set(call: &mut Call, request: Request) -> Answer {
-    let [_, id, member, score] = words(request, "leaderboard.set")?;
+pub(super) async fn set(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, member, score] = args(request, "leaderboard.set")?;
     let (member, score) = (text(member, "a member")?, number(&score)?);
     let before = board(call, id).set(&member, score).await.map_err(limits::of_member(&member))?;
     call.reply.bulk_or_null(before.map(|score| score.to_string()));
@@ -30,8 +30,8 @@ pub(super) async fn set(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `LEADERBOARD.ADD id member delta`
-pub(super) async fn add(call: &mut Call, request: Request) -> Answer {
-    let [_, id, member, delta] = words(request, "leaderboard.add")?;
+pub(super) async fn add(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, member, delta] = args(request, "leaderboard.add")?;
     let (member, delta) = (text(member, "a member")?, number(&delta)?);
     let score = board(call, id).add(&member, delta).await.map_err(limits::of_member(&member))?;
     call.reply.bulk(score.to_string());
@@ -39,16 +39,16 @@ pub(super) async fn add(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `LEADERBOARD.REMOVE id member`
-pub(super) async fn remove(call: &mut Call, request: Request) -> Answer {
-    let [_, id, member] = words(request, "leaderboard.remove")?;
+pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, member] = args(request, "leaderboard.remove")?;
     let score = board(call, id).remove(&text(member, "a member")?).await?;
     call.reply.bulk_or_null(score.map(|score| score.to_string()));
     Ok(())
 }
 
 /// `LEADERBOARD.CLEAR id`
-pub(super) async fn clear(call: &mut Call, request: Request) -> Answer {
-    let [_, id] = words(request, "leaderboard.clear")?;
+pub(super) async fn clear(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id] = args(request, "leaderboard.clear")?;
     let board = board(call, id);
     let removed = board.clear().await?;
     // Frees the name. If it can't be done now, the next time does it.
@@ -58,16 +58,16 @@ pub(super) async fn clear(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `LEADERBOARD.SCORE id member`
-pub(super) async fn score(call: &mut Call, request: Request) -> Answer {
-    let [_, id, member] = words(request, "leaderboard.score")?;
+pub(super) async fn score(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, member] = args(request, "leaderboard.score")?;
     let score = board(call, id).score(&text(member, "a member")?).await?;
     call.reply.bulk_or_null(score.map(|score| score.to_string()));
     Ok(())
 }
 
 /// `LEADERBOARD.RANK id member`
-pub(super) async fn rank(call: &mut Call, request: Request) -> Answer {
-    let [_, id, member] = words(request, "leaderboard.rank")?;
+pub(super) async fn rank(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, member] = args(request, "leaderboard.rank")?;
     match board(call, id).rank(&text(member, "a member")?).await? {
         Some(rank) => call.reply.count(rank),
         None => call.reply.null(),
@@ -76,16 +76,16 @@ pub(super) async fn rank(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `LEADERBOARD.LEN id`
-pub(super) async fn len(call: &mut Call, request: Request) -> Answer {
-    let [_, id] = words(request, "leaderboard.len")?;
+pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id] = args(request, "leaderboard.len")?;
     let len = board(call, id).len().await?;
     call.reply.count(len);
     Ok(())
 }
 
 /// `LEADERBOARD.TOP id [n]`
-pub(super) async fn top(call: &mut Call, request: Request) -> Answer {
-    let ([_, id], mut options) = words_and_options(request, "leaderboard.top")?;
+pub(super) async fn top(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id], mut options) = args_and_options(request, "leaderboard.top")?;
     let n = if options.is_empty() { TOP } else { limit(&options.value()?)? };
     options.end()?;
     let standings = board(call, id).top(n).await?;
@@ -94,8 +94,8 @@ pub(super) async fn top(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `LEADERBOARD.AROUND id member [n]`
-pub(super) async fn around(call: &mut Call, request: Request) -> Answer {
-    let ([_, id, member], mut options) = words_and_options(request, "leaderboard.around")?;
+pub(super) async fn around(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id, member], mut options) = args_and_options(request, "leaderboard.around")?;
     let n = if options.is_empty() { AROUND } else { limit(&options.value()?)? };
     options.end()?;
     let standings = board(call, id).around(&text(member, "a member")?, n).await?;
@@ -115,7 +115,7 @@ fn reply_standings(reply: &mut Reply, standings: Vec<Standing<String>>) {
 }
 
 /// A score. That it is finite is for the leaderboard to see to.
-fn number(word: &[u8]) -> Result<f64, Refused> {
+fn number(word: &[u8]) -> Result<f64, ErrorReply> {
     let number = score::sent(&String::from_utf8_lossy(word));
-    number.map_err(|problem| Refused(format!("ERR {problem}")))
+    number.map_err(|problem| ErrorReply(format!("ERR {problem}")))
 }

@@ -1,42 +1,28 @@
 //! The commands: one table, and a module for each group.
 
-mod about;
-mod auth;
-mod client;
-mod compact;
-mod config;
-mod cursor;
+mod connection;
 mod entity;
-mod expiry;
 mod feed;
-mod files;
+mod file;
 #[cfg(feature = "search")]
 mod ft;
-mod glob;
-mod hashes;
-mod info;
+mod hash;
 mod keyspace;
 mod latency;
 mod leaderboard;
-mod memory;
-mod multi_key;
-mod order;
-mod parts;
-mod reading;
-mod records;
+mod ordering;
+mod read_only;
+mod registry;
 mod ring;
-mod rows;
 #[cfg(feature = "search")]
 mod search;
-mod several;
-mod sorted;
-mod strings;
+mod server;
+mod sorted_set;
+mod string;
 mod syntax;
 mod table;
-mod tables;
-mod transactions;
-mod whole;
-mod words;
+mod transaction;
+mod util;
 
 use std::future::ready;
 use std::sync::atomic::Ordering;
@@ -52,17 +38,17 @@ use super::store;
 use crate::serve::RedisStrings;
 
 pub(crate) use latency::Timer;
-pub(crate) use table::{Command, Handler, find};
-pub(crate) use transactions::{Queue, Watching};
+pub(crate) use registry::{Command, Handler, find};
+pub(crate) use transaction::{Queue, Watching};
 
 /// What a command comes to. It has written its whole reply then.
-type Answer = Result<(), Refused>;
+type CommandResult = Result<(), ErrorReply>;
 
 /// An error reply: its code and text. What the command has written is taken back.
 #[derive(Debug)]
-pub(crate) struct Refused(String);
+pub(crate) struct ErrorReply(String);
 
-impl Refused {
+impl ErrorReply {
     pub(crate) fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
@@ -86,19 +72,19 @@ impl Refused {
     }
 }
 
-impl From<DbaError> for Refused {
+impl From<DbaError> for ErrorReply {
     fn from(error: DbaError) -> Self {
         Self(store::error_reply(&error))
     }
 }
 
-impl From<kvs::Error> for Refused {
+impl From<kvs::Error> for ErrorReply {
     fn from(error: kvs::Error) -> Self {
-        Self::new(store::told(&error, error.outcome(), error.is_retryable()))
+        Self::new(store::error_text(&error, error.outcome(), error.is_retryable()))
     }
 }
 
-impl From<RegisterError> for Refused {
+impl From<RegisterError> for ErrorReply {
     fn from(error: RegisterError) -> Self {
         match error {
             RegisterError::NotAnInteger { .. } => Self::integer(),
@@ -111,7 +97,7 @@ impl From<RegisterError> for Refused {
     }
 }
 
-impl From<LeaderboardError> for Refused {
+impl From<LeaderboardError> for ErrorReply {
     fn from(error: LeaderboardError) -> Self {
         match error {
             LeaderboardError::Dba(error) => error.into(),
@@ -120,7 +106,7 @@ impl From<LeaderboardError> for Refused {
     }
 }
 
-impl From<TableError> for Refused {
+impl From<TableError> for ErrorReply {
     fn from(error: TableError) -> Self {
         match error {
             TableError::Dba(error) => error.into(),
@@ -130,32 +116,34 @@ impl From<TableError> for Refused {
 }
 
 /// A reply to come, whatever comes of its command. The command begins when this is polled first.
-pub(crate) type Answering = BoxFuture<'static, Vec<u8>>;
+pub(crate) type ReplyFuture = BoxFuture<'static, Vec<u8>>;
 
 /// Begins a request for `command`, which is the one that it names. What doesn't wait for the store is done then.
 pub(crate) fn begin(
     client: &mut Client,
     command: Option<&'static Command>,
     request: Request,
-) -> Answering {
+) -> ReplyFuture {
     client.server.counters.commands.fetch_add(1, Ordering::Relaxed);
     let checked = check(client, command, &request);
-    let request = match transactions::queue(client, command, &checked, request) {
-        Ok(queued) => return Box::pin(ready(ended(&client.server, &mut client.reply, queued))),
+    let request = match transaction::queue(client, command, &checked, request) {
+        Ok(queued) => {
+            return Box::pin(ready(finish_reply(&client.server, &mut client.reply, queued)));
+        }
         Err(request) => request,
     };
     let answer = match checked {
-        Ok(Handler::Stored(handler)) => return handler(client.call(), request),
-        Ok(Handler::Taking(handler)) => return handler(client, request),
-        Ok(Handler::Now(handler)) => handler(client, &request),
+        Ok(Handler::Async(handler)) => return handler(client.call(), request),
+        Ok(Handler::AsyncWithClient(handler)) => return handler(client, request),
+        Ok(Handler::Sync(handler)) => handler(client, &request),
         Err(refused) => Err(refused),
     };
-    Box::pin(ready(ended(&client.server, &mut client.reply, answer)))
+    Box::pin(ready(finish_reply(&client.server, &mut client.reply, answer)))
 }
 
 /// The reply as it is sent, once there is an answer.
-pub(crate) fn ended(server: &Server, reply: &mut Reply, answer: Answer) -> Vec<u8> {
-    if let Err(Refused(text)) = answer {
+pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, answer: CommandResult) -> Vec<u8> {
+    if let Err(ErrorReply(text)) = answer {
         server.counters.errors.fetch_add(1, Ordering::Relaxed);
         metrics::counter!("kvs_redis_errors_total").increment(1);
         reply.error(&text);
@@ -168,26 +156,26 @@ fn check(
     client: &mut Client,
     command: Option<&'static Command>,
     request: &Request,
-) -> Result<Handler, Refused> {
+) -> Result<Handler, ErrorReply> {
     if !client.authenticated && !command.is_some_and(Command::before_auth) {
-        return Err(Refused::new("NOAUTH Authentication required."));
+        return Err(ErrorReply::new("NOAUTH Authentication required."));
     }
     let Some(command) = command else {
         return Err(unknown(client, request));
     };
     if !command.takes(request.len()) {
-        return Err(Refused::arity(command.name));
+        return Err(ErrorReply::arity(command.name));
     }
-    if client.may_only_read && !reading::only_reads(command, request) {
-        return Err(Refused::new("NOPERM this password may only read. Nothing was done"));
+    if client.is_read_only && !read_only::only_reads(command, request) {
+        return Err(ErrorReply::new("NOPERM this password may only read. Nothing was done"));
     }
     if client.server.strings == RedisStrings::Ring
-        && let Some(name) = order::needs_order(command.name.as_bytes())
+        && let Some(name) = ordering::needs_order(command.name.as_bytes())
     {
-        return Err(order::refused(name));
+        return Err(ordering::refused(name));
     }
-    if client.selected_another && command.is_about_data() {
-        return Err(Refused::new(
+    if client.selected_invalid_db && command.is_about_data() {
+        return Err(ErrorReply::new(
             "ERR nothing was done: this connection selected a database that doesn't exist. There is only database 0: \
              go on with SELECT 0 or RESET, and keep data apart by the beginnings of keys",
         ));
@@ -195,34 +183,34 @@ fn check(
     if command.changes_much() {
         let arguments = request.iter().skip(1).take(LOGGED_ARGUMENTS_MAX);
         let arguments: Vec<_> = arguments.map(|argument| shown(argument)).collect();
-        tracing::info!(from = %client.seen.from, command = command.name, ?arguments, "asked to change something");
+        tracing::info!(from = %client.info.from, command = command.name, ?arguments, "asked to change something");
     }
     let now = client.server.env.clock.monotonic();
-    let mut about = client.seen.about();
+    let mut about = client.info.activity();
     about.command = command.name;
     about.active = now;
     Ok(command.handler)
 }
 
 /// The error for a command that isn't in the table.
-fn unknown(client: &mut Client, request: &[Vec<u8>]) -> Refused {
+fn unknown(client: &mut Client, request: &[Vec<u8>]) -> ErrorReply {
     let Some((name, arguments)) = request.split_first() else {
-        return Refused::new(
+        return ErrorReply::new(
             "UNAVAILABLE not applied: too many requests wait for this client to take its replies; read them \
              while you send, or send fewer requests at a time",
         );
     };
-    if let Some(name) = order::needs_order(name) {
+    if let Some(name) = ordering::needs_order(name) {
         return match client.server.strings {
-            RedisStrings::Ring => order::refused(name),
+            RedisStrings::Ring => ordering::refused(name),
             RedisStrings::Entity => {
-                Refused(format!("ERR {name} isn't supported. Nothing was done"))
+                ErrorReply(format!("ERR {name} isn't supported. Nothing was done"))
             }
         };
     }
     // What a browser says when a web page has it talk to this port.
     if is(name, "POST") || is(name, "Host:") {
-        client.leaving = true;
+        client.closing = true;
     }
     let mut shown_arguments = String::new();
     for argument in arguments {
@@ -232,7 +220,7 @@ fn unknown(client: &mut Client, request: &[Vec<u8>]) -> Refused {
         shown_arguments.push_str(&format!("'{}' ", shown(argument)));
     }
     let name = shown(name);
-    Refused(format!("ERR unknown command '{name}', with args beginning with: {shown_arguments}"))
+    ErrorReply(format!("ERR unknown command '{name}', with args beginning with: {shown_arguments}"))
 }
 
 /// Arguments of an administrative command that are logged.

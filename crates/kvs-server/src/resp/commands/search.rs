@@ -6,8 +6,8 @@ use kvs::Value as _;
 use kvs::search::{Found, Hit, Index, Request as Search, SearchError, Verified};
 use serde_json::value::RawValue;
 
-use super::words::{text, words, words_and_options};
-use super::{Answer, Refused, Request, shown};
+use super::util::args::{args, args_and_options, text};
+use super::{CommandResult, ErrorReply, Request, shown};
 use crate::commands::{Kind, fields};
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
@@ -16,23 +16,23 @@ use crate::resp::store;
 /// A document as it is.
 type Document = Box<RawValue>;
 
-impl From<SearchError> for Refused {
+impl From<SearchError> for ErrorReply {
     fn from(error: SearchError) -> Self {
-        Self::new(store::told(&error, error.outcome(), error.is_retryable()))
+        Self::new(store::error_text(&error, error.outcome(), error.is_retryable()))
     }
 }
 
-async fn index(call: &Call, name: Vec<u8>) -> Result<Index<Document>, Refused> {
+async fn index(call: &Call, name: Vec<u8>) -> Result<Index<Document>, ErrorReply> {
     Ok(call.server.kvs.existing_index(&self::name(name)?).await?)
 }
 
-fn name(word: Vec<u8>) -> Result<String, Refused> {
+fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
     text(word, "the name of an index")
 }
 
 /// `SEARCH.CREATE index [TEXT field] [KEYWORD field] [INTEGER field] [NUMBER field] … [TABLE table]`
-pub(super) async fn create(call: &mut Call, request: Request) -> Answer {
-    let ([_, name], mut options) = words_and_options(request, "search.create")?;
+pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name], mut options) = args_and_options(request, "search.create")?;
     let (mut said, mut table) = (Vec::new(), None);
     while !options.is_empty() {
         if table.is_none() && options.next_is("TABLE") {
@@ -46,10 +46,10 @@ pub(super) async fn create(call: &mut Call, request: Request) -> Answer {
             ("NUMBER", Kind::Number),
         ];
         let kind = kinds.into_iter().find(|(word, _)| options.next_is(word));
-        let (_, kind) = kind.ok_or_else(Refused::syntax)?;
+        let (_, kind) = kind.ok_or_else(ErrorReply::syntax)?;
         said.push((kind, text(options.value()?, "a field")?));
     }
-    let fields = fields(said).map_err(|problem| Refused::new(format!("ERR {problem}")))?;
+    let fields = fields(said).map_err(|problem| ErrorReply::new(format!("ERR {problem}")))?;
     let (kvs, name) = (&call.server.kvs, self::name(name)?);
     match table {
         Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await?,
@@ -60,14 +60,14 @@ pub(super) async fn create(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `SEARCH.PUT index key document [key document…]`
-pub(super) async fn put(call: &mut Call, request: Request) -> Answer {
-    let ([_, name], mut words) = words_and_options(request, "search.put")?;
+pub(super) async fn put(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name], mut words) = args_and_options(request, "search.put")?;
     let mut documents = Vec::new();
     while !words.is_empty() {
         let (key, document) = (text(words.value()?, "a key")?, words.value()?);
         let document: Document = serde_json::from_slice(&document).map_err(|error| {
             let document = shown(&document);
-            Refused::new(format!("ERR {document} is no JSON: {error}. Nothing was done"))
+            ErrorReply::new(format!("ERR {document} is no JSON: {error}. Nothing was done"))
         })?;
         documents.push((key, document));
     }
@@ -78,8 +78,8 @@ pub(super) async fn put(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `SEARCH.DELETE index key…`
-pub(super) async fn delete(call: &mut Call, request: Request) -> Answer {
-    let ([_, name], mut words) = words_and_options(request, "search.delete")?;
+pub(super) async fn delete(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name], mut words) = args_and_options(request, "search.delete")?;
     let mut keys = Vec::new();
     while !words.is_empty() {
         keys.push(text(words.value()?, "a key")?);
@@ -90,8 +90,8 @@ pub(super) async fn delete(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `SEARCH.QUERY index query [LIMIT n] [OFFSET n] [SORT field [DESC]] [COUNT field] [HIGHLIGHT]`
-pub(super) async fn query(call: &mut Call, request: Request) -> Answer {
-    let ([_, name, query], mut options) = words_and_options(request, "search.query")?;
+pub(super) async fn query(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name, query], mut options) = args_and_options(request, "search.query")?;
     let mut search = index(call, name).await?.search(text(query, "a query")?);
     let (mut counts, mut highlights) = (false, false);
     while !options.is_empty() {
@@ -109,7 +109,7 @@ pub(super) async fn query(call: &mut Call, request: Request) -> Answer {
             highlights = true;
             search.highlight()
         } else {
-            return Err(Refused::syntax());
+            return Err(ErrorReply::syntax());
         };
     }
     let Found { total, hits, counts: counted, .. } = search.await?;
@@ -154,8 +154,8 @@ fn reply_hit(reply: &mut Reply, hit: &Hit<Document>, highlights: bool) {
 }
 
 /// `SEARCH.INFO index`
-pub(super) async fn info(call: &mut Call, request: Request) -> Answer {
-    let [_, name] = words(request, "search.info")?;
+pub(super) async fn info(call: &mut Call, request: Request) -> CommandResult {
+    let [_, name] = args(request, "search.info")?;
     let index = index(call, name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
     call.reply.map(2);
@@ -167,7 +167,7 @@ pub(super) async fn info(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `SEARCH.LIST`
-pub(super) async fn list(call: &mut Call, _: Request) -> Answer {
+pub(super) async fn list(call: &mut Call, _: Request) -> CommandResult {
     let names = call.server.kvs.indexes().await?;
     call.reply.array(names.len());
     names.iter().for_each(|name| call.reply.bulk(name));
@@ -175,8 +175,8 @@ pub(super) async fn list(call: &mut Call, _: Request) -> Answer {
 }
 
 /// `SEARCH.VERIFY index`
-pub(super) async fn verify(call: &mut Call, request: Request) -> Answer {
-    let [_, name] = words(request, "search.verify")?;
+pub(super) async fn verify(call: &mut Call, request: Request) -> CommandResult {
+    let [_, name] = args(request, "search.verify")?;
     let Verified { documents, files, bytes, mended, .. } =
         index(call, name).await?.verify().await?;
     call.reply.map(4);
@@ -189,16 +189,16 @@ pub(super) async fn verify(call: &mut Call, request: Request) -> Answer {
 }
 
 /// `SEARCH.DROP index`
-pub(super) async fn drop(call: &mut Call, request: Request) -> Answer {
-    let [_, name] = words(request, "search.drop")?;
+pub(super) async fn drop(call: &mut Call, request: Request) -> CommandResult {
+    let [_, name] = args(request, "search.drop")?;
     let existed = call.server.kvs.remove_index(&self::name(name)?).await?;
     call.reply.integer(existed.into());
     Ok(())
 }
 
 /// `SEARCH.EXEC index request`, as typed clients send it.
-pub(super) async fn exec(call: &mut Call, request: Request) -> Answer {
-    let [_, name, request] = words(request, "search.exec")?;
+pub(super) async fn exec(call: &mut Call, request: Request) -> CommandResult {
+    let [_, name, request] = args(request, "search.exec")?;
     let request = Search::from_bytes(&request)?;
     let answer = call.server.kvs.answer_search(&self::name(name)?, request).await;
     match answer.retryable() {

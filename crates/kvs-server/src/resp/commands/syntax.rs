@@ -79,7 +79,7 @@ fn parts(text: &str, separator: char) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::table::COMMANDS;
+    use crate::resp::commands::registry::COMMANDS;
 
     /// What is written, without the lengths of strings.
     fn documented(syntax: &str) -> String {

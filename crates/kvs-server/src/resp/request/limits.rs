@@ -2,7 +2,7 @@
 
 use kvs::limits::VALUE_BYTES_MAX;
 
-use crate::resp::memory::OWN_BYTES;
+use crate::resp::memory::RESERVED_BYTES;
 
 /// Longest line of an inline request, in bytes.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -40,7 +40,7 @@ impl Limits {
     pub(crate) const BEFORE_AUTH: Self = Self {
         arguments: 10,
         argument_bytes: 16 << 10,
-        request_bytes: OWN_BYTES,
+        request_bytes: RESERVED_BYTES,
         before_auth: true,
     };
 }

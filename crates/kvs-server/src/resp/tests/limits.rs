@@ -63,7 +63,7 @@ async fn one_client_too_many_is_told_so() {
 
 #[tokio::test]
 async fn strangers_that_say_nothing_keep_nobody_out() {
-    let listening = start(server(Some("secret")).strangers_max(2)).await;
+    let listening = start(server(Some("secret")).unauthenticated_max(2)).await;
     let mut known = Raw::connect(&listening).await;
     known.says("AUTH secret\r\n", "+OK\r\n").await;
     let mut first = Raw::connect(&listening).await;

@@ -39,8 +39,8 @@ async fn hears(stream: &mut DuplexStream, expected: &str) {
     assert_eq!(String::from_utf8(found).unwrap(), expected);
 }
 
-/// Waits until a connection was ended, `limit` after what it did `since` then.
-async fn ended(task: JoinHandle<io::Result<()>>, since: Instant, limit: Duration) {
+/// Waits until a connection was closed, `limit` after what it did `since` then.
+async fn closed(task: JoinHandle<io::Result<()>>, since: Instant, limit: Duration) {
     assert_eq!(task.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
     assert_eq!(since.elapsed().as_secs(), limit.as_secs());
 }
@@ -104,18 +104,18 @@ async fn a_request_has_to_be_whole_in_time() {
     }
     let began = Instant::now();
     env::spawn(dawdle(stream, b'x'));
-    ended(task, began, TRANSFER_MAX).await;
+    closed(task, began, TRANSFER_MAX).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_password_has_to_come() {
     let (_stream, task) = connect(server(Some("secret")));
-    ended(task, Instant::now(), LOGIN_MAX).await;
+    closed(task, Instant::now(), LOGIN_MAX).await;
     // Whatever else is said, also in whole requests.
     for letter in [b'x', b'\n'] {
         let (stream, task) = connect(server(Some("secret")));
         env::spawn(dawdle(stream, letter));
-        ended(task, Instant::now(), LOGIN_MAX).await;
+        closed(task, Instant::now(), LOGIN_MAX).await;
     }
     let (mut stream, _task) = connect(server(Some("secret")));
     says(&mut stream, "AUTH secret\r\n", "+OK\r\n").await;
@@ -128,7 +128,7 @@ async fn replies_have_to_be_taken() {
     let (mut stream, task) = connect(server(None));
     says(&mut stream, set(100_000), "+OK\r\n").await;
     stream.write_all(b"GET k\r\n").await.unwrap();
-    ended(task, Instant::now(), TRANSFER_MAX).await;
+    closed(task, Instant::now(), TRANSFER_MAX).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -149,7 +149,7 @@ async fn large_requests_wait_for_memory_and_small_ones_do_not() {
     }
     assert!(!waiting.is_finished());
     // Whoever dawdles loses its part of the memory in the end.
-    ended(slow_task, began, TRANSFER_MAX).await;
+    closed(slow_task, began, TRANSFER_MAX).await;
     waiting.await.unwrap();
     assert_eq!(began.elapsed().as_secs(), TRANSFER_MAX.as_secs());
 }

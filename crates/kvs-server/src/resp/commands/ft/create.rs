@@ -3,17 +3,17 @@
 use kvs::search::{Attribute, HashSchema, SearchError};
 use serde_json::Value;
 
-use super::{Answer, Refused, Request, count, name, text, unsupported, words_and_options};
+use super::{CommandResult, ErrorReply, Request, args_and_options, count, name, text, unsupported};
 use crate::commands::language;
 use crate::resp::client::Call;
-use crate::resp::commands::words::Options;
+use crate::resp::commands::util::args::Options;
 
 /// What only tells RediSearch how to save memory.
 const HINTS: [&str; 5] = ["MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS"];
 
 /// `FT.CREATE index [ON HASH] [PREFIX count prefix…] … SCHEMA field [AS name] type [option…] …`
-pub(in super::super) async fn create(call: &mut Call, request: Request) -> Answer {
-    let ([_, name], mut options) = words_and_options(request, "ft.create")?;
+pub(in super::super) async fn create(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name], mut options) = args_and_options(request, "ft.create")?;
     let (name, schema) = (self::name(name)?, read(&mut options)?);
     let found = async {
         let index = call.server.kvs.existing_index::<Value>(&name).await?;
@@ -23,14 +23,14 @@ pub(in super::super) async fn create(call: &mut Call, request: Request) -> Answe
     match found.await {
         Err(kvs::Error::Search(SearchError::NoIndex)) => {}
         Err(error) => return Err(error.into()),
-        Ok(_) => return Err(Refused::new("Index already exists")),
+        Ok(_) => return Err(ErrorReply::new("Index already exists")),
     }
     call.server.kvs.index_of_hashes(&name, &schema).await?;
     call.reply.simple("OK");
     Ok(())
 }
 
-fn read(options: &mut Options) -> Result<HashSchema, Refused> {
+fn read(options: &mut Options) -> Result<HashSchema, ErrorReply> {
     let (mut prefixes, mut language, mut stop_words) = (Vec::new(), None, None);
     let mut only_later = false;
     while !options.next_is("SCHEMA") {
@@ -47,7 +47,7 @@ fn read(options: &mut Options) -> Result<HashSchema, Refused> {
         } else if options.next_is("LANGUAGE") {
             let said = text(options.value()?, "a language")?;
             let known = self::language(&said);
-            language = Some(known.map_err(|problem| Refused::new(format!("ERR {problem}")))?);
+            language = Some(known.map_err(|problem| ErrorReply::new(format!("ERR {problem}")))?);
         } else if options.next_is("STOPWORDS") {
             stop_words = Some(texts(options, "a stop word")?);
         } else if options.next_is("SKIPINITIALSCAN") {
@@ -71,7 +71,7 @@ fn read(options: &mut Options) -> Result<HashSchema, Refused> {
         schema = schema.only_later();
     }
     if options.is_empty() {
-        return Err(Refused::syntax());
+        return Err(ErrorReply::syntax());
     }
     while !options.is_empty() {
         schema = schema.with(attribute(options)?);
@@ -80,18 +80,18 @@ fn read(options: &mut Options) -> Result<HashSchema, Refused> {
 }
 
 /// `count word…`
-fn texts(options: &mut Options, what: &str) -> Result<Vec<String>, Refused> {
+fn texts(options: &mut Options, what: &str) -> Result<Vec<String>, ErrorReply> {
     let count = count(&options.value()?)?;
     (0..count).map(|_| text(options.value()?, what)).collect()
 }
 
-fn number(options: &mut Options) -> Result<f64, Refused> {
+fn number(options: &mut Options) -> Result<f64, ErrorReply> {
     let number = text(options.value()?, "a number")?.parse().ok();
-    number.ok_or_else(|| Refused::new("ERR value is not a valid float"))
+    number.ok_or_else(|| ErrorReply::new("ERR value is not a valid float"))
 }
 
 /// `field [AS name] type [option…]`
-fn attribute(options: &mut Options) -> Result<Attribute, Refused> {
+fn attribute(options: &mut Options) -> Result<Attribute, ErrorReply> {
     let field = text(options.value()?, "a field")?;
     let name = if options.next_is("AS") { Some(text(options.value()?, "a name")?) } else { None };
     let mut attribute = if options.next_is("TEXT") {
@@ -121,7 +121,7 @@ fn attribute(options: &mut Options) -> Result<Attribute, Refused> {
     })
 }
 
-fn text_options(mut attribute: Attribute, options: &mut Options) -> Result<Attribute, Refused> {
+fn text_options(mut attribute: Attribute, options: &mut Options) -> Result<Attribute, ErrorReply> {
     loop {
         attribute = if options.next_is("WEIGHT") {
             attribute.weight(number(options)?)
@@ -137,14 +137,14 @@ fn text_options(mut attribute: Attribute, options: &mut Options) -> Result<Attri
     }
 }
 
-fn tag_options(mut attribute: Attribute, options: &mut Options) -> Result<Attribute, Refused> {
+fn tag_options(mut attribute: Attribute, options: &mut Options) -> Result<Attribute, ErrorReply> {
     loop {
         attribute = if options.next_is("SEPARATOR") {
             let said = text(options.value()?, "a separator")?;
             let mut letters = said.chars();
             match (letters.next(), letters.next()) {
                 (Some(separator), None) => attribute.separator(separator),
-                _ => return Err(Refused::new("ERR a SEPARATOR is one letter")),
+                _ => return Err(ErrorReply::new("ERR a SEPARATOR is one letter")),
             }
         } else if options.next_is("WITHSUFFIXTRIE") {
             attribute

@@ -2,7 +2,7 @@
 
 use kvs::search::Attribute;
 
-use super::{Answer, Request, index, name, unknown, words};
+use super::{CommandResult, Request, args, index, name, unknown};
 use crate::resp::client::Call;
 use crate::resp::reply::{Protocol, Reply};
 
@@ -33,8 +33,8 @@ const GARBAGE: [&str; 7] = [
 const CURSORS: [&str; 4] = ["global_idle", "global_total", "index_capacity", "index_total"];
 
 /// `FT.INFO index`
-pub(in super::super) async fn info(call: &mut Call, request: Request) -> Answer {
-    let [_, name] = words(request, "ft.info")?;
+pub(in super::super) async fn info(call: &mut Call, request: Request) -> CommandResult {
+    let [_, name] = args(request, "ft.info")?;
     let name = self::name(name)?;
     let (index, schema) = index(call, &name).await?.ok_or_else(unknown)?;
     let documents = index.len().await?;

@@ -3,8 +3,8 @@
 //! What isn't supported is refused by name, as a program would get other answers than it expects.
 
 mod create;
-mod found;
 mod info;
+mod results;
 mod search;
 
 use std::time::Duration;
@@ -13,9 +13,9 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::search::{HITS_MAX, HashQuery, HashSchema, Index, SearchError};
 use serde_json::Value;
 
-use super::hashes::hash;
-use super::words::{number, text, words, words_and_options};
-use super::{Answer, Refused, Request, shown};
+use super::hash::hash;
+use super::util::args::{args, args_and_options, number, text};
+use super::{CommandResult, ErrorReply, Request, shown};
 use crate::resp::client::Call;
 
 pub(super) use create::create;
@@ -48,27 +48,27 @@ fn is_damage(error: &SearchError) -> bool {
 }
 
 /// The error for `what`, which RediSearch has and this server doesn't.
-fn unsupported(what: &[u8]) -> Refused {
+fn unsupported(what: &[u8]) -> ErrorReply {
     let what = shown(what).to_uppercase();
-    Refused::new(format!("ERR {what} is not supported here. Nothing was done"))
+    ErrorReply::new(format!("ERR {what} is not supported here. Nothing was done"))
 }
 
 /// As RediSearch has it: programs look for this text.
-fn unknown() -> Refused {
-    Refused::new("Unknown index name")
+fn unknown() -> ErrorReply {
+    ErrorReply::new("Unknown index name")
 }
 
-fn name(word: Vec<u8>) -> Result<String, Refused> {
+fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
     text(word, "the name of an index")
 }
 
 /// How many words follow.
-fn count(word: &[u8]) -> Result<usize, Refused> {
-    usize::try_from(number(word)?).map_err(|_large| Refused::integer())
+fn count(word: &[u8]) -> Result<usize, ErrorReply> {
+    usize::try_from(number(word)?).map_err(|_large| ErrorReply::integer())
 }
 
 /// `FT._LIST`
-pub(super) async fn list(call: &mut Call, _: Request) -> Answer {
+pub(super) async fn list(call: &mut Call, _: Request) -> CommandResult {
     let mut found = Vec::new();
     for name in call.server.kvs.indexes().await? {
         match index(call, &name).await {
@@ -84,8 +84,8 @@ pub(super) async fn list(call: &mut Call, _: Request) -> Answer {
 }
 
 /// `FT.DROPINDEX index [DD]`
-pub(super) async fn drop_index(call: &mut Call, request: Request) -> Answer {
-    let ([_, name], mut options) = words_and_options(request, "ft.dropindex")?;
+pub(super) async fn drop_index(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name], mut options) = args_and_options(request, "ft.dropindex")?;
     let with_hashes = options.next_is("DD");
     // Some clients send an empty word if they don't mean `DD`.
     options.next_is("");
@@ -98,7 +98,7 @@ pub(super) async fn drop_index(call: &mut Call, request: Request) -> Answer {
         }
         Err(error) if !is_damage(&error) => return Err(error.into()),
         Err(error) if with_hashes => {
-            return Err(Refused::new(format!(
+            return Err(ErrorReply::new(format!(
                 "ERR the index is damaged, so it can't tell which hashes to delete; drop it without DD: {error}"
             )));
         }
@@ -110,7 +110,7 @@ pub(super) async fn drop_index(call: &mut Call, request: Request) -> Answer {
 }
 
 /// Removes hashes that an index finds; tells whether it found any.
-async fn remove_some(call: &Call, index: &Index<Value>) -> Result<bool, Refused> {
+async fn remove_some(call: &Call, index: &Index<Value>) -> Result<bool, ErrorReply> {
     let mut all = HashQuery::new("*");
     all.limit = HITS_MAX;
     let hits = index.search_hashes(all).await?.hits;

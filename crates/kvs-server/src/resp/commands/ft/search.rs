@@ -6,28 +6,30 @@ use kvs::search::{Found, HashQuery, HashSchema, Index, SearchError};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::found::{self, Wanted};
-use super::{Answer, Refused, Request, count, index, name, text, unsupported, words_and_options};
+use super::results::{self, Wanted};
+use super::{
+    CommandResult, ErrorReply, Request, args_and_options, count, index, name, text, unsupported,
+};
 use crate::resp::client::Call;
-use crate::resp::commands::words::{Options, number};
+use crate::resp::commands::util::args::{Options, number};
 
 /// `FT.SEARCH index query [option…]`
-pub(in super::super) async fn search(call: &mut Call, request: Request) -> Answer {
-    let ([_, name, query], mut options) = words_and_options(request, "ft.search")?;
+pub(in super::super) async fn search(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name, query], mut options) = args_and_options(request, "ft.search")?;
     let name = self::name(name)?;
     let Some((index, schema)) = index(call, &name).await? else {
-        return Err(Refused::new(format!("{name}: no such index")));
+        return Err(ErrorReply::new(format!("{name}: no such index")));
     };
     let query = HashQuery::new(text(query, "a query")?);
     let Asked { query, wanted, time } = read(query, &mut options)?;
-    let answering = answer(call, &index, &schema, query, &wanted);
+    let future = answer(call, &index, &schema, query, &wanted);
     let (found, hashes) = match time {
-        None => answering.await?,
-        Some(time) => timeout(time, answering).await.map_err(|_elapsed| {
-            Refused::new("ERR the query took longer than its TIMEOUT; there is no answer")
+        None => future.await?,
+        Some(time) => timeout(time, future).await.map_err(|_elapsed| {
+            ErrorReply::new("ERR the query took longer than its TIMEOUT; there is no answer")
         })??,
     };
-    found::reply(&mut call.reply, &found, &hashes, &wanted);
+    results::reply(&mut call.reply, &found, &hashes, &wanted);
     Ok(())
 }
 
@@ -37,13 +39,13 @@ async fn answer(
     schema: &HashSchema,
     query: HashQuery,
     wanted: &Wanted,
-) -> Result<(Found<()>, Vec<found::Fields>), Refused> {
+) -> Result<(Found<()>, Vec<results::Fields>), ErrorReply> {
     let found = index.search_hashes(query).await.map_err(|error| match error {
         // As RediSearch begins it.
-        SearchError::Query { .. } => Refused::new(format!("Syntax error: {error}")),
+        SearchError::Query { .. } => ErrorReply::new(format!("Syntax error: {error}")),
         error => error.into(),
     })?;
-    let hashes = found::hashes(call, schema, &found, wanted).await?;
+    let hashes = results::hashes(call, schema, &found, wanted).await?;
     Ok((found, hashes))
 }
 
@@ -54,7 +56,7 @@ struct Asked {
     time: Option<Duration>,
 }
 
-fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, Refused> {
+fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, ErrorReply> {
     let (mut wanted, mut time) = (Wanted::default(), None);
     while !options.is_empty() {
         if options.next_is("NOCONTENT") {
@@ -75,7 +77,7 @@ fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, Refused> {
         } else if options.next_is("RETURN") {
             let count = count(&options.value()?)?;
             let words = (0..count).map(|_| options.value()).collect::<Result<Vec<_>, _>>()?;
-            wanted.returned = Some(found::returned(words)?);
+            wanted.returned = Some(results::returned(words)?);
         } else if options.next_is("SORTBY") {
             query.sort = Some(text(options.value()?, "an attribute")?);
             query.is_descending = options.next_is("DESC");
@@ -87,7 +89,7 @@ fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, Refused> {
             let words = texts(options)?;
             let (pairs, rest) = words.as_chunks::<2>();
             if !rest.is_empty() {
-                return Err(Refused::new("ERR PARAMS takes names, each with a value"));
+                return Err(ErrorReply::new("ERR PARAMS takes names, each with a value"));
             }
             query.parameters = pairs.iter().cloned().map(|[name, value]| (name, value)).collect();
         } else if options.next_is("TIMEOUT") {
@@ -96,7 +98,7 @@ fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, Refused> {
         } else if options.next_is("DIALECT") {
             // All of them are read as 2, the one that goes on.
             if !(1..=4).contains(&number(&options.value()?)?) {
-                return Err(Refused::new("ERR a DIALECT is a number from 1 to 4"));
+                return Err(ErrorReply::new("ERR a DIALECT is a number from 1 to 4"));
             }
         } else if options.next_is("SCORER") {
             let scorer = options.value()?;
@@ -111,7 +113,7 @@ fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, Refused> {
 }
 
 /// `count word…`
-fn texts(options: &mut Options) -> Result<Vec<String>, Refused> {
+fn texts(options: &mut Options) -> Result<Vec<String>, ErrorReply> {
     let count = count(&options.value()?)?;
     (0..count).map(|_| text(options.value()?, "a word behind an option")).collect()
 }

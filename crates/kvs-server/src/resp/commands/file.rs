@@ -1,0 +1,145 @@
+//! Files in directories: `FILE.*`.
+//!
+//! A request holds up to 16 MiB of a file. What is longer is appended piece by piece, and read in ranges.
+
+use futures_util::TryStreamExt;
+use kvs::Files;
+use kvs::file::{FileError, FileInfo, source};
+
+use super::util::args::{args, args_and_options, number, text};
+use super::util::collect::{REPLY_BYTES_MAX, streamed};
+use super::{CommandResult, ErrorReply, Request};
+use crate::leftovers::clean;
+use crate::resp::client::Call;
+use crate::resp::reply::Reply;
+use crate::resp::store::error_text;
+
+impl From<FileError> for ErrorReply {
+    fn from(error: FileError) -> Self {
+        match error {
+            FileError::Dba(error) => error.into(),
+            error => Self::new(error_text(&error, error.outcome(), error.is_retryable())),
+        }
+    }
+}
+
+fn files(call: &Call, directory: Vec<u8>) -> Files {
+    call.server.kvs.files(directory)
+}
+
+fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
+    text(word, "the name of a file")
+}
+
+fn count(reply: &mut Reply, bytes: u64) -> CommandResult {
+    reply.count(bytes);
+    Ok(())
+}
+
+/// `FILE.PUT directory file bytes`
+pub(super) async fn put(call: &mut Call, request: Request) -> CommandResult {
+    let [_, directory, file, bytes] = args(request, "file.put")?;
+    let files = files(call, directory);
+    let size = files.put(&name(file)?, source::bytes(&bytes)).await?;
+    clean(files);
+    count(&mut call.reply, size)
+}
+
+/// `FILE.APPEND directory file bytes`
+pub(super) async fn append(call: &mut Call, request: Request) -> CommandResult {
+    let [_, directory, file, bytes] = args(request, "file.append")?;
+    let added = files(call, directory).append(&name(file)?, source::bytes(&bytes)).await?;
+    count(&mut call.reply, added.end)
+}
+
+/// `FILE.GET directory file [FROM byte] [LIMIT bytes]`
+pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, directory, file], mut options) = args_and_options(request, "file.get")?;
+    let (mut from, mut limit) = (None, None);
+    while !options.is_empty() {
+        if from.is_none() && options.next_is("FROM") {
+            from = Some(number(&options.value()?)?);
+        } else if limit.is_none() && options.next_is("LIMIT") {
+            limit = Some(number(&options.value()?)?);
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let file = match files(call, directory).open(&name(file)?).await {
+        Err(FileError::NotFound { .. }) => {
+            call.reply.null();
+            return Ok(());
+        }
+        file => file?,
+    };
+    let size = file.info().size;
+    let start = from.unwrap_or(0).min(size);
+    let end = start.saturating_add(limit.unwrap_or(size)).min(size);
+    if end - start > REPLY_BYTES_MAX as u64 {
+        return Err(ErrorReply::new(format!(
+            "ERR an answer has no room for more than {REPLY_BYTES_MAX} bytes; ask for a part, with FROM and LIMIT"
+        )));
+    }
+    let (mut pieces, mut bytes) = (file.read(start..end)?, Vec::new());
+    while let Some(mut piece) = pieces.try_next().await? {
+        bytes.append(&mut piece);
+    }
+    call.reply.bulk(bytes);
+    Ok(())
+}
+
+/// `FILE.STAT directory file`
+pub(super) async fn stat(call: &mut Call, request: Request) -> CommandResult {
+    let [_, directory, file] = args(request, "file.stat")?;
+    match files(call, directory).stat(&name(file)?).await {
+        Err(FileError::NotFound { .. }) => call.reply.null(),
+        file => {
+            let FileInfo { size, created_ms, modified_ms, .. } = file?;
+            call.reply.map(3);
+            for (name, number) in
+                [("size", size), ("created_ms", created_ms), ("modified_ms", modified_ms)]
+            {
+                call.reply.bulk(name);
+                call.reply.count(number);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// `FILE.LIST directory [PREFIX prefix]`
+pub(super) async fn list(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, directory], mut options) = args_and_options(request, "file.list")?;
+    let prefix = if options.next_is("PREFIX") { name(options.value()?)? } else { String::new() };
+    options.end()?;
+    let found = files(call, directory).list(&prefix).await?;
+    let found = Box::pin(found.map_err(|error| match error {
+        FileError::Dba(error) => error,
+        error => kvs::DbaError::decode("list of files", error),
+    }));
+    let found = streamed(found, "PREFIX", |file| file.name.len()).await?;
+    call.reply.array(found.len());
+    for file in found {
+        call.reply.array(2);
+        call.reply.bulk(file.name);
+        call.reply.count(file.size);
+    }
+    Ok(())
+}
+
+/// `FILE.COPY directory file copy`
+pub(super) async fn copy(call: &mut Call, request: Request) -> CommandResult {
+    let [_, directory, file, copy] = args(request, "file.copy")?;
+    let size = files(call, directory).copy(&name(file)?, &name(copy)?).await?;
+    count(&mut call.reply, size)
+}
+
+/// `FILE.DEL directory file`
+pub(super) async fn delete(call: &mut Call, request: Request) -> CommandResult {
+    let [_, directory, file] = args(request, "file.del")?;
+    let files = files(call, directory);
+    let deleted = files.delete(&name(file)?).await?;
+    clean(files);
+    call.reply.integer(deleted.into());
+    Ok(())
+}

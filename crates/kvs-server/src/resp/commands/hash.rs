@@ -1,0 +1,262 @@
+//! Redis' hashes: `HSET`, `HGET` and their kin.
+
+use kvs::{DbaError, Hash, Raw, RegisterError};
+use rust_decimal::Decimal;
+
+use super::string::modify;
+use super::util::args::{LIMIT_MAX, args, args_and_options};
+use super::util::collect::streamed;
+use super::util::glob;
+use super::{CommandResult, ErrorReply, Request};
+use crate::resp::client::Call;
+use crate::resp::reply::Protocol;
+use crate::resp::request::decimal;
+
+/// Up to so many fields are given at once, as Redis does with a small hash.
+const TOGETHER: usize = 512;
+
+pub(super) fn hash(call: &Call, key: Vec<u8>) -> Hash<Raw> {
+    call.entities().hash(key).with(call.options())
+}
+
+/// Fields, each with its value.
+fn pairs(words: Vec<Vec<u8>>, command: &str) -> Result<Vec<(Vec<u8>, Raw)>, ErrorReply> {
+    let (pairs, rest) = words.as_chunks::<2>();
+    if !rest.is_empty() {
+        return Err(ErrorReply::arity(command));
+    }
+    Ok(pairs.iter().map(|[field, value]| (field.clone(), Raw(value.clone()))).collect())
+}
+
+/// `HSET key field value [field value …]`
+pub(super) async fn hset(call: &mut Call, mut request: Request) -> CommandResult {
+    let pairs = pairs(request.split_off(request.len().min(2)), "hset")?;
+    let [_, key] = args(request, "hset")?;
+    let added = hash(call, key).put_all(pairs).await?;
+    call.reply.count(added);
+    Ok(())
+}
+
+/// `HMSET key field value [field value …]`
+pub(super) async fn hmset(call: &mut Call, mut request: Request) -> CommandResult {
+    let pairs = pairs(request.split_off(request.len().min(2)), "hmset")?;
+    let [_, key] = args(request, "hmset")?;
+    hash(call, key).put_all(pairs).await?;
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// `HSETNX key field value`
+pub(super) async fn hsetnx(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key, field, value] = args(request, "hsetnx")?;
+    let is_set = hash(call, key).compare_and_set(field, None, Some(&Raw(value))).await?;
+    call.reply.integer(is_set.into());
+    Ok(())
+}
+
+/// `HGET key field`
+pub(super) async fn hget(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key, field] = args(request, "hget")?;
+    let value = hash(call, key).get(field).await?;
+    call.reply.bulk_or_null(value.map(|Raw(value)| value));
+    Ok(())
+}
+
+/// `HMGET key field [field …]`
+pub(super) async fn hmget(call: &mut Call, mut request: Request) -> CommandResult {
+    let fields = request.split_off(request.len().min(2));
+    let [_, key] = args(request, "hmget")?;
+    let values = hash(call, key).get_all(fields).await?;
+    call.reply.array(values.len());
+    for value in values {
+        call.reply.bulk_or_null(value.map(|Raw(value)| value));
+    }
+    Ok(())
+}
+
+/// `HGETALL key`
+pub(super) async fn hgetall(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key] = args(request, "hgetall")?;
+    let all = all(call, key).await?;
+    call.reply.map(all.len());
+    for (field, Raw(value)) in all {
+        call.reply.bulk(field);
+        call.reply.bulk(value);
+    }
+    Ok(())
+}
+
+/// `HVALS key`
+pub(super) async fn hvals(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key] = args(request, "hvals")?;
+    let all = all(call, key).await?;
+    call.reply.array(all.len());
+    all.into_iter().for_each(|(_, Raw(value))| call.reply.bulk(value));
+    Ok(())
+}
+
+async fn all(call: &Call, key: Vec<u8>) -> Result<Vec<(Vec<u8>, Raw)>, ErrorReply> {
+    streamed(hash(call, key).all(), "HSCAN", |(field, Raw(value))| field.len() + value.len()).await
+}
+
+/// `HKEYS key`
+pub(super) async fn hkeys(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key] = args(request, "hkeys")?;
+    let fields = streamed(hash(call, key).fields(), "HSCAN", Vec::len).await?;
+    call.reply.array(fields.len());
+    fields.into_iter().for_each(|field| call.reply.bulk(field));
+    Ok(())
+}
+
+/// `HLEN key`
+pub(super) async fn hlen(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key] = args(request, "hlen")?;
+    let len = hash(call, key).len().await?;
+    call.reply.count(len);
+    Ok(())
+}
+
+/// `HEXISTS key field`
+pub(super) async fn hexists(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key, field] = args(request, "hexists")?;
+    let exists = hash(call, key).contains(field).await?;
+    call.reply.integer(exists.into());
+    Ok(())
+}
+
+/// `HSTRLEN key field`
+pub(super) async fn hstrlen(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key, field] = args(request, "hstrlen")?;
+    let value = hash(call, key).get(field).await?;
+    call.reply.count(value.map_or(0, |Raw(value)| value.len() as u64));
+    Ok(())
+}
+
+/// `HDEL key field [field …]`
+pub(super) async fn hdel(call: &mut Call, mut request: Request) -> CommandResult {
+    let fields = request.split_off(request.len().min(2));
+    let [_, key] = args(request, "hdel")?;
+    let removed = hash(call, key).remove_all(fields).await?;
+    call.reply.count(removed);
+    Ok(())
+}
+
+/// `HINCRBY key field increment`
+pub(super) async fn hincrby(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key, field, by] = args(request, "hincrby")?;
+    let by = decimal(&by).ok_or_else(ErrorReply::integer)?;
+    match hash(call, key).increment_decimal(field, by).await {
+        Err(RegisterError::NotAnInteger { .. }) => {
+            Err(ErrorReply::new("ERR hash value is not an integer"))
+        }
+        sum => {
+            call.reply.integer(sum?);
+            Ok(())
+        }
+    }
+}
+
+/// `HINCRBYFLOAT key field increment`
+pub(super) async fn hincrbyfloat(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key, field, by] = args(request, "hincrbyfloat")?;
+    let by = modify::number(&by, modify::NO_NUMBER)?;
+    let hash = hash(call, key);
+    for _ in 0..modify::TRIES_MAX {
+        let before = hash.get(&field).await?;
+        let value = before.as_ref().map_or(Ok(Decimal::ZERO), |Raw(value)| {
+            modify::number(value, "ERR hash value is not a float")
+        });
+        let sum = Raw(modify::sum(value?, by)?);
+        if hash.compare_and_set(&field, before.as_ref(), Some(&sum)).await? {
+            call.reply.bulk(sum.0);
+            return Ok(());
+        }
+    }
+    Err(modify::overtaken())
+}
+
+/// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`: a cursor is the place where the next fields begin.
+pub(super) async fn hscan(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key, cursor], mut options) = args_and_options(request, "hscan")?;
+    let from = std::str::from_utf8(&cursor).ok().and_then(|text| text.parse().ok());
+    let from: u64 = from.ok_or_else(|| ErrorReply::new("ERR invalid cursor"))?;
+    let (mut pattern, mut count, mut with_values) = (b"*".to_vec(), TOGETHER, true);
+    while !options.is_empty() {
+        if options.next_is("MATCH") {
+            pattern = options.value()?;
+        } else if options.next_is("COUNT") {
+            let wanted = decimal(&options.value()?).ok_or_else(ErrorReply::integer)?;
+            let wanted = usize::try_from(wanted).ok().filter(|count| *count > 0);
+            count = wanted.ok_or_else(ErrorReply::syntax)?;
+        } else if options.next_is("NOVALUES") {
+            with_values = false;
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let (mut fields, next) = hash(call, key).page(from, count.clamp(TOGETHER, LIMIT_MAX)).await?;
+    fields.retain(|(field, _)| glob::matches(&pattern, field, false));
+    call.reply.array(2);
+    call.reply.bulk(next.unwrap_or_default().to_string());
+    call.reply.array(fields.len() * if with_values { 2 } else { 1 });
+    for (field, Raw(value)) in fields {
+        call.reply.bulk(field);
+        if with_values {
+            call.reply.bulk(value);
+        }
+    }
+    Ok(())
+}
+
+/// `HRANDFIELD key [count [WITHVALUES]]`: the fields behind a random place.
+pub(super) async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], mut options) = args_and_options(request, "hrandfield")?;
+    let hash = hash(call, key);
+    if options.is_empty() {
+        let field = some(call, &hash, 1).await?.pop();
+        call.reply.bulk_or_null(field.map(|(field, _)| field));
+        return Ok(());
+    }
+    let count = decimal(&options.value()?).ok_or_else(ErrorReply::integer)?;
+    let with_values = options.next_is("WITHVALUES");
+    options.end()?;
+    let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
+    if wanted > LIMIT_MAX {
+        return Err(ErrorReply::new(format!("ERR {count} is more than the limit of {LIMIT_MAX}")));
+    }
+    let mut fields = if wanted == 0 { Vec::new() } else { some(call, &hash, wanted).await? };
+    if count < 0 && !fields.is_empty() {
+        // As many as are wanted, whatever there are.
+        let random = &call.server.env.random;
+        let any = |_| fields.get(random.next_u64() as usize % fields.len()).cloned();
+        fields = (0..wanted).filter_map(any).collect();
+    }
+    let is_nested = with_values && call.reply.protocol == Protocol::Resp3;
+    call.reply.array(fields.len() * if with_values && !is_nested { 2 } else { 1 });
+    for (field, Raw(value)) in fields {
+        if is_nested {
+            call.reply.array(2);
+        }
+        call.reply.bulk(field);
+        if with_values {
+            call.reply.bulk(value);
+        }
+    }
+    Ok(())
+}
+
+/// The next fields behind a random place, each once.
+async fn some(
+    call: &Call,
+    hash: &Hash<Raw>,
+    wanted: usize,
+) -> Result<Vec<(Vec<u8>, Raw)>, DbaError> {
+    let (mut fields, _) = hash.page(call.server.env.random.next_u64(), wanted).await?;
+    if fields.len() < wanted {
+        let (others, _) = hash.page(0, wanted).await?;
+        let first = fields.first().map(|(field, _)| field.clone());
+        fields.extend(others.into_iter().take_while(|(field, _)| Some(field) != first.as_ref()));
+    }
+    fields.truncate(wanted);
+    Ok(fields)
+}

@@ -1,0 +1,222 @@
+//! Records as rows: `RING.GET`, `RING.PUT`, `RING.DELETE`, and `RING.SCAN`, `RING.WRITE` of a partition.
+//!
+//! A record is a partition with one row, whose own key is empty. With `ROW row` the same commands are about
+//! other rows: the partition's key decides where they live, and their own keys order them there. `RING.PAGE` gives all
+//! of them, and `RING.KEYS` their keys in order.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use futures_util::TryStreamExt;
+use kvs::{Batch, CallOptions, Expiry, Key, Order, RecordPlace, RecordRow, Scan};
+
+use crate::resp::client::Call;
+use crate::resp::commands::keyspace::expiry;
+use crate::resp::commands::util::args::{LIMIT_MAX, Options, args_and_options, number};
+use crate::resp::commands::{CommandResult, ErrorReply, Request};
+
+/// `RING.GET key [ROW row]`
+pub(crate) async fn get(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], mut options) = args_and_options(request, "ring.get")?;
+    let value = match row(&mut options)? {
+        Some(row) => call.server.kvs.records().get(&Key::new(key, row)).await?,
+        None => call.server.records.get(&key).await?,
+    };
+    call.reply.bulk_or_null(value);
+    Ok(())
+}
+
+/// `RING.PUT key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time]`
+pub(crate) async fn put(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key, value], mut options) = args_and_options(request, "ring.put")?;
+    let row = if options.next_is("ROW") { Some(options.value()?) } else { None };
+    let expiry = expiry::option(&mut options, "ring.put")?;
+    options.end()?;
+    put_until(call, key, row, value, expiry).await
+}
+
+/// Sets a record, or another row of its partition, which ends if `expiry` is said.
+pub(crate) async fn put_until(
+    call: &mut Call,
+    key: Vec<u8>,
+    row: Option<Vec<u8>>,
+    value: Vec<u8>,
+    expiry: Option<Expiry>,
+) -> CommandResult {
+    if row.is_none() && expiry.is_none() {
+        call.server.records.put(&key, value).await?;
+    } else {
+        let (key, options) = (Key::new(key, row.unwrap_or_default()), lasting(call, expiry));
+        call.server.kvs.records().put_with(&key, value, &options).await?;
+    }
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// The options of records that expire at `expiry`, by the ring's clock.
+fn lasting(call: &Call, expiry: Option<Expiry>) -> CallOptions {
+    let env = call.server.kvs.node().map_or(&call.server.env, |node| node.env());
+    let now_ms = || env.clock.now_ms();
+    match expiry {
+        Some(Expiry::After(time)) => CallOptions::default().lasting(time),
+        Some(Expiry::AtMs(ms)) => {
+            CallOptions::default().lasting(Duration::from_millis(ms.saturating_sub(now_ms())))
+        }
+        _ => CallOptions::default(),
+    }
+}
+
+/// `RING.DELETE key [ROW row]`
+pub(crate) async fn delete(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], mut options) = args_and_options(request, "ring.delete")?;
+    match row(&mut options)? {
+        Some(row) => call.server.kvs.records().delete(&Key::new(key, row)).await?,
+        None => call.server.records.delete(&key).await?,
+    }
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// The row that the options name, and nothing else.
+fn row(options: &mut Options) -> Result<Option<Vec<u8>>, ErrorReply> {
+    let row = if options.next_is("ROW") { Some(options.value()?) } else { None };
+    options.end()?;
+    Ok(row)
+}
+
+/// `RING.WRITE key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value] [DELETE row] …`
+pub(crate) async fn write(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], mut options) = args_and_options(request, "ring.write")?;
+    let lasting = lasting(call, expiry::option(&mut options, "ring.write")?);
+    let mut batch = Batch::new();
+    while !options.is_empty() {
+        batch = if options.next_is("PUT") {
+            batch.put(options.value()?, options.value()?)
+        } else if options.next_is("DELETE") {
+            batch.delete(options.value()?)
+        } else {
+            return Err(ErrorReply::syntax());
+        };
+    }
+    call.server.kvs.records().write_with(&key, batch, &lasting).await?;
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// `RING.KEYS prefix [AFTER key row] [LIMIT n]`
+///
+/// Answers with whether there are more, and with keys and rows in order.
+pub(crate) async fn keys(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, prefix], mut options) = args_and_options(request, "ring.keys")?;
+    let (mut after, mut limit) = (None, LIMIT_MAX);
+    while !options.is_empty() {
+        if options.next_is("AFTER") {
+            after = Some(Key::new(options.value()?, options.value()?));
+        } else if options.next_is("LIMIT") {
+            limit = options.limit()?;
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let node =
+        call.server.kvs.node().ok_or_else(|| ErrorReply::new("ERR this server has no ring"))?;
+    let mut found = node.ring().keys_after(&prefix, after);
+    let (mut keys, mut more) = (Vec::new(), false);
+    while let Some(key) = found.try_next().await? {
+        more = keys.len() == limit;
+        if more {
+            break;
+        }
+        keys.push(key);
+    }
+    call.reply.array(2);
+    call.reply.integer(more.into());
+    call.reply.array(keys.len());
+    for key in keys {
+        call.reply.array(2);
+        call.reply.bulk(key.partition());
+        call.reply.bulk(key.clustering());
+    }
+    Ok(())
+}
+
+/// `RING.PAGE bucket [AFTER key row]`
+///
+/// Answers with the place where to go on, or null at the end, and with records: key, row, value, and when it ends.
+pub(crate) async fn page(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, part], mut options) = args_and_options(request, "ring.page")?;
+    let part = u32::try_from(number(&part)?).map_err(|_too_large| ErrorReply::integer())?;
+    let after = match options.next_is("AFTER") {
+        true => Some(Key::new(options.value()?, options.value()?)),
+        false => None,
+    };
+    options.end()?;
+    let place = RecordPlace { part, after };
+    let page = call.server.kvs.record_page(place, &CallOptions::default()).await?;
+    call.reply.array(2);
+    match page.next {
+        None => call.reply.null(),
+        Some(RecordPlace { part, after }) => {
+            call.reply.array(2);
+            call.reply.integer(part.into());
+            match after {
+                None => call.reply.null(),
+                Some(after) => {
+                    call.reply.array(2);
+                    call.reply.bulk(after.partition());
+                    call.reply.bulk(after.clustering());
+                }
+            }
+        }
+    }
+    call.reply.array(page.records.len());
+    for RecordRow { key, value, expires_at_ms } in page.records {
+        call.reply.array(4);
+        call.reply.bulk(key.partition());
+        call.reply.bulk(key.clustering());
+        call.reply.bulk(value);
+        match expires_at_ms {
+            Some(end) => call.reply.count(end),
+            None => call.reply.null(),
+        }
+    }
+    Ok(())
+}
+
+/// `RING.SCAN key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]`
+///
+/// Answers with the row behind which to go on, or null at the end, and with the rows and their values.
+pub(crate) async fn scan(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], mut options) = args_and_options(request, "ring.scan")?;
+    let (mut start, mut end) = (Bound::Unbounded, Bound::Unbounded);
+    let (mut order, mut limit) = (Order::Ascending, None);
+    while !options.is_empty() {
+        if start == Bound::Unbounded && options.next_is("FROM") {
+            start = Bound::Included(options.value()?);
+        } else if start == Bound::Unbounded && options.next_is("AFTER") {
+            start = Bound::Excluded(options.value()?);
+        } else if end == Bound::Unbounded && options.next_is("TO") {
+            end = Bound::Included(options.value()?);
+        } else if end == Bound::Unbounded && options.next_is("BEFORE") {
+            end = Bound::Excluded(options.value()?);
+        } else if options.next_is("DESC") {
+            order = Order::Descending;
+        } else if limit.is_none() && options.next_is("LIMIT") {
+            limit = Some(options.limit()?);
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let scan = Scan::range((start, end)).order(order).limit(limit.unwrap_or(Scan::LIMIT_DEFAULT));
+    let page = call.server.kvs.records().scan(&key, &scan).await?;
+    let next = page.resume.as_ref().map(|token| token.last(order)).transpose()?;
+    call.reply.array(2);
+    call.reply.bulk_or_null(next.map(<[u8]>::to_vec));
+    call.reply.array(page.len());
+    for row in page.rows() {
+        call.reply.array(2);
+        call.reply.bulk(row.clustering);
+        call.reply.bulk(row.value);
+    }
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! `INFO`, `TIME`, `RING.STATUS`: about the server.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::resp::client::{Call, Client};
+use crate::resp::commands::connection::REDIS_VERSION;
+use crate::resp::commands::{CommandResult, Request, is};
+use crate::resp::server::Server;
+use crate::ring_status::EntityStatus;
+use crate::serve::RedisStrings;
+
+/// `INFO [section …]`
+pub(crate) fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+    let asked = request.get(1..).unwrap_or_default();
+    let everything =
+        asked.iter().any(|asked| ["all", "default", "everything"].iter().any(|all| is(asked, all)));
+    let wanted = |section: &str| {
+        asked.is_empty() || everything || asked.iter().any(|asked| is(asked, section))
+    };
+    let mut text = String::new();
+    for (section, lines) in sections(&client.server) {
+        if wanted(section) {
+            let gap = if text.is_empty() { "" } else { "\r\n" };
+            text.push_str(&format!("{gap}# {section}\r\n"));
+            for (name, value) in lines {
+                text.push_str(&format!("{name}:{value}\r\n"));
+            }
+        }
+    }
+    client.reply.verbatim(&text);
+    Ok(())
+}
+
+/// `RING.STATUS`: the same JSON as `GET /v1/ring` on the admin port.
+pub(crate) async fn ring_status(call: &mut Call, _: Request) -> CommandResult {
+    let status = call.server.node.ring().await;
+    call.reply.bulk(status.to_string());
+    Ok(())
+}
+
+/// What is done when memory runs short, in Redis' words. Some libraries insist on it.
+pub(crate) const EVICTION: &str = "noeviction";
+
+type Lines = Vec<(&'static str, String)>;
+
+fn sections(server: &Server) -> [(&'static str, Lines); 9] {
+    let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed).to_string();
+    let counters = &server.counters;
+    let uptime = server.uptime().as_secs();
+    [
+        (
+            "Server",
+            vec![
+                ("redis_version", REDIS_VERSION.to_owned()),
+                ("kvs_version", env!("CARGO_PKG_VERSION").to_owned()),
+                ("redis_mode", "standalone".to_owned()),
+                ("os", std::env::consts::OS.to_owned()),
+                ("arch_bits", usize::BITS.to_string()),
+                ("process_id", std::process::id().to_string()),
+                ("run_id", server.run_id.clone()),
+                ("uptime_in_seconds", uptime.to_string()),
+                ("uptime_in_days", (uptime / 86_400).to_string()),
+            ],
+        ),
+        (
+            "Clients",
+            vec![
+                ("connected_clients", server.clients().len().to_string()),
+                ("maxclients", server.clients_max.to_string()),
+                // No command waits for others to write something.
+                ("blocked_clients", "0".to_owned()),
+            ],
+        ),
+        (
+            "Memory",
+            vec![
+                ("used_memory", used_memory().to_string()),
+                ("maxmemory", "0".to_owned()),
+                ("maxmemory_policy", EVICTION.to_owned()),
+            ],
+        ),
+        // Tools show what of these is under way; none ever is.
+        (
+            "Persistence",
+            ["loading", "rdb_bgsave_in_progress", "aof_rewrite_in_progress"]
+                .map(|work| (work, "0".to_owned()))
+                .into(),
+        ),
+        (
+            "Stats",
+            vec![
+                ("total_connections_received", count(&counters.connections)),
+                ("rejected_connections", count(&counters.refused)),
+                ("total_commands_processed", count(&counters.commands)),
+                ("total_error_replies", count(&counters.errors)),
+            ],
+        ),
+        ("Entities", entities(server)),
+        ("Replication", vec![("role", "master".to_owned()), ("connected_slaves", "0".to_owned())]),
+        ("Cluster", vec![("cluster_enabled", "0".to_owned())]),
+        ("Keyspace", keyspace(server)),
+    ]
+}
+
+/// How many keys there are, or were a little while ago; nothing if they can't be counted.
+fn keyspace(server: &Server) -> Lines {
+    let count = match server.strings {
+        RedisStrings::Entity => server.keys.count(&server.kvs, &server.env),
+        RedisStrings::Ring => None,
+    };
+    let Some(count) = count else { return Lines::new() };
+    let expires = count.expiring.map(|it| format!(",expires={it}")).unwrap_or_default();
+    // In Redis an average TTL of 0 means that it is unknown.
+    vec![("db0", format!("keys={}{expires},avg_ttl=0", count.keys))]
+}
+
+/// What this node has done for entities; nothing without a cluster.
+fn entities(server: &Server) -> Lines {
+    let status = server.kvs.node().map(|node| EntityStatus::from(node.logs()));
+    let counters = status.into_iter().flat_map(EntityStatus::counters);
+    counters.map(|(name, count)| (name, count.to_string())).collect()
+}
+
+/// The bytes of memory that this process has, as far as Linux tells; elsewhere 0.
+fn used_memory() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let kilobytes = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
+    kilobytes.unwrap_or_default() * 1_024
+}
+
+/// `TIME`
+pub(crate) fn time(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+    let now_ms = client.server.env.clock.now_ms();
+    client.reply.array(2);
+    client.reply.bulk((now_ms / 1_000).to_string());
+    client.reply.bulk((now_ms % 1_000 * 1_000).to_string());
+    Ok(())
+}

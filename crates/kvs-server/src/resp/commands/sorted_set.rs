@@ -1,0 +1,88 @@
+//! Sorted sets of texts: `SORTED.*`.
+
+use std::ops::Bound::{Excluded, Unbounded};
+
+use kvs::{Order, SortedSet};
+
+use super::util::args::{LIMIT_MAX, args, args_and_options, text};
+use super::util::collect;
+use super::{CommandResult, ErrorReply, Request};
+use crate::limits;
+use crate::resp::client::Call;
+
+fn set(call: &Call, id: Vec<u8>) -> SortedSet<String> {
+    call.entities().sorted(id).with(call.options())
+}
+
+/// `SORTED.INSERT ns value`
+pub(super) async fn insert(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, value] = args(request, "sorted.insert")?;
+    let value = text(value, "an element")?;
+    let inserted = set(call, id).insert(&value).await.map_err(limits::of_text(value.len()))?;
+    call.reply.integer(inserted.into());
+    Ok(())
+}
+
+/// `SORTED.REMOVE ns value`
+pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id, value] = args(request, "sorted.remove")?;
+    let removed = set(call, id).remove(&text(value, "an element")?).await?;
+    call.reply.integer(removed.into());
+    Ok(())
+}
+
+/// `SORTED.LEN ns`
+pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id] = args(request, "sorted.len")?;
+    let len = set(call, id).len().await?;
+    call.reply.count(len);
+    Ok(())
+}
+
+/// `SORTED.CLEAR ns`
+pub(super) async fn clear(call: &mut Call, request: Request) -> CommandResult {
+    let [_, id] = args(request, "sorted.clear")?;
+    let set = set(call, id);
+    let removed = set.clear().await?;
+    // Frees the name. If it can't be done now, the next time does it.
+    let _ = set.cleanup().await;
+    call.reply.count(removed);
+    Ok(())
+}
+
+/// `SORTED.FLATTEN ns [AFTER value] [LIMIT n] [DESC]`
+pub(super) async fn flatten(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, id], mut options) = args_and_options(request, "sorted.flatten")?;
+    let (mut after, mut limit, mut descending) = (None, None, false);
+    while !options.is_empty() {
+        if after.is_none() && options.next_is("AFTER") {
+            after = Some(text(options.value()?, "an element")?);
+        } else if limit.is_none() && options.next_is("LIMIT") {
+            limit = Some(options.limit()?);
+        } else if !descending && options.next_is("DESC") {
+            descending = true;
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let after = after.map_or(Unbounded, Excluded);
+    let (bounds, order) = match descending {
+        false => ((after, Unbounded), Order::Ascending),
+        true => ((Unbounded, after), Order::Descending),
+    };
+    let set = set(call, id);
+    let page = set.page(bounds.clone(), order, limit.unwrap_or(LIMIT_MAX)).await;
+    let elements = match limit {
+        Some(_) => page?,
+        None => {
+            let stream = || match order {
+                Order::Ascending => set.range(bounds),
+                Order::Descending => set.range_descending(bounds),
+            };
+            collect::all(page, stream, String::len).await?
+        }
+    };
+    call.reply.array(elements.len());
+    elements.into_iter().for_each(|element| call.reply.bulk(element));
+    Ok(())
+}

@@ -1,0 +1,24 @@
+//! `SET` of strings that are records, with `redis_strings = ring`.
+
+use crate::resp::client::Call;
+use crate::resp::commands::keyspace::expiry;
+use crate::resp::commands::ring::rows;
+use crate::resp::commands::util::args::args_and_options;
+use crate::resp::commands::{CommandResult, Request, is, ordering};
+
+/// `SET key value [EX seconds|PX milliseconds|EXAT time|PXAT time]`
+pub(crate) async fn set(call: &mut Call, request: Request) -> CommandResult {
+    let needing_order = request.iter().skip(3).find_map(|option| needs_order(option));
+    if let Some(option) = needing_order {
+        return Err(ordering::refused(&format!("SET with {option}")));
+    }
+    let ([_, key, value], mut options) = args_and_options(request, "set")?;
+    let expiry = expiry::option(&mut options, "set")?;
+    options.end()?;
+    rows::put_until(call, key, None, value, expiry).await
+}
+
+/// An option of `SET` that looks at what is there.
+fn needs_order(option: &[u8]) -> Option<&'static str> {
+    ["NX", "XX", "GET", "IFEQ", "IFNE", "KEEPTTL"].into_iter().find(|word| is(option, word))
+}

@@ -1,0 +1,6 @@
+//! Helpers that several command groups share.
+
+pub(super) mod args;
+pub(super) mod collect;
+pub(super) mod glob;
+pub(super) mod multi_key;
