@@ -20,10 +20,11 @@ use async_trait::async_trait;
 use futures_core::Stream;
 
 use crate::batch::Batch;
-use crate::entity::{Changes, Locks, Ranks};
+use crate::entity::{Locks, Ranks};
 use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::limits::BATCH_OPS_MAX;
+use crate::notify::Changes;
 use crate::options::CallOptions;
 use crate::page::{Page, Row};
 use crate::scan::Scan;

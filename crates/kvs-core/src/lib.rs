@@ -52,6 +52,7 @@ pub mod stream;
 mod batch;
 mod error;
 mod key;
+mod notify;
 mod options;
 mod page;
 mod records;

@@ -91,7 +91,7 @@ impl Headers {
             (Some(header @ Some(_)), Ok(())) => self.kept.keep(name, header),
             _ => self.kept.forget(name),
         }
-        self.changes.tell(name);
+        self.changes.notify(name);
     }
 
     /// Writes to several entities, whose locks the caller holds, all or nothing.
@@ -103,7 +103,7 @@ impl Headers {
         }
         let names: Vec<_> = writes.iter().map(|(name, _)| name.clone()).collect();
         let written = self.rows.write_all_with(writes, &CallOptions::default()).await;
-        names.iter().for_each(|name| self.changes.tell(name));
+        names.iter().for_each(|name| self.changes.notify(name));
         written?;
         countings.into_iter().for_each(Writing::finish);
         Ok(())
@@ -113,14 +113,14 @@ impl Headers {
     pub(super) fn forget(&self) {
         self.kept.forget_all();
         self.counts.forget();
-        self.changes.tell_all();
+        self.changes.notify_all();
     }
 
     /// The same for one entity.
     fn forget_one(&self, name: &[u8]) {
         self.kept.forget(name);
         self.counts.forget_one(name);
-        self.changes.tell(name);
+        self.changes.notify(name);
     }
 }
 

@@ -11,13 +11,13 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
 use super::headers::Headers;
 use super::locks::{Locks, within};
-use super::watches::Watches;
 use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Survey, Turn, history, ledger};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::env::{Clock, SystemClock, uncancelled};
 use crate::error::{DbaError, Result};
 use crate::limits;
+use crate::notify::Watches;
 use crate::options::CallOptions;
 
 /// [`EntityStore`] over any [`Dba`], for one process: a lock for each entity in use, and one atomic

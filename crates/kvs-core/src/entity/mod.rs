@@ -42,7 +42,6 @@
 //! | `0xF0` and up | not an entity's, but those of a [`ledger`] |
 
 mod cache;
-mod changes;
 mod command;
 pub mod header;
 mod headers;
@@ -54,7 +53,6 @@ mod names;
 mod ranks;
 mod scope;
 mod view;
-mod watches;
 pub mod whole;
 mod written;
 
@@ -73,8 +71,8 @@ use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::options::CallOptions;
 
+pub use crate::notify::{Changed, Changes, RemoteSubscription, SubscriptionUpdate, Watches};
 pub use cache::HeaderCache;
-pub use changes::{Changed, Changes};
 pub use command::CommandId;
 pub use history::RESULTS_KEPT;
 pub use local::{Loading, LocalEntities};
@@ -83,7 +81,6 @@ pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
 pub use ranks::{By, Part, Ranks, Scanned, with_counts};
 pub use scope::{Scope, lay_over};
 pub use view::View;
-pub use watches::Watches;
 
 /// Runs commands of entities in order. See the [module](self) for the promise.
 #[async_trait]
@@ -156,6 +153,12 @@ pub trait EntityStore: Send + Sync + 'static {
     /// known. To be asked by who has its turn.
     fn is_unchanged(&self, _name: &[u8], _number: u64) -> bool {
         false
+    }
+
+    /// Returns the subscriptions that each commit notifies, on a cluster also a commit on another node. `None` if the store
+    /// can't report all commits, so that a waiting reader has to poll.
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.rows().changes().cloned()
     }
 
     /// Fails if no entity takes writes at present, whoever owns it.
