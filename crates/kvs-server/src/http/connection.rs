@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::time::{Sleep, sleep, timeout};
 
 use super::listener::Pool;
-use crate::serve::stopped;
+use crate::frontend::shutdown::stopped;
 
 /// How long a client may take to send the head of its next request, to send a body, or to accept more of a response.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -9,7 +9,7 @@ use kvs::archive::Progress;
 use kvs::env::{Background, Env};
 use serde::Serialize;
 
-use super::answer::Refused;
+use super::response::Refused;
 
 /// How many jobs are remembered.
 const JOBS_MAX: usize = 100;

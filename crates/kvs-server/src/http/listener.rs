@@ -14,9 +14,9 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::connection;
-use crate::serve::stopped;
-use crate::throttle::Throttle;
-use crate::tls::Tls;
+use crate::frontend::log_throttle::Throttle;
+use crate::frontend::shutdown::stopped;
+use crate::frontend::tls::Tls;
 
 /// Serves `router` until `stop` is set and the requests in progress are answered.
 pub(super) async fn serve(

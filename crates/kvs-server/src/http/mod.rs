@@ -11,65 +11,50 @@
 //! With a password, all but `/healthz` and `/readyz` want it as basic authentication with any user name, or as
 //! `Authorization: Bearer <password>`. Errors are JSON: `{"error": "…"}`.
 //!
-//! - [`routes`]: what is answered. [`guard`]: to whom. [`console`]: the page for browsers.
-//! - [`table`]: the routes of `/v1`, each a [`route`], with the functions in [`api`]. [`openapi`]: their description.
-//! - [`request`] and [`answer`]: reading and writing them. [`cursor`]: where lists go on. [`turn`]: how many at a time.
-//! - [`transfer`]: files and archives ([`archive`]), which don't fit into memory. [`jobs`]: what takes long.
+//! - [`router`]: what is answered. [`auth`]: to whom. [`console`]: the page for browsers.
+//! - [`route_table`]: the routes of `/v1`, each a [`route`], with the functions in [`api`]. [`openapi`]: their description.
+//! - [`request`] and [`response`]: reading and writing them. [`cursor`]: where lists go on. [`memory_budget`]: how many at a time.
+//! - [`transfer`]: files and archives ([`archive_dir`]), which don't fit into memory. [`jobs`]: what takes long.
 //! - [`validate`]: refuses what a route would ignore. [`preconditions`]: conditional requests.
 //! - [`listener`]: accepts and limits connections. [`connection`]: serves one, with timeouts.
 
-mod answer;
 mod api;
-mod archive;
+mod archive_dir;
+mod auth;
 mod connection;
 mod console;
 mod cursor;
-mod guard;
 mod jobs;
 mod listener;
+mod memory_budget;
 mod openapi;
 mod preconditions;
 mod request;
+mod response;
 mod route;
-mod routes;
-mod table;
+mod route_table;
+mod router;
 #[cfg(test)]
 mod tests;
 mod transfer;
-mod turn;
 mod validate;
 
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use kvs::{Kvs, env};
+use kvs::env;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::access::Passwords;
-use crate::tls::Tls;
+use crate::frontend::auth::Passwords;
+use crate::frontend::tls::Tls;
 
-pub(crate) use routes::App;
+pub(crate) use router::App;
 
 /// How long answers may take to finish when the server stops.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
-
-/// What the admin port tells about.
-pub(crate) trait Node: Send + Sync + 'static {
-    /// `Ok` when reads and writes are served and this node takes its full part in that, otherwise why not.
-    fn ready(&self) -> BoxFuture<'_, Result<(), String>>;
-
-    /// The ring as this node sees it; null if it is in none yet.
-    fn ring(&self) -> BoxFuture<'_, serde_json::Value>;
-
-    /// The store, once the node serves.
-    fn kvs(&self) -> Option<Kvs> {
-        None
-    }
-}
 
 /// A port that answers. It is closed when this is dropped.
 pub(crate) struct Listening {
@@ -92,7 +77,7 @@ pub(crate) fn listen(
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
     let (stop, stopping) = watch::channel(false);
-    let router = routes::router(app, passwords);
+    let router = router::router(app, passwords);
     let task = env::spawn(listener::serve(listener, router, tls, connections_max, stopping));
     Ok(Listening { address, stop, task })
 }

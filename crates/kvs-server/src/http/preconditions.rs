@@ -13,7 +13,7 @@ use headers::{
 };
 use kvs::Condition;
 
-use super::answer::Refused;
+use super::response::Refused;
 
 /// The last second that an HTTP date can express, in the year 9999.
 const DATE_MAX: Duration = Duration::from_secs(253_402_300_799);

@@ -11,9 +11,9 @@ use kvs::Kvs;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::answer::Refused;
 use super::connection::CLIENT_TIMEOUT;
-use super::routes::App;
+use super::response::Refused;
+use super::router::App;
 
 /// How many items a list has unless it is said.
 const LIMIT: usize = 100;

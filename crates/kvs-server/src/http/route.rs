@@ -3,7 +3,7 @@
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, delete, get, post, put};
 
-use super::routes::App;
+use super::router::App;
 
 /// A route, with an example that a test goes through.
 pub(super) struct Route {

@@ -13,9 +13,9 @@ use kvs::file::source::Source;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use super::answer::Refused;
 use super::connection::CLIENT_TIMEOUT;
-use super::routes::App;
+use super::response::Refused;
+use super::router::App;
 
 /// Most transfers at a time. Each holds some MiB.
 pub(super) const TRANSFERS_MAX: usize = 64;

@@ -8,9 +8,9 @@ use axum::http::header::CONTENT_RANGE;
 use axum::middleware::Next;
 use kvs::Condition;
 
-use super::answer::{Answer, Refused};
 use super::preconditions::Preconditions;
 use super::request::Parameters;
+use super::response::{Answer, Refused};
 use super::route::Accepts;
 
 /// Runs before the handler of every route of `/v1`.

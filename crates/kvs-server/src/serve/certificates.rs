@@ -11,11 +11,11 @@ use kvs::env::{Env, blocking};
 use tokio::signal::unix::Signal;
 use tokio::time::sleep;
 
-use super::expiry::{Expiry, check_dates};
+use super::certificate_expiry::{Expiry, check_dates};
 use super::settings::Settings;
-use crate::error::{Failure, Result};
-use crate::secret::Secret;
-use crate::tls::Tls;
+use crate::common::error::{Failure, Result};
+use crate::common::secret::Secret;
+use crate::frontend::tls::Tls;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-use crate::error::{Failure, Result};
+use crate::common::error::{Failure, Result};
 
 /// The environment's say in what is logged, as in `debug` or `kvs_rng=debug,info`.
 const FILTER: &str = "KVS_LOG";

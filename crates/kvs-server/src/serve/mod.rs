@@ -2,18 +2,18 @@
 //!
 //! Settings come from flags, else from the environment (`KVS_…`), else from a TOML file, else from
 //! defaults. On SIGTERM or SIGINT a node takes in nobody else, answers what was asked, and ends with
-//! exit code 0. SIGHUP reloads its [`certificates`], whose [`expiry`] it monitors.
+//! exit code 0. SIGHUP reloads its [`certificates`], whose [`certificate_expiry`] it monitors.
 //!
 //! - [`options`]: what can be said, and where. [`settings`]: what is meant, checked. [`values`]:
 //!   its parts.
-//! - [`logging`]: what a node tells about itself. [`member`]: what the ports tell of the ring.
+//! - [`logging`]: what a node tells about itself. [`status`]: what the ports tell of the ring.
 
+mod certificate_expiry;
 mod certificates;
-mod expiry;
 mod logging;
-mod member;
 mod options;
 mod settings;
+mod status;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -26,21 +26,19 @@ use kvs::env::{Background, Env};
 use kvs::{ClusterConfig, DbaError, Kvs};
 use serde_json::json;
 use tokio::signal::unix::SignalKind;
-use tokio::sync::watch;
 
-use crate::error::{Failure, Result};
-use crate::output::Output;
-use crate::signals::{self, Signals};
-use crate::store::StoreArgs;
+use crate::common::error::{Failure, Result};
+use crate::common::output::Output;
+use crate::common::signals::{self, Signals};
+use crate::common::store::StoreArgs;
+use crate::http;
+use crate::resp;
 use crate::telemetry::Telemetry;
-use crate::{http, resp};
 use certificates::Reloader;
-use member::Awaited;
+use status::{Awaited, Member};
 
-pub(crate) use member::Member;
 pub(crate) use options::ServeOptions;
 use settings::Settings;
-pub(crate) use values::RedisStrings;
 
 /// How often a node tries to start that has no room on its disk.
 const TRY_EVERY: Duration = Duration::from_secs(2);
@@ -142,10 +140,4 @@ async fn start(cluster: ClusterConfig, awaited: &Awaited) -> kvs::Result<Kvs> {
         }
         tokio::time::sleep(TRY_EVERY).await;
     }
-}
-
-/// Waits until `stop` says so, or nobody is left to say so.
-pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error means that nobody is left.
-    let _ = stop.wait_for(|stop| *stop).await;
 }

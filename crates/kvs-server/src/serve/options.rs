@@ -8,12 +8,13 @@ use kvs::cluster::Quorum;
 use toml::{Table, Value};
 
 use super::logging::LogFormat;
-use super::values::{Lease, Listen, RedisStrings};
-use crate::arguments;
-use crate::error::{self, Failure, Result};
-use crate::period::Period;
-use crate::store::{Durability, StoreArgs};
-use crate::text;
+use super::values::{Lease, Listen};
+use crate::common::encoding;
+use crate::common::error::{self, Failure, Result};
+use crate::common::paths;
+use crate::common::period::Period;
+use crate::common::store::{Durability, StoreArgs};
+use crate::frontend::RedisStrings;
 
 /// The options of `kvs serve`; what isn't said is left to the next in line. The file has the same
 /// names, as in `resp-addr = "127.0.0.1:6380"`.
@@ -21,7 +22,7 @@ use crate::text;
 pub(crate) struct ServeOptions {
     /// Settings in TOML, for what flags and environment leave open
     #[arg(long, env = "KVS_CONFIG", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) config: Option<PathBuf>,
 
     // These three are flags of every command.
@@ -97,39 +98,39 @@ pub(crate) struct ServeOptions {
 
     /// A file with the secret that nodes share
     #[arg(long, env = "KVS_CLUSTER_KEY_FILE", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) cluster_key_file: Option<PathBuf>,
     /// A file with the password of clients (Redis protocol and HTTP)
     #[arg(long, env = "KVS_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) password_file: Option<PathBuf>,
     /// A file with a second password, with which clients may only read
     #[arg(long, env = "KVS_READ_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) read_password_file: Option<PathBuf>,
     /// The certificate that clients see, as PEM: with it the Redis and HTTP ports are encrypted (TLS)
     #[arg(long, env = "KVS_CLIENT_CERT", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) client_cert: Option<PathBuf>,
     /// Its private key, as PEM
     #[arg(long, env = "KVS_CLIENT_KEY", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) client_key: Option<PathBuf>,
     /// The folder of archives that are saved and loaded over HTTP [default: archives in the data folder]
     #[arg(long, env = "KVS_ARCHIVE_DIR", hide_env_values = true, value_name = "DIR")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) archive_dir: Option<PathBuf>,
     /// This node's certificate for other nodes, as PEM
     #[arg(long, env = "KVS_TLS_CERT", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) tls_cert: Option<PathBuf>,
     /// The certificate's private key, as PEM
     #[arg(long, env = "KVS_TLS_KEY", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) tls_key: Option<PathBuf>,
     /// The authority that has signed all nodes' certificates, as PEM
     #[arg(long, env = "KVS_TLS_CA", hide_env_values = true, value_name = "FILE")]
-    #[arg(value_parser = arguments::path())]
+    #[arg(value_parser = paths::parser())]
     pub(crate) tls_ca: Option<PathBuf>,
 
     /// How to log, to the standard error: text or json [default: text]
@@ -175,7 +176,7 @@ impl ServeOptions {
         let bytes = std::fs::read(path)
             .map_err(|source| Failure::input(format!("--config: {name} can't be read"), source))?;
         let refused = |problem: String| Failure::Refused(format!("--config: {name}: {problem}"));
-        let text = text::unicode(&bytes).ok_or_else(|| refused("it isn't UTF-8".to_owned()))?;
+        let text = encoding::unicode(&bytes).ok_or_else(|| refused("it isn't UTF-8".to_owned()))?;
         let settings: Table =
             toml::from_str(&text).map_err(|problem| refused(in_line(&text, &problem)))?;
         let flags = settings.iter().map(|(name, value)| flag(name, value));

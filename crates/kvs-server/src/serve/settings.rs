@@ -12,12 +12,13 @@ use serde::Serialize;
 
 use super::logging::LogFormat;
 use super::options::ServeOptions;
-use super::values::{Lease, Listen, RedisStrings};
-use crate::access::Passwords;
-use crate::error::{Failure, Result};
-use crate::period::Period;
-use crate::secret::{self, Secret};
-use crate::store::{DATA_DIR, Durability, StoreArgs};
+use super::values::{Lease, Listen};
+use crate::common::error::{Failure, Result};
+use crate::common::period::Period;
+use crate::common::secret::{self, Secret};
+use crate::common::store::{DATA_DIR, Durability, StoreArgs};
+use crate::frontend::RedisStrings;
+use crate::frontend::auth::Passwords;
 
 /// The settings of a node. See [`ServeOptions`] for their meaning.
 #[derive(Clone, Debug, Serialize)]

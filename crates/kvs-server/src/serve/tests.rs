@@ -3,7 +3,7 @@
 use clap::{Args, Parser};
 
 use super::*;
-use crate::cli::{Cli, Command};
+use crate::cli::args::{Cli, Command};
 
 /// The settings of a command line, with a file of this content.
 fn settings(args: &[&str], file: Option<&str>) -> Result<Settings, String> {

@@ -4,22 +4,10 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::ValueEnum;
 use kvs::cluster::READ_LEASE;
 use serde::Serialize;
 
-use crate::period::Period;
-
-/// Where strings of the Redis protocol are kept.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum RedisStrings {
-    /// As entities, whose commands have one order.
-    #[default]
-    Entity,
-    /// As records of the ring.
-    Ring,
-}
+use crate::common::period::Period;
 
 /// An address to listen at, by its number; of names only `localhost` is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,26 +1,26 @@
 //! Metrics for Prometheus, at `/metrics` of the admin port.
 //!
 //! What happens is counted and timed as it happens, by whoever does it, with the crate `metrics`. What stands in a
-//! counter already, or is a matter of the moment, is looked up when somebody asks: [`node`], [`machine`].
+//! counter already, or is a matter of the moment, is looked up when somebody asks: [`node`], [`process`].
 //!
-//! [`table`] says what there is. No label has a key, a name of an entity or anything else that clients choose.
+//! [`catalog`] says what there is. No label has a key, a name of an entity or anything else that clients choose.
 
-pub(crate) mod machine;
+mod catalog;
 mod node;
-mod table;
+pub(crate) mod process;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Bytes;
-use kvs::Kvs;
 use kvs::env::{Background, blocking};
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use metrics_util::MetricKindMask;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::error::{Failure, Result};
+use crate::common::error::{Failure, Result};
+use crate::frontend::Node;
 
 /// How often what was timed is sorted into the buckets of its histogram. Until then each time takes 16 bytes: some MiB at
 /// a hundred thousand commands a second.
@@ -61,7 +61,7 @@ impl Telemetry {
     pub(crate) fn start(keep: bool) -> Result<Self> {
         let metrics = METRICS.get_or_init(|| {
             let metrics = recorder(keep).map_err(|problem| problem.to_string())?;
-            table::describe();
+            catalog::describe();
             Ok(metrics)
         });
         let metrics = metrics
@@ -77,17 +77,17 @@ impl Telemetry {
         Ok(Self { metrics, last: Arc::default(), _sorting: Arc::new(sorting) })
     }
 
-    /// All metrics, in Prometheus' text format. `kvs` is `None` as long as the node starts.
-    pub(crate) async fn scrape(&self, kvs: Option<&Kvs>) -> Bytes {
+    /// All metrics, in Prometheus' text format.
+    pub(crate) async fn scrape(&self, local: &dyn Node) -> Bytes {
         let mut last = self.last.lock().await;
         if let Some((_, metrics)) = last.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
             return metrics.clone();
         }
-        node::look(kvs).await;
+        node::look(local).await;
         let metrics = self.metrics.clone();
         let metrics = Bytes::from(
             blocking(move || {
-                machine::look();
+                process::look();
                 metrics.render()
             })
             .await,

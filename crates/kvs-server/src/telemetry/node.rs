@@ -4,18 +4,15 @@ use kvs::Kvs;
 use kvs::cluster::{DiskRoom, EngineStats, Node, PeerCounters, RingState, State, Status};
 use metrics::{counter, gauge};
 
-use crate::http::Node as _;
-use crate::serve::Member;
+use crate::frontend;
 
-/// Notes how the node is now. `kvs` is `None` as long as it starts.
-pub(super) async fn look(kvs: Option<&Kvs>) {
-    // `/readyz` asks the same.
-    let is_ready = match kvs {
-        Some(kvs) => Member(kvs.clone()).ready().await.is_ok(),
-        None => false,
-    };
+/// Updates the metrics that are read from the node's current state.
+pub(super) async fn look(local: &dyn frontend::Node) {
+    let kvs = local.kvs();
+    // The same check as `/readyz`.
+    let is_ready = kvs.is_some() && local.ready().await.is_ok();
     flag("kvs_ready", is_ready);
-    let Some(node) = kvs.and_then(Kvs::node) else { return };
+    let Some(node) = kvs.as_ref().and_then(Kvs::node) else { return };
     gauge!("kvs_build_info", "version" => env!("CARGO_PKG_VERSION"),
         "engine" => node.store().engine_name())
     .set(1.0);

@@ -17,11 +17,11 @@ use kvs::env::blocking;
 use kvs::file::{Draft, source};
 use serde_json::json;
 
-use crate::http::answer::{Answer, Refused, created, done, json};
-use crate::http::archive::{path, unless_full};
+use crate::http::archive_dir::{path, unless_full};
 use crate::http::preconditions::{Preconditions, Validators};
 use crate::http::request::{Path, Store};
-use crate::http::routes::App;
+use crate::http::response::{Answer, Refused, created, done, json};
+use crate::http::router::App;
 use crate::http::transfer::Transfer;
 
 /// Pieces that have arrived and are written at once.

@@ -6,10 +6,10 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::{Eid, Entry, Raw, Value as _};
 use serde_json::{Value, json};
 
-use crate::http::answer::{Answer, Refused, created, done, json, page};
+use crate::common::limits;
 use crate::http::request::{Parameters, Path, Store, Whole};
+use crate::http::response::{Answer, Refused, created, done, json, page};
 use crate::http::transfer::Transfer;
-use crate::limits;
 
 /// An entry. One of another type than text has no value here, but what of it can be read.
 fn shown(Entry { eid: Eid(eid), value: Raw(bytes) }: &Entry<Raw>) -> Value {

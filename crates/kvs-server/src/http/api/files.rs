@@ -11,11 +11,11 @@ use kvs::file::{FileError, FileInfo};
 use kvs::{Condition, Kvs};
 use serde_json::{Value, json};
 
-use crate::http::answer::{Answer, Refused, created, done, json, page};
+use crate::file_gc::clean;
 use crate::http::preconditions::{self, Preconditions, Validators};
 use crate::http::request::{Parameters, Path, Store};
+use crate::http::response::{Answer, Refused, created, done, json, page};
 use crate::http::transfer::{NoSuchBytes, Transfer, range};
-use crate::leftovers::clean;
 
 fn validators(file: &FileInfo) -> Validators {
     Validators::new(file.id, file.size, file.modified_ms)

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use kvs::Raw;
 use serde_json::{Value, json};
 
-use crate::http::answer::{Answer, Refused, bytes, done, json};
 use crate::http::request::{Given, Parameters, Path, Store, Whole};
+use crate::http::response::{Answer, Refused, bytes, done, json};
 
 /// Some fields with their values; what is no text has no value here.
 pub(in crate::http) async fn list(

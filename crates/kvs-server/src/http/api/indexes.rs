@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
-use crate::commands::{Kind, fields};
-use crate::http::answer::{Answer, Refused, done, json};
+use crate::common::index_fields::{Kind, fields};
 use crate::http::request::{Given, Parameters, Path, Store};
+use crate::http::response::{Answer, Refused, done, json};
 
 /// A document as it is.
 type Document = Box<RawValue>;

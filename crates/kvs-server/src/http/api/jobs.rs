@@ -12,11 +12,11 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::archives;
-use crate::http::answer::{Answer, Refused, json};
-use crate::http::archive::{path, unless_full};
+use crate::http::archive_dir::{path, unless_full};
 use crate::http::jobs::Work;
 use crate::http::request::{Given, Path as InPath, Store};
-use crate::http::routes::App;
+use crate::http::response::{Answer, Refused, json};
+use crate::http::router::App;
 
 /// What is to be done.
 #[derive(Deserialize)]

@@ -4,9 +4,9 @@ use kvs::Standing;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::http::answer::{Answer, Refused, done, json, page};
+use crate::common::limits;
 use crate::http::request::{Given, Parameters, Path, Store};
-use crate::limits;
+use crate::http::response::{Answer, Refused, done, json, page};
 
 /// How many above and below a member are shown unless it is said.
 const AROUND: usize = 2;

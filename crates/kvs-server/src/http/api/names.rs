@@ -4,9 +4,9 @@ use kvs::EntityName;
 use kvs::entities::Place;
 use serde_json::{Value, json};
 
-use crate::http::answer::{Answer, Refused, json};
 use crate::http::cursor::Cursor;
 use crate::http::request::{Parameters, Path, Store};
+use crate::http::response::{Answer, Refused, json};
 
 /// How many names are read at a time.
 const PAGE: u32 = 1_024;

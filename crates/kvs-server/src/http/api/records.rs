@@ -5,10 +5,10 @@ use std::time::Duration;
 use kvs::cluster::{LastWriteWins, Resolved, Resolver};
 use kvs::{CallOptions, DbaError, Key, Kvs, Value as _};
 
-use crate::http::answer::{Answer, Refused, bytes, done, expiring, text};
+use crate::common::limits;
+use crate::common::period::Period;
 use crate::http::request::{Parameters, Path, Store, Whole};
-use crate::limits;
-use crate::period::Period;
+use crate::http::response::{Answer, Refused, bytes, done, expiring, text};
 
 /// The record of a key.
 pub(in crate::http) async fn get(

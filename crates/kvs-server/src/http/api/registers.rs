@@ -2,10 +2,10 @@
 
 use kvs::{Expiry, Lifetime, Raw};
 
-use crate::http::answer::{Answer, Refused, bytes, done, expiring};
+use crate::common::period::Period;
 use crate::http::preconditions::{self, Preconditions};
 use crate::http::request::{Parameters, Path, Store, Whole};
-use crate::period::Period;
+use crate::http::response::{Answer, Refused, bytes, done, expiring};
 
 /// The value of a register, and how long it lasts.
 pub(in crate::http) async fn get(Store(kvs): Store, Path(name): Path<String>) -> Answer {

@@ -7,10 +7,10 @@ use kvs::Kvs;
 use kvs::cluster::{Change, Layout, Node, ProposeError, Quorum};
 use serde::Deserialize;
 
-use crate::http::answer::{Answer, Refused, done, json};
+use crate::frontend::ring_plan::RingPlan;
 use crate::http::request::{Given, Parameters, Path, Store};
-use crate::http::routes::App;
-use crate::ring_plan::RingPlan;
+use crate::http::response::{Answer, Refused, done, json};
+use crate::http::router::App;
 
 /// The ring as this node sees it.
 pub(in crate::http) async fn status(State(app): State<App>) -> Answer {

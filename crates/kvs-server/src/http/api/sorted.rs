@@ -4,9 +4,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use serde_json::json;
 
-use crate::http::answer::{Answer, Refused, done, json, page};
+use crate::common::limits;
 use crate::http::request::{Parameters, Path, Store};
-use crate::limits;
+use crate::http::response::{Answer, Refused, done, json, page};
 
 /// Some elements in order.
 pub(in crate::http) async fn list(

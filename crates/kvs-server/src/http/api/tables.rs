@@ -10,10 +10,10 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
-use crate::http::answer::{Answer, Refused, created, done, json};
+use crate::common::json::value;
 use crate::http::cursor::Cursor;
 use crate::http::request::{Given, Parameters, Path, Store, Whole};
-use crate::json::value;
+use crate::http::response::{Answer, Refused, created, done, json};
 
 fn table(kvs: &Kvs, name: &str) -> Table<Value, JsonRecord> {
     kvs.entities().existing_table(name)

@@ -7,7 +7,7 @@ use axum::http::header::{
 };
 use axum::routing::get;
 
-use super::routes::App;
+use super::router::App;
 
 const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";

@@ -7,7 +7,7 @@ use kvs::ClusterConfig;
 use tempfile::TempDir;
 
 use super::*;
-use crate::http::{openapi, table};
+use crate::http::{openapi, route_table};
 
 struct Lonely(Kvs);
 
@@ -103,7 +103,7 @@ pub(super) async fn job_ended(at: &Listening) -> Value {
 #[tokio::test]
 async fn each_route_does_what_its_description_shows() {
     let (_folder, at) = node().await;
-    let routes = table::routes();
+    let routes = route_table::routes();
     // Others test these: a ring of one node has one replica, and a job may be over before it is stopped.
     let apart = [
         ("put", "/v1/ring/quorum"),

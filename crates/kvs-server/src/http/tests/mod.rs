@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::*;
-use crate::secret::Secret;
+use crate::common::secret::Secret;
 use crate::telemetry::Telemetry;
 
 const CONNECTIONS_MAX: usize = 8;

@@ -18,7 +18,7 @@ async fn with_etag(at: &Listening, url: &str, name: &str) -> String {
 #[tokio::test]
 async fn no_route_ignores_a_part_of_the_request() {
     let (_folder, at) = node().await;
-    for route in table::routes() {
+    for route in route_table::routes() {
         let (method, body) = (route.method, route.example.body);
         let url = route.example.url.split('?').next().unwrap();
         let (status, _, error) = ask(&at, method, &format!("{url}?typo=1"), "", body).await;

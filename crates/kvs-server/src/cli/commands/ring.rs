@@ -1,0 +1,250 @@
+//! `kvs ring`: shows and changes the ring of a server, and is the way out when a majority of its voters is lost.
+
+use comfy_table::CellAlignment::{Left, Right};
+use kvs::client::Connection;
+use kvs::cluster::{self, Quorum};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
+use crate::cli::connect::{ANSWER_MAX, ConnectArgs};
+use crate::cli::target::Place;
+use crate::common::error::{Failure, Result};
+use crate::common::output::Output;
+use crate::common::store::StoreArgs;
+use crate::frontend::ring_plan::{MemberPlan, RingPlan};
+use crate::frontend::ring_status::{
+    MemberRole, MemberState, MemberStatus, MovingStatus, RingStatus,
+};
+
+pub(crate) async fn run(command: RingCommand, place: &Place, out: &mut Output) -> Result {
+    match command {
+        RingCommand::Status => status(&place.connect, out).await,
+        RingCommand::Plan(change) => plan(&place.connect, change, out).await,
+        RingCommand::Quorum { quorum } => set_quorum(&place.connect, quorum, out).await,
+        RingCommand::Leave { node } => leave(&place.connect, &node, out).await,
+        RingCommand::Remove { node, accept_loss } => {
+            remove(&place.connect, &node, accept_loss, out).await
+        }
+        RingCommand::Place(change) => set_place(&place.connect, change, out).await,
+        RingCommand::Cancel => cancel(&place.connect, out).await,
+        RingCommand::Upgrade => upgrade(&place.connect, out).await,
+        RingCommand::RecoverVoters { majority_is_lost_for_good } => {
+            recover_voters(&place.store, majority_is_lost_for_good, out).await
+        }
+    }
+}
+
+async fn recover_voters(store: &StoreArgs, is_sure: bool, out: &mut Output) -> Result {
+    let dir = store.dir();
+    let node = cluster::stopped_node(dir, &store.options()).await?;
+    let (id, layout) = (node.id(), node.layout());
+    let (version, members) = (layout.version(), layout.members().len());
+    let name = layout.member(id).map_or("", |member| member.name.as_str());
+    let held = format!(
+        "{} holds node {name} ({id}) of the cluster {} ({}), and version {version} of its layout, \
+         with {members} members",
+        dir.display(),
+        layout.name(),
+        layout.cluster()
+    );
+    if !is_sure {
+        return Err(Failure::Refused(format!(
+            "{held}. Nothing was changed. If a majority of the voters is lost for good, and no other \
+             node that is left has a higher version, add --majority-is-lost-for-good: this node will \
+             be the only voter then, and the lost ones must never be started again on their old \
+             folders"
+        )));
+    }
+    node.force_voters().await.map_err(kvs::Error::from)?;
+    out.line(
+        format!(
+            "{held}.\nIt is the only voter on the layout now. Start it first, then the other nodes \
+             that are left: they get their votes back as they meet it.\nNever start the lost voters \
+             again on their old folders. Changes of the layout that only they knew are gone."
+        ),
+        &json!({ "node": id.to_string(), "layout_version": version, "members": members }),
+    )
+}
+
+async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> Result {
+    let change = match change {
+        PlanCommand::Leave { node } => vec!["LEAVE".to_owned(), node],
+        PlanCommand::Quorum { quorum } => vec!["QUORUM".to_owned(), quorum.to_string()],
+        PlanCommand::Place(PlaceArgs { node, weight, zone }) => {
+            let weight = weight.map(|weight| ["WEIGHT".to_owned(), weight.to_string()]);
+            let zone = zone.map(|zone| ["ZONE".to_owned(), zone]);
+            let options = weight.into_iter().chain(zone).flatten();
+            ["PLACE".to_owned(), node].into_iter().chain(options).collect()
+        }
+    };
+    let server = connect.open_one(ANSWER_MAX).await?;
+    let json = server.ring_plan(&change).await?;
+    let json: Value = serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?;
+    if out.is_json() {
+        return out.json(&json);
+    }
+    let RingPlan { moving, buckets, copies, bytes, mut members } = RingPlan::deserialize(&json)
+        .map_err(|error| server.strange(false, &format!("{error}; --json shows it")))?;
+    let mib = bytes
+        .filter(|_| copies > 0)
+        .map(|bytes| format!(", about {} MiB in all", bytes.div_ceil(1 << 20)));
+    out.plain(format!(
+        "{moving} of {buckets} buckets would change. Members would have to get {copies} {}{}. Nothing was \
+         changed.\n",
+        if copies == 1 { "copy" } else { "copies" },
+        mib.unwrap_or_default()
+    ))?;
+    members.sort_by(|a, b| a.name.cmp(&b.name));
+    let row = |MemberPlan { name, buckets, then, gets, .. }: &MemberPlan| {
+        [name.clone(), buckets.to_string(), then.to_string(), gets.to_string()]
+    };
+    let header = ["NAME", "BUCKETS", "THEN", "TO GET"];
+    out.columns(Some(header), [Left, Right, Right, Right], members.iter().map(row))
+}
+
+async fn set_quorum(connect: &ConnectArgs, quorum: Quorum, out: &mut Output) -> Result {
+    connect.open_one(ANSWER_MAX).await?.set_quorum(&quorum.to_string()).await?;
+    out.line(
+        format!("the quorum becomes {quorum}; `kvs ring status` shows how far its copies are"),
+        &json!({ "quorum": quorum }),
+    )
+}
+
+async fn leave(connect: &ConnectArgs, node: &str, out: &mut Output) -> Result {
+    connect.open_one(ANSWER_MAX).await?.leave_ring(node).await?;
+    out.line(
+        format!("{node} is leaving; when `kvs ring status` shows it no more, stop it"),
+        &json!({ "leaving": node }),
+    )
+}
+
+async fn remove(connect: &ConnectArgs, node: &str, accepts_loss: bool, out: &mut Output) -> Result {
+    connect.open_one(ANSWER_MAX).await?.remove_member(node, accepts_loss).await?;
+    out.line(
+        format!(
+            "{node} is no member any more; `kvs ring status` shows how far its copies are made anew. Never start it \
+             again on its old folder"
+        ),
+        &json!({ "removed": node }),
+    )
+}
+
+async fn set_place(connect: &ConnectArgs, change: PlaceArgs, out: &mut Output) -> Result {
+    let PlaceArgs { node, weight, zone } = change;
+    let server = connect.open_one(ANSWER_MAX).await?;
+    server.place_member(&node, weight, zone.as_deref()).await?;
+    out.line(
+        format!("{node} has its new place; `kvs ring status` shows how far its data is"),
+        &json!({ "node": node, "weight": weight, "zone": zone }),
+    )
+}
+
+async fn cancel(connect: &ConnectArgs, out: &mut Output) -> Result {
+    let server = connect.open_one(ANSWER_MAX).await?;
+    server.cancel_moving().await?;
+    let status = ask_status(&server).await?;
+    let moving = status.get("moving").filter(|moving| !moving.is_null());
+    let text = match moving {
+        None => "no data moves any more",
+        Some(_) => "what has arrived goes back; `kvs ring status` shows how far that is",
+    };
+    out.line(text.to_owned(), &json!({ "moving": moving }))
+}
+
+async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
+    let server = connect.open_one(ANSWER_MAX).await?;
+    server.upgrade_ring().await?;
+    let level = ask_status(&server).await?.get("level").cloned().unwrap_or_default();
+    out.line(format!("the ring is at feature level {level}"), &json!({ "level": level }))
+}
+
+async fn ask_status(server: &Connection) -> Result<Value> {
+    let json = server.ring_status().await?;
+    Ok(serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?)
+}
+
+async fn status(connect: &ConnectArgs, out: &mut Output) -> Result {
+    let server = connect.open_one(ANSWER_MAX).await?;
+    let json = ask_status(&server).await?;
+    if out.is_json() {
+        return out.json(&json);
+    }
+    let mut status = RingStatus::deserialize(&json)
+        .map_err(|error| server.strange(false, &format!("{error}; --json shows it")))?;
+    status.members.sort_by(|a, b| a.name.cmp(&b.name));
+    out.columns(None, [Left, Left], about(&status))?;
+    out.plain("")?;
+    let header = [
+        "NAME", "ID", "ADDRESS", "ZONE", "WEIGHT", "STATE", "ROLE", "BUCKETS", "SHARE", "HINTS",
+        "VERSION",
+    ];
+    let alignments = [Left, Left, Left, Left, Right, Left, Left, Right, Right, Right, Left];
+    out.columns(Some(header), alignments, status.members.iter().map(row))
+}
+
+/// What there is to say of the ring as a whole.
+fn about(status: &RingStatus) -> Vec<[String; 2]> {
+    let quorum = status.quorum;
+    let cluster = match (&status.cluster_name, &status.cluster_id) {
+        (Some(name), Some(id)) => Some(format!("{name} ({id})")),
+        (name, id) => name.clone().or(id.clone()),
+    };
+    let layout = status.layout_version.map(|version| format!("version {version}"));
+    let level = status.level.map(|level| {
+        let supported = status.members.iter().map(|member| member.level).min().flatten();
+        match supported.filter(|supported| *supported > level) {
+            Some(higher) => format!("{level}; `kvs ring upgrade` raises it to {higher}"),
+            None => level.to_string(),
+        }
+    });
+    let safe_to_stop = status.safe_to_stop.map(|is_safe| match is_safe {
+        true => "yes, any one node".to_owned(),
+        false => format!("no: {}", status.stop_blockers.join("; ")),
+    });
+    let lines = [
+        ("cluster", cluster),
+        ("layout", layout),
+        ("level", level),
+        ("buckets", status.buckets.map(|buckets| buckets.to_string())),
+        ("groups", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
+        ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
+        ("state", Some(status.state.name().to_owned())),
+        ("safe to stop", safe_to_stop),
+        ("moving", status.moving.as_ref().map(MovingStatus::to_string)),
+        (
+            "writes",
+            status.saved_by.as_ref().map(|who| format!("refused while {who} saves the ring")),
+        ),
+        ("WARNING", status.warning.clone()),
+    ];
+    lines.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?])).collect()
+}
+
+fn row(member: &MemberStatus) -> [String; 11] {
+    let text = |text: Option<&str>| text.filter(|text| !text.is_empty()).unwrap_or("-").to_owned();
+    [
+        text(Some(&member.name)),
+        text(member.id.as_deref()),
+        text(member.address.as_deref()),
+        text(Some(&member.zone)),
+        number(member.weight),
+        text(Some(if member.leaving {
+            "leaving"
+        } else {
+            member.state.map_or("", MemberState::name)
+        })),
+        text(member.role.map(MemberRole::name)),
+        number(member.buckets),
+        member.share.map_or("-".to_owned(), |share| format!("{:.1}%", 100.0 * share)),
+        number(member.hints),
+        match (&member.version, member.level) {
+            (Some(version), Some(level)) => format!("{version} (level {level})"),
+            _ => text(None),
+        },
+    ]
+}
+
+fn number(number: Option<impl ToString>) -> String {
+    number.map_or("-".to_owned(), |number| number.to_string())
+}

@@ -1,0 +1,146 @@
+//! Which team and which table to show.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::TryStreamExt;
+use kvs::entities::Executor;
+
+use super::catalog::{Catalog, nearest};
+use super::file::tidy;
+use super::season::Season;
+use super::{load, standings};
+use crate::cli::args::DemoArgs;
+use crate::common::error::{Failure, Result};
+
+/// The table to show if the file has it: the one that nobody saw coming.
+const DIVISION: &str = "English Premier League";
+const SEASON: &str = "2015/16";
+
+/// A team and a table that it is in.
+#[derive(Debug)]
+pub(crate) struct Choice {
+    pub(crate) team: String,
+    pub(crate) division: String,
+    pub(crate) season: Season,
+}
+
+impl Choice {
+    /// What was asked for, and for what wasn't the most fitting. `of_file` are the tables of the
+    /// file's matches.
+    ///
+    /// # Errors
+    /// [`Failure::NotFound`] with what comes nearest.
+    pub(crate) async fn of(
+        args: &DemoArgs,
+        of_file: &BTreeSet<(Season, String)>,
+        entities: &Executor,
+    ) -> Result<Self> {
+        let (team, division) = (args.team.as_deref().map(tidy), args.division.as_deref().map(tidy));
+        let args = DemoArgs { team, division, season: args.season, file: None };
+        let catalog = Catalog::of(entities);
+        let divisions = catalog.divisions().await?;
+        if let Some(division) = &args.division
+            && !divisions.contains(division)
+        {
+            return Err(unknown("division", division, divisions));
+        }
+        let (division, season) = match &args.team {
+            Some(team) => of_team(team, &args, entities).await?,
+            None => of_division(&args, of_file, &catalog).await?,
+        };
+        let team = match args.team {
+            Some(team) => team,
+            None => leader(&division, season, entities).await?,
+        };
+        Ok(Self { team, division, season })
+    }
+}
+
+fn unknown(kind: &str, name: &str, names: impl IntoIterator<Item = String>) -> Failure {
+    let nearest = nearest(name, names);
+    Failure::not_found(format!("there is no {kind} {name:?}; the nearest: {nearest}"))
+}
+
+/// The table of a team's newest match, as far as it is not given.
+async fn of_team(team: &str, args: &DemoArgs, entities: &Executor) -> Result<(String, Season)> {
+    let matches = load::matches_of(entities, team).await?;
+    if matches.is_empty() {
+        let teams: Vec<String> = Catalog::of(entities).teams.flatten().try_collect().await?;
+        return Err(unknown("team", team, teams));
+    }
+    let mut seasons = BTreeMap::new();
+    for division in matches.iter().map(|one| &one.division).collect::<BTreeSet<_>>() {
+        seasons.insert(division, load::seasons_of(entities, division).await?);
+    }
+    // The newest first.
+    let tables = matches.iter().filter_map(|one| {
+        let season = seasons.get(&one.division)?.season(one);
+        Some((one.division.clone(), season))
+    });
+    let mut tables: Vec<_> = tables.collect();
+    tables.dedup();
+    let fits = |(division, season): &&(String, Season)| {
+        args.division.as_ref().is_none_or(|asked| asked == division)
+            && args.season.is_none_or(|asked| asked.means(*season))
+    };
+    if let Some(table) = tables.iter().find(fits) {
+        return Ok(table.clone());
+    }
+    let asked = [args.division.clone(), args.season.map(|season| season.to_string())];
+    let asked: Vec<_> = asked.into_iter().flatten().collect();
+    let tables = tables.iter().map(|(division, season)| format!("{division} {season}"));
+    let (asked, tables) = (asked.join(" "), tables.collect::<Vec<_>>().join(", "));
+    Err(Failure::not_found(format!("{team:?} has no matches in {asked}, but in: {tables}")))
+}
+
+/// The table of a division in its newest season, or else one that the file is about.
+async fn of_division(
+    args: &DemoArgs,
+    file: &BTreeSet<(Season, String)>,
+    catalog: &Catalog,
+) -> Result<(String, Season)> {
+    let Some(division) = &args.division else { return of_file(args.season, file) };
+    let seasons = catalog.seasons(division).await?;
+    let season = match args.season {
+        Some(season) => seasons.iter().find(|known| season.means(**known)),
+        None => seasons.last(),
+    };
+    let found = season.map(|season| (division.clone(), *season));
+    found.ok_or_else(|| no_season(division, args.season, seasons))
+}
+
+/// The favourite table if the file has it, or else the first of the newest season.
+fn of_file(asked: Option<Season>, file: &BTreeSet<(Season, String)>) -> Result<(String, Season)> {
+    let fits = |(season, _): &&(Season, String)| asked.is_none_or(|asked| asked.means(*season));
+    let tables: Vec<_> = file.iter().filter(fits).collect();
+    let is_favourite = |(season, division): &&&(Season, String)| {
+        division == DIVISION && (asked.is_some() || season.to_string() == SEASON)
+    };
+    let favourite = tables.iter().find(is_favourite);
+    let newest = tables.last().map(|(season, _)| season);
+    let first_of_newest = tables.iter().find(|(season, _)| Some(season) == newest);
+    let found = favourite.or(first_of_newest);
+    let found = found.map(|(season, division)| (division.clone(), *season));
+    found.ok_or_else(|| {
+        let seasons: BTreeSet<_> = file.iter().map(|(season, _)| *season).collect();
+        no_season("the file", asked, seasons)
+    })
+}
+
+fn no_season(
+    of: &str,
+    season: Option<Season>,
+    seasons: impl IntoIterator<Item = Season>,
+) -> Failure {
+    let season = season.map_or("at all".to_owned(), |season| season.to_string());
+    let seasons: Vec<_> = seasons.into_iter().map(|season| season.to_string()).collect();
+    let seasons = seasons.join(", ");
+    Failure::not_found(format!("{of} has no season {season}; it has: {seasons}"))
+}
+
+/// Who leads a table.
+async fn leader(division: &str, season: Season, entities: &Executor) -> Result<String> {
+    let first = entities.leaderboard(standings::name(division, season)).at(1).await?;
+    let leader = first.map(|line| line.member);
+    leader.ok_or_else(|| Failure::not_found(format!("{division} {season} has no teams")))
+}

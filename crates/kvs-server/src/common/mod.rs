@@ -1,0 +1,19 @@
+//! The parts that the command line and the server share.
+//!
+//! - [`error`]: failures and exit codes. [`output`]: plain and JSON output. [`signals`]: SIGTERM and SIGINT.
+//! - [`store`]: the flags that select and open an embedded store. [`limits`]: size limit errors for strings.
+//! - Parsers for user input: [`encoding`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
+
+pub(crate) mod encoding;
+pub(crate) mod error;
+#[cfg(feature = "search")]
+pub(crate) mod index_fields;
+pub(crate) mod json;
+pub(crate) mod limits;
+pub(crate) mod output;
+pub(crate) mod paths;
+pub(crate) mod period;
+pub(crate) mod score;
+pub(crate) mod secret;
+pub(crate) mod signals;
+pub(crate) mod store;

@@ -1,0 +1,145 @@
+//! Passwords and keys, which come from files.
+
+#[cfg(feature = "server")]
+use std::fmt;
+use std::path::Path;
+
+use crate::common::encoding;
+use crate::common::error::{Failure, Result};
+
+/// Reads the password of clients from the file `path`, without the white space around it.
+///
+/// # Errors
+/// A file that can't be read, or is empty. What isn't Unicode is refused, too: the same letters would be other bytes
+/// to clients.
+pub(crate) fn password(path: &Path) -> Result<String> {
+    password_of(path, "--password-file")
+}
+
+/// The same for the file of another `flag`.
+pub(crate) fn password_of(path: &Path, flag: &str) -> Result<String> {
+    let bytes = read(path, flag)?;
+    let text = encoding::unicode(&bytes).filter(|text| !text.contains('\0'));
+    let text = text.ok_or_else(|| {
+        let name = path.display();
+        Failure::Refused(format!("{flag}: {name} isn't UTF-8: save it as that"))
+    })?;
+    Ok(checked(text.trim_ascii(), path, flag)?.to_owned())
+}
+
+fn read(path: &Path, what: &str) -> Result<Vec<u8>> {
+    let failed =
+        |source| Failure::input(format!("{what}: {} can't be read", path.display()), source);
+    std::fs::read(path).map_err(failed)
+}
+
+fn checked<'a, T: AsRef<[u8]> + ?Sized>(secret: &'a T, path: &Path, what: &str) -> Result<&'a T> {
+    match secret.as_ref().is_empty() {
+        true => Err(Failure::Refused(format!("{what}: {} is empty", path.display()))),
+        false => Ok(secret),
+    }
+}
+
+/// A password or key of a server. It isn't shown when printed.
+#[cfg(feature = "server")]
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Secret(Vec<u8>);
+
+#[cfg(feature = "server")]
+impl Secret {
+    /// Reads a key from the file `path`, whatever its bytes are, without the white space around it and the byte-order
+    /// mark that an editor may have put before it.
+    ///
+    /// # Errors
+    /// A file that can't be read, or that holds nothing.
+    pub(crate) fn read(path: &Path, what: &str) -> Result<Self> {
+        let bytes = read(path, what)?;
+        Ok(Self(checked(encoding::unmarked(&bytes).trim_ascii(), path, what)?.to_vec()))
+    }
+
+    /// The secret's bytes.
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Whether `given` is this secret. How long that takes tells nothing about where they differ,
+    /// only whether they are of one length.
+    pub(crate) fn is(&self, given: &[u8]) -> bool {
+        let pairs = self.0.iter().zip(given);
+        let difference =
+            pairs.fold(0, |difference, (a, b)| std::hint::black_box(difference | (a ^ b)));
+        self.0.len() == given.len() && difference == 0
+    }
+}
+
+#[cfg(feature = "server")]
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret(…)")
+    }
+}
+
+#[cfg(feature = "server")]
+impl From<&str> for Secret {
+    fn from(text: &str) -> Self {
+        Self(text.into())
+    }
+}
+
+#[cfg(all(test, feature = "server"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_read_without_the_space_around_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = |content: &[u8]| {
+            let path = dir.path().join("secret");
+            std::fs::write(&path, content).unwrap();
+            Secret::read(&path, "--password-file")
+        };
+        let secret = file(b" pass word\n").unwrap();
+        assert_eq!(format!("{secret:?}"), "Secret(…)");
+        for (given, right) in [
+            ("pass word", true),
+            ("pass worD", false),
+            ("pass wor", false),
+            ("pass word ", false),
+            ("", false),
+        ] {
+            assert_eq!(secret.is(given.as_bytes()), right, "{given:?}");
+        }
+        let utf_16: Vec<u8> =
+            "\u{feff}pass word\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for content in [&b"\xEF\xBB\xBFpass word\r\n"[..], &utf_16] {
+            assert_eq!(file(content).unwrap(), secret);
+        }
+        let binary = b"\x00\x9f\xff\xfe\x01";
+        assert!(file(binary).unwrap().is(binary));
+        let empty = file(b" \n").unwrap_err().to_string();
+        assert!(empty.starts_with("--password-file: ") && empty.ends_with("is empty"), "{empty}");
+        let missing = Secret::read(&dir.path().join("none"), "--password-file").unwrap_err();
+        assert!(missing.to_string().contains("none can't be read"), "{missing}");
+    }
+
+    #[test]
+    fn a_password_is_text_for_servers_and_clients() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("password");
+        let saved = |content: &[u8]| {
+            std::fs::write(&path, content).unwrap();
+            password(&path).map_err(|error| error.to_string())
+        };
+        let utf_16 =
+            |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+        for content in ["pässwörd\r\n".as_bytes(), &utf_16("\u{feff}pässwörd\r\n")] {
+            assert_eq!(saved(content).unwrap(), "pässwörd");
+        }
+        assert_eq!(saved(&utf_16("pass wörd\r\n")).unwrap(), "pass wörd");
+        for content in [&b"p\xe4ssw\xf6rd\r\n"[..], &utf_16("pässwörd\r\n"), &utf_16("a東")] {
+            let refused = saved(content).unwrap_err();
+            assert!(refused.ends_with("password isn't UTF-8: save it as that"), "{refused}");
+        }
+        assert!(saved(b" \n").unwrap_err().ends_with("is empty"));
+    }
+}

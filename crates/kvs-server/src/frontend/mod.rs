@@ -1,0 +1,18 @@
+//! The parts that the Redis and HTTP front ends share.
+//!
+//! - [`auth`]: passwords and roles. [`tls`]: encrypted client connections. [`shutdown`]: the signal to stop serving.
+//! - [`Node`]: the status of the local node. [`ring_status`] and [`ring_plan`]: reports that both ports return.
+//! - [`file_gc`]: background cleanup of deleted files. [`log_throttle`]: a rate limit for log lines.
+
+pub(crate) mod auth;
+pub(crate) mod file_gc;
+pub(crate) mod log_throttle;
+mod node;
+mod redis_strings;
+pub(crate) mod ring_plan;
+pub(crate) mod ring_status;
+pub(crate) mod shutdown;
+pub(crate) mod tls;
+
+pub(crate) use node::Node;
+pub(crate) use redis_strings::RedisStrings;

@@ -1,0 +1,18 @@
+//! The front ends' view of the node that they run on.
+
+use futures_util::future::BoxFuture;
+use kvs::Kvs;
+
+/// The status and the store of the local node.
+pub(crate) trait Node: Send + Sync + 'static {
+    /// Returns `Ok` if the cluster serves reads and writes and this node is healthy, and the reason otherwise.
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Returns this node's view of the ring, or null if the node has not joined one yet.
+    fn ring(&self) -> BoxFuture<'_, serde_json::Value>;
+
+    /// Returns the store, or `None` while the node is starting.
+    fn kvs(&self) -> Option<Kvs> {
+        None
+    }
+}

@@ -1,0 +1,113 @@
+//! What is answered.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use kvs::limits::VALUE_BYTES_MAX;
+use metrics::histogram;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::jobs::Jobs;
+use super::memory_budget::Turns;
+use super::response::Refused;
+use super::transfer::TRANSFERS_MAX;
+use super::{auth, console, memory_budget, openapi, route_table, validate};
+use crate::frontend::Node;
+use crate::frontend::auth::Passwords;
+use crate::telemetry::Telemetry;
+
+/// What answers need.
+#[derive(Clone)]
+pub(crate) struct App {
+    pub(super) node: Arc<dyn Node>,
+    pub(super) telemetry: Telemetry,
+    pub(super) jobs: Jobs,
+    /// The folder of archives.
+    pub(super) archives: Arc<Path>,
+    /// A permit for each [transfer](super::transfer).
+    pub(super) transfers: Arc<Semaphore>,
+}
+
+impl App {
+    /// Answers for `node`, with archives in this folder.
+    pub(crate) fn new(node: Arc<dyn Node>, telemetry: Telemetry, archives: PathBuf) -> Self {
+        let transfers = Arc::new(Semaphore::new(TRANSFERS_MAX));
+        Self { node, telemetry, jobs: Jobs::new(), archives: archives.into(), transfers }
+    }
+}
+
+/// The routes, with a password before those that tell more than that the node is there.
+pub(super) fn router(app: App, passwords: Passwords) -> Router {
+    let guarded = api()
+        .merge(console::router())
+        .route("/metrics", get(metrics))
+        .layer(middleware::from_fn_with_state(passwords, auth::check));
+    Router::new()
+        .route("/healthz", get(|| async { "ok\n" }))
+        .route("/readyz", get(ready))
+        .merge(guarded)
+        .fallback(|| async {
+            Refused::nothing("there is nothing here; /v1/openapi.json tells what there is")
+        })
+        .method_not_allowed_fallback(|| async {
+            Refused::new(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "this can't be done here; /v1/openapi.json tells what can",
+            )
+        })
+        .with_state(app)
+}
+
+/// All of `/v1`.
+fn api() -> Router<App> {
+    let (routes, turns) = (route_table::routes(), Turns::default());
+    let document = openapi::document(&routes).to_string();
+    let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
+    let api = routes.into_iter().fold(Router::new(), |api, route| {
+        let mut handler = route.handler;
+        if !route.is_transfer {
+            handler =
+                handler.layer(middleware::from_fn_with_state(turns.clone(), memory_budget::take));
+        }
+        handler = handler.layer(middleware::from_fn_with_state(route.accepts, validate::check));
+        let labels = Labels { method: route.method, route: route.path };
+        api.route(route.path, handler.layer(middleware::from_fn_with_state(labels, time)))
+    });
+    api.layer(DefaultBodyLimit::max(VALUE_BYTES_MAX)).route("/v1/openapi.json", get(document))
+}
+
+/// Which route a request has taken.
+#[derive(Clone, Copy)]
+struct Labels {
+    method: &'static str,
+    route: &'static str,
+}
+
+/// Notes how long an answer takes.
+async fn time(State(labels): State<Labels>, request: Request, next: Next) -> Response {
+    let began = Instant::now();
+    let response = next.run(request).await;
+    histogram!("kvs_http_request_duration_seconds", "method" => labels.method, "route" => labels.route)
+        .record(began.elapsed());
+    response
+}
+
+async fn ready(State(app): State<App>) -> Response {
+    match app.node.ready().await {
+        Ok(()) => "ready\n".into_response(),
+        Err(reason) => Refused::new(StatusCode::SERVICE_UNAVAILABLE, reason).into_response(),
+    }
+}
+
+async fn metrics(State(app): State<App>) -> Response {
+    let metrics = app.telemetry.scrape(&*app.node).await;
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics).into_response()
+}

@@ -1,0 +1,190 @@
+//! What the ports tell of this node and its ring.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use futures_util::future::{BoxFuture, FutureExt, join};
+use kvs::Kvs;
+use kvs::cluster::{self, Condition, NodeId, Release, State, Status, StopBlocker};
+use kvs::env::blocking;
+use serde_json::{Value, json};
+
+use crate::frontend::Node;
+use crate::frontend::ring_status::{
+    EntityStatus, MemberRole, MemberState, MemberStatus, MovingStatus, QuorumStatus, RingState,
+    RingStatus,
+};
+use crate::telemetry::process;
+
+/// A node that starts, and is a member once it has opened its store and was taken in.
+#[derive(Default)]
+pub(super) struct Awaited {
+    member: OnceLock<Member>,
+    /// What keeps it from starting, and doesn't end by itself.
+    obstacle: Mutex<Option<String>>,
+}
+
+impl Awaited {
+    /// It is one, and serves.
+    pub(super) fn has_come(&self, member: Member) {
+        // Nobody says so twice.
+        let _ = self.member.set(member);
+    }
+
+    /// It can't start for this reason, and goes on trying. Says whether that is new.
+    pub(super) fn is_kept_by(&self, obstacle: String) -> bool {
+        let mut known = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner);
+        known.replace(obstacle).is_none()
+    }
+}
+
+impl Node for Awaited {
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
+        let Some(member) = self.member.get() else {
+            let obstacle = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let starting =
+                "the node is starting, or waits to be taken in by its cluster: the log says more";
+            return ready(Err(obstacle.unwrap_or_else(|| starting.to_owned()))).boxed();
+        };
+        member.ready()
+    }
+
+    fn kvs(&self) -> Option<Kvs> {
+        self.member.get().and_then(Member::kvs)
+    }
+
+    fn ring(&self) -> BoxFuture<'_, Value> {
+        match self.member.get() {
+            Some(member) => member.ring(),
+            None => async { Value::Null }.boxed(),
+        }
+    }
+}
+
+/// A member of a ring.
+#[derive(Clone)]
+pub(super) struct Member(pub(super) Kvs);
+
+impl Node for Member {
+    fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
+        async {
+            let Some(node) = self.0.node() else { return Ok(()) };
+            let problems = node.problems().await.into_iter().map(|problem| problem.to_string());
+            let problems: Vec<_> =
+                problems.chain(blocking(process::few_files_left).await).collect();
+            if problems.is_empty() { Ok(()) } else { Err(problems.join(". Also: ")) }
+        }
+        .boxed()
+    }
+
+    fn kvs(&self) -> Option<Kvs> {
+        Some(self.0.clone())
+    }
+
+    fn ring(&self) -> BoxFuture<'_, Value> {
+        async {
+            let Some(node) = self.0.node() else { return Value::Null };
+            let Some(status) = node.status().await else { return Value::Null };
+            let entities = Some(EntityStatus::from(node.logs()));
+            let (releases, blockers) = join(node.releases(), node.stop_blockers()).await;
+            json!(RingStatus { entities, ..ring(&status, &releases, &blockers) })
+        }
+        .boxed()
+    }
+}
+
+/// Whether the data of the node that says so is not up to date yet, or never will be.
+fn is_flawed(status: &Status) -> bool {
+    status.condition != Condition::Clean || status.logs_in_doubt > 0
+}
+
+fn ring(
+    status: &Status,
+    releases: &BTreeMap<NodeId, Release>,
+    blockers: &[StopBlocker],
+) -> RingStatus {
+    let copies: u32 = status.members.iter().map(|member| member.share.replicas).sum();
+    RingStatus {
+        node: Some(status.node.to_string()),
+        cluster_name: Some(status.cluster_name.clone()),
+        cluster_id: Some(status.cluster.to_string()),
+        layout_version: Some(status.layout_version),
+        level: Some(status.level.number()),
+        quorum: QuorumStatus {
+            n: status.quorum.n.into(),
+            w: status.quorum.w.into(),
+            r: status.quorum.r.into(),
+        },
+        state: match status.state {
+            cluster::RingState::Unsatisfied => RingState::Unsatisfied,
+            cluster::RingState::ReadOnly => RingState::Readonly,
+            cluster::RingState::Effective => RingState::Effective,
+        },
+        safe_to_stop: Some(blockers.is_empty()),
+        stop_blockers: blockers.iter().map(ToString::to_string).collect(),
+        moving: moving(status),
+        saved_by: status.saver.as_ref().map(|saver| saver.name.clone()),
+        warning: status.warning.map(str::to_owned),
+        buckets: Some(status.buckets),
+        groups: Some(status.has_groups),
+        members: status
+            .members
+            .iter()
+            .map(|it| member(status, it, copies, releases.get(&it.id)))
+            .collect(),
+        entities: None,
+    }
+}
+
+/// How far the data is that moves; the rest takes as long as what has arrived, bucket by bucket.
+fn moving(status: &Status) -> Option<MovingStatus> {
+    let (moving, seconds) = (status.moving?, status.moving_for.as_secs());
+    let left = u64::from(moving.moving - moving.settled);
+    let is_awaited = |member: &&cluster::MemberStatus| status.moving_waits_for.contains(&member.id);
+    let waits_for = status.members.iter().filter(is_awaited).map(|member| member.name.clone());
+    let waits_for: Vec<_> = waits_for.collect();
+    let seconds_left = seconds.saturating_mul(left).checked_div(moving.settled.into());
+    Some(MovingStatus {
+        buckets: moving.moving,
+        arrived: moving.settled,
+        seconds,
+        seconds_left: seconds_left.filter(|_| waits_for.is_empty()),
+        waits_for,
+    })
+}
+
+fn member(
+    status: &Status,
+    member: &cluster::MemberStatus,
+    copies: u32,
+    release: Option<&Release>,
+) -> MemberStatus {
+    let is_recovering = member.id == status.node && is_flawed(status);
+    let state = match member.state {
+        _ if is_recovering => MemberState::Recovering,
+        Some(State::Up) => MemberState::Up,
+        Some(State::Suspect) => MemberState::Suspect,
+        None => MemberState::Down,
+    };
+    let role = match (status.leader == Some(member.id), member.votes) {
+        (true, _) => MemberRole::Leader,
+        (false, true) => MemberRole::Voter,
+        (false, false) => MemberRole::Learner,
+    };
+    MemberStatus {
+        name: member.name.clone(),
+        id: Some(member.id.to_string()),
+        address: Some(member.address.to_string()),
+        zone: member.zone.clone(),
+        weight: Some(member.weight),
+        state: Some(state),
+        leaving: member.is_leaving,
+        role: Some(role),
+        buckets: Some(member.share.replicas),
+        share: Some(f64::from(member.share.replicas) / f64::from(copies.max(1))),
+        hints: Some(member.hints),
+        version: release.map(|release| release.version.clone()),
+        level: release.map(|release| release.level.number()),
+    }
+}
