@@ -11,7 +11,7 @@ use kvs::file::{FileError, FileInfo};
 use kvs::{Condition, Kvs};
 use serde_json::{Value, json};
 
-use crate::file_gc::clean;
+use crate::frontend::file_gc::clean;
 use crate::http::preconditions::{self, Preconditions, Validators};
 use crate::http::request::{Parameters, Path, Store};
 use crate::http::response::{Answer, Refused, created, done, json, page};

@@ -8,13 +8,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use futures_util::future::FutureExt;
+use futures_util::future::{BoxFuture, FutureExt};
+use kvs::Kvs;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::*;
 use crate::common::secret::Secret;
+use crate::frontend::Node;
 use crate::telemetry::Telemetry;
 
 const CONNECTIONS_MAX: usize = 8;
