@@ -24,7 +24,7 @@ use super::inbox::Inbox;
 use super::memory::reply_or_oom;
 use super::pipeline::{Keys, Pipeline};
 use super::request::{Limits, Request};
-use crate::serve::stopped;
+use crate::frontend::shutdown::stopped;
 
 /// Replies are sent once they pass this, even if more requests wait.
 pub(crate) const REPLIES_BYTES_MAX: usize = 64 << 10;

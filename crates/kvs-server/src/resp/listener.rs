@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::connection;
 use super::server::Server;
-use crate::serve::stopped;
+use crate::frontend::shutdown::stopped;
 
 /// How long requests may take to finish when the server stops.
 const DRAIN_MAX: Duration = Duration::from_secs(10);

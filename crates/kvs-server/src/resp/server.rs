@@ -16,10 +16,10 @@ use super::exec::ExecRouter;
 use super::key_count::KeyCounter;
 use super::memory::Memory;
 use super::store::Records;
-use crate::access::Passwords;
-use crate::http::Node;
-use crate::serve::RedisStrings;
-use crate::tls::Tls;
+use crate::frontend::Node;
+use crate::frontend::RedisStrings;
+use crate::frontend::auth::Passwords;
+use crate::frontend::tls::Tls;
 
 /// Most clients at a time, and of the files that the process may have open they take a half at most. One
 /// more is told so and disconnected.

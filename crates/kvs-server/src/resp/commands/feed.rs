@@ -14,10 +14,10 @@ use tokio::time::sleep;
 use super::util::args::{LIMIT_MAX, args, args_and_options, number, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
-use crate::limits;
+use crate::common::limits;
+use crate::frontend::shutdown::stopped;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
-use crate::serve::stopped;
 
 /// How long `FEED.WATCH` waits at most: nobody notices before that a client has gone.
 const WATCH_MAX: Duration = Duration::from_secs(60);

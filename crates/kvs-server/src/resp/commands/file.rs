@@ -9,7 +9,7 @@ use kvs::file::{FileError, FileInfo, source};
 use super::util::args::{args, args_and_options, number, text};
 use super::util::collect::{REPLY_BYTES_MAX, streamed};
 use super::{CommandResult, ErrorReply, Request};
-use crate::leftovers::clean;
+use crate::frontend::file_gc::clean;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 use crate::resp::store::error_text;

@@ -6,10 +6,10 @@ use kvs::{Leaderboard, Standing};
 
 use super::util::args::{args, args_and_options, limit, text};
 use super::{CommandResult, ErrorReply, Request};
-use crate::limits;
+use crate::common::limits;
+use crate::common::score;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
-use crate::score;
 
 /// How many `LEADERBOARD.TOP` answers with unless it is said.
 const TOP: usize = 10;

@@ -35,7 +35,7 @@ use super::reply::Reply;
 use super::request::Request;
 use super::server::Server;
 use super::store;
-use crate::serve::RedisStrings;
+use crate::frontend::RedisStrings;
 
 pub(crate) use latency::Timer;
 pub(crate) use registry::{Command, Handler, find};

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 
 use super::util::args::{args, args_and_options, text};
 use super::{CommandResult, ErrorReply, Request, shown};
-use crate::commands::{Kind, fields};
+use crate::common::index_fields::{Kind, fields};
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 use crate::resp::store;

@@ -7,7 +7,7 @@ use kvs::{Order, SortedSet};
 use super::util::args::{LIMIT_MAX, args, args_and_options, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
-use crate::limits;
+use crate::common::limits;
 use crate::resp::client::Call;
 
 fn set(call: &Call, id: Vec<u8>) -> SortedSet<String> {

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::util::args::{args, args_and_options, text};
 use super::{CommandResult, ErrorReply, Request};
-use crate::json;
+use crate::common::json;
 use crate::resp::client::Call;
 
 /// How many records `TABLE.QUERY` answers with unless it is said.

@@ -12,12 +12,12 @@ use kvs::entities::{Bytes, Unchanged};
 
 use super::connection::check_database;
 use super::{Command, CommandResult, ErrorReply, Handler, ReplyFuture, Request, finish_reply};
+use crate::frontend::RedisStrings;
 use crate::resp::client::{Call, Client};
 use crate::resp::exec::{Batch, Step};
 use crate::resp::memory::Share;
 use crate::resp::reply::Protocol;
 use crate::resp::request::{ARGUMENT_OVERHEAD_BYTES, Limits};
-use crate::serve::RedisStrings;
 
 /// What a client has watched. Commands that are under way share it.
 pub(crate) type Watching = Arc<Mutex<Unchanged>>;

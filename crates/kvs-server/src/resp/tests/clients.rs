@@ -3,7 +3,7 @@
 use redis::{AsyncCommands, InfoDict, cmd};
 
 use super::*;
-use crate::access::Passwords;
+use crate::frontend::auth::Passwords;
 
 async fn connect(listening: &Listening, login: &str, protocol: &str) -> MultiplexedConnection {
     try_connect(listening, login, protocol).await.unwrap()

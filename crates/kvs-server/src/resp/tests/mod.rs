@@ -38,10 +38,10 @@ use tokio::time::timeout;
 
 use super::listener::{Listening, listen};
 use super::server::Server;
-use crate::http::Node;
+use crate::common::secret::Secret;
+use crate::frontend::Node;
+use crate::frontend::RedisStrings;
 use crate::resp::store::Records;
-use crate::secret::Secret;
-use crate::serve::RedisStrings;
 
 /// A deadline for what should happen at once.
 const SOON: Duration = Duration::from_secs(60);

@@ -14,8 +14,8 @@ use redis::cmd;
 use serde::{Deserialize, Serialize};
 
 use super::*;
-use crate::cli::Cli;
-use crate::output::Output;
+use crate::cli::args::Cli;
+use crate::common::output::Output;
 
 /// The entities of servers at these addresses.
 fn remote(addresses: &[String]) -> Executor {
@@ -236,7 +236,7 @@ async fn run(place: &[&str], words: &[&str]) -> (String, Option<String>) {
     let cli = Cli::try_parse_from([&["kvs"], words, place].concat()).unwrap();
     let written = Written::default();
     let mut out = Output::to(written.clone(), cli.json);
-    let error = crate::commands::run(cli, &mut out).await.err();
+    let error = crate::cli::commands::run(cli, &mut out).await.err();
     out.finish().unwrap();
     let text = String::from_utf8(written.0.take()).unwrap();
     (text, error.map(|error| error.to_string()))

@@ -3,7 +3,7 @@
 pub(super) mod client;
 
 use super::{CommandResult, ErrorReply, is};
-use crate::access::{Access, report_wrong_password};
+use crate::frontend::auth::{Access, report_wrong_password};
 use crate::resp::client::Client;
 use crate::resp::reply::Protocol;
 

@@ -4,7 +4,7 @@ use kvs::search::{Attribute, HashSchema, SearchError};
 use serde_json::Value;
 
 use super::{CommandResult, ErrorReply, Request, args_and_options, count, name, text, unsupported};
-use crate::commands::language;
+use crate::common::index_fields::language;
 use crate::resp::client::Call;
 use crate::resp::commands::util::args::Options;
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use kvs::{Condition, DbaError, Expiry, ExpiryCondition, Hash, Lifetime, Raw, Register};
 
+use crate::frontend::RedisStrings;
 use crate::resp::client::Call;
 use crate::resp::commands::ring::rows;
 use crate::resp::commands::util::args::{Options, args, args_and_options};
 use crate::resp::commands::{CommandResult, ErrorReply, Request, hash};
 use crate::resp::request::decimal;
-use crate::serve::RedisStrings;
 
 /// The longest time that ends, also in five hundred years, at a time that clients can read: one of 63 bits.
 const AFTER_MS_MAX: i64 = i64::MAX - (1 << 44);

@@ -9,6 +9,7 @@ use kvs::entities::Place;
 use kvs::{CallOptions, Consistency, EntityName, Files, Kvs};
 
 use super::cursor::{self, Cursor};
+use crate::frontend::RedisStrings;
 use crate::resp::client::Call;
 use crate::resp::commands::util::args::{LIMIT_MAX, args, args_and_options};
 use crate::resp::commands::util::collect::REPLY_BYTES_MAX;
@@ -17,7 +18,6 @@ use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
 use crate::resp::key_count::locked;
 use crate::resp::request::decimal;
 use crate::resp::store::error_text;
-use crate::serve::RedisStrings;
 
 /// How many keys `SCAN` looks at unless it is said.
 const COUNT: usize = 10;

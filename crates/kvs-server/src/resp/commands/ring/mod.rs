@@ -10,10 +10,10 @@ use serde_json::json;
 
 use super::util::args::{Options, args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, is};
+use crate::frontend::ring_plan::RingPlan;
 use crate::resp::client::Call;
 use crate::resp::request::Request;
 use crate::resp::store;
-use crate::ring_plan::RingPlan;
 
 /// `RING.QUORUM N,W,R`
 pub(super) async fn quorum(call: &mut Call, request: Request) -> CommandResult {

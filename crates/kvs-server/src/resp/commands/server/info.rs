@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::frontend::RedisStrings;
+use crate::frontend::ring_status::EntityStatus;
 use crate::resp::client::{Call, Client};
 use crate::resp::commands::connection::REDIS_VERSION;
 use crate::resp::commands::{CommandResult, Request, is};
 use crate::resp::server::Server;
-use crate::ring_status::EntityStatus;
-use crate::serve::RedisStrings;
 
 /// `INFO [section …]`
 pub(crate) fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {

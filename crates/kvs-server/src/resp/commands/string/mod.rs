@@ -19,11 +19,11 @@ use super::util::args::{args, args_and_options};
 use super::util::collect::REPLY_BYTES_MAX;
 use super::util::multi_key;
 use super::{CommandResult, ErrorReply, Request};
-use crate::limits;
+use crate::common::limits;
+use crate::frontend::RedisStrings;
 use crate::resp::client::Call;
 use crate::resp::request::decimal;
 use crate::resp::server::Server;
-use crate::serve::RedisStrings;
 
 /// How many records are asked for at a time.
 const RECORDS_AT_ONCE: usize = 64;

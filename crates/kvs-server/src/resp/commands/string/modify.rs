@@ -6,7 +6,7 @@ use kvs::limits::{LimitError, VALUE_BYTES_MAX};
 use kvs::{DbaError, Raw};
 use rust_decimal::Decimal;
 
-use crate::limits;
+use crate::common::limits;
 use crate::resp::client::Call;
 use crate::resp::commands::string;
 use crate::resp::commands::util::args::args;
