@@ -27,20 +27,20 @@
 //! - [`coordinator`]: quorum reads and writes over the replicas; the ring as a store.
 //! - [`node`]: all of these, connected.
 
+mod bucket_store;
 mod bytes;
 pub mod consensus;
 pub mod coordinator;
 pub mod hash;
 pub mod hints;
-mod holder;
 pub mod identity;
 pub mod layout;
 pub mod log;
 pub mod membership;
 pub mod node;
-mod pace;
 pub mod peers;
 pub mod replica;
+mod throttle;
 pub mod transport;
 pub mod version;
-mod watched;
+mod watch_cell;

@@ -12,38 +12,37 @@ const PATH: &str = "xtask/src/tidy/modules.rs";
 
 /// The modules of `kvs-rng`, from the bottom to the top: a row names only rows above it on the page.
 pub(super) const MODULES: &[Layer] = &[
-    module("bytes", "bytes in messages", &[]),
-    module("watched", "a value that tasks wait for", &[]),
-    module("pace", "how fast data moves between nodes, beside clients", &[]),
-    module("hash", "from partitions to buckets", &[]),
-    module("identity", "who a node is", &[]),
+    module("bytes", "byte strings in serialized messages", &[]),
+    module("watch_cell", "a value whose changes tasks can await", &[]),
+    module("throttle", "the rate limit for background transfers", &[]),
+    module("hash", "the mapping from partitions to buckets", &[]),
+    module("identity", "node and cluster ids, incarnations", &[]),
     module(
         "version",
-        "dots, contexts, siblings, clocks, resolvers, causal tokens. **Invariant:** the state of a key travels and \
-         is stored whole; no clock, disk or network decides what descends from what",
+        "dots, contexts, siblings, clocks, resolvers, causal tokens. **Invariant:** a key's state is always sent \
+         and stored in full; causality doesn't depend on clocks, disks or the network",
         &["identity"],
     ),
     module(
         "layout",
-        "members, quorum, the table of buckets, and the planner. **Invariant:** a layout is a value; the same \
+        "members, quorum, the placement table, and the planner. **Invariant:** a layout is a value; the same \
          layout and change give the same bytes",
         &["hash", "identity", "version"],
     ),
     module(
-        "holder",
-        "what it is to hold data of buckets, for records and entities alike; and holding writes back while the \
-         layout changes",
+        "bucket_store",
+        "the interface that record and entity storage share, and the write freeze during a layout change",
         &["hash", "identity", "layout"],
     ),
     module(
         "peers",
-        "what the parts that talk to other nodes are given: those nodes, and the layouts",
+        "traits for calling other nodes and for reading the layout",
         &["identity", "layout"],
     ),
     module(
         "transport",
-        "frames, handshake, Noise and TLS, calls. **Invariant:** a failed call says whether it may have been run",
-        &["watched", "identity"],
+        "frames, handshake, Noise and TLS, calls. **Invariant:** a failed call says whether it may have been executed",
+        &["watch_cell", "identity"],
     ),
     module(
         "membership",
@@ -52,38 +51,38 @@ pub(super) const MODULES: &[Layer] = &[
     ),
     module(
         "consensus",
-        "the log of layouts over `openraft`. **Invariant:** votes and entries are synced before they are \
+        "the Raft log of layouts, on `openraft`. **Invariant:** votes and entries are synced before they are \
          acknowledged",
-        &["watched", "identity", "layout"],
+        &["watch_cell", "identity", "layout"],
     ),
     module(
         "replica",
-        "what one node holds. **Invariant:** rows and leaves change in one batch; no dot is given out that was not \
-         reserved on disk first",
-        &["hash", "identity", "version", "layout", "holder"],
+        "one node's copy of the records. **Invariant:** rows and leaves change in one batch; a dot is reserved on \
+         disk before it is used",
+        &["hash", "identity", "version", "layout", "bucket_store"],
     ),
     module(
         "hints",
-        "what others have missed. **Invariant:** no promise relies on them",
+        "the keys that other replicas have missed. **Invariant:** no guarantee relies on them",
         &["hash", "identity"],
     ),
     module(
         "log",
-        "the logs of entities. **API boundary:** `Entities`, `Owners`, `Logs`. **Invariant:** rows of entities \
-         change only by committed entries; an answer that relies on a write is sent only after that write",
-        &["bytes", "watched", "pace", "hash", "identity", "layout", "holder", "peers"],
+        "the replicated logs of entities. **API boundary:** `Entities`, `Owners`, `Logs`. **Invariant:** rows of entities \
+         change only by committed entries; a reply that depends on a write is sent only after that write",
+        &["bytes", "watch_cell", "throttle", "hash", "identity", "layout", "bucket_store", "peers"],
     ),
     module(
         "coordinator",
-        "quorums; `message.rs` is what goes over the network. **API boundary:** `Ring`. **Invariant:** *not \
-         applied* is said only if nothing was minted",
+        "quorum reads and writes; `message.rs` has the wire messages. **API boundary:** `Ring`. **Invariant:** *not \
+         applied* is reported only if no version was assigned",
         &[
             "bytes",
-            "pace",
+            "throttle",
             "hash",
             "identity",
             "layout",
-            "holder",
+            "bucket_store",
             "peers",
             "version",
             "transport",
@@ -93,13 +92,13 @@ pub(super) const MODULES: &[Layer] = &[
     ),
     module(
         "node",
-        "all of it, connected. **API boundary:** `Node`, `NodeConfig`, `Status`",
+        "startup, background tasks and administration. **API boundary:** `Node`, `NodeConfig`, `Status`",
         &[
             "bytes",
             "hash",
             "identity",
             "layout",
-            "holder",
+            "bucket_store",
             "peers",
             "version",
             "transport",

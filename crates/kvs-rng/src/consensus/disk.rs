@@ -12,7 +12,7 @@ use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Store};
 use tokio::time::{Instant, sleep};
 
-use crate::watched::Watched;
+use crate::watch_cell::WatchCell;
 
 /// The pause before a write that found no room is tried again.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -33,7 +33,7 @@ pub(crate) struct Disk {
 struct Waiting {
     /// Why a write waits, if one does.
     why: Mutex<Option<String>>,
-    is_over: Watched<bool>,
+    is_over: WatchCell<bool>,
 }
 
 impl Disk {

@@ -28,11 +28,11 @@
 //! What is *not* handled: nodes that lie. Who speaks is for the transport to prove; what members say
 //! is believed.
 
+mod bootstrap;
 mod config;
 mod disk;
 mod error;
 mod format;
-mod found;
 mod handle;
 mod join;
 #[expect(clippy::result_large_err, reason = "the error is openraft's")]
@@ -45,9 +45,9 @@ mod propose;
 mod published;
 mod recovery;
 mod runtime;
-mod steward;
 #[cfg(test)]
 mod tests;
+mod voter_reconciler;
 mod wire;
 
 use std::collections::BTreeSet;
@@ -68,7 +68,7 @@ use self::network::Caller;
 use self::propose::Proposer;
 use self::published::Published;
 use self::runtime::SeamRuntime;
-use self::steward::Steward;
+use self::voter_reconciler::Steward;
 use self::wire::{Answer, Body, Proposed};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Level};

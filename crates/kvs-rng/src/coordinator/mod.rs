@@ -34,29 +34,29 @@
 //! has what was acknowledged before (W > N/2): the minter learns of it, and mints its write once more,
 //! on top of it, before it acknowledges.
 
+mod anti_entropy;
+mod bucket_store;
 mod calls;
-mod collecting;
-mod compare;
 mod error;
-mod gather;
-mod holder;
+mod fan_out;
+mod gc;
+mod hinted_handoff;
 mod keys;
 mod limits;
 mod merge;
 pub mod message;
-mod meters;
+mod pull;
 mod read;
-mod receiving;
+mod read_repair;
 mod records;
 mod recovery;
-mod repair;
-mod replay;
 mod replicate;
 mod ring;
 mod scan;
 mod serve;
 mod state;
-mod take_over;
+mod streaming;
+mod telemetry;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -72,18 +72,18 @@ use tokio::time::Instant;
 use crate::hints::Hints;
 use crate::identity::NodeId;
 use crate::layout::Layout;
-use crate::pace::Pace;
 use crate::replica::Replica;
+use crate::throttle::Throttle;
 use limits::InFlight;
-use meters::Meters;
-use receiving::Received;
+use streaming::Received;
+use telemetry::Meters;
 
-pub use crate::pace::TRANSFER_RATE;
 pub use crate::peers::{Layouts, PeerError, Peers};
-pub(crate) use collecting::expired_by;
+pub use crate::throttle::TRANSFER_RATE;
 pub use error::RingError;
+pub(crate) use gc::expired_by;
+pub use hinted_handoff::ReplayError;
 pub use message::MessageError;
-pub use replay::ReplayError;
 pub use ring::Ring;
 pub use serve::HandleError;
 pub use state::RingState;
@@ -113,7 +113,7 @@ struct Inner {
     gather_timeout: Duration,
     in_flight: InFlight,
     meters: Meters,
-    pace: Pace,
+    pace: Throttle,
     /// Wakes the replay of hints.
     seen_up: Notify,
     /// Wakes who reads buckets that move here.
@@ -145,11 +145,11 @@ impl Coordinator {
             gather_timeout,
             in_flight: InFlight::default(),
             meters: Meters::default(),
-            pace: Pace::default(),
+            pace: Throttle::default(),
             seen_up: Notify::new(),
             layout_changed: Notify::new(),
             received: Mutex::default(),
-            copying: Semaphore::new(take_over::STORED_AT_ONCE),
+            copying: Semaphore::new(pull::STORED_AT_ONCE),
         };
         Self { inner: Arc::new(inner) }
     }

@@ -8,7 +8,7 @@ use kvs_core::{CallOptions, Consistency, Key};
 use tokio::time::Instant;
 
 use super::error::RingError;
-use super::gather::gather;
+use super::fan_out::gather;
 use super::{Coordinator, LAYOUT_TRIES};
 use crate::hash::Bucket;
 use crate::layout::{Layout, Needed};

@@ -7,7 +7,7 @@ use kvs_core::{CallOptions, Key, Order, RecordPage, RecordPlace, RecordRow};
 use tokio::time::Instant;
 
 use super::error::{Failure, RingError};
-use super::gather::gather;
+use super::fan_out::gather;
 use super::merge::{self, Merged};
 use super::message::Held;
 use super::read::needed_to_read;

@@ -29,7 +29,7 @@ use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
 use super::Coordinator;
-use super::take_over::ReadError;
+use super::pull::ReadError;
 use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::replica::{Condition, ReplicaError};

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::calls::item_len;
 use super::error::{Failure, RingError};
-use super::gather::{Pending, Tally};
+use super::fan_out::{Pending, Tally};
 use super::{Coordinator, LAYOUT_TRIES, later};
 use crate::hash::Bucket;
 use crate::identity::NodeId;

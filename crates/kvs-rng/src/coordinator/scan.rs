@@ -9,7 +9,7 @@ use kvs_core::{CallOptions, Order, Page, Range, ResumeToken, Scan};
 use tokio::time::Instant;
 
 use super::error::{Failure, RingError};
-use super::gather::gather;
+use super::fan_out::gather;
 use super::merge::{self, Merged};
 use super::message::ScanRequest;
 use super::read::{Held, needed_to_read};

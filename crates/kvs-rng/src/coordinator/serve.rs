@@ -9,8 +9,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use super::anti_entropy::BUCKETS_MAX;
 use super::calls::item_len;
-use super::compare::BUCKETS_MAX;
 use super::error::RingError;
 use super::message::{
     self, Answer, BucketRequest, BucketsRequest, Held, ItemMessage, ItemsAnswer, KeyMessage,

@@ -11,7 +11,7 @@ use kvs_core::{CallOptions, Consistency, Key, Outcome};
 use tokio::time::Instant;
 
 use super::error::{Failure, RingError, named};
-use super::gather::Tally;
+use super::fan_out::Tally;
 use super::message::{self, BucketRequest, RowMessage, WriteRequest};
 use super::{Coordinator, LAYOUT_TRIES, later};
 use crate::bytes::Bytes;

@@ -11,7 +11,7 @@ use serde::ser::SerializeTuple;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::moving::{Moving, Stage};
+use super::rebalance::{Moving, Stage};
 use super::{Collection, Layout, LayoutError, Level, Member, Quorum, Saver, Table};
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};

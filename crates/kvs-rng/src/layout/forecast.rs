@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::moving::same;
+use super::rebalance::same;
 use super::{Change, Layout, LayoutError, Share};
 use crate::identity::NodeId;
 

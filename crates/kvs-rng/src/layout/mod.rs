@@ -29,21 +29,21 @@
 
 mod bytes;
 mod change;
-mod collection;
 mod error;
 pub mod figures;
 mod forecast;
+mod gc;
 mod level;
 mod member;
-mod moving;
-mod needed;
+mod placement;
 mod plan;
 mod primaries;
 mod quorum;
 mod quotas;
-mod saver;
-mod steps;
-mod table;
+mod read_only;
+mod rebalance;
+mod rebalance_steps;
+mod required_replies;
 mod tokens;
 
 use std::collections::BTreeMap;
@@ -55,17 +55,17 @@ use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
 
 pub use change::Change;
-pub use collection::Collection;
 pub use error::LayoutError;
 pub use forecast::{Forecast, Prospect};
+pub use gc::Collection;
 pub use level::Level;
 pub use member::{Member, NAME_LEN_MAX, WEIGHT_DEFAULT, WEIGHT_MAX};
-pub use moving::{Progress, ReplicaSet, Stage};
-pub use needed::Needed;
+pub use placement::Table;
 pub use quorum::{Quorum, QuorumError, REPLICAS_MAX};
-pub use saver::Saver;
-pub use steps::Arrivals;
-pub use table::Table;
+pub use read_only::Saver;
+pub use rebalance::{Progress, ReplicaSet, Stage};
+pub use rebalance_steps::Arrivals;
+pub use required_replies::Needed;
 
 /// Most nodes in a cluster.
 pub const MEMBERS_MAX: usize = 1000;
@@ -87,7 +87,7 @@ pub struct Layout {
     members: BTreeMap<NodeId, Member>,
     /// Where all buckets are, or are to go.
     table: Table,
-    moving: Option<moving::Moving>,
+    moving: Option<rebalance::Moving>,
     /// See [`since`](Self::since), by bucket; empty as long as data has never moved and nothing was collected.
     since: Vec<u64>,
     /// The version before that happened for the first time.

@@ -119,12 +119,12 @@ pub mod entry;
 pub use entry::{Entry, Epoch, Payload, Position};
 
 mod bucket;
+mod bucket_store;
 mod counters;
 mod disk;
 mod driver;
 mod entities;
 mod error;
-mod holder;
 mod logs;
 mod network;
 mod ownership;

@@ -43,22 +43,22 @@
 //! machine on a network.
 
 mod advert;
-mod complaints;
 mod config;
 mod datagram;
 mod detector;
-mod dropped;
+mod drop_reason;
 mod gossip;
 mod identity;
 mod limits;
 mod message;
-mod pace;
 mod packet;
+mod rejoin_limit;
 mod service;
 #[cfg(test)]
 mod tests;
 mod timers;
 mod view;
+mod warnings;
 
 pub use advert::Advert;
 pub use config::{Config, MembershipError, Timing};

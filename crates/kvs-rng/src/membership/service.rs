@@ -11,13 +11,13 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::advert::Advert;
-use super::complaints::Complaints;
 use super::config::{Config, MembershipError};
 use super::datagram::Envelope;
 use super::gossip::Gossip;
 use super::identity::Identity;
 use super::limits::{DATAGRAM_MAX, RECEIVE_BURST};
 use super::view::{Counters, Members};
+use super::warnings::Complaints;
 use crate::identity::NodeId;
 
 /// How long a datagram may wait for room in the network's buffers; then it is lost.

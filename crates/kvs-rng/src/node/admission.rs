@@ -64,8 +64,8 @@ impl Admission for Gate {
             }
             Change::Update(member) => {
                 let mut others = layout.members().values().filter(|other| other.id != member.id);
-                if let Some(holder) = others.find(|other| other.address == member.address) {
-                    self.check_gone(holder.id, member).await?;
+                if let Some(bucket_store) = others.find(|other| other.address == member.address) {
+                    self.check_gone(bucket_store.id, member).await?;
                 }
                 let is_placed =
                     |held: &Member| (&held.zone, held.weight) == (&member.zone, member.weight);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kvs_core::env::Env;
 use kvs_core::env::net::{Network, Sockets};
 
-use super::collector::CollectionPace;
+use super::gc::CollectionPace;
 use crate::consensus::{self, ConsensusConfig};
 use crate::coordinator::TRANSFER_RATE;
 use crate::hash::Hashing;
@@ -143,7 +143,7 @@ impl NodeConfig {
             timing: Timing::default(),
             consensus: ConsensusConfig::default(),
             disk_patience: consensus::PATIENCE,
-            saver_silence: super::saving::SILENCE_MAX,
+            saver_silence: super::read_only::SILENCE_MAX,
         }
     }
 

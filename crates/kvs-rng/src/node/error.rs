@@ -6,7 +6,7 @@ use std::time::Duration;
 use kvs_core::DbaError;
 use thiserror::Error;
 
-use super::exposed::Exposed;
+use super::open_ports::Exposed;
 use crate::consensus::{ConsensusError, FoundError, ProposeError, RecoverError};
 use crate::identity::{ClusterId, NodeId};
 use crate::layout::{LayoutError, QuorumError};

@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::layouts::Published;
 use super::methods::{faults, not_ready};
 use super::service::{Inbox, part};
+use crate::bucket_store::{BucketStoreError, BucketStores};
 use crate::consensus::{Consensus, ProposeError};
-use crate::holder::{HolderError, Holders};
 use crate::layout::Change;
 use crate::transport::Fault;
 
@@ -51,29 +51,29 @@ pub(super) async fn freeze(
 ) -> Result<Vec<u8>, Fault> {
     let version = question.try_into().map(u64::from_be_bytes);
     let version = version.map_err(|error| Fault::new(faults::REFUSED, error.to_string()))?;
-    let holders = part(&inbox.holders)?;
+    let bucket_stores = part(&inbox.bucket_stores)?;
     let mut held = inbox.held.lock().await;
     // It may be a late question.
     let version = held.map_or(version, |held| held.version.max(version));
     *held = Some(Held { version, since: Instant::now(), is_timed });
-    let is_empty = freeze_all(holders).await;
+    let is_empty = freeze_all(bucket_stores).await;
     if !matches!(is_empty, Ok(true)) {
-        release(holders, &mut held);
+        release(bucket_stores, &mut held);
     }
     Ok(vec![if is_empty.map_err(not_ready)? { EMPTY } else { HAS_DATA }])
 }
 
-async fn freeze_all(holders: &Holders) -> Result<bool, HolderError> {
-    for holder in holders.iter() {
-        if !holder.freeze_if_empty(NO_LIMIT).await? {
+async fn freeze_all(bucket_stores: &BucketStores) -> Result<bool, BucketStoreError> {
+    for bucket_store in bucket_stores.iter() {
+        if !bucket_store.freeze_if_empty(NO_LIMIT).await? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-fn release(holders: &Holders, held: &mut Option<Held>) {
-    holders.iter().for_each(|holder| holder.release());
+fn release(bucket_stores: &BucketStores, held: &mut Option<Held>) {
+    bucket_stores.iter().for_each(|bucket_store| bucket_store.release());
     *held = None;
 }
 
@@ -82,7 +82,7 @@ pub(super) async fn watch(
     inbox: Arc<Inbox>,
     consensus: Arc<Consensus>,
     layouts: Arc<Published>,
-    holders: Holders,
+    bucket_stores: BucketStores,
 ) {
     loop {
         sleep(PERIOD).await;
@@ -92,7 +92,7 @@ pub(super) async fn watch(
             let mut now = inbox.held.lock().await;
             // Somebody may have asked again.
             if *now == Some(held) {
-                release(&holders, &mut now);
+                release(&bucket_stores, &mut now);
             }
             continue;
         }
@@ -121,7 +121,7 @@ mod tests {
             let is_taken =
                 async || node.ring().put(&Key::from("greeting"), b"hello".to_vec()).await.is_ok();
             let inbox = Arc::new(Inbox::default());
-            assert!(inbox.holders.set(node.holders.clone()).is_ok());
+            assert!(inbox.bucket_stores.set(node.bucket_stores.clone()).is_ok());
 
             assert_eq!(freeze(&inbox, is_timed, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
             // The consensus stands still meanwhile.
@@ -129,7 +129,8 @@ mod tests {
             assert!(!is_taken().await);
 
             let (consensus, layouts) = (node.consensus.clone(), node.layouts.clone());
-            let _watch = Background::run(watch(inbox, consensus, layouts, node.holders.clone()));
+            let _watch =
+                Background::run(watch(inbox, consensus, layouts, node.bucket_stores.clone()));
             sleep(2 * FREEZE).await;
             assert!(is_taken().await);
             assert_eq!(node.layout().unwrap().version(), version);

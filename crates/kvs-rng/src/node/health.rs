@@ -11,9 +11,9 @@ use kvs_core::{DbaError, Outcome, Ready, Store};
 use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
+use crate::bucket_store::BucketStores;
 use crate::consensus::Consensus;
 use crate::coordinator::Ring;
-use crate::holder::Holders;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::log::Logs;
@@ -153,7 +153,7 @@ pub(super) struct Health {
     pub(super) consensus: Arc<Consensus>,
     pub(super) ring: Ring,
     pub(super) logs: Logs,
-    pub(super) holders: Holders,
+    pub(super) bucket_stores: BucketStores,
 }
 
 impl Health {
@@ -266,7 +266,7 @@ impl Health {
 
     /// After a write that failed only another one tells whether that is over.
     async fn check_writes(&self) -> Result<(), DbaError> {
-        if self.holders.iter().any(|holder| holder.is_failing()) {
+        if self.bucket_stores.iter().any(|bucket_store| bucket_store.is_failing()) {
             self.ring.coordinator().replica().try_writing().await
         } else {
             Ok(())

@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use super::error::NodeError;
 use super::seeds::Seeds;
+use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
-use crate::holder::Holders;
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member};
 use crate::membership::Membership;
@@ -45,7 +45,7 @@ pub(super) struct Newcomer<'a> {
     pub(super) transport: &'a Transport,
     pub(super) membership: &'a Membership,
     pub(super) consensus: &'a Consensus,
-    pub(super) holders: &'a Holders,
+    pub(super) bucket_stores: &'a BucketStores,
     pub(super) me: &'a Member,
     /// Refuses a cluster with other settings than this node's: it must not become a member before that
     /// is known.
@@ -112,8 +112,8 @@ impl Newcomer<'_> {
                     "the address of this node is that of a member which has lost its disk: this node \
                      takes its place, and repairs what that one held from the others"
                 );
-                for holder in self.holders.iter() {
-                    holder.begin_with_nothing().await?;
+                for bucket_store in self.bucket_stores.iter() {
+                    bucket_store.begin_with_nothing().await?;
                 }
             }
             match self.consensus.enter(&change, seeds, JOIN_ROUND).await {
@@ -144,8 +144,8 @@ impl Newcomer<'_> {
 
 /// How this node becomes a member.
 fn way_in(layout: &Layout, me: &Member) -> Change {
-    let holder = layout.members().values().find(|member| member.address == me.address);
-    match holder {
+    let bucket_store = layout.members().values().find(|member| member.address == me.address);
+    match bucket_store {
         Some(old) if old.id != me.id && layout.member(me.id).is_none() => {
             Change::Replace { old: old.id, member: me.clone() }
         }

@@ -16,10 +16,10 @@ use metrics::{Histogram, histogram};
 use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::{Instant, sleep};
 
-use super::joint::Joint;
+use super::joint_timer::Joint;
+use crate::bucket_store::{BucketStore, BucketStoreError, BucketStores};
 use crate::consensus::Consensus;
 use crate::hash::Bucket;
-use crate::holder::{Holder, HolderError, Holders};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::peers::Layouts;
@@ -43,7 +43,7 @@ pub(super) struct Published {
     /// Its writes are synced.
     raw: StoredRows,
     /// They hold this.
-    holders: OnceLock<Weak<[Box<dyn Holder>]>>,
+    bucket_stores: OnceLock<Weak<[Box<dyn BucketStore>]>>,
     entering: Mutex<()>,
     /// When this node has first heard of the data that moves now, and with which version that began.
     moving: std::sync::Mutex<Option<(u64, Instant)>>,
@@ -62,7 +62,7 @@ impl Published {
             entered,
             replica,
             raw: store.vital().raw(),
-            holders: OnceLock::new(),
+            bucket_stores: OnceLock::new(),
             entering: Mutex::default(),
             moving: std::sync::Mutex::default(),
             joint: std::sync::Mutex::default(),
@@ -71,9 +71,9 @@ impl Published {
     }
 
     /// Enters the layout of the start, before anybody is served.
-    pub(super) async fn begin(&self, holders: &Holders) -> Result<(), HolderError> {
+    pub(super) async fn begin(&self, bucket_stores: &BucketStores) -> Result<(), BucketStoreError> {
         // It is set once, here.
-        let _ = self.holders.set(Arc::downgrade(holders));
+        let _ = self.bucket_stores.set(Arc::downgrade(bucket_stores));
         let entering = self.entering.lock().await;
         if let Some(layout) = self.current() {
             self.prepare(None, &layout).await?;
@@ -132,8 +132,10 @@ impl Published {
         for lasted in self.joint.lock().unwrap_or_else(PoisonError::into_inner).go_on(&newest) {
             self.joint_duration.record(lasted);
         }
-        for holder in self.holders().iter().flat_map(|holders| holders.iter()) {
-            holder.layout_changed();
+        for bucket_store in
+            self.bucket_stores().iter().flat_map(|bucket_stores| bucket_stores.iter())
+        {
+            bucket_store.layout_changed();
         }
         true
     }
@@ -143,12 +145,16 @@ impl Published {
         self.entering.lock().await
     }
 
-    fn holders(&self) -> Option<Holders> {
-        self.holders.get()?.upgrade()
+    fn bucket_stores(&self) -> Option<BucketStores> {
+        self.bucket_stores.get()?.upgrade()
     }
 
     /// Does what has to be done before this node goes by `next`.
-    async fn prepare(&self, before: Option<&Layout>, next: &Layout) -> Result<(), HolderError> {
+    async fn prepare(
+        &self,
+        before: Option<&Layout>,
+        next: &Layout,
+    ) -> Result<(), BucketStoreError> {
         if !next.has_moved() {
             return Ok(());
         }
@@ -201,7 +207,7 @@ impl Published {
         &self,
         before: Option<&Layout>,
         next: &Layout,
-    ) -> Result<(), HolderError> {
+    ) -> Result<(), BucketStoreError> {
         let (entered, me) = (self.entered_before().await?, self.replica.node());
         if next.progress().is_none_or(|progress| progress.began <= entered) {
             return Ok(());
@@ -213,9 +219,11 @@ impl Published {
         if !next.buckets().any(|bucket| returns(&bucket)) {
             return Ok(());
         }
-        for holder in self.holders().iter().flat_map(|holders| holders.iter()) {
-            for bucket in holder.buckets_held().await?.into_iter().filter(returns) {
-                while !holder.forget(bucket, next).await? {}
+        for bucket_store in
+            self.bucket_stores().iter().flat_map(|bucket_stores| bucket_stores.iter())
+        {
+            for bucket in bucket_store.buckets_held().await?.into_iter().filter(returns) {
+                while !bucket_store.forget(bucket, next).await? {}
             }
         }
         Ok(())

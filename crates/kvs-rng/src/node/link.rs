@@ -81,7 +81,7 @@ impl consensus::Link for Link {
     }
 }
 
-/// Whether a request to a holder may have been carried out. One that is refused as a whole was not: the node is starting,
+/// Whether a request to a bucket_store may have been carried out. One that is refused as a whole was not: the node is starting,
 /// or its release doesn't know the request.
 fn may_have_run(error: &CallError) -> bool {
     match error {

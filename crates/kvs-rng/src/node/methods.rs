@@ -1,12 +1,12 @@
 //! What nodes ask of each other: the numbers of the transport's methods, beside those of the
-//! [holders](crate::holder::Holder::methods), and how they write what they say.
+//! [holders](crate::bucket_store::BucketStore::methods), and how they write what they say.
 
 use std::fmt::Display;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::holder::HolderError;
+use crate::bucket_store::BucketStoreError;
 use crate::transport::Fault;
 
 /// A message of the consensus on the layout, for [`Consensus::handle`](crate::consensus::Consensus::handle).
@@ -62,7 +62,7 @@ pub(super) fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, Fault> {
     postcard::to_extend(message, vec![VERSION]).map_err(not_ready)
 }
 
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, HolderError> {
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BucketStoreError> {
     let [VERSION, body @ ..] = bytes else {
         return Err("the message has another version".into());
     };

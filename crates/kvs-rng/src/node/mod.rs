@@ -31,42 +31,42 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 
+mod address_change;
 mod admission;
-mod arrivals;
 mod backup;
-mod collection;
-mod collector;
+mod bucket_cleanup;
 mod config;
 mod error;
-mod exposed;
+mod event_loop;
 mod freeze;
+mod gc;
+mod gc_messages;
 mod health;
 mod identity;
+mod idle_sync;
 mod join;
-mod joint;
-mod keeper;
+mod joint_timer;
 mod layouts;
-mod leaving;
 mod link;
 mod methods;
-mod mover;
-mod moving;
+mod offline;
+mod open_ports;
 mod own_incarnations;
 mod peer_incarnations;
+mod read_only;
+mod rebalance_progress;
+mod rebalancer;
 mod relay;
 mod removal;
-mod rest;
 mod ring_clock;
 mod routes;
 mod safe_stop;
-mod saving;
 mod seeds;
 mod service;
+mod stale_directory;
 mod start;
 mod status;
-mod stopped;
 mod upgrade;
-mod witness;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -76,9 +76,9 @@ use kvs_core::env::{Background, Env, blocking};
 use kvs_core::{Compact, DbaError, EntityStore, Store};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, Denial, ProposeError};
 use crate::coordinator::Ring;
-use crate::holder::Holders;
 use crate::identity::NodeId;
 use crate::layout::{Change, Forecast, Layout, Member, Quorum};
 use crate::log::{Logs, Owners};
@@ -87,15 +87,15 @@ use crate::replica::Replica;
 use crate::transport::{PeerCounters, Transport};
 use admission::check_serves;
 
-pub use collector::CollectionPace;
 pub use config::{NodeConfig, READ_LEASE};
 pub use error::NodeError;
-pub use exposed::Exposed;
+pub use gc::CollectionPace;
 pub use health::Unready;
 pub use methods::{COLLECTION, RELAY};
+pub use offline::StoppedNode;
+pub use open_ports::Exposed;
 pub use safe_stop::StopBlocker;
 pub use status::{MemberStatus, RingState, Status};
-pub use stopped::StoppedNode;
 pub use upgrade::Release;
 
 /// How long a change of the layout may take.
@@ -120,7 +120,7 @@ pub struct Node {
     replica: Replica,
     ring: Ring,
     logs: Logs,
-    holders: Holders,
+    bucket_stores: BucketStores,
     snapshots: Arc<backup::Snapshots>,
     health: health::Health,
     releases: upgrade::KnownReleases,
@@ -363,8 +363,8 @@ impl Node {
         if !self.transport.shutdown(DRAIN).await {
             tracing::warn!(node = %self.id, "some requests of other nodes were cut off");
         }
-        for holder in self.holders.iter() {
-            if let Err(error) = holder.close().await {
+        for bucket_store in self.bucket_stores.iter() {
+            if let Err(error) = bucket_store.close().await {
                 tracing::warn!(node = %self.id, %error, "the clean stop could not be recorded");
             }
         }

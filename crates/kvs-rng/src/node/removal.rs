@@ -19,7 +19,7 @@ use crate::transport::{CallError, Channel, Fault};
 
 /// Whether this node has all that it ever acknowledged, as far as it can tell.
 pub(super) fn is_whole(inbox: &Inbox) -> Result<bool, Fault> {
-    Ok(part(&inbox.holders)?.iter().all(|holder| holder.is_whole()))
+    Ok(part(&inbox.bucket_stores)?.iter().all(|bucket_store| bucket_store.is_whole()))
 }
 
 impl Gate {

@@ -23,7 +23,7 @@ use kvs_core::env::Clock;
 use metrics::gauge;
 use tokio::time::sleep;
 
-use super::collection::{Answer, Question, Said};
+use super::gc_messages::{Answer, Question, Said};
 use super::layouts::Published;
 use super::link::Line;
 use super::methods;

@@ -13,8 +13,8 @@ use super::Node;
 use super::link::Line;
 use super::methods;
 use super::service::{Inbox, part};
+use crate::bucket_store::BucketStores;
 use crate::coordinator::Coordinator;
-use crate::holder::Holders;
 use crate::layout::{Layout, Level, Member};
 use crate::log::Logs;
 use crate::transport::{Channel, Fault};
@@ -74,9 +74,11 @@ struct Backlog {
 }
 
 impl Backlog {
-    async fn of(holders: &Holders, logs: &Logs, coordinator: &Coordinator) -> Self {
+    async fn of(bucket_stores: &BucketStores, logs: &Logs, coordinator: &Coordinator) -> Self {
         Self {
-            is_healthy: holders.iter().all(|holder| holder.is_whole() && !holder.is_failing()),
+            is_healthy: bucket_stores
+                .iter()
+                .all(|bucket_store| bucket_store.is_whole() && !bucket_store.is_failing()),
             logs: logs.buckets_out_of_sync() as u64,
             hints: coordinator.hints().counts().await.values().sum(),
         }
@@ -96,8 +98,8 @@ impl Backlog {
 
 /// Answers another node's request for this node's backlog.
 pub(super) async fn serve(inbox: &Inbox) -> Result<Vec<u8>, Fault> {
-    let (holders, logs) = (part(&inbox.holders)?, part(&inbox.logs)?);
-    methods::encode(&Backlog::of(holders, logs, part(&inbox.coordinator)?).await)
+    let (bucket_stores, logs) = (part(&inbox.bucket_stores)?, part(&inbox.logs)?);
+    methods::encode(&Backlog::of(bucket_stores, logs, part(&inbox.coordinator)?).await)
 }
 
 impl Node {
@@ -137,7 +139,9 @@ impl Node {
 
     async fn backlog_of(&self, member: &Member) -> Option<Backlog> {
         if member.id == self.id {
-            return Some(Backlog::of(&self.holders, &self.logs, self.ring.coordinator()).await);
+            return Some(
+                Backlog::of(&self.bucket_stores, &self.logs, self.ring.coordinator()).await,
+            );
         }
         let line = Line::new(&self.transport, &self.membership);
         let (address, how) = (line.address(member.id)?, (Channel::Control, methods::BACKLOG));

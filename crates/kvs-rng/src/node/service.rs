@@ -12,10 +12,10 @@ use super::peer_incarnations::PeerIncarnations;
 use super::relay::{self, Relay};
 use super::ring_clock::RingClock;
 use super::upgrade::Release;
-use super::{collection, freeze, removal, saving};
+use super::{freeze, gc_messages, read_only, removal};
+use crate::bucket_store::BucketStores;
 use crate::consensus::Consensus;
 use crate::coordinator::Coordinator;
-use crate::holder::Holders;
 use crate::layout::Arrivals;
 use crate::log::Logs;
 use crate::replica::Replica;
@@ -30,7 +30,7 @@ pub(super) struct Inbox {
     pub(super) relay: OnceLock<Relay>,
     pub(super) replica: OnceLock<Replica>,
     pub(super) incarnations: OnceLock<Arc<PeerIncarnations>>,
-    pub(super) holders: OnceLock<Holders>,
+    pub(super) bucket_stores: OnceLock<BucketStores>,
     pub(super) coordinator: OnceLock<Coordinator>,
     pub(super) logs: OnceLock<Logs>,
     pub(super) snapshots: OnceLock<Arc<Snapshots>>,
@@ -48,8 +48,8 @@ impl Service for Inbox {
                 freeze::freeze(self, is_timed, &body).await
             }
             methods::ARRIVALS => methods::encode(&Arrivals::of(self).await?),
-            methods::COLLECTION => collection::serve(self, &body).await,
-            methods::STOPPED => saving::serve(self).await,
+            methods::COLLECTION => gc_messages::serve(self, &body).await,
+            methods::STOPPED => read_only::serve(self).await,
             methods::RELEASE => methods::encode(&Release::current()),
             methods::CLOCK => methods::encode(&part(&self.clock)?.system_ms()),
             methods::RELAY => part(&self.relay)?.forward(from, body).await,
@@ -59,15 +59,16 @@ impl Service for Inbox {
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
                 let (replica, incarnations) = (part(&self.replica)?, part(&self.incarnations)?);
-                super::witness::answer(replica, incarnations, from, &body).await
+                super::stale_directory::answer(replica, incarnations, from, &body).await
             }
             _ => {
-                let mut holders = part(&self.holders)?.iter();
-                let holder = holders.find(|holder| holder.methods().contains(&method));
-                let holder = holder.ok_or_else(|| {
+                let mut bucket_stores = part(&self.bucket_stores)?.iter();
+                let bucket_store =
+                    bucket_stores.find(|bucket_store| bucket_store.methods().contains(&method));
+                let bucket_store = bucket_store.ok_or_else(|| {
                     Fault::new(faults::NO_METHOD, format!("this release has no method {method}"))
                 })?;
-                let handled = holder.handle(from.node, method, &body).await;
+                let handled = bucket_store.handle(from.node, method, &body).await;
                 handled.map_err(|error| Fault::new(faults::REFUSED, error.to_string()))
             }
         }

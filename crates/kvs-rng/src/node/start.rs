@@ -7,30 +7,33 @@ use std::sync::{Arc, OnceLock};
 use kvs_core::Store;
 use kvs_core::env::Background;
 
+use super::address_change::{self, Announcement};
 use super::backup::{Registry, Snapshots};
-use super::collector::Collector;
 use super::config::{NodeConfig, READ_LEASE};
 use super::error::NodeError;
+use super::gc::Collector;
 use super::health::Health;
 use super::identity::Persona;
 use super::join::Newcomer;
 use super::layouts::Published;
 use super::link::{Line, Link, Replicas};
-use super::mover::Mover;
-use super::moving::{self, Announcement};
 use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
+use super::rebalancer::Mover;
 use super::relay::Relay;
 use super::ring_clock::{ClockMonitor, RingClock};
 use super::routes::RouteFinder;
 use super::seeds::Seeds;
 use super::service::Inbox;
-use super::witness::Witnesses;
-use super::{Node, admission, exposed, freeze, join, keeper, leaving, rest, saving, upgrade};
+use super::stale_directory::Witnesses;
+use super::{
+    Node, admission, bucket_cleanup, event_loop, freeze, idle_sync, join, open_ports, read_only,
+    upgrade,
+};
+use crate::bucket_store::BucketStores;
 use crate::consensus::{self, Consensus, FoundError};
 use crate::coordinator::{Coordinator, Ring};
 use crate::hints::Hints;
-use crate::holder::Holders;
 use crate::identity::ClusterId;
 use crate::layout::{Layout, Member};
 use crate::log::{self, Logs};
@@ -53,7 +56,7 @@ impl Drop for Closing {
 }
 
 pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node, NodeError> {
-    exposed::check(&config)?;
+    open_ports::check(&config)?;
     let quorum = config.quorum.unwrap_or_default();
     quorum.check(config.allow_weak_quorum)?;
     if !config.read_lease.is_zero() && !READ_LEASE.contains(&config.read_lease) {
@@ -61,7 +64,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     }
     let mut persona = Persona::next(store, &config.env, &config.cluster_name).await?;
     let id = persona.node;
-    let store = &rest::store(store, persona.incarnation).await?;
+    let store = &idle_sync::store(store, persona.incarnation).await?;
     let clock = Arc::new(HybridClock::new(&config.env, AHEAD_MAX));
     // Timestamps have their own guard against wrong clocks. Everything else uses the ring's clock.
     let ring_clock = RingClock::new(config.env.clock.clone(), store.expiry_horizon().cloned());
@@ -133,9 +136,9 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let routes =
         RouteFinder { id, line: line.clone(), inbox: inbox.clone(), layouts: layouts.clone() };
     let mut background =
-        vec![Background::run(rest::mark(store.clone())), Background::run(routes.run())];
+        vec![Background::run(idle_sync::mark(store.clone())), Background::run(routes.run())];
     if held.is_some() && !config.join.is_empty() {
-        let finding = moving::find_others(seeds(), membership.clone(), layouts.clone(), id);
+        let finding = address_change::find_others(seeds(), membership.clone(), layouts.clone(), id);
         background.push(Background::run(finding));
     }
     let peers = Arc::new(Replicas { line: line.clone(), layouts: layouts.clone() });
@@ -162,10 +165,11 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     logs.limit_transfers(config.transfer_rate);
     let _ = closing.1.set(logs.clone());
     // The logs end first: what the replica notes then holds for all that is in the store.
-    let holders: Holders = Arc::new([Box::new(logs.clone()), Box::new(coordinator.clone())]);
-    layouts.begin(&holders).await.map_err(NodeError::Entering)?;
+    let bucket_stores: BucketStores =
+        Arc::new([Box::new(logs.clone()), Box::new(coordinator.clone())]);
+    layouts.begin(&bucket_stores).await.map_err(NodeError::Entering)?;
     // Only now: no write is minted before that.
-    let _ = inbox.holders.set(holders.clone());
+    let _ = inbox.bucket_stores.set(bucket_stores.clone());
     let _ = inbox.coordinator.set(coordinator.clone());
     let _ = inbox.logs.set(logs.clone());
     let snapshots = Arc::new(Snapshots {
@@ -197,12 +201,12 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         pace: config.collections,
         marks: VersionVector::default(),
     };
-    let keeper = keeper::keep(
+    let keeper = event_loop::keep(
         id,
         transport.clone(),
         membership.clone(),
         layouts.clone(),
-        holders.clone(),
+        bucket_stores.clone(),
         incarnations,
     );
     background.extend([
@@ -210,19 +214,24 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         coordinator.comparing(),
         coordinator.receiving(),
         Background::run(keeper),
-        Background::run(freeze::watch(inbox, consensus.clone(), layouts.clone(), holders.clone())),
+        Background::run(freeze::watch(
+            inbox,
+            consensus.clone(),
+            layouts.clone(),
+            bucket_stores.clone(),
+        )),
         Background::run(layouts.clone().follow()),
         Background::run(mover.run()),
         Background::run(collector.run()),
-        Background::run(saving::watch(
+        Background::run(read_only::watch(
             id,
             consensus.clone(),
             layouts.clone(),
             config.saver_silence,
         )),
-        Background::run(leaving::remove(id, layouts.clone(), holders.clone())),
+        Background::run(bucket_cleanup::remove(id, layouts.clone(), bucket_stores.clone())),
     ]);
-    background.extend(holders.iter().map(|holder| holder.recovering()));
+    background.extend(bucket_stores.iter().map(|bucket_store| bucket_store.recovering()));
 
     let layout = match layouts.current() {
         Some(layout) if check_cluster(&config, &persona, &layout).is_ok() => layout,
@@ -237,7 +246,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
                 transport: &transport,
                 membership: &membership,
                 consensus: &consensus,
-                holders: &holders,
+                bucket_stores: &bucket_stores,
                 me: &me,
                 check: &|layout| check_settings(&config, layout),
             };
@@ -247,7 +256,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     layouts.enter().await;
     check_cluster(&config, &persona, &layout)?;
     transport.set_cluster(layout.cluster());
-    transport.set_protocol_min(keeper::protocol_of(&layout));
+    transport.set_protocol_min(event_loop::protocol_of(&layout));
     if persona.cluster.is_none() {
         persona.cluster = Some(layout.cluster());
         persona.save(store).await?;
@@ -272,7 +281,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         consensus: consensus.clone(),
         ring: ring.clone(),
         logs: logs.clone(),
-        holders: holders.clone(),
+        bucket_stores: bucket_stores.clone(),
     };
     background.push(Background::run(health.clone().watch()));
     Ok(Node {
@@ -286,7 +295,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         replica,
         ring,
         logs,
-        holders,
+        bucket_stores,
         snapshots,
         health,
         releases: upgrade::KnownReleases::default(),

@@ -8,18 +8,18 @@ use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Key, Order, Store};
 
 use super::buckets::Buckets;
-use super::collecting::{Collected, Ended};
+use super::clock_warnings::WrongClocks;
 use super::dots::Dots;
 use super::error::ReplicaError;
 use super::fence::Fence;
-use super::joining::Joining;
+use super::gc::{Collected, Ended};
 use super::leaves::Leaves;
+use super::rebalance::Joining;
 use super::rows;
+use super::stale_directory::Witness;
 use super::start::{Condition, Start};
-use super::witness::Witness;
-use super::wrong_clocks::WrongClocks;
+use crate::bucket_store::{Removal, WriteFreeze};
 use crate::hash::Bucket;
-use crate::holder::{Removal, WriteFreeze};
 use crate::identity::NodeId;
 use crate::version::{HybridClock, Versions};
 

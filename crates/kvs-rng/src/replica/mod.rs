@@ -90,38 +90,38 @@
 //! to check. Tombstones and expired values are kept until all replicas agree that they [go](Replica::collect).
 
 mod buckets;
-mod collecting;
-mod differing;
+mod bulk_load;
+mod clock_warnings;
+mod digest_diff;
 mod dots;
 mod error;
 mod fence;
 mod freeze;
+mod gc;
 mod handle;
 mod item;
-mod joining;
 mod leaves;
-mod loading;
-mod reading;
+mod rebalance;
+mod reconcile;
 mod rehash;
 mod rows;
-mod settling;
+mod scan;
+mod stale_directory;
 mod start;
 #[cfg(test)]
 pub(crate) mod tests;
-mod witness;
-mod writing;
-mod wrong_clocks;
+mod write;
 
-pub use collecting::Estimate;
-pub use differing::{Found, Part};
+pub use digest_diff::{Found, Part};
 pub use dots::DOTS_RESERVED;
 pub use error::ReplicaError;
 pub use fence::{Agreement, Fence, Stay};
+pub use gc::Estimate;
 pub use handle::Replica;
 pub use item::{EncodedItem, Item, Write};
 pub use kvs_core::env::boot_id;
 pub use leaves::{LEAVES, Leaves};
-pub use reading::PAGE_BYTES_MAX;
+pub use scan::PAGE_BYTES_MAX;
+pub use stale_directory::LastWrite;
 pub use start::{Condition, ended_synced};
-pub use witness::LastWrite;
-pub use writing::Stored;
+pub use write::Stored;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::door::Door;
+use super::admission::Door;
 use super::handshake::CLUSTER_NAME_MAX;
 use super::secure::Security;
 use crate::identity::{ClusterId, Incarnation, NodeId};

@@ -30,11 +30,11 @@
 //! connections ([`Config::connections_max`]) and connections that have not said who they are
 //! ([`HANDSHAKES_MAX`]).
 
+mod admission;
 mod client;
 mod config;
 mod connection;
 mod counters;
-mod door;
 mod endpoint;
 mod error;
 pub mod frame;
@@ -48,10 +48,10 @@ mod service;
 #[cfg(test)]
 mod tests;
 
+pub use admission::Door;
 pub use client::{CALLS_IN_FLIGHT_MAX, UNSENT_BYTES_MAX};
 pub use config::{Config, ConfigError, PROTOCOL};
 pub use counters::PeerCounters;
-pub use door::Door;
 pub use error::{CallError, ConnectError, Reason, StartError};
 pub use handshake::{Channel, Peer};
 pub use node::{Target, Transport};

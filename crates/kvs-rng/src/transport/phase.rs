@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use crate::watched::Watched;
+use crate::watch_cell::WatchCell;
 
 /// How far a transport is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +27,7 @@ pub(super) struct Phases {
 
 #[derive(Debug, Default)]
 struct Shared {
-    phase: Watched<Phase>,
+    phase: WatchCell<Phase>,
     tasks: TaskTracker,
 }
 

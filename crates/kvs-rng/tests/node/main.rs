@@ -2,19 +2,19 @@
 
 #![cfg(test)]
 
+mod address_change;
 mod clocks;
-mod collecting;
-mod conforming;
+mod conformance;
+mod disk_loss;
 mod entities;
-mod growing;
-mod joining;
-mod moved;
-mod old_folder;
-mod recovering;
-mod refused;
-mod restarting;
-mod saving;
+mod gc;
+mod misconfiguration;
+mod power_loss;
+mod read_only;
+mod rebalance;
+mod rolling_restart;
+mod seeds;
 mod snapshots;
+mod stale_directory;
 mod support;
 mod upgrade;
-mod wiped;

@@ -1,12 +1,12 @@
 //! Clusters in one thread, on paused time, over links that can be cut.
 
+mod bootstrap;
 mod chaos;
 mod disks;
-mod failing;
-mod forming;
-mod handling;
+mod failures;
 mod policy;
-mod recovering;
+mod recovery;
+mod requests;
 mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,16 +1,16 @@
 //! A cluster in one process, over links that can be cut, slowed down, and made to lose answers.
 
-mod conforming;
+mod conformance;
+mod fsync;
 mod histories;
 mod layouts;
 mod messages;
-mod moving;
-mod reading;
-mod repairing;
-mod scanning;
+mod reads;
+mod rebalance;
+mod repair;
+mod scans;
 mod siblings;
-mod syncing;
-mod writing;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

@@ -1,10 +1,10 @@
 mod bounds;
 mod bytes;
 mod changes;
-mod collecting;
+mod gc;
 mod laws;
-mod moving;
-mod stopping;
+mod read_only;
+mod rebalance;
 
 use std::collections::BTreeSet;
 

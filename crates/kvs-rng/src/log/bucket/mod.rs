@@ -1,9 +1,9 @@
 //! One bucket's log at this node: its core, and what is on its way around it.
 
 mod checkpoint;
-mod held;
 mod overlay;
 mod unlogged;
+mod usage;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -22,19 +22,19 @@ use crate::log::disk::Changes;
 use crate::log::disk::format::Head;
 use crate::log::disk::writes::Writes;
 use crate::log::entry::{Epoch, Position};
-use crate::watched::Watched;
+use crate::watch_cell::WatchCell;
 
 pub(crate) use checkpoint::Checkpoint;
-pub use held::HELD_BYTES_MAX;
-pub(crate) use held::{HeldByAll, HeldByOne};
 pub(crate) use overlay::Overlay;
 pub(crate) use unlogged::Unlogged;
+pub use usage::HELD_BYTES_MAX;
+pub(crate) use usage::{HeldByAll, HeldByOne};
 
 /// A bucket that has been used since the node started.
 pub(crate) struct BucketLog {
     pub(crate) id: Bucket,
     state: Mutex<State>,
-    pub(crate) progress: Watched<Progress>,
+    pub(crate) progress: WatchCell<Progress>,
     /// Whether the core serves, and is a majority by itself. Commands ask without the lock, which a write to disk may hold.
     is_majority: AtomicBool,
     /// Whether the core [commits by writing](Core::commits_by_writing), for the same.
@@ -178,7 +178,7 @@ impl BucketLog {
         Self {
             id,
             state: Mutex::new(state),
-            progress: Watched::new(progress),
+            progress: WatchCell::new(progress),
             is_majority: AtomicBool::new(false),
             is_at_rest: AtomicBool::new(false),
             contended: AtomicU64::new(0),

@@ -45,7 +45,7 @@ mod replica;
 mod rules;
 #[cfg(test)]
 mod tests;
-mod trimming;
+mod trim;
 mod voters;
 #[cfg(any(test, feature = "model"))]
 pub mod world;
@@ -69,7 +69,7 @@ pub use event::{Action, Event};
 pub use limits::Limits;
 pub use message::Message;
 pub use rules::Rules;
-pub(crate) use trimming::Keep;
+pub(crate) use trim::Keep;
 pub use voters::Voters;
 
 /// One bucket at one node.

@@ -5,7 +5,7 @@ mod changes;
 #[cfg(test)]
 mod fixtures;
 pub(crate) mod format;
-mod fuzzy;
+mod fuzzy_snapshot;
 mod purge;
 pub(crate) mod rows;
 mod snapshot;

@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use super::format::{self, Head};
 use super::rows;
+use crate::bucket_store::delete_page;
 use crate::hash::Bucket;
-use crate::holder::delete_page;
 use crate::log::driver::Driver;
 
 /// The pause before a pass, in which the flush of the other buckets finishes, and the pause after an error.

@@ -1,5 +1,5 @@
 //! Rows as of one entry: an entity's, for who reads it page by page; or a bucket's, for a replica of the first release
-//! that has missed what was trimmed. Others get [fuzzy](super::fuzzy) ones.
+//! that has missed what was trimmed. Others get [fuzzy](super::fuzzy_snapshot) ones.
 //!
 //! The rows go on changing while their pages are read. So what a write is about to replace is kept
 //! aside first (copy on write), and a page is made of the rows as they are and of what was kept.

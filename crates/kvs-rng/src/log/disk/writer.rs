@@ -13,12 +13,12 @@ use kvs_core::{Range, Result, Store};
 
 use super::changes::Changes;
 use super::format::{self, Head};
-use super::fuzzy::FuzzySnapshots;
+use super::fuzzy_snapshot::FuzzySnapshots;
 use super::purge::Purger;
 use super::rows;
 use super::snapshot::{For, Snapshots};
+use crate::bucket_store::Removal;
 use crate::hash::Bucket;
-use crate::holder::Removal;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
 

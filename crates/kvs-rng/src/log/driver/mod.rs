@@ -1,13 +1,13 @@
 //! Carries out what the cores of all buckets want done.
 
 mod actions;
-mod batching;
+mod batch;
 mod buckets;
 mod messages;
+mod persist;
 mod snapshots;
 mod ticker;
-mod trimming;
-mod writing;
+mod trim;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -31,9 +31,9 @@ use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
-use crate::pace::Pace;
 use crate::peers::{Layouts, Peers};
-use batching::Batching;
+use crate::throttle::Throttle;
+use batch::Batching;
 use buckets::{Buckets, HEADER_BYTES_MAX, HEADERS_BYTES_MAX, voters};
 
 pub(crate) use ticker::{MAJORITY_TIMEOUT, about};
@@ -58,7 +58,7 @@ pub(crate) struct Driver {
     waits_for_transfers: AtomicBool,
     pub(crate) counters: Counters,
     /// How fast new replicas of buckets that move get rows.
-    pub(crate) pace: Pace,
+    pub(crate) pace: Throttle,
     /// Wakes those who wait to try again.
     pub(crate) hurry: Notify,
 }
@@ -106,7 +106,7 @@ impl Driver {
             batching: Batching::default(),
             ownership: Ownership::default(),
             counters: Counters::default(),
-            pace: Pace::default(),
+            pace: Throttle::default(),
             hurry: Notify::new(),
         })
     }

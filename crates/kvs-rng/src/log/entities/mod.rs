@@ -1,12 +1,12 @@
 //! Entities on a ring: commands in the order of their bucket's log.
 
-mod alone;
-mod apart;
+mod change_log;
+mod cross_bucket;
 mod flush;
-mod ledgers;
-mod moment;
+mod gc_scan;
 mod names;
-mod survey;
+mod single_replica;
+mod snapshot;
 mod tail;
 mod view;
 
@@ -37,10 +37,10 @@ use crate::log::disk::writes::Writes;
 use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
 use crate::log::entry::{Epoch, Payload};
 use crate::log::error;
-use alone::Group;
-use apart::Beside;
-use ledgers::Ledgers;
-use moment::MomentRows;
+use change_log::Ledgers;
+use cross_bucket::Beside;
+use single_replica::Group;
+use snapshot::MomentRows;
 use tail::TailRows;
 
 /// How long a command may take if the call has no deadline.
@@ -459,7 +459,7 @@ impl EntityStore for Entities {
         if let Begun::Turn(turn) = self.begin(name.clone(), &options).await? {
             self.submit(turn, Batch::new(), Vec::new()).await?;
         }
-        moment::begin(&self.driver, &name).await
+        snapshot::begin(&self.driver, &name).await
     }
 
     async fn names(

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::pace::Pace;
+use super::slow_owner::Pace;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::disk::format;

@@ -4,7 +4,7 @@ mod formats;
 mod health;
 mod item;
 mod outbox;
-mod pace;
+mod slow_owner;
 
 pub(crate) use formats::GroupReaders;
 pub(crate) use health::{OWNER_QUESTION, PeerHealth};

@@ -1,15 +1,15 @@
 //! Who owns which bucket.
 
 mod cache;
-mod lost;
+mod lost_buckets;
 mod owners;
 mod pre_vote;
 mod take_over;
-mod unserved;
+mod unavailable;
 
 use cache::OwnerCache;
-use lost::Lost;
-use unserved::Unserved;
+use lost_buckets::Lost;
+use unavailable::Unserved;
 
 pub(crate) use owners::Regions;
 pub use owners::{BODY_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, RegionHandler};

@@ -4,19 +4,19 @@
 //! other owners to who asks it, and refuses what logs say to each other: the others take it for out of reach, and
 //! go on without it.
 
-mod failing;
+mod disk_failure;
 mod freeze;
 mod leases;
-mod saved;
+mod read_only;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_core::Result;
 
-use crate::holder::WriteFreeze;
+use crate::bucket_store::WriteFreeze;
 use crate::log::{Logs, error};
 
-pub(crate) use failing::Failing;
+pub(crate) use disk_failure::Failing;
 pub(crate) use leases::Leases;
 
 const ENDS: &str = "it is about to end";

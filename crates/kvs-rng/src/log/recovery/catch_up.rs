@@ -1,7 +1,7 @@
 //! Brings this node's logs up to date without waiting for a command.
 //!
 //! An owner sends each replica what it lacks, but an idle bucket may have no owner. So a node goes through the logs that
-//! are [behind](super::lag) or [in doubt](super::doubts), and asks the other replicas what they hold. If nothing was ever
+//! are [behind](super::lag) or [in doubt](super::data_loss), and asks the other replicas what they hold. If nothing was ever
 //! committed, the log is up to date. Otherwise the node asks a replica to own the bucket and to contact all replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use kvs_core::Result;
 use kvs_core::env::Background;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::holds::{Held, WHAT, decode, encode};
+use super::inventory::{Held, WHAT, decode, encode};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;

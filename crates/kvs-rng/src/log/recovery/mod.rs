@@ -1,12 +1,12 @@
 //! What this node may have lost or missed, and getting it back.
 
 mod catch_up;
-mod doubts;
-mod holds;
+mod data_loss;
+mod inventory;
 mod lag;
-mod moving;
+mod rebalance;
 
-pub(crate) use doubts::Doubts;
-pub(crate) use holds::{HOLDS_MAX, Held};
+pub(crate) use data_loss::Doubts;
+pub(crate) use inventory::{HOLDS_MAX, Held};
 pub(crate) use lag::Lag;
-pub use moving::Arrived;
+pub use rebalance::Arrived;

@@ -1,28 +1,28 @@
 //! A cluster of logs in one process, over links that can be cut.
 
-mod alone;
-mod apart;
+mod catch_up;
 mod checkpoint;
 mod commands;
 mod crashes;
-mod doubts;
-mod failing;
+mod cross_bucket;
+mod disk_failure;
+mod disk_loss;
+mod entity_snapshots;
 mod flush;
+mod freeze;
 mod headers;
-mod holding;
 mod idle;
-mod lagging;
+mod lag;
 mod leases;
 mod messages;
-mod moments;
-mod moving;
 mod names;
-mod part;
-mod returning;
+mod participation;
+mod rebalance;
 mod sessions;
-mod slow;
-mod trimming;
-mod unserved;
+mod single_replica;
+mod slow_owner;
+mod trim;
+mod unavailable;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -122,7 +122,7 @@ impl Peers for Router {
         if let Some(staged) = self.world.first_release.lock().unwrap().get_mut(&to)
             && method == REQUEST
         {
-            (body, refused) = lagging::of_first_release(staged, &body);
+            (body, refused) = lag::of_first_release(staged, &body);
         }
         let handled = tokio::time::timeout(deadline, node.handle(self.me, method, &body)).await;
         let mut answer = handled.map_err(|_elapsed| lost())?;

@@ -9,9 +9,9 @@ use tokio::time::{Instant, timeout_at};
 use super::message::{Request, Rows, Tail};
 use super::registry::Part;
 use super::{PAUSE_MAX, Snapshots};
+use crate::bucket_store::BucketStoreError;
 use crate::bytes::Bytes;
 use crate::hash::Bucket;
-use crate::holder::HolderError;
 use crate::layout::Layout;
 use crate::log::Logs;
 use crate::node::methods::{self, encode, faults};
@@ -62,7 +62,7 @@ impl Snapshots {
     }
 
     /// The layout, if this node can take part in a snapshot under that version.
-    fn check(&self, version: u64) -> Result<Arc<Layout>, HolderError> {
+    fn check(&self, version: u64) -> Result<Arc<Layout>, BucketStoreError> {
         self.registry.check_capacity()?;
         if !self.logs.take_part() {
             return Err("its data directory is stale".into());
@@ -72,7 +72,7 @@ impl Snapshots {
     }
 
     /// Pauses writes and takes an engine snapshot. Returns false, with writes resumed, if the engine has none.
-    async fn pause(&self, id: u64, version: u64) -> Result<bool, HolderError> {
+    async fn pause(&self, id: u64, version: u64) -> Result<bool, BucketStoreError> {
         let until = Instant::now() + PAUSE_MAX;
         let layout = self.check(version)?;
         let taken = timeout_at(until, async {
@@ -92,7 +92,11 @@ impl Snapshots {
     }
 }
 
-async fn records(part: &Part, bucket: Bucket, after: Option<Bytes>) -> Result<Rows, HolderError> {
+async fn records(
+    part: &Part,
+    bucket: Bucket,
+    after: Option<Bytes>,
+) -> Result<Rows, BucketStoreError> {
     if part.incomplete.contains(&bucket) {
         return Err("it was being repaired when the snapshot was taken".into());
     }

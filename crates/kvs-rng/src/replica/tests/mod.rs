@@ -1,18 +1,18 @@
 //! Tests of replicas.
 
-mod collecting;
+mod bulk_load;
+mod cancellation;
 mod concurrent;
-mod differing;
+mod digest_diff;
 pub(crate) mod disk;
-mod dropped;
-mod failing;
+mod failures;
 mod formats;
+mod fsync;
+mod gc;
 mod limits;
-mod loading;
 mod model;
 mod rehash;
-mod starting;
-mod syncing;
+mod restart;
 
 use std::sync::Arc;
 use std::time::Duration;

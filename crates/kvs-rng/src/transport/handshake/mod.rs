@@ -23,8 +23,8 @@ use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 pub use self::hello::{CLUSTER_NAME_MAX, Channel, Hello, Peer};
+use super::admission::Door;
 use super::connection::FrameReader;
-use super::door::Door;
 use super::frame::{Frame, FrameError, Kind};
 use super::secure::{SecureError, other_port};
 

@@ -1,10 +1,10 @@
 //! Nodes on loopback.
 
 mod calls;
-mod ends;
+mod disconnects;
+mod encryption;
 mod memory;
 mod refusals;
-mod secured;
 
 use std::future::pending;
 use std::sync::Arc;

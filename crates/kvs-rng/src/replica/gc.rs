@@ -17,7 +17,7 @@ use super::error::ReplicaError;
 use super::handle::{Inner, Replica};
 use super::item::Item;
 use super::rows;
-use super::writing::Changes;
+use super::write::Changes;
 use crate::hash::Bucket;
 use crate::layout::Collection;
 use crate::version::{VersionVector, Versions};

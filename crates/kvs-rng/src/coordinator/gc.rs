@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Coordinator;
-use super::compare::BUCKETS_MAX;
+use super::anti_entropy::BUCKETS_MAX;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;

@@ -18,7 +18,7 @@ use kvs_core::env::Background;
 use tokio::time::{Instant, sleep};
 
 use super::Coordinator;
-use super::take_over::ReadError;
+use super::pull::ReadError;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;

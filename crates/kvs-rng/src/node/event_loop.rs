@@ -7,7 +7,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::layouts::Published;
 use super::peer_incarnations::PeerIncarnations;
-use crate::holder::Holders;
+use crate::bucket_store::BucketStores;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Level};
 use crate::membership::{Advert, Membership};
@@ -50,7 +50,7 @@ pub(super) async fn keep(
     transport: Transport,
     membership: Arc<Membership>,
     layouts: Arc<Published>,
-    holders: Holders,
+    bucket_stores: BucketStores,
     incarnations: Arc<PeerIncarnations>,
 ) {
     let mut ticks = interval(PERIOD);
@@ -61,7 +61,7 @@ pub(super) async fn keep(
         ticks.tick().await;
         let before = std::mem::replace(&mut up, membership.members());
         for back in up.keys().filter(|node| !before.contains_key(node)) {
-            holders.iter().for_each(|holder| holder.seen_up(*back));
+            bucket_stores.iter().for_each(|bucket_store| bucket_store.seen_up(*back));
         }
         let Some(layout) = layouts.current() else { continue };
         if told != Some(layout.version()) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use kvs_core::Result;
 use kvs_core::engine::WriteSet;
 
-use super::holds::Held;
+use super::inventory::Held;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};

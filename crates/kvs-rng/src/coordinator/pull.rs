@@ -9,7 +9,7 @@ use super::Coordinator;
 use super::calls::item_len;
 use super::error::Failure;
 use super::message::Held;
-use super::meters::Reason;
+use super::telemetry::Reason;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};

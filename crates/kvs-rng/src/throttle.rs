@@ -16,20 +16,20 @@ const REST_TIMES: u32 = 5;
 const REST_MAX: Duration = Duration::from_secs(5);
 
 /// Spreads bytes over time, whoever moves them.
-pub(crate) struct Pace {
+pub(crate) struct Throttle {
     /// Bytes a second; 0 for as many as there are.
     rate: AtomicU64,
     /// When all that has moved is paid for.
     paid: Mutex<Option<Instant>>,
 }
 
-impl Default for Pace {
+impl Default for Throttle {
     fn default() -> Self {
         Self { rate: AtomicU64::new(TRANSFER_RATE), paid: Mutex::default() }
     }
 }
 
-impl Pace {
+impl Throttle {
     pub(crate) fn set(&self, rate: u64) {
         self.rate.store(rate, Ordering::Relaxed);
     }
@@ -68,7 +68,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn bytes_take_their_time_together() {
-        let (pace, began) = (Pace::default(), Instant::now());
+        let (pace, began) = (Throttle::default(), Instant::now());
         pace.set(1_000);
         tokio::join!(pace.keep(500), pace.keep(1_500));
         assert_eq!(began.elapsed().as_secs(), 2);

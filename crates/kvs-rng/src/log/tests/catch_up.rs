@@ -1,6 +1,6 @@
 //! A replica returns after it has missed entries.
 
-use super::lagging::fill;
+use super::lag::fill;
 use super::*;
 
 /// The large rows of the bucket, one page each.

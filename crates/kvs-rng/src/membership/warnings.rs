@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::dropped::Dropped;
+use super::drop_reason::Dropped;
 
 /// How long to hold back after a line.
 const PAUSE: Duration = Duration::from_secs(5);

@@ -9,7 +9,7 @@ use super::buckets::Locked;
 use super::error::ReplicaError;
 use super::handle::{Inner, Replica};
 use super::item::Item;
-use super::writing::{Changes, check_readable};
+use super::write::{Changes, check_readable};
 use crate::hash::Bucket;
 use crate::version::{Dot, Sibling, WriteError};
 

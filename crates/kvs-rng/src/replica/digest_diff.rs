@@ -11,8 +11,8 @@ use kvs_core::{Key, Order, StoredRow};
 use super::error::ReplicaError;
 use super::handle::{Inner, Replica};
 use super::item::EncodedItem;
-use super::reading::PAGE_BYTES_MAX;
 use super::rows;
+use super::scan::PAGE_BYTES_MAX;
 use crate::hash::Bucket;
 use crate::version::Versions;
 

@@ -1,4 +1,4 @@
-//! The coordinator, with its replica, as one of the holders of a node: that of records.
+//! The coordinator, with its replica, as one of the bucket_stores of a node: that of records.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -9,19 +9,24 @@ use kvs_core::DbaError;
 use kvs_core::env::Background;
 
 use super::{Coordinator, message};
+use crate::bucket_store::{BucketStore, BucketStoreError};
 use crate::hash::Bucket;
-use crate::holder::{Holder, HolderError};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::replica::Condition;
 
 #[async_trait]
-impl Holder for Coordinator {
+impl BucketStore for Coordinator {
     fn methods(&self) -> Range<u16> {
         message::WRITE..0x0300
     }
 
-    async fn handle(&self, from: NodeId, method: u16, body: &[u8]) -> Result<Vec<u8>, HolderError> {
+    async fn handle(
+        &self,
+        from: NodeId,
+        method: u16,
+        body: &[u8],
+    ) -> Result<Vec<u8>, BucketStoreError> {
         Ok(self.handle(from, method, body).await?)
     }
 
@@ -33,7 +38,7 @@ impl Holder for Coordinator {
         self.recovering()
     }
 
-    async fn freeze_if_empty(&self, time: Duration) -> Result<bool, HolderError> {
+    async fn freeze_if_empty(&self, time: Duration) -> Result<bool, BucketStoreError> {
         Ok(self.replica().hold_if_empty(time).await?)
     }
 
@@ -49,11 +54,11 @@ impl Holder for Coordinator {
         self.replica().condition() == Condition::Clean
     }
 
-    async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, HolderError> {
+    async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, BucketStoreError> {
         Ok(self.replica().buckets_held().await?)
     }
 
-    async fn forget(&self, bucket: Bucket, _layout: &Layout) -> Result<bool, HolderError> {
+    async fn forget(&self, bucket: Bucket, _layout: &Layout) -> Result<bool, BucketStoreError> {
         Ok(self.replica().forget(bucket).await?)
     }
 
@@ -69,7 +74,7 @@ impl Holder for Coordinator {
         self.replica().is_failing()
     }
 
-    async fn close(&self) -> Result<(), HolderError> {
+    async fn close(&self) -> Result<(), BucketStoreError> {
         Ok(self.replica().close().await?)
     }
 }

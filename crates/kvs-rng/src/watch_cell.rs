@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 /// A value that changes, and those who wait for that; they wake in the order in which they came.
 #[derive(Debug, Default)]
-pub(crate) struct Watched<T> {
+pub(crate) struct WatchCell<T> {
     state: Mutex<State<T>>,
     changed: Notify,
 }
@@ -24,7 +24,7 @@ struct State<T> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Version(u64);
 
-impl<T: Copy> Watched<T> {
+impl<T: Copy> WatchCell<T> {
     pub(crate) fn new(value: T) -> Self {
         let state = State { value, version: Version::default() };
         Self { state: Mutex::new(state), changed: Notify::new() }
@@ -86,7 +86,7 @@ mod tests {
 
     #[tokio::test]
     async fn waiters_wake_in_the_order_in_which_they_came() {
-        let (watched, order) = (Arc::new(Watched::new(0)), Arc::new(Mutex::new(Vec::new())));
+        let (watched, order) = (Arc::new(WatchCell::new(0)), Arc::new(Mutex::new(Vec::new())));
         let waiters: Vec<_> = (0..32)
             .map(|n| {
                 let (watched, order) = (watched.clone(), order.clone());
@@ -109,7 +109,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_change_back_is_a_change() {
-        let watched = Watched::new('a');
+        let watched = WatchCell::new('a');
         let (value, seen) = watched.seen();
         watched.update(|it| *it = 'b');
         watched.update(|it| *it = 'a');

@@ -1,6 +1,6 @@
 //! Buckets that move to a node.
 
-use super::lagging::fill;
+use super::lag::fill;
 use super::*;
 use crate::layout::tests::third_joins;
 

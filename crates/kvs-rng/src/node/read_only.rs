@@ -20,8 +20,8 @@ use super::link::Line;
 use super::methods::{self, faults};
 use super::service::{Inbox, part};
 use super::{Node, refused};
+use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, Denial, ProposeError};
-use crate::holder::Holders;
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member, ReplicaSet, Saver};
 use crate::peers::Layouts;
@@ -88,7 +88,7 @@ impl Node {
         let others = try_join_all(others.map(|it| has_stopped(line, it, version, until)));
         let here = async {
             self.layouts.reach(version).await;
-            writes_ended(&self.holders).await;
+            writes_ended(&self.bucket_stores).await;
         };
         let (others, here) = join(others, timeout_at(until, here)).await;
         let Err(late) = others.and(here.map_err(|_elapsed| me.to_owned())) else { return Ok(()) };
@@ -171,18 +171,18 @@ async fn ask(line: &Line, member: &Member, deadline: Duration) -> Result<u64, Ca
 
 /// The answer to that.
 pub(super) async fn serve(inbox: &Inbox) -> Result<Vec<u8>, Fault> {
-    let (coordinator, holders) = (part(&inbox.coordinator)?, part(&inbox.holders)?);
+    let (coordinator, bucket_stores) = (part(&inbox.coordinator)?, part(&inbox.bucket_stores)?);
     let Some(layout) = coordinator.layout() else { return methods::encode(&0_u64) };
     if layout.saver().is_some() {
-        writes_ended(holders).await;
+        writes_ended(bucket_stores).await;
     }
     methods::encode(&layout.version())
 }
 
 /// Waits until all writes have ended that were begun at this node.
-async fn writes_ended(holders: &Holders) {
-    for holder in holders.iter() {
-        holder.writes_ended().await;
+async fn writes_ended(bucket_stores: &BucketStores) {
+    for bucket_store in bucket_stores.iter() {
+        bucket_store.writes_ended().await;
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::collection::{Answer, Question, Said};
+use super::gc_messages::{Answer, Question, Said};
 use super::layouts::Published;
 use super::link::Line;
 use super::methods;

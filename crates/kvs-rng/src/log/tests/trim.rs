@@ -2,7 +2,7 @@
 
 use kvs_core::Order;
 
-use super::lagging::fill;
+use super::lag::fill;
 use super::*;
 
 /// How many entries node `n` has on disk.

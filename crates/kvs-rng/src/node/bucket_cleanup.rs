@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::layouts::Published;
-use crate::holder::{HolderError, Holders};
+use crate::bucket_store::{BucketStoreError, BucketStores};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::peers::Layouts;
@@ -15,7 +15,7 @@ use crate::peers::Layouts;
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// Removes what has left, for ever.
-pub(super) async fn remove(node: NodeId, layouts: Arc<Published>, holders: Holders) {
+pub(super) async fn remove(node: NodeId, layouts: Arc<Published>, bucket_stores: BucketStores) {
     let mut looked_at = 0;
     loop {
         sleep(PERIOD).await;
@@ -28,7 +28,7 @@ pub(super) async fn remove(node: NodeId, layouts: Arc<Published>, holders: Holde
         if layout.version() == looked_at {
             continue;
         }
-        match remove_once(node, &layouts, &layout, &holders).await {
+        match remove_once(node, &layouts, &layout, &bucket_stores).await {
             Ok(true) => looked_at = layout.version(),
             Ok(false) => {}
             Err(error) => {
@@ -43,10 +43,10 @@ async fn remove_once(
     node: NodeId,
     layouts: &Published,
     layout: &Layout,
-    holders: &Holders,
-) -> Result<bool, HolderError> {
-    for holder in holders.iter() {
-        let held = holder.buckets_held().await?;
+    bucket_stores: &BucketStores,
+) -> Result<bool, BucketStoreError> {
+    for bucket_store in bucket_stores.iter() {
+        let held = bucket_store.buckets_held().await?;
         let gone = held.into_iter().filter(|bucket| !layout.is_holder(*bucket, node));
         for bucket in gone {
             loop {
@@ -55,7 +55,7 @@ async fn remove_once(
                 if layouts.current().is_none_or(|now| now.version() != layout.version()) {
                     return Ok(false);
                 }
-                if holder.forget(bucket, layout).await? {
+                if bucket_store.forget(bucket, layout).await? {
                     break;
                 }
             }

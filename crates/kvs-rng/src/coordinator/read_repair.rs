@@ -8,7 +8,7 @@ use kvs_core::Key;
 use kvs_core::env;
 use tokio::time::timeout_at;
 
-use super::gather::Gathered;
+use super::fan_out::Gathered;
 use super::read::Held;
 use super::{Coordinator, later};
 use crate::hash::Bucket;

@@ -1,4 +1,4 @@
-//! The logs as one of the holders of a node: that of entities.
+//! The logs as one of the bucket_stores of a node: that of entities.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -9,18 +9,23 @@ use kvs_core::DbaError;
 use kvs_core::env::Background;
 
 use super::{Logs, REQUEST};
+use crate::bucket_store::{BucketStore, BucketStoreError};
 use crate::hash::Bucket;
-use crate::holder::{Holder, HolderError};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
 #[async_trait]
-impl Holder for Logs {
+impl BucketStore for Logs {
     fn methods(&self) -> Range<u16> {
         REQUEST..0x0400
     }
 
-    async fn handle(&self, from: NodeId, method: u16, body: &[u8]) -> Result<Vec<u8>, HolderError> {
+    async fn handle(
+        &self,
+        from: NodeId,
+        method: u16,
+        body: &[u8],
+    ) -> Result<Vec<u8>, BucketStoreError> {
         Ok(self.handle(from, method, body).await?)
     }
 
@@ -32,7 +37,7 @@ impl Holder for Logs {
         self.catch_up()
     }
 
-    async fn freeze_if_empty(&self, time: Duration) -> Result<bool, HolderError> {
+    async fn freeze_if_empty(&self, time: Duration) -> Result<bool, BucketStoreError> {
         Ok(self.hold_if_empty(time).await?)
     }
 
@@ -48,11 +53,11 @@ impl Holder for Logs {
         self.take_part() && self.buckets_in_doubt() == 0
     }
 
-    async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, HolderError> {
+    async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, BucketStoreError> {
         Ok(self.driver.buckets_held().await?)
     }
 
-    async fn forget(&self, bucket: Bucket, layout: &Layout) -> Result<bool, HolderError> {
+    async fn forget(&self, bucket: Bucket, layout: &Layout) -> Result<bool, BucketStoreError> {
         Ok(self.driver.forget(bucket, layout).await?)
     }
 
@@ -68,7 +73,7 @@ impl Holder for Logs {
         self.is_failing()
     }
 
-    async fn close(&self) -> Result<(), HolderError> {
+    async fn close(&self) -> Result<(), BucketStoreError> {
         self.close();
         Ok(())
     }

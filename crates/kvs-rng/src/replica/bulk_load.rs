@@ -10,7 +10,7 @@ use super::error::ReplicaError;
 use super::handle::{Inner, Replica};
 use super::leaves::Leaves;
 use super::rows;
-use super::writing::{Changes, new_sums, write_set};
+use super::write::{Changes, new_sums, write_set};
 
 /// Fewer bytes are written as those of clients are.
 const BYTES_MIN: usize = 1 << 20;
