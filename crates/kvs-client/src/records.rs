@@ -22,6 +22,10 @@ impl RemoteRecords {
 
 #[async_trait]
 impl Dba for RemoteRecords {
+    fn is_shared(&self) -> bool {
+        true
+    }
+
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
         key.check()?;
         let ask = |server: Connection| async move { server.get(key).await.map_err(Problem::from) };

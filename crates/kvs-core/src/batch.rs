@@ -1,7 +1,5 @@
 //! Writes to one partition that happen together or not at all.
 
-use crate::limits::{self, BATCH_BYTES_MAX, BATCH_OPS_MAX, LimitError};
-
 /// One write to a row of the batch's partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
@@ -121,21 +119,6 @@ impl Batch {
     /// Bytes of clustering keys and values together.
     pub fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    /// Checks the batch and each of its operations against their limits.
-    pub fn check(&self) -> Result<(), LimitError> {
-        limits::at_most("operations in a batch", self.len(), BATCH_OPS_MAX)?;
-        self.check_rows()?;
-        limits::at_most("bytes in a batch", self.bytes, BATCH_BYTES_MAX)
-    }
-
-    /// Checks each of the operations.
-    pub(crate) fn check_rows(&self) -> Result<(), LimitError> {
-        self.ops.iter().try_for_each(|op| {
-            limits::check_clustering(op.clustering())?;
-            limits::check_value(op.value().unwrap_or_default())
-        })
     }
 }
 

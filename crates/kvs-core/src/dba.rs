@@ -13,23 +13,25 @@
 //!   or not at all.
 //! - **Durability** is chosen for the whole store: see [`Durability`](crate::store::Durability).
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures_core::Stream;
 
 use crate::batch::Batch;
-use crate::entity::{Locks, Ranks};
 use crate::error::{DbaError, Result};
+use crate::heads::Heads;
 use crate::key::Key;
 use crate::limits::BATCH_OPS_MAX;
+use crate::lock::Locks;
 use crate::notify::Changes;
 use crate::options::CallOptions;
 use crate::page::{Page, Row};
+use crate::page_stream;
+use crate::rank::Ranks;
 use crate::scan::Scan;
-use crate::store::Heads;
-use crate::stream;
+
+pub use crate::page::StoredRow;
+pub use crate::page_stream::BoxStream;
 
 /// A store of rows, addressed by [`Key`].
 ///
@@ -88,28 +90,56 @@ pub trait Dba: Send + Sync + 'static {
     async fn scan_with(&self, partition: &[u8], scan: &Scan, options: &CallOptions)
     -> Result<Page>;
 
-    /// By these locks those wait for each other who read rows of a partition before they write there, as the
-    /// features do that count what they hold. `None` where only one does at a time, as in a
-    /// [`Scope`](crate::entity::Scope), and where the others may be in another process.
+    /// Returns the store that this one wraps, if it passes keys and values through unchanged.
+    ///
+    /// Implement this in a wrapper that adds logging, metrics or fault injection. Data types then use the locks, caches
+    /// and notifications of the wrapped store.
+    fn wrapped(&self) -> Option<&dyn Dba> {
+        None
+    }
+
+    /// Returns whether other processes can write to the same rows concurrently, as on a ring.
+    ///
+    /// A read-modify-write on such a store can lose updates, so data types refuse to write to it directly.
+    ///
+    /// ```
+    /// use kvs_core::{Dba, RowKind, Store};
+    ///
+    /// assert!(!Store::memory().rows(RowKind::Plain).is_shared());
+    /// ```
+    fn is_shared(&self) -> bool {
+        self.wrapped().is_some_and(Dba::is_shared)
+    }
+
+    // The next four methods were public API in earlier releases, so calling and overriding them must keep working.
+    // New code calls the functions in `entity::hooks`, and a new wrapper implements `wrapped`.
+
+    /// Returns the per-partition locks that serialize read-modify-write. Call `entity::lock` instead.
+    #[doc(hidden)]
     fn locks(&self) -> Option<&Arc<Locks>> {
-        None
+        self.wrapped()?.locks()
     }
 
-    /// Positions of an entity's rows, from counts that the store keeps in memory. `None` where there are no such
-    /// counts, as somebody else may write to the rows.
+    /// Returns the cached row counts for rank queries. Call `entity::ranks` instead.
+    #[doc(hidden)]
     fn ranks(&self) -> Option<&dyn Ranks> {
-        None
+        self.wrapped()?.ranks()
     }
 
-    /// The first rows of partitions that begin with `prefix` and come after `after`, in order: those with an empty
-    /// clustering key, at most `limit` of them. Costs a step for each, however many other rows there are.
-    async fn heads(&self, _prefix: &[u8], _after: &[u8], _limit: usize) -> Result<Heads> {
-        Err(DbaError::Unsupported { operation: "listing names", on: "on this store" })
-    }
-
-    /// Tells of changes of entities as they are made. `None` where somebody else may write to the rows.
+    /// Returns the change notifications. Call `entity::changes` instead.
+    #[doc(hidden)]
     fn changes(&self) -> Option<&Arc<Changes>> {
-        None
+        self.wrapped()?.changes()
+    }
+
+    /// Returns up to `limit` head rows, in order, of the partitions that start with `prefix` and sort after `after`.
+    /// Costs one seek per partition. Call `EntityStore::names` instead.
+    #[doc(hidden)]
+    async fn heads(&self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Heads> {
+        match self.wrapped() {
+            Some(wrapped) => wrapped.heads(prefix, after, limit).await,
+            None => Err(DbaError::Unsupported { operation: "listing names", on: "on this store" }),
+        }
     }
 
     /// [`get_with`](Self::get_with) the default options.
@@ -138,21 +168,18 @@ pub trait Dba: Send + Sync + 'static {
     }
 
     /// All rows of a scan as a lazy stream that holds one page at a time. For a stream that owns its
-    /// store see [`stream::rows`].
+    /// store see [`stream::rows`](crate::stream::rows).
     fn stream(&self, partition: &[u8], scan: Scan) -> BoxStream<'_, Row> {
         let partition: Arc<[u8]> = partition.into();
-        stream::lazy_pages(scan, move |scan| {
+        page_stream::lazy_pages(scan, move |scan| {
             let partition = partition.clone();
             Box::pin(async move {
                 let page = self.scan(&partition, &scan).await?;
-                Ok(stream::rows_of(page, scan))
+                Ok(page_stream::rows_of(page, scan))
             })
         })
     }
 }
-
-/// A stream that a store hands out: boxed, so that [`Dba`] and its extras stay object-safe.
-pub type BoxStream<'a, T, E = DbaError> = Pin<Box<dyn Stream<Item = Result<T, E>> + Send + 'a>>;
 
 /// Saves and loads all rows of a store.
 #[async_trait]
@@ -167,16 +194,6 @@ pub trait Snapshot: Send + Sync + 'static {
     /// of rows taken in. After a [`Halfway`](DbaError::Halfway) some pages are in and some are not;
     /// loading again mends that.
     async fn load(&self, pages: BoxStream<'static, Vec<StoredRow>>) -> Result<u64>;
-}
-
-/// A row as it is stored: encoded key (see [`format::stored_key`](crate::format::stored_key)) and
-/// enveloped value (see [`format::envelope`](crate::format::envelope)).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoredRow {
-    /// The stored key.
-    pub key: Vec<u8>,
-    /// The stored value.
-    pub value: Vec<u8>,
 }
 
 /// Gives back the room of what was deleted or overwritten.
@@ -213,12 +230,12 @@ pub trait Iterate: Send + Sync + 'static {
 /// ```
 pub async fn delete_all(dba: &dyn Dba, mut keys: BoxStream<'_, Key>) -> Result<u64> {
     let mut deleted = 0;
-    let mut next = stream::next(&mut keys).await.transpose()?;
+    let mut next = page_stream::next(&mut keys).await.transpose()?;
     while let Some(first) = next.take() {
         let partition = first.partition().to_vec();
         let (mut batch, mut count) = (Batch::new().delete(first.clustering()), 1);
         let done = async {
-            while let Some(key) = stream::next(&mut keys).await.transpose()? {
+            while let Some(key) = page_stream::next(&mut keys).await.transpose()? {
                 if key.partition() != partition || count == BATCH_OPS_MAX {
                     next = Some(key);
                     break;

@@ -50,11 +50,17 @@ pub mod store;
 pub mod stream;
 
 mod batch;
+mod command_id;
+mod data_dir;
 mod error;
+mod heads;
 mod key;
+mod lock;
 mod notify;
 mod options;
 mod page;
+mod page_stream;
+mod rank;
 mod records;
 
 #[doc(inline)]

@@ -43,6 +43,23 @@ pub fn at_most(what: &'static str, found: usize, limit: usize) -> Result<(), Lim
     if found <= limit { Ok(()) } else { Err(LimitError { what, found, limit }) }
 }
 
+impl Batch {
+    /// Checks the batch and each of its operations against their limits.
+    pub fn check(&self) -> Result<(), LimitError> {
+        at_most("operations in a batch", self.len(), BATCH_OPS_MAX)?;
+        self.check_rows()?;
+        at_most("bytes in a batch", self.bytes(), BATCH_BYTES_MAX)
+    }
+
+    /// Checks each of the operations.
+    pub(crate) fn check_rows(&self) -> Result<(), LimitError> {
+        self.ops().iter().try_for_each(|op| {
+            check_clustering(op.clustering())?;
+            check_value(op.value().unwrap_or_default())
+        })
+    }
+}
+
 /// Checks writes to several partitions.
 pub fn check_transaction(batches: &[(Arc<[u8]>, Batch)]) -> Result<(), LimitError> {
     let (mut ops, mut bytes) = (0, 0);

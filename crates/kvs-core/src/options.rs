@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::entity::CommandId;
+use crate::command_id::CommandId;
 use crate::env::Clock;
 use crate::session::Session;
 

@@ -142,3 +142,13 @@ impl fmt::Debug for Page {
         f.debug_struct("Page").field("rows", &rows).field("resume", &self.resume).finish()
     }
 }
+
+/// A row as it is stored: encoded key (see [`format::stored_key`](crate::format::stored_key)) and
+/// enveloped value (see [`format::envelope`](crate::format::envelope)).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredRow {
+    /// The stored key.
+    pub key: Vec<u8>,
+    /// The stored value.
+    pub value: Vec<u8>,
+}

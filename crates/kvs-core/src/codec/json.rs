@@ -92,7 +92,7 @@ pub(super) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<String
 }
 
 /// Reads a value from its JSON.
-pub(super) fn read<T: DeserializeOwned>(text: &[u8]) -> crate::Result<T> {
+pub(super) fn read<T: DeserializeOwned>(text: &[u8]) -> crate::error::Result<T> {
     serde_json::from_slice(text)
         .map_err(|error| DbaError::decode(std::any::type_name::<T>(), error))
 }

@@ -30,11 +30,11 @@
 mod batches;
 mod case;
 mod concurrency;
-mod in_turn;
 mod interrupted;
 mod iteration;
 mod limits;
 mod model;
+mod round_robin;
 mod scans;
 mod semantics;
 mod tokens;
@@ -48,7 +48,7 @@ use crate::dba::{Dba, Iterate};
 use crate::env::Env;
 use case::{Named, cases};
 
-pub use in_turn::InTurn;
+pub use round_robin::InTurn;
 
 /// How many random histories [`dba`] compares.
 const HISTORIES: u32 = 24;

@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::batch::{Batch, Op};
 use crate::codec::{Initial, Schema, Value, Versioned};
+use crate::command_id::CommandId;
 use crate::dba::Dba;
-use crate::entity::CommandId;
 use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::scan::Scan;

@@ -9,14 +9,14 @@ use async_trait::async_trait;
 use futures_core::future::BoxFuture;
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 
-use super::headers::Headers;
-use super::locks::{Locks, within};
-use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Survey, Turn, history, ledger};
+use super::cached_rows::CachedRows;
+use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Survey, Turn, changelog, history};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::env::{Clock, SystemClock, uncancelled};
 use crate::error::{DbaError, Result};
 use crate::limits;
+use crate::lock::{Locks, within};
 use crate::notify::Watches;
 use crate::options::CallOptions;
 
@@ -27,7 +27,7 @@ use crate::options::CallOptions;
 /// that a command needn't look for them first. So do counts of rows whose [positions](super::Ranks) were asked for.
 #[derive(Clone)]
 pub struct LocalEntities {
-    rows: Arc<Headers>,
+    rows: Arc<CachedRows>,
     locks: Arc<Locks>,
     watches: Arc<Watches>,
     clock: Arc<dyn Clock>,
@@ -40,7 +40,7 @@ impl LocalEntities {
     /// operating system's.
     pub fn new(rows: Arc<dyn Dba>) -> Self {
         let (clock, locks) = (Arc::<SystemClock>::default(), Arc::<Locks>::default());
-        let rows = Headers::new(rows, locks.clone(), clock.clone());
+        let rows = CachedRows::new(rows, locks.clone(), clock.clone());
         Self { rows: Arc::new(rows), locks, watches: Arc::default(), clock, loads: Arc::default() }
     }
 
@@ -205,11 +205,11 @@ impl EntityStore for LocalEntities {
     }
 
     fn ledger(&self, _name: &[u8]) -> Option<Arc<[u8]>> {
-        Some(ledger::name(0))
+        Some(changelog::name(0))
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
-        vec![ledger::name(0)]
+        vec![changelog::name(0)]
     }
 
     async fn settled(&self) {

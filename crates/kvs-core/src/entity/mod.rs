@@ -42,19 +42,18 @@
 //! | `0xF0` and up | not an entity's, but those of a [`ledger`] |
 
 mod cache;
-mod command;
+mod cached_rows;
+pub mod changelog;
+pub mod dump;
 pub mod header;
-mod headers;
 pub mod history;
-pub mod ledger;
+mod hooks;
 mod local;
-mod locks;
 mod names;
 mod ranks;
 mod scope;
 mod view;
-pub mod whole;
-mod written;
+mod write_buffer;
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -71,16 +70,25 @@ use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::options::CallOptions;
 
+pub use crate::command_id::CommandId;
+pub use crate::lock::{Held, Locks};
 pub use crate::notify::{Changed, Changes, RemoteSubscription, SubscriptionUpdate, Watches};
+pub use crate::rank::{By, Part, Ranks};
 pub use cache::HeaderCache;
-pub use command::CommandId;
 pub use history::RESULTS_KEPT;
+pub use hooks::{changes, lock, ranks};
 pub use local::{Loading, LocalEntities};
-pub use locks::{Held, Locks, alone};
 pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
-pub use ranks::{By, Part, Ranks, Scanned, with_counts};
+pub use ranks::{Scanned, with_counts};
 pub use scope::{Scope, lay_over};
 pub use view::View;
+
+/// The former name of [`changelog`].
+pub use changelog as ledger;
+/// The former name of [`dump`].
+pub use dump as whole;
+/// The former name of [`lock`].
+pub use hooks::lock as alone;
 
 /// Runs commands of entities in order. See the [module](self) for the promise.
 #[async_trait]
@@ -158,7 +166,7 @@ pub trait EntityStore: Send + Sync + 'static {
     /// Returns the subscriptions that each commit notifies, on a cluster also a commit on another node. `None` if the store
     /// can't report all commits, so that a waiting reader has to poll.
     fn changes(&self) -> Option<Arc<Changes>> {
-        self.rows().changes().cloned()
+        changes(&*self.rows()).cloned()
     }
 
     /// Fails if no entity takes writes at present, whoever owns it.

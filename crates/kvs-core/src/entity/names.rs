@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::header;
 use crate::error::Result;
 use crate::format::envelope::Envelope;
-use crate::format::{ending, stored_key};
-use crate::store::Heads;
+use crate::format::{expiry, stored_key};
+use crate::heads::Heads;
 
 /// How long an entity is over before it counts as gone: by the clock of its next owner it may last that much longer.
 const GONE_AFTER_MS: u64 = 5 * 60_000;
@@ -104,7 +104,7 @@ impl KeyCount {
             let envelope = Envelope::decode(&row.value)?;
             if is_live(&envelope, now_ms) {
                 count.keys += 1;
-                count.expiring += u64::from(ending::split(envelope.payload).0.is_some());
+                count.expiring += u64::from(expiry::split(envelope.payload).0.is_some());
             }
         }
         Ok(count)

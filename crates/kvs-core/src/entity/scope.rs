@@ -6,8 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 
-use super::ranks::Ranks;
-use super::written::{self, Written};
+use super::write_buffer::{self, Written};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
@@ -15,6 +14,7 @@ use crate::key::Key;
 use crate::limits;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::rank::Ranks;
 use crate::scan::{ContainsKey, Order, Range, ResumeToken, Scan, is_empty};
 use crate::stream;
 
@@ -164,7 +164,7 @@ pub fn lay_over(
 }
 
 /// Lays what was written over a committed page of `range`.
-fn merge(committed: Page, written: &written::Rows, range: Range, scan: &Scan) -> Page {
+fn merge(committed: Page, written: &write_buffer::Rows, range: Range, scan: &Scan) -> Page {
     let order = scan.ordering();
     let covered = covered(&committed, range, order);
     let mut rows: BTreeMap<&[u8], Option<&[u8]>> =

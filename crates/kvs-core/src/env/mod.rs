@@ -1,7 +1,7 @@
 //! Seams: time, randomness, tasks and the network come from here, so that a simulation can replace
 //! them. And a [`WaitingRoom`], for whoever takes in strangers.
 
-mod after;
+mod admission;
 mod blocking;
 mod boot;
 mod clock;
@@ -11,11 +11,11 @@ pub mod net;
 mod pause;
 mod random;
 mod spawn;
-mod waiting;
+mod timer;
 
 use std::sync::Arc;
 
-pub use after::after;
+pub use admission::{Place, WaitingRoom};
 pub use blocking::{blocking, in_background, quick, uncancelled};
 pub use boot::boot_id;
 pub use clock::{Clock, ManualClock, SystemClock};
@@ -23,7 +23,7 @@ pub use files::{open_files_max, raise_open_files_max};
 pub use pause::Pause;
 pub use random::{Random, SeededRandom, SystemRandom};
 pub use spawn::{Background, spawn};
-pub use waiting::{Place, WaitingRoom};
+pub use timer::after;
 
 /// What a store takes from its surroundings.
 #[derive(Clone)]

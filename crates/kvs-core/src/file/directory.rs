@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use super::rows::{Extent, FileId, FileRow, extent_key, extent_start, extents_key, file_key};
 use super::{FileError, Files, Result};
-use crate::DbaError;
 use crate::batch::Batch;
 use crate::codec::Value;
 use crate::dba::Dba;
 use crate::entity::header;
+use crate::error::DbaError;
 use crate::key::Key;
 use crate::options::CallOptions;
 use crate::page::RowRef;

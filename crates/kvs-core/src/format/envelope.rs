@@ -10,7 +10,7 @@
 //! big-endian, in milliseconds since 1970 UTC; from that moment on the row reads as absent. Unknown
 //! tags and flags are errors, never guessed at.
 
-use super::ending;
+use super::expiry;
 use crate::error::{DbaError, Result};
 
 const TAG: u8 = 0x01;
@@ -36,7 +36,7 @@ impl<'a> Envelope<'a> {
 
     /// The envelope of a row of an entity. The header has the end of the entity on it, if there is one.
     pub fn of_entity(clustering: &[u8], payload: &'a [u8]) -> Self {
-        let expires_at_ms = if clustering.is_empty() { ending::split(payload).0 } else { None };
+        let expires_at_ms = if clustering.is_empty() { expiry::split(payload).0 } else { None };
         Self { expires_at_ms, payload }
     }
 

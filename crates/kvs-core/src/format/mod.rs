@@ -2,6 +2,9 @@
 //!
 //! `docs/FORMAT.md` draws them; the fixtures in the repository's `tests` hold them still.
 
-pub mod ending;
 pub mod envelope;
+pub mod expiry;
 pub mod stored_key;
+
+/// The former name of [`expiry`].
+pub use expiry as ending;

@@ -5,8 +5,9 @@ use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::disk::DiskReserve;
-use super::{Store, folder};
+use super::Store;
+use crate::data_dir;
+use crate::data_dir::space::DiskReserve;
 use crate::error::Result;
 
 /// The folder in the data folder that holds the copies.
@@ -34,7 +35,7 @@ impl Copies {
         let path = data.join(FOLDER).join(name);
         match fs::create_dir_all(&path) {
             Ok(()) => Ok(Some(path)),
-            Err(error) => Err(folder::problem(&path, "it can't be created", error)),
+            Err(error) => Err(data_dir::problem(&path, "it can't be created", error)),
         }
     }
 
@@ -53,7 +54,7 @@ impl Copies {
         };
         match removed() {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(folder::problem(&copies, "what is of no use there can't be removed", error))
+                Err(data_dir::problem(&copies, "what is of no use there can't be removed", error))
             }
             _ => Ok(()),
         }

@@ -3,27 +3,15 @@
 use std::ops::{Bound, ControlFlow};
 
 use super::StoredRows;
-use crate::dba::StoredRow;
 use crate::error::Result;
 use crate::format::stored_key;
+use crate::heads::{HEAD_BYTES, Heads};
 use crate::options::CallOptions;
+use crate::page::StoredRow;
 use crate::scan::{Order, Range, is_empty, prefix_end};
 
-/// How much is given of each value.
-pub const HEAD_BYTES: usize = 512;
 /// How many partitions are looked at for one page, those without a first row among them.
 const LOOKS_MAX: usize = 4_096;
-
-/// Some first rows of partitions.
-#[derive(Default)]
-pub struct Heads {
-    /// The rows, each with the first [`HEAD_BYTES`] bytes of its value.
-    pub rows: Vec<StoredRow>,
-    /// What the keys of partitions begin with that have other rows only.
-    pub headless: Vec<Vec<u8>>,
-    /// If there may be more: the beginning of the keys behind which to go on, those of a partition.
-    pub next: Option<Vec<u8>>,
-}
 
 impl StoredRows {
     /// The rows of `range` whose clustering key is empty, at most `limit` of them. The other rows of a

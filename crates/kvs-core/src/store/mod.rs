@@ -4,9 +4,7 @@
 //! durability, the reserve of disk space, saving and loading.
 
 mod copies;
-mod disk;
 mod engine_snapshot;
-mod folder;
 mod group;
 mod heads;
 mod long_writes;
@@ -16,8 +14,7 @@ mod rows;
 mod snapshot;
 mod stored_rows;
 mod sync;
-mod synced;
-mod synced_mark;
+mod sync_marker;
 #[cfg(test)]
 mod tests;
 mod tombstones;
@@ -28,30 +25,31 @@ use std::thread::Builder;
 
 use async_trait::async_trait;
 
+use crate::data_dir::space::DiskReserve;
+use crate::data_dir::{self, sync_position};
 use crate::dba::{Compact, Ready};
 use crate::engine::memory::Memory;
 use crate::engine::{
     Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, Wait, WriteSet,
 };
-use crate::entity::Locks;
 use crate::env::{Env, blocking};
-use crate::error::{DbaError, Result};
+use crate::error::{DbaError, Outcome, Result};
 use crate::format::stored_key::RowKind;
+use crate::lock::Locks;
 use crate::options::CallOptions;
-use disk::DiskReserve;
 use group::GroupSync;
 use long_writes::{LONG_BYTES, LongWrites};
 use reclaim::ReclaimThread;
 use sync::{Failure, Syncer};
-use synced_mark::SyncedMark;
+use sync_marker::SyncedMark;
 use tombstones::Tombstones;
 use write_gate::WriteGate;
 
+pub use crate::data_dir::Folder;
+pub use crate::data_dir::space::DiskRoom;
+pub use crate::heads::{HEAD_BYTES, Heads};
 pub use copies::Copies;
-pub use disk::DiskRoom;
 pub use engine_snapshot::EngineSnapshot;
-pub use folder::Folder;
-pub use heads::{HEAD_BYTES, Heads};
 pub use rows::Rows;
 pub use stored_rows::StoredRows;
 pub use sync::Durability;
@@ -178,7 +176,7 @@ impl Store {
     /// Whether it lacks writes that were synced, and was opened all the same: see
     /// [`Folder::accept_loss`].
     pub fn has_lost_writes(&self) -> bool {
-        self.engine.folder().is_some_and(synced::is_lost)
+        self.engine.folder().is_some_and(sync_position::is_lost)
     }
 
     /// Whether it [has lost writes](Self::has_lost_writes) while later ones survived. Then batches may be incomplete, and
@@ -188,14 +186,14 @@ impl Store {
     /// assert!(!kvs_core::Store::memory().has_gap());
     /// ```
     pub fn has_gap(&self) -> bool {
-        self.engine.folder().is_some_and(synced::has_gap)
+        self.engine.folder().is_some_and(sync_position::has_gap)
     }
 
     /// Forgets that writes are lost: whoever has to know does.
     pub fn forget_loss(&self) -> Result<()> {
         let Some(folder) = self.engine.folder() else { return Ok(()) };
-        synced::forget_loss(folder)
-            .map_err(|error| folder::problem(folder, "its file LOST can't be removed", error))
+        sync_position::forget_loss(folder)
+            .map_err(|error| data_dir::problem(folder, "its file LOST can't be removed", error))
     }
 
     /// Does `work` on the engine: at once if it can be answered from memory, otherwise where waiting
@@ -370,7 +368,7 @@ fn engine_error(operation: &'static str, engine: &'static str, error: EngineErro
         EngineError::WouldBlock => DbaError::Engine {
             operation,
             engine,
-            outcome: crate::Outcome::NotApplied,
+            outcome: Outcome::NotApplied,
             source: "it would not wait although it was allowed to".into(),
         },
     }

@@ -99,6 +99,10 @@ impl Ring {
 
 #[async_trait]
 impl Dba for Ring {
+    fn is_shared(&self) -> bool {
+        true
+    }
+
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
         let versions = self.coordinator.read(key, options).await?;
         Ok(self.resolver.resolve(key, versions.siblings(), self.now_ms()).into_value())

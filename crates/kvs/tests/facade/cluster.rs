@@ -1,8 +1,10 @@
 //! Data of an embedded store and of a node are not mixed.
 
+use futures_util::future::try_join_all;
 use futures_util::{TryStreamExt, stream};
 use kvs::cluster::NodeError;
 use kvs::{ClusterConfig, Error, Kvs, Options};
+use kvs_core::entity::{EntityStore, LocalEntities};
 
 #[tokio::test]
 async fn a_nodes_folder_and_an_embedded_one_are_told_apart() {
@@ -71,5 +73,30 @@ async fn the_content_of_files_is_no_record() {
     assert_eq!(kvs.delete_prefix("").await.unwrap(), 1);
     let content: Vec<u8> = files.read("final.bin").await.unwrap().try_concat().await.unwrap();
     assert_eq!(content.len(), 3_000_000);
+    kvs.shutdown().await;
+}
+
+#[tokio::test]
+async fn data_types_refuse_to_write_to_a_bare_ring() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let kvs = Kvs::cluster(config).await.unwrap();
+    let ring = kvs.records();
+
+    let feed = kvs_feed::Feed::<u32>::new(ring.clone(), b"feed");
+    let set = kvs_sort::SortedSet::<u32>::new(ring.clone(), b"set");
+    let board = kvs_sort::Leaderboard::<u32>::new(ring.clone(), b"board");
+    let errors = [
+        feed.add(&1).await.unwrap_err().to_string(),
+        set.insert(&1).await.unwrap_err().to_string(),
+        board.set(&1, 1.0).await.unwrap_err().to_string(),
+    ];
+    assert!(errors.iter().all(|error| error.contains("use `Kvs::feed`")), "{errors:?}");
+
+    // The alternative that the message offers to a single process loses no concurrent add.
+    let locked = kvs_feed::Feed::<u32>::new(LocalEntities::new(ring).rows(), b"feed");
+    let numbers: Vec<u32> = (0..20).collect();
+    try_join_all(numbers.iter().map(|number| locked.add(number))).await.unwrap();
+    assert_eq!(feed.len().await.unwrap(), 20, "reads still work on the bare ring");
     kvs.shutdown().await;
 }

@@ -27,7 +27,7 @@ mod database;
 mod filter;
 mod journal;
 mod reclaim;
-mod room;
+mod reopen;
 #[cfg(test)]
 mod tests;
 mod writers;
@@ -48,11 +48,11 @@ use super::{
     Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
     WriteSet,
 };
+use crate::data_dir::Folder;
 use crate::env::open_files_max;
 use crate::error::Result;
 use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open, is_empty};
-use crate::store::Folder;
 use database::Database;
 use journal::Journal;
 use writers::Turns;

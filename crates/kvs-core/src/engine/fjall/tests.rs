@@ -9,7 +9,7 @@ use fjall::AbstractTree;
 use tempfile::{TempDir, tempdir};
 
 use super::database::SEALED_MEMTABLES_MAX;
-use super::room::REOPENED_MAX;
+use super::reopen::REOPENED_MAX;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::tests::{all, delete, get, put, scan, write_set};

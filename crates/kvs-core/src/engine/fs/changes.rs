@@ -1,6 +1,6 @@
 //! What a write changes, and how it is remembered until it is done.
 //!
-//! The journal's body, [sealed](super::seal) with the tag `KVSJ`, is a sequence of
+//! The journal's body, [sealed](super::checksum) with the tag `KVSJ`, is a sequence of
 //!
 //! ```text
 //! ┌──────────────────────────┬─────────────────────┬─────┐
@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use super::seal::{put_counted, seal, take_counted, unseal};
+use super::checksum::{put_counted, seal, take_counted, unseal};
 use crate::engine::WriteSet;
 
 const TAG: [u8; 4] = *b"KVSJ";

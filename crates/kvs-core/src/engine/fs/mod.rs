@@ -36,10 +36,10 @@
 //! - Every file takes at least a block of the file system, and an inode.
 
 mod changes;
+mod checksum;
 mod copy;
 mod files;
 mod row;
-mod seal;
 #[cfg(test)]
 mod tests;
 
@@ -50,9 +50,9 @@ use std::path::Path;
 use std::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use super::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet, expiry};
+use crate::data_dir::Folder;
 use crate::error::Result;
 use crate::scan::{EVERYTHING, Order, Range, is_empty};
-use crate::store::Folder;
 use changes::{Changes, kinds, last_of_each};
 use copy::{Copied, Copying};
 use files::{FileError, Files};

@@ -1,6 +1,6 @@
 //! The file of a row.
 //!
-//! The body, [sealed](super::seal) with the tag `KVSR`:
+//! The body, [sealed](super::checksum) with the tag `KVSR`:
 //!
 //! ```text
 //! ┌─────────────────────┬─────┬───────┐
@@ -10,7 +10,7 @@
 //!
 //! Its name is the BLAKE3 of the key in hexadecimal; the first byte is the folder, `.row` follows.
 
-use super::seal::{put_counted, seal, take_counted, unseal};
+use super::checksum::{put_counted, seal, take_counted, unseal};
 
 const TAG: [u8; 4] = *b"KVSR";
 

@@ -38,9 +38,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rusty_leveldb::WriteBatch;
 
 use super::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, Wait, WriteSet};
+use crate::data_dir::Folder;
 use crate::error::Result;
 use crate::scan::{EVERYTHING, Order, Range, half_open, is_empty};
-use crate::store::Folder;
 use database::{Database, Part, Row, ScanId};
 use owner::Owner;
 

@@ -23,10 +23,10 @@ use rocksdb::{
 };
 
 use super::logs;
+use crate::data_dir::Folder;
 use crate::engine::{EngineError, EngineResult, ExpiryHorizon, Wait, expiry};
 use crate::error::{DbaError, Result};
 use crate::format::stored_key::RowKind;
-use crate::store::Folder;
 
 /// An open database.
 pub(super) struct Database {

@@ -34,11 +34,11 @@ use super::{
     Engine, EngineError, EngineResult, EngineStats, ExpiryHorizon, SnapshotScan, Visit, Wait,
     WriteSet,
 };
+use crate::data_dir::Folder;
 use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open};
-use crate::store::Folder;
 use bulk::Tables;
 use database::Database;
 

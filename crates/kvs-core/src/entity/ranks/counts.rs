@@ -13,9 +13,9 @@ use super::ticker::Ticker;
 use super::{By, Part, stored};
 use crate::batch::Batch;
 use crate::dba::Dba;
-use crate::entity::Locks;
 use crate::error::Result;
 use crate::key::Key;
+use crate::lock::Locks;
 use crate::scan::{Order, Scan};
 
 /// Memory for all indexes together.

@@ -1,8 +1,8 @@
 //! Keys counted in blocks.
 
 use super::By;
+use super::fingerprints::{Marks, common};
 use super::keys::Keys;
-use super::marks::{Marks, common};
 use crate::scan::Order;
 
 /// Most keys of a block of which more than their number is known.

@@ -7,6 +7,8 @@ use super::index::{Index, Needs, Place, Selected, Unread};
 use super::keys::Keys;
 use super::*;
 use crate::entity::{self, LocalEntities};
+use crate::options::CallOptions;
+use crate::scan::Order;
 use crate::{Batch, Dba, DbaError, EntityStore, RowKind, Store};
 
 const NAME: &[u8] = b"name";
@@ -43,7 +45,7 @@ async fn check<'a>(
     keys: impl Iterator<Item = &'a Vec<u8>>,
 ) {
     let options = CallOptions::default();
-    let (part, ranks) = (part(&options), rows.ranks().unwrap());
+    let (part, ranks) = (part(&options), entity::ranks(&*rows).unwrap());
     for (n, key) in keys.enumerate() {
         let before = model.range::<Vec<u8>, _>(..key).count();
         let is_there = model.contains(key);

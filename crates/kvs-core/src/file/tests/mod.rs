@@ -4,9 +4,9 @@ mod basics;
 mod conditional;
 mod crash;
 mod model;
-mod overtaken;
 mod probe;
 mod put_if;
+mod readers;
 mod steps;
 mod uploads;
 

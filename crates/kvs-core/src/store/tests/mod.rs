@@ -1,10 +1,10 @@
 //! What stores make of engines that fail.
 
-mod compacting;
+mod compaction;
 mod durability;
 mod faulty;
-mod halfway;
-mod long;
+mod long_writes;
+mod partial_failure;
 
 use std::time::Duration;
 

@@ -75,7 +75,7 @@ impl Synced {
 }
 
 /// Whether the store in `folder` lacks writes that were synced, and was opened all the same.
-pub(super) fn is_lost(folder: &Path) -> bool {
+pub(crate) fn is_lost(folder: &Path) -> bool {
     folder.join(LOST).exists()
 }
 
@@ -85,7 +85,7 @@ pub(super) fn accept_loss(folder: &Path) -> io::Result<()> {
 }
 
 /// Whether the store in `folder` holds writes that came after the lost ones.
-pub(super) fn has_gap(folder: &Path) -> bool {
+pub(crate) fn has_gap(folder: &Path) -> bool {
     is_lost(folder) && folder.join(GAP).exists()
 }
 
@@ -101,7 +101,7 @@ fn create(folder: &Path, name: &str) -> io::Result<()> {
 }
 
 /// Somebody else remembers the loss now, or there is nothing that was lost.
-pub(super) fn forget_loss(folder: &Path) -> io::Result<()> {
+pub(crate) fn forget_loss(folder: &Path) -> io::Result<()> {
     remove(&folder.join(LOST))?;
     remove(&folder.join(GAP))
 }

@@ -8,7 +8,6 @@ use quick_cache::DefaultHashBuilder;
 use tokio::sync::oneshot;
 use tokio::task::coop::consume_budget;
 
-use crate::dba::Dba;
 use crate::error::{DbaError, Result};
 use crate::options::CallOptions;
 
@@ -110,7 +109,7 @@ impl Locks {
 }
 
 /// Waits for locks no longer than until the deadline in `options`.
-pub(super) async fn within<T>(
+pub(crate) async fn within<T>(
     options: &CallOptions,
     locking: impl Future<Output = T>,
 ) -> Result<T> {
@@ -133,15 +132,6 @@ impl Drop for Held {
         {
             self.0 = unwanted.0.take();
         }
-    }
-}
-
-/// Waits until nobody else changes the entity `name` through the same store, if that store [tells](Dba::locks).
-/// To be held while changing it.
-pub async fn alone(dba: &dyn Dba, name: &Arc<[u8]>, options: &CallOptions) -> Result<Option<Held>> {
-    match dba.locks() {
-        Some(locks) => locks.lock_with(name, options).await.map(Some),
-        None => Ok(None),
     }
 }
 

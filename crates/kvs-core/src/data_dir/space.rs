@@ -28,7 +28,7 @@ pub struct DiskRoom {
 }
 
 /// Refuses writes when the file system has less free than the reserve.
-pub(super) struct DiskReserve {
+pub(crate) struct DiskReserve {
     folder: Option<PathBuf>,
     /// Bytes written since the file system was last asked and had room.
     unchecked: AtomicU64,
@@ -39,19 +39,19 @@ pub(super) struct DiskReserve {
 }
 
 impl DiskReserve {
-    pub(super) fn new(folder: Option<&Path>) -> Self {
+    pub(crate) fn new(folder: Option<&Path>) -> Self {
         let unchecked = AtomicU64::new(CHECK_EVERY_BYTES);
         let (working_bytes, refused_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
         Self { folder: folder.map(Path::to_owned), unchecked, working_bytes, refused_bytes }
     }
 
     /// The data folder, if there is one.
-    pub(super) fn folder(&self) -> Option<&Path> {
+    pub(crate) fn folder(&self) -> Option<&Path> {
         self.folder.as_deref()
     }
 
     /// What there is now.
-    pub(super) fn room(&self) -> Option<DiskRoom> {
+    pub(crate) fn room(&self) -> Option<DiskRoom> {
         let space = Space::of(self.folder.as_ref()?)?;
         let reserve = space.reserve(self.working_bytes.load(Ordering::Relaxed));
         if space.free >= reserve + self.refused_bytes.load(Ordering::Relaxed) {
@@ -62,13 +62,13 @@ impl DiskReserve {
     }
 
     /// Has the next check ask the file system, however little was written since the last one.
-    pub(super) fn look_again(&self) {
+    pub(crate) fn look_again(&self) {
         self.unchecked.store(CHECK_EVERY_BYTES, Ordering::Relaxed);
     }
 
     /// Checks that there is room for `bytes` more: in the log, and again when they are flushed. Of an
     /// engine that needs `working_bytes` for a while to merge what it holds, they stay free too.
-    pub(super) fn check(&self, bytes: usize, working_bytes: u64) -> Result<()> {
+    pub(crate) fn check(&self, bytes: usize, working_bytes: u64) -> Result<()> {
         self.working_bytes.store(working_bytes, Ordering::Relaxed);
         if self.ask(bytes, |space| space.reserve(working_bytes))? {
             self.unchecked.store(0, Ordering::Relaxed);
@@ -77,12 +77,12 @@ impl DiskReserve {
     }
 
     /// The same for `bytes` that are written beside the engine.
-    pub(super) fn check_beside(&self, bytes: usize) -> Result<()> {
+    pub(crate) fn check_beside(&self, bytes: usize) -> Result<()> {
         self.check(bytes, self.working_bytes.load(Ordering::Relaxed))
     }
 
     /// The same for `bytes` that make room: they are refused last.
-    pub(super) fn check_last(&self, bytes: usize) -> Result<()> {
+    pub(crate) fn check_last(&self, bytes: usize) -> Result<()> {
         // That there is room for these says nothing of others.
         self.ask(bytes, Space::last_reserve).map(drop)
     }

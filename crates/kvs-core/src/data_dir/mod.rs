@@ -4,13 +4,16 @@
 //! folder/
 //! ├── KVS        which format, engine and state, as text
 //! ├── LOCK       locked while a handle is open; whose it is, as text
-//! ├── SYNCED     how far the engine's log was synced, see `synced`
+//! ├── SYNCED     how far the engine's log was synced, see `sync_position`
 //! └── <engine>/  the engine's own files
 //! ```
 //!
 //! The state is `creating` until the engine has opened for the first time, then `ready`. What a
 //! crash left half created is begun anew; once ready, missing files are an error and never replaced
 //! by an empty store.
+
+pub(crate) mod space;
+pub(crate) mod sync_position;
 
 use std::error::Error as StdError;
 use std::fmt::Display;
@@ -20,9 +23,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use super::disk::{self, Space};
-use super::synced::{self, GAP, LOST, SYNCED, Synced};
 use crate::error::{DbaError, Result};
+use space::Space;
+use sync_position::{GAP, LOST, SYNCED, Synced};
 
 const MARKER: &str = "KVS";
 const LOCK: &str = "LOCK";
@@ -115,7 +118,7 @@ impl Folder {
     /// greater number, or no log at all. To be asked before anything is changed.
     pub fn check_synced(&self, found: Option<u64>) -> Result<()> {
         let is_whole = found.is_some_and(|found| self.synced.read().is_none_or(|it| it <= found));
-        if is_whole || synced::is_lost(&self.path) {
+        if is_whole || sync_position::is_lost(&self.path) {
             return Ok(());
         }
         Err(DbaError::LostWrites { path: self.path.clone() })
@@ -126,14 +129,14 @@ impl Folder {
     #[cfg(any(feature = "fjall", feature = "rocksdb"))]
     pub(crate) fn check_gap(&self) -> Result<()> {
         self.check_synced(None)?;
-        synced::note_gap(&self.path)
+        sync_position::note_gap(&self.path)
             .map_err(|error| self.problem("its file GAP can't be created", error))
     }
 
     /// Whether the store may be opened although it lacks synced writes.
     #[cfg(feature = "fjall")]
     pub(crate) fn accepts_loss(&self) -> bool {
-        synced::is_lost(&self.path)
+        sync_position::is_lost(&self.path)
     }
 
     /// Tells that a log ends in something broken, and the store goes on with what is before that.
@@ -145,7 +148,7 @@ impl Folder {
 
     /// Whether it is known how far the log was synced: not of a store that an older release has written.
     pub fn knows_synced(&self) -> bool {
-        self.synced.read().is_some() || synced::is_lost(&self.path)
+        self.synced.read().is_some() || sync_position::is_lost(&self.path)
     }
 
     /// The log may begin anew, and its count too: what was synced is safe elsewhere.
@@ -167,7 +170,7 @@ impl Folder {
     pub fn accept_loss(path: &Path) -> Result<()> {
         tracing::error!(path = %path.display(), "writes that were synced are missing, as the disk has altered \
             or lost a part of the log; the store is opened with what is left");
-        synced::accept_loss(path)
+        sync_position::accept_loss(path)
             .map_err(|error| problem(path, "its file LOST can't be created", error))
     }
 
@@ -223,7 +226,7 @@ impl Folder {
 
     fn begin(&self) -> io::Result<()> {
         self.mark(State::Creating)?;
-        synced::begin(&self.path)?;
+        sync_position::begin(&self.path)?;
         match fs::remove_dir_all(&self.data) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -373,13 +376,13 @@ fn refused(path: &Path, what: &str) -> DbaError {
     DbaError::Folder { path: path.to_owned(), problem: what.to_owned(), source: None }
 }
 
-pub(super) fn problem(
+pub(crate) fn problem(
     path: &Path,
     what: &str,
     source: impl Into<Box<dyn StdError + Send + Sync>>,
 ) -> DbaError {
     let source = source.into();
-    if let Some(full) = disk::full(path, &*source) {
+    if let Some(full) = space::full(path, &*source) {
         return full;
     }
     let problem = format!("{what}: {source}");

@@ -6,17 +6,19 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
-use super::ranks::{Counts, Ranks, Writing};
-use super::{Changes, HeaderCache, Locks, header};
+use super::ranks::{Counts, Writing};
+use super::{Changes, HeaderCache, header};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::env::Clock;
 use crate::error::Result;
+use crate::heads::Heads;
 use crate::key::Key;
+use crate::lock::Locks;
 use crate::options::CallOptions;
 use crate::page::Page;
+use crate::rank::Ranks;
 use crate::scan::Scan;
-use crate::store::Heads;
 
 /// Bytes of headers that are kept, with their names.
 const BYTES_MAX: u64 = 1 << 20;
@@ -25,7 +27,7 @@ const LONGEST: usize = 256;
 
 /// The rows of entities, with the headers that were written last in memory: every command begins
 /// with its entity's header.
-pub(super) struct Headers {
+pub(super) struct CachedRows {
     rows: Arc<dyn Dba>,
     kept: HeaderCache,
     counts: Counts,
@@ -34,7 +36,7 @@ pub(super) struct Headers {
     clock: Arc<dyn Clock>,
 }
 
-impl Headers {
+impl CachedRows {
     /// `rows` whose writers hold the entity's lock of `locks`.
     pub(super) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>, clock: Arc<dyn Clock>) -> Self {
         let counts = Counts::new(rows.clone(), locks.clone());
@@ -131,7 +133,7 @@ fn header_in(writes: &Batch) -> Option<Option<&[u8]>> {
 }
 
 #[async_trait]
-impl Dba for Headers {
+impl Dba for CachedRows {
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
         if *key.clustering() != header::CLUSTERING {
             return self.rows.get_with(key, options).await;
@@ -224,7 +226,7 @@ mod tests {
     async fn what_is_loaded_after_an_end_is_seen_at_once() {
         let (env, clock) = Env::manual(0, 7);
         let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
-        let headers = Headers::new(rows.clone(), Arc::default(), env.clock);
+        let headers = CachedRows::new(rows.clone(), Arc::default(), env.clock);
         let name: Arc<[u8]> = b"e".as_slice().into();
         let key = Key::new("e", header::CLUSTERING);
         let ending = header::ending(&[1], 1);
@@ -237,7 +239,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_deleted_or_a_long_header_is_not_kept() {
-        let headers = Headers::new(
+        let headers = CachedRows::new(
             Arc::new(Store::memory().rows(RowKind::Entity)),
             Arc::default(),
             Arc::<SystemClock>::default(),

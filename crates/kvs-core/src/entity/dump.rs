@@ -2,10 +2,11 @@
 
 use std::ops::Bound;
 
-use super::{header, history, ledger};
+use super::{changelog, header, history};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::error::Result;
+use crate::key::Key;
 use crate::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use crate::page::RowRef;
 use crate::scan::Scan;
@@ -27,7 +28,7 @@ pub async fn removed(dba: &dyn Dba, name: &[u8]) -> Result<Batch> {
 /// # Errors
 /// Those of [`removed`].
 pub async fn copied(dba: &dyn Dba, name: &[u8]) -> Result<Option<Batch>> {
-    let Some(header) = dba.get(&crate::Key::new(name, header::CLUSTERING)).await? else {
+    let Some(header) = dba.get(&Key::new(name, header::CLUSTERING)).await? else {
         return Ok(None);
     };
     let copy = each(dba, name, Batch::new().put(header::CLUSTERING, header), |batch, row| {
@@ -43,7 +44,7 @@ async fn each(
     mut batch: Batch,
     add: impl Fn(Batch, RowRef<'_>) -> Batch + Send,
 ) -> Result<Batch> {
-    let own = (Bound::Included(vec![history::PREFIX + 1]), Bound::Excluded(vec![ledger::ROWS]));
+    let own = (Bound::Included(vec![history::PREFIX + 1]), Bound::Excluded(vec![changelog::ROWS]));
     let mut next = Some(Scan::range(own));
     while let Some(scan) = next {
         let page = dba.scan(name, &scan).await?;
