@@ -22,8 +22,8 @@ const fn table() -> [u32; 256] {
     table
 }
 
-/// The checksum of some parts, one after another, as LevelDB stores it: rotated and moved, so that
-/// the checksum of bytes that hold checksums stays a good one.
+/// Returns the checksum of the concatenated `parts`, masked as LevelDB stores it. The mask (a rotation and an offset)
+/// keeps the checksum strong for data that itself contains checksums.
 pub(super) fn masked(parts: &[&[u8]]) -> u32 {
     const DELTA: u32 = 0xA282_EAD8;
     let bytes = parts.iter().copied().flatten();
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_castagnolis() {
+    fn matches_the_published_check_values() {
         let unmask = |masked: u32| masked.wrapping_sub(0xA282_EAD8).rotate_left(15);
         // Check values of RFC 3720, appendix B.4, and of the catalogue of CRCs.
         assert_eq!(unmask(masked(&[&[0; 32]])), 0x8A91_36AA);

@@ -1,4 +1,4 @@
-//! The expiry horizon: up to which time an engine may drop expired rows.
+//! The expiry horizon: the time up to which an engine may drop expired rows.
 //!
 //! Readers treat an expired row as absent, so an engine can drop it whenever it rewrites its files. Hiding a row by a wrong
 //! clock is temporary, but dropping it is not. An embedded store has only its own clock to go by. A node of a ring limits

@@ -1,8 +1,7 @@
-//! An ordered map in memory, for tests and caches.
+//! An in-memory ordered map, for tests and caches.
 //!
-//! Nothing outlives the process. A scan of a range holds off writers while it visits, so that it sees
-//! one moment. A scan of everything, which may wait for whoever reads it, holds off nobody: the first
-//! write meanwhile goes to a copy of the map.
+//! Nothing is persisted. A range scan blocks writers while it runs, so it sees a consistent snapshot. A full scan may
+//! wait on its consumer, so it doesn't block writers: the first concurrent write copies the map.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
@@ -17,7 +16,7 @@ use crate::scan::{Order, Range, is_empty};
 /// The memory engine.
 #[derive(Debug, Default)]
 pub struct Memory {
-    // A writer that panics leaves the map whole: poisoning carries no news.
+    // A writer that panics leaves the map consistent, so lock poisoning is ignored.
     rows: RwLock<Arc<Rows>>,
     /// The last key that was checked for expiry, if writers sweep.
     swept: Option<Mutex<Vec<u8>>>,
@@ -27,17 +26,17 @@ pub struct Memory {
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// How many rows a writer looks at for each that it writes: with more than one it gets round however many are new.
-const SWEPT_FOR_EACH: usize = 2;
+/// Rows checked for expiry per row written. More than one, so that the sweep outpaces inserts.
+const SWEPT_PER_WRITE: usize = 2;
 
 impl Memory {
-    /// An engine that drops expired rows while other rows are written. Otherwise they
-    /// stay until it is [compacted](Engine::compact).
+    /// Creates an engine that drops expired rows as other rows are written. By default they stay until
+    /// [compaction](Engine::compact).
     pub fn sweeping() -> Self {
         Self { swept: Some(Mutex::default()), ..Self::default() }
     }
 
-    /// Drops the expired ones among the next `count` rows.
+    /// Checks the next `count` rows and drops those that have expired.
     fn sweep(&self, rows: &mut Rows, count: usize) {
         let Some(swept) = &self.swept else { return };
         let mut last = swept.lock().unwrap_or_else(PoisonError::into_inner);
@@ -47,7 +46,7 @@ impl Memory {
         let gone = next.into_iter().filter(|(key, value)| self.horizon.may_drop(key, value));
         let gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
         gone.iter().for_each(|key| drop(rows.remove(key)));
-        // Behind the last one it begins anew.
+        // Wrap around after the last row.
         *last = end.unwrap_or_default();
     }
 }
@@ -63,7 +62,7 @@ fn scan(rows: &Rows, range: &Range, order: Order, visit: Visit<'_>) {
     }
 }
 
-/// Visits rows until `visit` has enough.
+/// Visits rows until `visit` breaks.
 fn walk<'a>(mut rows: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>, visit: Visit<'_>) {
     let _: ControlFlow<()> = rows.try_for_each(|(key, value)| visit(key, value));
 }
@@ -94,7 +93,7 @@ impl Engine for Memory {
                 None => drop(rows.remove(key)),
             }
         }
-        self.sweep(rows, SWEPT_FOR_EACH * writes.len());
+        self.sweep(rows, SWEPT_PER_WRITE * writes.len());
         Ok(())
     }
 
@@ -140,21 +139,21 @@ mod tests {
     use crate::format::envelope::Envelope;
 
     #[test]
-    fn rows_whose_time_is_over_make_room_for_others() {
+    fn writes_sweep_expired_rows() {
         let memory = Memory::sweeping();
         let lasting = Envelope::new(b"v").encode();
         let over = Envelope { expires_at_ms: Some(1), payload: b"v" }.encode();
         for n in 0..1_000_u32 {
-            // Some are of a kind that doesn't end.
+            // Rows of kind 3 never expire.
             for (kind, value) in [(1_u8, &over), (2, &over), (1, &lasting), (3, &over)] {
                 let key = [&[kind][..], &n.to_be_bytes(), &[u8::from(value == &lasting)]].concat();
                 put(&memory, &key, value).unwrap();
             }
         }
         let left = all(&memory).unwrap();
-        let of_those_that_end =
+        let expired =
             left.iter().filter(|(key, value)| memory.horizon.may_drop(key, value)).count();
-        assert!(of_those_that_end < 1_000, "{of_those_that_end} are left");
-        assert_eq!(left.len() - of_those_that_end, 2_000);
+        assert!(expired < 1_000, "{expired} are left");
+        assert_eq!(left.len() - expired, 2_000);
     }
 }

@@ -1,13 +1,12 @@
-//! Engines: ordered maps of bytes that keep what a store writes.
+//! Storage engines: ordered byte maps that hold a store's data.
 //!
-//! An [`Engine`] is the little that a storage library has to offer: point reads, atomic batches and
-//! ordered scans over stored keys. [`Store`](crate::Store) makes the contract of
-//! [`Dba`](crate::Dba) out of it once, for all engines: kinds, partitions, envelopes, limits, pages,
-//! durability.
+//! [`Engine`] is the minimum that a storage library must provide: point reads, atomic batches and ordered scans over
+//! stored keys. [`Store`](crate::Store) builds the [`Dba`](crate::Dba) contract on top of any engine, adding row kinds,
+//! partitions, envelopes, limits, pagination and durability.
 //!
-//! | engine | feature | for |
+//! | engine | feature | use |
 //! |---|---|---|
-//! | [`memory`] | – | tests and caches; nothing outlives the process |
+//! | [`memory`] | – | tests and caches; not persistent |
 #![cfg_attr(feature = "rocksdb", doc = "| [`rocksdb`] | `rocksdb` | the default on disk |")]
 #![cfg_attr(
     feature = "fjall",
@@ -15,7 +14,7 @@
 )]
 #![cfg_attr(
     feature = "fs",
-    doc = "| [`fs`] | `fs` | a file for each row, to look at with other tools |"
+    doc = "| [`fs`] | `fs` | one file per row, for inspection with other tools |"
 )]
 #![cfg_attr(
     feature = "leveldb",
@@ -35,7 +34,7 @@ pub mod rocksdb;
 
 #[cfg(any(feature = "leveldb", feature = "rocksdb"))]
 mod crc32c;
-#[allow(dead_code, reason = "each engine needs a part of it")]
+#[allow(dead_code, reason = "each engine uses only part of this module")]
 mod expiry;
 #[cfg(any(feature = "leveldb", feature = "rocksdb"))]
 mod log_format;
@@ -60,91 +59,91 @@ pub use expiry::ExpiryHorizon;
 pub use stats::EngineStats;
 pub use write_set::WriteSet;
 
-/// Whether a call may wait for the disk.
+/// Whether a call may block on disk I/O.
 ///
-/// The store calls with [`Never`](Self::Never) first, on the caller's own thread. An engine that
-/// would have to wait answers [`EngineError::WouldBlock`], having changed nothing, and is called
-/// again with [`Allowed`](Self::Allowed) on a thread for blocking work.
+/// The store first calls with [`Never`](Self::Never) on the caller's thread. An engine that would block changes nothing
+/// and returns [`EngineError::WouldBlock`]. The store then retries with [`Allowed`](Self::Allowed) on the blocking
+/// thread pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
-    /// Answer from memory, or not at all.
+    /// The call must be served from memory or return `WouldBlock`.
     Never,
-    /// Take as long as it takes.
+    /// The call may block.
     Allowed,
 }
 
-/// Why an engine did not do what it was asked.
+/// An error returned by an engine.
 #[derive(Debug)]
 pub enum EngineError {
-    /// It would have to wait for the disk; nothing was done.
+    /// The call would block on disk I/O. Nothing was changed.
     WouldBlock,
-    /// It failed.
+    /// The operation failed.
     Failed {
         /// Whether anything may have changed.
         outcome: Outcome,
-        /// What happened.
+        /// The underlying error.
         source: Box<dyn StdError + Send + Sync>,
     },
 }
 
 impl EngineError {
-    /// A failed read: nothing can have changed.
+    /// Creates the error for a failed read, which changed nothing.
     pub fn read(source: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self::Failed { outcome: Outcome::NotApplied, source: source.into() }
     }
 
-    /// A failed write: it may have reached the log before the failure.
+    /// Creates the error for a failed write, which may have reached the log.
     pub fn write(source: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         Self::Failed { outcome: Outcome::Unknown, source: source.into() }
     }
 }
 
-/// What an engine gives back.
+/// The result of an engine call.
 pub type EngineResult<T> = std::result::Result<T, EngineError>;
 
-/// Called with the key and value of each row; says whether to go on.
+/// A scan callback. Receives each row's key and value, and returns whether to continue.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
-/// Scans a range of a snapshot, like [`Engine::scan_once`]. It may wait for the disk.
+/// Scans a range of a snapshot, like [`Engine::scan_once`]. May block.
 pub type SnapshotScan<'a> = &'a dyn Fn(&Range, Order, Visit<'_>) -> EngineResult<()>;
 
-/// An ordered map from stored keys to stored values, shared by many threads.
+/// A thread-safe ordered map from stored keys to stored values.
 ///
-/// Stored keys begin with their [`RowKind`](crate::RowKind); an engine may keep kinds apart, as a
-/// scan never leaves its kind. After [`write`](Self::write) returns, the rows survive the end of the
-/// process (where the engine is durable at all); after [`sync`](Self::sync), or a write with
-/// `sync`, also the loss of power.
+/// Stored keys start with their [`RowKind`](crate::RowKind). A scan never crosses kinds, so an engine may store each
+/// kind separately. In a persistent engine, rows survive a process crash once [`write`](Self::write) returns. They
+/// survive a power loss after [`sync`](Self::sync) or a write with `sync`.
 pub trait Engine: Send + Sync + 'static {
-    /// The engine's name, as in `rocksdb`.
+    /// Returns the engine's name, such as `rocksdb`.
     fn name(&self) -> &'static str;
 
-    /// The folder it keeps its data in, if it has one.
+    /// Returns the data directory, if the engine has one.
     fn folder(&self) -> Option<&Path>;
 
-    /// Calls `found` with the value of `key`, if there is one.
+    /// Calls `found` with the value of `key`, if the key exists.
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()>;
 
-    /// Applies all writes, in order, or none.
+    /// Applies `writes` atomically and in order.
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()>;
 
-    /// Whether [`bulk_load`](Self::bulk_load) is cheaper than [`write`](Self::write) for a few MiB.
+    /// Returns whether [`bulk_load`](Self::bulk_load) is cheaper than [`write`](Self::write) for a few MiB.
     fn can_bulk_load(&self) -> bool {
         false
     }
 
-    /// Applies all writes or none, and has them survive the loss of power; what was written before may yet be lost
-    /// then. For many rows of one kind in ascending order, where none are. May wait for the disk.
+    /// Applies `writes` atomically and durably, without syncing earlier writes. Meant for many rows of one kind, in
+    /// ascending order, in an empty key range. May block.
     fn bulk_load(&self, writes: &WriteSet) -> EngineResult<()> {
         self.write(writes, true, Wait::Allowed)
     }
 
-    /// Visits the rows of `range` in `order`, as of one moment.
+    /// Visits a snapshot of the rows in `range`, in `order`.
     ///
     /// The range lies within one kind. Some rows may have been visited when the call fails with
     /// [`EngineError::WouldBlock`].
     fn scan(&self, range: &Range, order: Order, wait: Wait, visit: Visit<'_>) -> EngineResult<()>;
 
-    /// The same for rows that nobody is likely to read again soon: an engine with a cache keeps there what others read.
+    /// Like [`scan`](Self::scan), but without filling the block cache. For rows that are unlikely to be read again
+    /// soon.
     fn scan_once(
         &self,
         range: &Range,
@@ -155,47 +154,46 @@ pub trait Engine: Send + Sync + 'static {
         self.scan(range, order, wait, visit)
     }
 
-    /// Visits all rows of all kinds in ascending order, as of one moment. May wait for the disk.
+    /// Visits a snapshot of all rows of all kinds in ascending order. May block.
     fn scan_all(&self, visit: Visit<'_>) -> EngineResult<()>;
 
-    /// Takes a snapshot, and calls `read` with a function that scans it. `read` may run for hours, while writes
-    /// continue. An engine without snapshots doesn't call it.
+    /// Takes a snapshot, and calls `read` with a function that scans it. `read` may run for hours while writes
+    /// continue. An engine without snapshots doesn't call `read`.
     fn with_snapshot(&self, _read: &mut dyn FnMut(SnapshotScan<'_>)) -> EngineResult<()> {
         Ok(())
     }
 
-    /// Makes every write that has returned so far survive the loss of power. Others may write
-    /// meanwhile.
+    /// Makes every write that has returned so far survive a power loss. Concurrent writes are allowed.
     fn sync(&self, wait: Wait) -> EngineResult<()>;
 
-    /// How long the next sync takes on a simulated disk: whoever shares it waits so long on the runtime's
-    /// clock, and then calls [`sync`](Self::sync). Real disks take their time by themselves.
+    /// Returns the latency of the next sync on a simulated disk. The caller sleeps that long on the runtime's clock
+    /// before it calls [`sync`](Self::sync). Zero for real disks.
     fn sync_time(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Bytes that it may need for a while to rearrange what it holds, beyond what a few of its write
-    /// buffers take: the store sees to it that they are free. Cheap, as each write asks.
+    /// Returns the temporary disk space that compaction may need beyond a few write buffers. The store keeps that much
+    /// free. Must be cheap, because every write calls it.
     fn working_bytes(&self) -> u64 {
         0
     }
 
-    /// Called before a write is refused as the disk lacks `missing` bytes: gives back what can be spared at
-    /// once, as logs that are of no use any more. May wait for the disk.
+    /// Frees disk space that can be released at once, such as obsolete logs. Called before a write is refused because
+    /// the disk is `missing` bytes short. May block.
     fn make_room(&self, _missing: u64) {}
 
-    /// What it tells of itself. Cheap, and without waiting for the disk.
+    /// Returns the engine's statistics. Must be cheap and must not block.
     fn stats(&self) -> EngineStats {
         EngineStats::default()
     }
 
-    /// The time up to which it drops expired rows; `None` if it never drops any.
+    /// Returns the time up to which the engine drops expired rows, or `None` if it never drops them.
     fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         None
     }
 
-    /// Compacts what is mostly expired or deleted rows, if the engine would not do so anyway. The store calls this every
-    /// few seconds on a thread of its own. It should return soon after `proceed` returns false.
+    /// Compacts tables that consist mostly of expired or deleted rows, if the engine would not do so anyway. The store
+    /// calls this every few seconds on a dedicated thread. It should return soon after `proceed` returns false.
     ///
     /// ```
     /// use kvs_core::engine::Engine;
@@ -207,11 +205,12 @@ pub trait Engine: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Rewrites the data without what was deleted or overwritten.
+    /// Reclaims the space of deleted and overwritten data.
     fn compact(&self) -> EngineResult<()>;
 
-    /// The same in parts, if the engine can: asks before each one whether to go on, and leaves the rest as it is if not.
-    fn compact_while(&self, goes_on: &dyn Fn() -> bool) -> EngineResult<()> {
-        if goes_on() { self.compact() } else { Ok(()) }
+    /// Like [`compact`](Self::compact), but in steps if the engine supports that. Calls `proceed` before each step and
+    /// stops when it returns false.
+    fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        if proceed() { self.compact() } else { Ok(()) }
     }
 }

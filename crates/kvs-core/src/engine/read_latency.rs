@@ -24,7 +24,7 @@ pub(super) struct ReadLatency {
 }
 
 impl ReadLatency {
-    /// Whether a point read may go to the files on the caller's thread.
+    /// Returns whether a point read may access files on the caller's thread.
     pub(super) fn is_low(&self) -> bool {
         self.is_low.load(Ordering::Relaxed)
     }

@@ -1,29 +1,30 @@
-//! What engines tell of themselves.
+//! Engine statistics.
 
 use std::time::Duration;
 
-/// How an engine does, for whoever looks after it; `None` for what it doesn't tell. Counts begin when it is opened.
+/// Engine statistics for monitoring. A field is `None` if the engine doesn't report it. Counters start at zero when the
+/// engine is opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EngineStats {
-    /// Bytes of its tables on disk.
+    /// Size of the tables on disk, in bytes.
     pub tables_bytes: Option<u64>,
-    /// Bytes of writes in memory that are in no table yet.
+    /// Size of the unflushed memtables, in bytes.
     pub write_buffer_bytes: Option<u64>,
-    /// Bytes of blocks in its cache.
+    /// Size of the cached blocks, in bytes.
     pub cache_bytes: Option<u64>,
-    /// Blocks that were read from its cache.
+    /// Block reads served from the cache.
     pub cache_hits: Option<u64>,
-    /// Blocks that had to be read from disk.
+    /// Block reads served from disk.
     pub cache_misses: Option<u64>,
-    /// Compactions that run now.
+    /// Compactions in progress.
     pub compactions_running: Option<u64>,
-    /// Bytes that compactions have written.
+    /// Bytes written by compactions.
     pub compacted_bytes: Option<u64>,
-    /// Flushes and compactions that failed.
+    /// Failed flushes and compactions.
     pub background_errors: Option<u64>,
-    /// How long writers were held back, all of them together.
+    /// Total time that writers have been stalled.
     pub stalled: Option<Duration>,
-    /// Whether writers are held back now, or stopped altogether.
+    /// Whether writes are currently throttled or stopped.
     pub is_stalled: Option<bool>,
 }

@@ -1,4 +1,4 @@
-//! What every engine keeps, below the store: its promises as a map, and of its folder.
+//! Tests that every engine must pass: map semantics and data directory handling.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,10 +15,10 @@ use crate::format::envelope::Envelope;
 use crate::format::stored_key::RowKind;
 use crate::scan::{ContainsKey, Order, Range};
 
-/// Opens an engine in a folder.
+/// Opens an engine in a directory.
 pub(super) type Open = fn(&Path) -> Result<Box<dyn Engine>>;
 
-/// The engines on disk that are compiled in.
+/// Returns the persistent engines that are compiled in.
 fn engines() -> Vec<Open> {
     vec![
         #[cfg(feature = "fjall")]
@@ -36,8 +36,8 @@ fn engines() -> Vec<Open> {
 
 pub(super) type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// Does `work` at once if the engine can, and otherwise lets it wait, as a store does.
-fn patiently<T>(work: impl Fn(Wait) -> EngineResult<T>) -> EngineResult<T> {
+/// Runs `work` without blocking first, then retries with blocking allowed, as a store does.
+fn retry_blocking<T>(work: impl Fn(Wait) -> EngineResult<T>) -> EngineResult<T> {
     match work(Wait::Never) {
         Err(EngineError::WouldBlock) => work(Wait::Allowed),
         answer => answer,
@@ -52,30 +52,30 @@ pub(super) fn write_set(writes: &[(Vec<u8>, Option<Vec<u8>>)]) -> WriteSet {
 
 pub(super) fn put(engine: &dyn Engine, key: &[u8], value: &[u8]) -> EngineResult<()> {
     let writes = write_set(&[(key.to_vec(), Some(value.to_vec()))]);
-    patiently(|wait| engine.write(&writes, false, wait))
+    retry_blocking(|wait| engine.write(&writes, false, wait))
 }
 
 pub(super) fn delete(engine: &dyn Engine, key: &[u8]) -> EngineResult<()> {
     let writes = write_set(&[(key.to_vec(), None)]);
-    patiently(|wait| engine.write(&writes, false, wait))
+    retry_blocking(|wait| engine.write(&writes, false, wait))
 }
 
 pub(super) fn get(engine: &dyn Engine, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
-    patiently(|wait| {
+    retry_blocking(|wait| {
         let mut found = None;
         engine.get(key, wait, &mut |value| found = Some(value.to_vec()))?;
         Ok(found)
     })
 }
 
-/// At most `limit` rows of a scan.
+/// Returns at most `limit` rows of a scan.
 pub(super) fn scan(
     engine: &dyn Engine,
     range: &Range,
     order: Order,
     limit: usize,
 ) -> EngineResult<Rows> {
-    patiently(|wait| {
+    retry_blocking(|wait| {
         let mut rows = Rows::new();
         engine.scan(range, order, wait, &mut |key, value| {
             rows.push((key.to_vec(), value.to_vec()));
@@ -94,10 +94,10 @@ pub(super) fn all(engine: &dyn Engine) -> EngineResult<Rows> {
     Ok(rows)
 }
 
-/// The message of an error.
+/// Returns an error's message.
 pub(super) fn message(error: EngineError) -> String {
     match error {
-        EngineError::WouldBlock => panic!("it was allowed to wait"),
+        EngineError::WouldBlock => panic!("WouldBlock although blocking was allowed"),
         EngineError::Failed { source, .. } => source.to_string(),
     }
 }
@@ -115,7 +115,7 @@ pub(super) enum Step {
     Reopen,
 }
 
-/// Histories over few keys, so that steps meet.
+/// Generates histories over few keys, so that steps collide.
 pub(super) fn history(steps: usize) -> impl Strategy<Value = Vec<Step>> {
     let writes = vec((key(), prop::option::of(vec(any::<u8>(), 0..50))), 1..6);
     let rows =
@@ -148,7 +148,7 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
     (kind(), suffix()).prop_map(|(kind, suffix)| [vec![kind], suffix].concat())
 }
 
-/// Ranges within one kind; some of them are empty or reversed.
+/// Generates ranges within one kind, including empty and reversed ones.
 fn range() -> impl Strategy<Value = Range> {
     let bound = || prop::option::of((any::<bool>(), suffix()));
     (kind(), bound(), bound()).prop_map(|(kind, start, end)| {
@@ -162,7 +162,7 @@ fn range() -> impl Strategy<Value = Range> {
     })
 }
 
-/// Takes the steps with an engine and with an ordered map, and compares what they read.
+/// Runs the steps against an engine and a `BTreeMap`, and compares their reads.
 pub(super) fn agrees_with_a_map(
     open: impl Fn(&Path) -> Result<Box<dyn Engine>>,
     steps: &[Step],
@@ -174,7 +174,7 @@ pub(super) fn agrees_with_a_map(
         match step {
             Step::Write(writes, sync) => {
                 let set = write_set(writes);
-                patiently(|wait| engine.write(&set, *sync, wait)).unwrap();
+                retry_blocking(|wait| engine.write(&set, *sync, wait)).unwrap();
                 for (key, value) in writes.clone() {
                     match value {
                         Some(value) => drop(model.insert(key, value)),
@@ -230,7 +230,7 @@ proptest! {
     }
 }
 
-/// A folder with a closed store of one row.
+/// Returns a directory with a closed store that holds one row.
 fn with_a_store(open: Open) -> TempDir {
     let folder = tempdir().unwrap();
     put(&*open(folder.path()).unwrap(), b"\x01key", b"value").unwrap();
@@ -280,14 +280,14 @@ fn large_batches_and_values_are_kept() {
 }
 
 #[test]
-fn rows_whose_time_is_over_are_gone_after_a_compaction() {
+fn compaction_drops_expired_rows() {
     let envelope = |ms: u64| Envelope { expires_at_ms: Some(ms), payload: b"v" }.encode();
     let rows = [
         (b"\x01lasting".to_vec(), Envelope::new(b"v").encode()),
         (b"\x01later".to_vec(), envelope(u64::MAX)),
         (b"\x01over".to_vec(), envelope(1)),
         (b"\x02over".to_vec(), envelope(1)),
-        // Of a kind that doesn't end.
+        // Rows of this kind never expire.
         (b"\x03over".to_vec(), envelope(1)),
     ];
     let check = |engine: &dyn Engine| {
@@ -319,7 +319,7 @@ fn the_store_of_a_node_drops_expired_rows_only_up_to_the_limit_it_is_given() {
         put(&*engine, b"\x02early", &envelope(10)).unwrap();
         put(&*engine, b"\x02late", &envelope(20)).unwrap();
         let kept_by_a_compaction = || {
-            // Something new to merge, or an engine may leave its files as they are.
+            // Without new data, an engine may skip the compaction.
             put(&*engine, b"\x02f", &Envelope::new(b"v").encode()).unwrap();
             engine.compact().unwrap();
             [&b"\x02early"[..], b"\x02late"].map(|key| get(&*engine, key).unwrap().is_some())
@@ -338,7 +338,7 @@ fn a_second_handle_is_refused() {
         let folder = with_a_store(open);
         let engine = open(folder.path()).unwrap();
         let error = open(folder.path()).err().unwrap().to_string();
-        assert!(error.contains("open elsewhere"), "{error}");
+        assert!(error.contains("already in use"), "{error}");
         put(&*engine, b"\x01key", b"new").unwrap();
         drop(engine);
         let engine = open(folder.path()).unwrap();
@@ -347,12 +347,12 @@ fn a_second_handle_is_refused() {
 }
 
 #[test]
-fn the_folder_of_another_engine_is_refused() {
+fn the_directory_of_another_engine_is_refused() {
     for (n, open) in engines().into_iter().enumerate() {
         let folder = with_a_store(open);
         for (_, other) in engines().into_iter().enumerate().filter(|(other, _)| *other != n) {
             let error = other(folder.path()).err().unwrap().to_string();
-            assert!(error.contains("it holds a "), "{error}");
+            assert!(error.contains("holds a "), "{error}");
         }
         assert_eq!(all(&*open(folder.path()).unwrap()).unwrap().len(), 1);
     }
@@ -365,7 +365,7 @@ fn lost_files_are_not_replaced_by_an_empty_store() {
         let data = folder.path().join(open(folder.path()).unwrap().name());
         fs::remove_dir_all(&data).unwrap();
         assert!(open(folder.path()).is_err());
-        // An engine may have made the folder in trying.
+        // The failed attempt may have created the directory.
         fs::create_dir_all(&data).unwrap();
         assert!(open(folder.path()).is_err());
         assert!(open(folder.path()).is_err());
@@ -373,13 +373,13 @@ fn lost_files_are_not_replaced_by_an_empty_store() {
 }
 
 #[test]
-fn nothing_waits_that_may_not() {
+fn a_synced_write_reports_would_block() {
     for open in engines() {
         let folder = tempdir().unwrap();
         let engine = open(folder.path()).unwrap();
         let writes = write_set(&[(b"\x01a".to_vec(), Some(Vec::new()))]);
         let synced = engine.write(&writes, true, Wait::Never);
         assert!(matches!(synced, Err(EngineError::WouldBlock)), "{}", engine.name());
-        assert_eq!(all(&*engine).unwrap(), [], "it did something and would block");
+        assert_eq!(all(&*engine).unwrap(), [], "WouldBlock after a change");
     }
 }

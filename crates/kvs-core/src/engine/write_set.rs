@@ -1,4 +1,4 @@
-//! Writes on their way to an engine.
+//! A batch of encoded writes for an engine.
 
 use std::ops::Range;
 
@@ -6,10 +6,9 @@ use crate::batch::Batch;
 use crate::format::envelope::Envelope;
 use crate::format::stored_key::{self, RowKind};
 
-/// Writes of stored rows, in order; the engine applies all or none.
+/// An ordered list of writes to stored rows, which the engine applies atomically.
 ///
-/// Keys and values lie one after another in one buffer: a batch costs two allocations, however many
-/// rows it has.
+/// All keys and values share one buffer, so a set costs two allocations regardless of its size.
 #[derive(Clone, Debug, Default)]
 pub struct WriteSet {
     bytes: Vec<u8>,
@@ -27,19 +26,19 @@ struct Write {
 }
 
 impl WriteSet {
-    /// An empty set with room for `writes` writes of `bytes` bytes together.
+    /// Creates an empty set with capacity for `writes` writes totalling `bytes` bytes.
     pub fn with_capacity(writes: usize, bytes: usize) -> Self {
         let (bytes, writes) = (Vec::with_capacity(bytes), Vec::with_capacity(writes));
         Self { bytes, writes, ..Self::default() }
     }
 
-    /// The same, and the rows that it sets from now on end at this time, in milliseconds since 1970 UTC.
+    /// Sets the expiry time of the rows added from now on, in milliseconds since 1970 UTC.
     #[must_use]
     pub fn expiring(self, expires_at_ms: Option<u64>) -> Self {
         Self { expires_at_ms, ..self }
     }
 
-    /// Adds: set a row to a value, in its envelope; `None` removes the row.
+    /// Adds a put of `value`, wrapped in its envelope, or a delete if `value` is `None`.
     pub fn row(
         &mut self,
         kind: RowKind,
@@ -50,7 +49,7 @@ impl WriteSet {
         self.row_behind(&[], kind, partition, clustering, value);
     }
 
-    /// The same with `prefix` before the row's stored key.
+    /// Like [`row`](Self::row), but prepends `prefix` to the stored key.
     pub fn row_behind(
         &mut self,
         prefix: &[u8],
@@ -70,7 +69,7 @@ impl WriteSet {
         );
     }
 
-    /// Adds all of `batch`, to rows of one partition.
+    /// Adds all writes of `batch` to one partition.
     pub fn batch(&mut self, kind: RowKind, partition: &[u8], batch: &Batch) {
         self.makes_room = batch.makes_room() && (self.is_empty() || self.makes_room());
         let prefix = stored_key::encode(kind, partition, &[]);
@@ -92,14 +91,13 @@ impl WriteSet {
         }
     }
 
-    /// Says that these writes make room, or let some be made later; see
-    /// [`Batch::making_room`](crate::Batch::making_room).
+    /// Marks these writes as freeing disk space, now or later. See [`Batch::making_room`](crate::Batch::making_room).
     #[must_use]
     pub fn making_room(self) -> Self {
         Self { makes_room: true, ..self }
     }
 
-    /// Adds: set a stored key to a stored value, both as they are; `None` removes the key.
+    /// Adds a put of an already encoded key and value, or a delete if `value` is `None`.
     pub fn stored(&mut self, key: &[u8], value: Option<&[u8]>) {
         self.push(
             None,
@@ -124,36 +122,37 @@ impl WriteSet {
         self.writes.push(Write { key: start..middle, value, clustering_len });
     }
 
-    /// The writes: stored key, and stored value or `None` for a removal.
-    #[expect(clippy::indexing_slicing, reason = "the ranges were measured in this very buffer")]
+    /// Iterates over the writes as stored key and stored value, with `None` for a delete.
+    #[expect(clippy::indexing_slicing, reason = "the ranges were taken from this buffer")]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&[u8], Option<&[u8]>)> {
         self.writes.iter().map(|write| {
             (&self.bytes[write.key.clone()], write.value.clone().map(|value| &self.bytes[value]))
         })
     }
 
-    /// For each write, its stored key up to the clustering key; `None` if it was added as a [stored](Self::stored) key.
+    /// Returns each write's stored key up to the clustering key, or `None` if it was added as a [stored](Self::stored)
+    /// key.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = Option<&[u8]>> {
         let writes = self.writes.iter();
         writes.map(|write| self.bytes.get(write.key.start..write.key.end - write.clustering_len?))
     }
 
-    /// How many writes there are.
+    /// Returns the number of writes.
     pub fn len(&self) -> usize {
         self.writes.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty()
     }
 
-    /// Whether it takes no more room, or [makes some](Batch::making_room).
+    /// Returns whether the set only deletes, or is marked as [freeing disk space](Batch::making_room).
     pub fn makes_room(&self) -> bool {
         self.makes_room || self.writes.iter().all(|write| write.value.is_none())
     }
 
-    /// Bytes of all keys and values together.
+    /// Returns the total size of the keys and values in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }

@@ -195,14 +195,14 @@ impl Database {
         }
     }
 
-    /// Merges all tables, one keyspace after the other for as long as it `goes_on`. `check_room` is asked before so many
+    /// Merges all tables, one keyspace after the other for as long as it `proceed`. `check_room` is asked before so many
     /// bytes are written.
     pub(super) fn compact(
         &self,
-        goes_on: &dyn Fn() -> bool,
+        proceed: &dyn Fn() -> bool,
         check_room: impl Fn(u64) -> EngineResult<()>,
     ) -> EngineResult<()> {
-        for keyspace in self.each_keyspace().take_while(|_| goes_on()) {
+        for keyspace in self.each_keyspace().take_while(|_| proceed()) {
             self.settle();
             check_room(keyspace.disk_space())?;
             keyspace.major_compact().map_err(EngineError::write)?;

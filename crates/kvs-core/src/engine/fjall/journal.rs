@@ -29,7 +29,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Journal {
     /// Bytes up to the end of the last whole batch.
-    pub(super) whole_bytes: u64,
+    pub(super) valid_bytes: u64,
     /// The greatest number of a whole batch, plus one; 0 if there is none.
     pub(super) next: u64,
     /// The number of the batch that breaks off behind them, if one does: all with lower numbers were written before it.
@@ -48,19 +48,19 @@ impl Journal {
         loop {
             match batch(&mut file) {
                 Ok((number, bytes)) => {
-                    journal.whole_bytes += bytes;
+                    journal.valid_bytes += bytes;
                     journal.next = journal.next.max(number.saturating_add(1));
                 }
                 Err(error) if is_break(&error) => break,
                 Err(error) => return Err(error),
             }
         }
-        file.seek(SeekFrom::Start(journal.whole_bytes))?;
+        file.seek(SeekFrom::Start(journal.valid_bytes))?;
         if let Ok([START, _, _, _, _, number @ ..]) = read::<13>(&mut file) {
             journal.torn = Some(u64::from_le_bytes(number));
         }
-        file.seek(SeekFrom::Start(journal.whole_bytes))?;
-        journal.has_room = file.get_ref().metadata()?.len() > journal.whole_bytes;
+        file.seek(SeekFrom::Start(journal.valid_bytes))?;
+        journal.has_room = file.get_ref().metadata()?.len() > journal.valid_bytes;
         journal.is_broken = !is_zero(file)?;
         Ok(journal)
     }

@@ -261,8 +261,8 @@ fn mend_journals(folder: &Folder) -> Result<u64> {
     let (mut is_fresh, mut is_last_empty, mut has_gap) = (true, true, false);
     for path in database::journals(folder.data()).map_err(problem)? {
         let journal = Journal::read(&path).map_err(problem)?;
-        is_fresh &= journal.whole_bytes == 0 && journal.has_room && !journal.is_broken;
-        is_last_empty = journal.whole_bytes == 0;
+        is_fresh &= journal.valid_bytes == 0 && journal.has_room && !journal.is_broken;
+        is_last_empty = journal.valid_bytes == 0;
         has_gap |= !broken.is_empty() && !is_last_empty;
         // What follows a gap doesn't count.
         if broken.is_empty() {
@@ -270,7 +270,7 @@ fn mend_journals(folder: &Folder) -> Result<u64> {
             torn = journal.torn.unwrap_or(0);
         }
         if journal.is_broken {
-            broken.push((path, journal.whole_bytes));
+            broken.push((path, journal.valid_bytes));
         }
     }
     if !folder.knows_synced() {
@@ -288,9 +288,9 @@ fn mend_journals(folder: &Folder) -> Result<u64> {
         folder.forget_synced().map_err(problem)?;
         next = 0;
     }
-    for (path, whole_bytes) in broken {
+    for (path, valid_bytes) in broken {
         folder.breaks_off(&path.display());
-        database::cut_journal(&path, whole_bytes).map_err(problem)?;
+        database::cut_journal(&path, valid_bytes).map_err(problem)?;
     }
     Ok(next)
 }
@@ -477,7 +477,7 @@ impl Engine for Fjall {
         self.compact_while(&|| true)
     }
 
-    fn compact_while(&self, goes_on: &dyn Fn() -> bool) -> EngineResult<()> {
+    fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
         // Compacting writes tables again before the old ones go, and fjall would not go on after it
         // had met a full disk on the way.
         let spare = self.tuning.write_buffer_bytes;
@@ -485,7 +485,7 @@ impl Engine for Fjall {
         check_room(4 * spare)?;
         // Opened anew it has neither the journal nor tables that were merged long ago.
         self.reopen()?;
-        self.with(Wait::Allowed, |database| database.compact(goes_on, check_room))?;
+        self.with(Wait::Allowed, |database| database.compact(proceed, check_room))?;
         self.reopen()?;
         self.with(Wait::Allowed, |database| {
             self.load.measure(database);

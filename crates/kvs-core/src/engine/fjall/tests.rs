@@ -329,7 +329,7 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
 fn nothing_is_missed_if_the_first_batch_of_a_journal_is_torn() {
     let folder = closed(3);
     let journal = folder.path().join("fjall/0.jnl");
-    let whole = Journal::read(&journal).unwrap().whole_bytes as usize;
+    let whole = Journal::read(&journal).unwrap().valid_bytes as usize;
     {
         let engine = open(folder.path()).unwrap();
         engine.with(Wait::Allowed, |it| it.flush().map_err(EngineError::write)).unwrap();
@@ -362,7 +362,7 @@ fn has_gap_after_damage(folder: &Path) -> bool {
     drop(open(folder).unwrap());
     let journal = folder.join("fjall/0.jnl");
     let mut bytes = fs::read(&journal).unwrap();
-    bytes[Journal::read(&journal).unwrap().whole_bytes as usize / 2] ^= 1;
+    bytes[Journal::read(&journal).unwrap().valid_bytes as usize / 2] ^= 1;
     fs::write(journal, bytes).unwrap();
     assert!(matches!(open(folder), Err(crate::DbaError::LostWrites { .. })));
     Folder::accept_loss(folder).unwrap();

@@ -1,6 +1,6 @@
-//! What a write changes, and how it is remembered until it is done.
+//! The changes of one write, and the journal that records them until they are applied.
 //!
-//! The journal's body, [sealed](super::checksum) with the tag `KVSJ`, is a sequence of
+//! The journal's body, [checksummed](super::checksum) with the tag `KVSJ`, is a sequence of
 //!
 //! ```text
 //! ┌──────────────────────────┬─────────────────────┬─────┐
@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use super::checksum::{put_counted, seal, take_counted, unseal};
+use super::checksum::{put_prefixed, seal, take_prefixed, unseal};
 use crate::engine::WriteSet;
 
 const TAG: [u8; 4] = *b"KVSJ";
@@ -20,27 +20,27 @@ const PUT: u8 = 1;
 /// The last write of each key: its value, or `None` for a removal.
 pub(super) type Changes<'a> = BTreeMap<&'a [u8], Option<&'a [u8]>>;
 
-/// What `writes` come to in the end.
+/// Returns the net effect of `writes`.
 pub(super) fn last_of_each(writes: &WriteSet) -> Changes<'_> {
     writes.iter().collect()
 }
 
-/// For each key whether it is set (`true`) or removed (`false`).
+/// Returns each key with `true` for a put or `false` for a removal.
 pub(super) fn kinds<'a>(changes: &Changes<'a>) -> impl Iterator<Item = (&'a [u8], bool)> + Clone {
     changes.iter().map(|(key, value)| (*key, value.is_some()))
 }
 
-/// A journal: which keys a write sets (`true`) and which it removes (`false`).
+/// Encodes a journal from keys paired with `true` for a put or `false` for a removal.
 pub(super) fn encode<'a>(keys: impl Iterator<Item = (&'a [u8], bool)>) -> Vec<u8> {
     seal(TAG, |out| {
         for (key, is_put) in keys {
             out.push(if is_put { PUT } else { REMOVE });
-            put_counted(out, key);
+            put_prefixed(out, key);
         }
     })
 }
 
-/// Reads a journal back, or says what is wrong with it.
+/// Decodes a journal, or describes its corruption.
 pub(super) fn decode(bytes: &[u8]) -> Result<Vec<(&[u8], bool)>, String> {
     let mut body = unseal(TAG, bytes)?;
     let mut keys = Vec::new();
@@ -48,10 +48,10 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Vec<(&[u8], bool)>, String> {
         let is_put = match *kind {
             PUT => true,
             REMOVE => false,
-            kind => return Err(format!("it holds an unknown change {kind:#04x}")),
+            kind => return Err(format!("unknown change type {kind:#04x}")),
         };
         body = rest;
-        keys.push((take_counted(&mut body).ok_or("its last key is cut off")?, is_put));
+        keys.push((take_prefixed(&mut body).ok_or("the last key is truncated")?, is_put));
     }
     Ok(keys)
 }
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_write_of_a_key_counts() {
+    fn the_last_write_of_a_key_wins() {
         let mut writes = WriteSet::default();
         writes.stored(b"a", Some(b"1"));
         writes.stored(b"b", None);
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn journals_read_back() {
+    fn journals_round_trip() {
         let keys = [(&b"a"[..], true), (b"", false), (b"\0\xFF", true)];
         let bytes = encode(keys.into_iter());
         assert!(bytes.starts_with(b"KVSJ\x01\x01\x01\0\0\0\0\0\0\0a\0\0"));
@@ -82,6 +82,6 @@ mod tests {
             assert!(decode(&bytes[..at]).is_err(), "cut at {at}");
         }
         assert!(decode(&seal(TAG, |out| out.push(7))).unwrap_err().contains("0x07"));
-        assert!(decode(&seal(TAG, |out| out.push(PUT))).unwrap_err().contains("cut off"));
+        assert!(decode(&seal(TAG, |out| out.push(PUT))).unwrap_err().contains("truncated"));
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes that tell what they are and whether they are whole.
+//! File framing with a type tag, a version and a checksum.
 //!
 //! ```text
 //! ┌────────┬──────────────┬──────┬───────────────────────────────────┐
@@ -9,7 +9,7 @@
 const VERSION: u8 = 1;
 const CHECKSUM_BYTES: usize = blake3::OUT_LEN;
 
-/// Seals the body that `write_body` appends.
+/// Frames the body that `write_body` appends.
 pub(super) fn seal(tag: [u8; 4], write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut bytes = tag.to_vec();
     bytes.push(VERSION);
@@ -19,34 +19,34 @@ pub(super) fn seal(tag: [u8; 4], write_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u
     bytes
 }
 
-/// The body of sealed bytes, or what is wrong with them.
+/// Verifies the frame and returns its body, or describes the corruption.
 pub(super) fn unseal(tag: [u8; 4], bytes: &[u8]) -> Result<&[u8], String> {
     let (sealed, checksum) = bytes
         .split_last_chunk::<CHECKSUM_BYTES>()
-        .ok_or_else(|| format!("it is cut off after {} bytes", bytes.len()))?;
+        .ok_or_else(|| format!("truncated after {} bytes", bytes.len()))?;
     if blake3::hash(sealed) != *checksum {
-        return Err("its checksum is wrong".to_owned());
+        return Err("checksum mismatch".to_owned());
     }
     match sealed.split_first_chunk::<4>() {
         Some((found, [VERSION, body @ ..])) if *found == tag => Ok(body),
         Some((found, [version, ..])) if *found == tag => {
-            Err(format!("it has version {version}, this release knows {VERSION}"))
+            Err(format!("unsupported version {version}, this release reads {VERSION}"))
         }
-        _ => Err("it holds something else".to_owned()),
+        _ => Err("unexpected file type".to_owned()),
     }
 }
 
-/// Takes bytes off the front that were put there with their length.
-pub(super) fn take_counted<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+/// Removes a length-prefixed byte string from the front of `bytes`.
+pub(super) fn take_prefixed<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, rest) = bytes.split_first_chunk::<8>()?;
     let length = usize::try_from(u64::from_le_bytes(*length)).ok()?;
-    let (counted, rest) = rest.split_at_checked(length)?;
+    let (field, rest) = rest.split_at_checked(length)?;
     *bytes = rest;
-    Some(counted)
+    Some(field)
 }
 
-/// Appends `counted` after its length in eight bytes, little-endian.
-pub(super) fn put_counted(out: &mut Vec<u8>, counted: &[u8]) {
-    out.extend_from_slice(&(counted.len() as u64).to_le_bytes());
-    out.extend_from_slice(counted);
+/// Appends `field`, prefixed with its length as a little-endian `u64`.
+pub(super) fn put_prefixed(out: &mut Vec<u8>, field: &[u8]) {
+    out.extend_from_slice(&(field.len() as u64).to_le_bytes());
+    out.extend_from_slice(field);
 }

@@ -1,6 +1,6 @@
-//! A copy of all rows, to be read while others write.
+//! A temporary copy of all rows, so that a full scan doesn't block writers.
 //!
-//! It is a sequence of rows in a file that is open and has no name, so that nothing is left of it:
+//! The copy is a sequence of rows in an unlinked file, which disappears when it is closed:
 //!
 //! ```text
 //! ┌──────────────────────┬────────────────────────┬─────┬───────┐
@@ -14,17 +14,17 @@ use std::path::Path;
 
 use crate::engine::Visit;
 
-/// The name that its file has for a moment.
+/// The file's name until it is unlinked.
 const NAME: &str = "fs.copy";
 
-/// A copy that is being made.
-pub(super) struct Copying {
+/// A copy that is being written.
+pub(super) struct CopyWriter {
     file: BufWriter<File>,
     rows: u64,
 }
 
-impl Copying {
-    /// An empty one on the disk of `folder`.
+impl CopyWriter {
+    /// Creates an empty copy in the given directory.
     pub(super) fn begin(folder: &Path) -> io::Result<Self> {
         Ok(Self { file: BufWriter::new(unnamed(&folder.join(NAME))?), rows: 0 })
     }
@@ -39,22 +39,22 @@ impl Copying {
         Ok(())
     }
 
-    /// Makes it readable.
-    pub(super) fn finish(self) -> io::Result<Copied> {
+    /// Rewinds the copy for reading.
+    pub(super) fn finish(self) -> io::Result<CopyReader> {
         let mut file = self.file.into_inner()?;
         file.rewind()?;
-        Ok(Copied { file: BufReader::new(file), left: self.rows })
+        Ok(CopyReader { file: BufReader::new(file), left: self.rows })
     }
 }
 
-/// The rows of a copy, in the order in which they were added.
-pub(super) struct Copied {
+/// A finished copy, read in insertion order.
+pub(super) struct CopyReader {
     file: BufReader<File>,
     left: u64,
 }
 
-impl Copied {
-    /// Visits them until `visit` has enough.
+impl CopyReader {
+    /// Visits the rows until `visit` breaks.
     pub(super) fn visit(mut self, visit: Visit<'_>) -> io::Result<()> {
         while let Some(left) = self.left.checked_sub(1) {
             self.left = left;
@@ -82,11 +82,11 @@ impl Copied {
     }
 }
 
-/// An empty file that nobody else has: it loses the name `path` at once.
+/// Creates an empty file at `path` and unlinks it immediately.
 fn unnamed(path: &Path) -> io::Result<File> {
     loop {
         let created = File::options().create_new(true).read(true).write(true).open(path);
-        // Either this one, or what a crash has left or somebody else is about to remove.
+        // This unlinks the new file, a leftover from a crash, or a file that a concurrent scan is about to unlink.
         match fs::remove_file(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}

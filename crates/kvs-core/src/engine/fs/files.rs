@@ -1,11 +1,14 @@
-//! The files of a store and the steps in which they change.
+//! The store's files and the commit protocol that changes them.
 //!
-//! A write goes in steps: [`draft`](Files::draft) writes new values, and the journal, under
-//! temporary names; [`promise`](Files::promise) gives the journal its name; [`commit`](Files::commit)
-//! gives the rows theirs and removes what is to be removed; [`forget`](Files::forget) removes the
-//! journal. What a step did is on the disk for good when it returns. Up to the promise nothing has
-//! changed; from there on `commit` can be done again, by whoever opens the store next, until it has
-//! come to its end. A write of one row needs no promise: its commit is a single step.
+//! A write has four steps, each durable when it returns:
+//!
+//! 1. [`stage`](Files::stage) writes the new values and the journal under temporary names.
+//! 2. [`commit_journal`](Files::commit_journal) renames the journal into place. This is the commit point.
+//! 3. [`apply`](Files::apply) renames the new values into place and removes deleted rows. It is idempotent, and is
+//!    redone on open after a crash.
+//! 4. [`remove_journal`](Files::remove_journal) removes the journal.
+//!
+//! A single-row write needs no journal, because its `apply` is one atomic operation.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -17,17 +20,17 @@ use thiserror::Error;
 use super::changes::{self, Changes, kinds};
 use super::row;
 
-/// The largest file that is written or read.
+/// The maximum size of a file.
 const FILE_BYTES_MAX: u64 = 64 << 20;
-/// This many files are flushed one by one; more, by flushing the whole file system.
+/// Up to this many files are synced individually. The rest are synced with one `syncfs`.
 const FLUSHED_SINGLY_MAX: usize = if cfg!(target_os = "linux") { 64 } else { usize::MAX };
 
 const JOURNAL: &str = "journal";
-const JOURNAL_DRAFT: &str = "journal.new";
+const JOURNAL_STAGED: &str = "journal.new";
 const ROW: &str = "row";
-const DRAFT: &str = "new";
+const STAGED: &str = "new";
 
-/// What is wrong with a file.
+/// An I/O error or corruption in one file.
 #[derive(Debug, Error)]
 #[error("{}: {problem}", path.display())]
 pub(super) struct FileError {
@@ -45,113 +48,111 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// The files in the folder `data`.
+    /// Creates a handle for the files in the directory `data`.
     pub(super) fn new(data: &Path) -> Self {
         Self { data: data.to_owned() }
     }
 
-    /// Makes an empty store.
+    /// Creates an empty store.
     pub(super) fn create(&self) -> Result<()> {
-        for folder in self.folders() {
+        for folder in self.shards() {
             fs::create_dir(&folder).map_err(|error| failed(&folder, error))?;
         }
         flush([&self.data])
     }
 
-    /// Reads all rows, checks them and gives their keys.
+    /// Reads and verifies all rows, and returns their keys.
     ///
-    /// Before that, a write that was promised is done to its end, and leftovers of one that was not
-    /// are removed.
+    /// First redoes a committed write and removes the leftovers of an uncommitted one.
     pub(super) fn load(&self) -> Result<BTreeSet<Vec<u8>>> {
-        self.keep_promise()?;
+        self.recover()?;
         let mut keys = BTreeSet::new();
-        let folders: BTreeSet<PathBuf> = self.folders().collect();
+        let shards: BTreeSet<PathBuf> = self.shards().collect();
         for path in entries(&self.data)? {
-            if !folders.contains(&path) {
-                return Err(wrong(&path, "it does not belong to the store"));
+            if !shards.contains(&path) {
+                return Err(invalid(&path, "the file does not belong to the store"));
             }
         }
-        for folder in &folders {
+        for folder in &shards {
             for path in entries(folder)? {
                 match path.extension().and_then(|extension| extension.to_str()) {
-                    Some(DRAFT) => remove(&path)?,
+                    Some(STAGED) => remove(&path)?,
                     Some(ROW) => drop(keys.insert(self.load_row(&path)?)),
-                    _ => return Err(wrong(&path, "it does not belong to the store")),
+                    _ => return Err(invalid(&path, "the file does not belong to the store")),
                 }
             }
         }
         Ok(keys)
     }
 
-    /// The key in a row's file.
+    /// Verifies a row's file and returns its key.
     fn load_row(&self, path: &Path) -> Result<Vec<u8>> {
         let bytes = read(path)?;
-        let (key, _) = row::decode(&bytes).map_err(|problem| wrong(path, problem))?;
+        let (key, _) = row::decode(&bytes).map_err(|problem| invalid(path, problem))?;
         if self.row(key) != *path {
-            return Err(wrong(path, "its name is not that of the row in it"));
+            return Err(invalid(path, "the file name does not match the row's key"));
         }
         Ok(key.to_vec())
     }
 
-    /// Calls `found` with the value of a row that is there.
+    /// Calls `found` with the value of an existing row.
     pub(super) fn read(&self, key: &[u8], found: impl FnOnce(&[u8])) -> Result<()> {
         let path = self.row(key);
         let bytes = read(&path)?;
-        match row::decode(&bytes).map_err(|problem| wrong(&path, problem))? {
+        match row::decode(&bytes).map_err(|problem| invalid(&path, problem))? {
             (read, value) if read == key => found(value),
-            _ => return Err(wrong(&path, "it holds another row")),
+            _ => return Err(invalid(&path, "the file holds another row")),
         }
         Ok(())
     }
 
-    /// Writes new values under temporary names, and a journal if there are several changes. After an
-    /// error nothing of it is left.
-    pub(super) fn draft(&self, changes: &Changes<'_>) -> Result<()> {
-        let mut drafts = Vec::new();
-        let drafted = self.draft_into(&mut drafts, changes).and_then(|()| flush(&drafts));
-        if drafted.is_err() {
-            // What can't be removed now is removed when the store is opened.
-            drafts.iter().for_each(|draft| drop(remove(draft)));
+    /// Writes new values under temporary names, and a journal if there are several changes. Removes them on error.
+    pub(super) fn stage(&self, changes: &Changes<'_>) -> Result<()> {
+        let mut staged = Vec::new();
+        let result = self.stage_into(&mut staged, changes).and_then(|()| flush(&staged));
+        if result.is_err() {
+            // Files that can't be removed now are removed on the next open.
+            staged.iter().for_each(|staged_file| drop(remove(staged_file)));
         }
-        drafted
+        result
     }
 
-    fn draft_into(&self, drafts: &mut Vec<PathBuf>, changes: &Changes<'_>) -> Result<()> {
+    fn stage_into(&self, staged: &mut Vec<PathBuf>, changes: &Changes<'_>) -> Result<()> {
         let mut write = |path: PathBuf, bytes: Vec<u8>| {
-            drafts.push(path.clone());
+            staged.push(path.clone());
             write(&path, &bytes)
         };
         for (key, value) in changes {
             if let Some(value) = value {
-                write(self.draft_of(key), row::encode(key, value))?;
+                write(self.staged_path(key), row::encode(key, value))?;
             }
         }
         if changes.len() > 1 {
-            write(self.data.join(JOURNAL_DRAFT), changes::encode(kinds(changes)))?;
+            write(self.data.join(JOURNAL_STAGED), changes::encode(kinds(changes)))?;
         }
         Ok(())
     }
 
-    /// From here on the changes in the drafted journal will be done, come what may.
-    pub(super) fn promise(&self) -> Result<()> {
-        let draft = self.data.join(JOURNAL_DRAFT);
-        let renamed = fs::rename(&draft, self.data.join(JOURNAL));
-        renamed.map_err(|error| failed(&draft, error))?;
+    /// Renames the staged journal into place. From then on the write survives a crash.
+    pub(super) fn commit_journal(&self) -> Result<()> {
+        let staged_file = self.data.join(JOURNAL_STAGED);
+        let renamed = fs::rename(&staged_file, self.data.join(JOURNAL));
+        renamed.map_err(|error| failed(&staged_file, error))?;
         flush([&self.data])
     }
 
-    /// Gives drafts (`true`) their names and removes other rows. What was done before stays done.
-    pub(super) fn commit<'a>(
+    /// Renames staged values (`true`) into place and removes the other rows. Idempotent.
+    pub(super) fn apply<'a>(
         &self,
         keys: impl Iterator<Item = (&'a [u8], bool)> + Clone,
     ) -> Result<()> {
         for (key, is_put) in keys.clone() {
             let path = self.row(key);
             if is_put {
-                let draft = self.draft_of(key);
-                match fs::rename(&draft, &path) {
+                let staged_file = self.staged_path(key);
+                match fs::rename(&staged_file, &path) {
                     Err(error) if error.kind() != ErrorKind::NotFound || !path.exists() => {
-                        return Err(failed(&draft, error));
+                        return Err(failed(&staged_file, error));
                     }
                     _ => {}
                 }
@@ -159,33 +160,33 @@ impl Files {
                 remove(&path)?;
             }
         }
-        let folders: BTreeSet<PathBuf> = keys.map(|(key, _)| self.folder_of(key)).collect();
-        flush(&folders)
+        let shards: BTreeSet<PathBuf> = keys.map(|(key, _)| self.shard_of(key)).collect();
+        flush(&shards)
     }
 
-    /// Removes the journal, once its changes are done.
-    pub(super) fn forget(&self) -> Result<()> {
+    /// Removes the journal after its changes are applied.
+    pub(super) fn remove_journal(&self) -> Result<()> {
         remove(&self.data.join(JOURNAL))?;
         flush([&self.data])
     }
 
-    fn keep_promise(&self) -> Result<()> {
-        remove(&self.data.join(JOURNAL_DRAFT))?;
+    fn recover(&self) -> Result<()> {
+        remove(&self.data.join(JOURNAL_STAGED))?;
         let path = self.data.join(JOURNAL);
         if !path.exists() {
             return Ok(());
         }
         let bytes = read(&path)?;
-        let keys = changes::decode(&bytes).map_err(|problem| wrong(&path, problem))?;
-        self.commit(keys.into_iter())?;
-        self.forget()
+        let keys = changes::decode(&bytes).map_err(|problem| invalid(&path, problem))?;
+        self.apply(keys.into_iter())?;
+        self.remove_journal()
     }
 
-    fn folders(&self) -> impl Iterator<Item = PathBuf> {
+    fn shards(&self) -> impl Iterator<Item = PathBuf> {
         (0..=u8::MAX).map(|byte| self.data.join(format!("{byte:02x}")))
     }
 
-    fn folder_of(&self, key: &[u8]) -> PathBuf {
+    fn shard_of(&self, key: &[u8]) -> PathBuf {
         self.data.join(row::name(key).0)
     }
 
@@ -194,8 +195,8 @@ impl Files {
         self.data.join(folder).join(file).with_extension(ROW)
     }
 
-    fn draft_of(&self, key: &[u8]) -> PathBuf {
-        self.row(key).with_extension(DRAFT)
+    fn staged_path(&self, key: &[u8]) -> PathBuf {
+        self.row(key).with_extension(STAGED)
     }
 }
 
@@ -211,19 +212,19 @@ fn read(path: &Path) -> Result<Vec<u8>> {
     let read = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
     match read.map_err(|error| failed(path, error))? as u64 {
         0..=FILE_BYTES_MAX => Ok(bytes),
-        _ => Err(wrong(path, "it is too large")),
+        _ => Err(invalid(path, "the file is too large")),
     }
 }
 
 fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(wrong(path, format!("it would have {} bytes", bytes.len())));
+        return Err(invalid(path, format!("{} bytes are too large for one file", bytes.len())));
     }
     let written = File::create(path).and_then(|mut file| file.write_all(bytes));
     written.map_err(|error| failed(path, error))
 }
 
-/// Removes a file, if it is there.
+/// Removes a file if it exists.
 fn remove(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(failed(path, error)),
@@ -231,7 +232,7 @@ fn remove(path: &Path) -> Result<()> {
     }
 }
 
-/// Makes the bytes of files, or the names in folders, survive the loss of power.
+/// Syncs file contents or directory entries to disk.
 fn flush<P: AsRef<Path>>(paths: impl IntoIterator<Item = P>) -> Result<()> {
     let mut paths = paths.into_iter();
     let each = |path: P, sync: fn(&File) -> io::Result<()>| {
@@ -256,6 +257,6 @@ fn failed(path: &Path, source: io::Error) -> FileError {
     FileError { path: path.to_owned(), problem: source.to_string(), source: Some(source) }
 }
 
-fn wrong(path: &Path, problem: impl Into<String>) -> FileError {
+fn invalid(path: &Path, problem: impl Into<String>) -> FileError {
     FileError { path: path.to_owned(), problem: problem.into(), source: None }
 }

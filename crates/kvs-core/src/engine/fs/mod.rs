@@ -1,38 +1,35 @@
-//! A file for each row, for small stores that one wants to look at with other tools.
+//! One file per row, for small stores that are inspected with other tools.
 //!
 //! ```text
 //! data/
 //! ├── 00/ … ff/
 //! │   └── <62 hexadecimal digits>.row    a row: see [`row`]
-//! └── journal                            a write under way: see [`changes`]
+//! └── journal                            a write in progress: see [`changes`]
 //! ```
 //!
-//! The BLAKE3 of a row's key is its folder and name, so rows spread evenly and any tool can find the
-//! file of a key. Files have no order; the keys, in order, are kept in memory.
+//! A row's path is the BLAKE3 hash of its key, so rows spread evenly and any tool can find a key's file. A sorted index
+//! of the keys is kept in memory.
 //!
 //! # Writing
-//! A file system promises nothing about the order in which changes reach the disk, except by
-//! flushing. So every write is on the disk for good before it is acknowledged, whatever durability
-//! was asked for: values are written under temporary names and flushed, then renamed. If there are
-//! several, a journal that says which comes before the first renaming and goes after the last, so
-//! that a crash leaves all of them or none (a redo log; Gray and Reuter, *Transaction Processing*,
-//! 1993, chapter 9). A write that fails before its journal is complete has changed nothing. One that
-//! fails after it may be half done: then everything is refused until the store is opened again,
-//! which does the rest.
+//! A file system orders changes on disk only through syncs. Every write is therefore durable before it is acknowledged,
+//! regardless of the configured durability: values are written under temporary names, synced, then renamed. A multi-row
+//! write commits a journal before the first rename and removes it after the last, so a crash leaves all rows or none (a
+//! redo log; Gray and Reuter, *Transaction Processing*, 1993, chapter 9). A write that fails before the journal is
+//! committed has changed nothing. One that fails later may be partly applied. The engine then refuses all calls until
+//! it is reopened, which completes the write.
 //!
 //! # Costs
-//! - Opening reads every file once and checks it. A file that is damaged, or that doesn't belong
-//!   there, is refused by name.
-//! - Memory for every key.
-//! - A write flushes each row, and its folder, once: some 1,000 rows a second on a good disk.
-//! - One write at a time, and none while somebody scans.
-//! - A save copies all rows first, if the disk has room for that. Writes wait only for the copy.
+//! - Opening reads and verifies every file. A corrupt or foreign file causes an error that names it.
+//! - Every key is kept in memory.
+//! - A write syncs each row and its directory once: about 1,000 rows per second on a good disk.
+//! - Writes are serialized, and scans block them.
+//! - A backup first copies all rows, if the disk has enough space. Writes are blocked only during the copy.
 //!
 //! # Caveats
-//! - Other tools may look, but not change anything while the store is open. A row whose file was
-//!   taken away while it was closed is a row that was deleted: nobody can tell.
-//! - Where there is no room for a copy, writes wait until a save has been read to its end. So a task that
-//!   reads one must not wait for a write of its own before that.
+//! - Other tools may read the files, but must not change them while the store is open. Removing a row's file while the
+//!   store is closed is indistinguishable from deleting the row.
+//! - Without space for a copy, writes are blocked until the backup has been read completely. A task that reads a backup
+//!   must therefore not wait for a write of its own.
 //! - Every file takes at least a block of the file system, and an inode.
 
 mod changes;
@@ -54,36 +51,36 @@ use crate::data_dir::Folder;
 use crate::error::Result;
 use crate::scan::{EVERYTHING, Order, Range, is_empty};
 use changes::{Changes, kinds, last_of_each};
-use copy::{Copied, Copying};
+use copy::{CopyReader, CopyWriter};
 use files::{FileError, Files};
 
-/// The engine of files.
+/// The file-per-row engine.
 pub struct Fs {
     files: Files,
     index: RwLock<Index>,
     horizon: ExpiryHorizon,
-    // Last, so that the lock is held until nothing is written any more.
+    // Dropped last, so that the directory lock is held until all writes are done.
     folder: Folder,
 }
 
-/// What is known of the files.
+/// The in-memory index of the files.
 struct Index {
     keys: BTreeSet<Vec<u8>>,
-    /// Why the files may no longer be as `keys` say.
+    /// The error after which the files may no longer match `keys`.
     failure: Option<String>,
 }
 
 impl Fs {
     /// Opens or creates the store in `path`.
     ///
-    /// Reads every file. Refused, with the file's name: what is damaged or doesn't belong there.
+    /// Reads every file. Fails with the file's name if one is corrupt or foreign.
     pub fn open(path: &Path) -> Result<Self> {
         let folder = Folder::open(path, "fs")?;
         let files = Files::new(folder.data());
         let keys = if folder.is_new() { files.create() } else { Ok(()) };
         let keys = keys
             .and_then(|()| files.load())
-            .map_err(|error| folder.problem("its files can't be used", error))?;
+            .map_err(|error| folder.problem("can't load the row files", error))?;
         folder.ready()?;
         let index = RwLock::new(Index { keys, failure: None });
         let engine = Self { files, index, horizon: ExpiryHorizon::opening(), folder };
@@ -91,7 +88,7 @@ impl Fs {
         Ok(engine)
     }
 
-    /// The index, for reading, with no write half done.
+    /// Locks the index for reading. Fails if a write was left partly applied.
     fn index(&self, wait: Wait) -> EngineResult<RwLockReadGuard<'_, Index>> {
         if wait == Wait::Never {
             return Err(EngineError::WouldBlock);
@@ -101,8 +98,8 @@ impl Fs {
         Ok(index)
     }
 
-    /// The same, for writing.
-    fn index_alone(&self) -> EngineResult<RwLockWriteGuard<'_, Index>> {
+    /// Locks the index for writing. Fails if a write was left partly applied.
+    fn index_mut(&self) -> EngineResult<RwLockWriteGuard<'_, Index>> {
         let index = self.index.write().map_err(|error| EngineError::read(error.to_string()))?;
         index.check()?;
         Ok(index)
@@ -110,8 +107,8 @@ impl Fs {
 
     fn write_to(&self, index: &mut Index, writes: &WriteSet) -> EngineResult<()> {
         let changes = last_of_each(writes);
-        // Nothing has changed if that fails.
-        self.files.draft(&changes).map_err(EngineError::read)?;
+        // A failure here has changed nothing.
+        self.files.stage(&changes).map_err(EngineError::read)?;
         if let Err(error) = self.apply(&changes) {
             index.failure = Some(error.to_string());
             return Err(EngineError::write(error));
@@ -126,7 +123,7 @@ impl Fs {
         Ok(())
     }
 
-    /// Visits the rows of `range`, in which there can be any.
+    /// Visits the rows of `range`, which must not be an empty range.
     fn visit(
         &self,
         index: &Index,
@@ -150,26 +147,25 @@ impl Fs {
         Ok(())
     }
 
-    /// A copy of all rows; `None` if the disk hasn't enough room beside what the store keeps free, or if something else
-    /// is wrong.
-    fn copy(&self, index: &Index) -> Option<Copied> {
-        let mut copy = Copying::begin(self.folder.path()).ok()?;
-        let mut is_whole = true;
+    /// Copies all rows. Returns `None` if the copy would cut into the disk reserve, or on any error.
+    fn copy(&self, index: &Index) -> Option<CopyReader> {
+        let mut copy = CopyWriter::begin(self.folder.path()).ok()?;
+        let mut is_complete = true;
         let visited = self.visit(index, &EVERYTHING, Order::Ascending, &mut |key, value| {
-            is_whole = self.folder.has_spare_room() && copy.add(key, value).is_ok();
-            if is_whole { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            is_complete = self.folder.has_spare_room() && copy.add(key, value).is_ok();
+            if is_complete { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
-        visited.ok().filter(|()| is_whole).and_then(|()| copy.finish().ok())
+        visited.ok().filter(|()| is_complete).and_then(|()| copy.finish().ok())
     }
 
-    /// What changes once a write has been drafted.
+    /// Commits and applies a staged write.
     fn apply(&self, changes: &Changes<'_>) -> std::result::Result<(), FileError> {
         if changes.len() == 1 {
-            return self.files.commit(kinds(changes));
+            return self.files.apply(kinds(changes));
         }
-        self.files.promise()?;
-        self.files.commit(kinds(changes))?;
-        self.files.forget()
+        self.files.commit_journal()?;
+        self.files.apply(kinds(changes))?;
+        self.files.remove_journal()
     }
 }
 
@@ -178,7 +174,7 @@ impl Index {
         match &self.failure {
             None => Ok(()),
             Some(failure) => Err(EngineError::read(format!(
-                "a write failed, the store must be opened again: {failure}"
+                "a write failed, so the store must be reopened: {failure}"
             ))),
         }
     }
@@ -208,7 +204,7 @@ impl Engine for Fs {
         if writes.is_empty() {
             return Ok(());
         }
-        let mut index = self.index_alone()?;
+        let mut index = self.index_mut()?;
         self.write_to(&mut index, writes)
     }
 
@@ -224,7 +220,7 @@ impl Engine for Fs {
         let index = self.index(Wait::Allowed)?;
         match self.copy(&index) {
             Some(rows) => {
-                // Whoever reads may take long, and others write meanwhile.
+                // The consumer may be slow, so release the lock for writers.
                 drop(index);
                 rows.visit(visit).map_err(EngineError::read)
             }
@@ -232,7 +228,7 @@ impl Engine for Fs {
         }
     }
 
-    /// Nothing is left to do: a write is on the disk before it is acknowledged.
+    /// Does nothing, because every write is already durable.
     fn sync(&self, _: Wait) -> EngineResult<()> {
         Ok(())
     }
@@ -243,7 +239,7 @@ impl Engine for Fs {
 
     /// Removes the files of expired rows.
     fn compact(&self) -> EngineResult<()> {
-        let mut index = self.index_alone()?;
+        let mut index = self.index_mut()?;
         let mut removed = WriteSet::default();
         for key in index.keys.range::<[u8], _>((Included(expiry::FIRST), Excluded(expiry::END))) {
             let mut look = |value: &[u8]| {

@@ -1,6 +1,6 @@
-//! The file of a row.
+//! The format of a row's file.
 //!
-//! The body, [sealed](super::checksum) with the tag `KVSR`:
+//! The body, [checksummed](super::checksum) with the tag `KVSR`:
 //!
 //! ```text
 //! ┌─────────────────────┬─────┬───────┐
@@ -8,28 +8,29 @@
 //! └─────────────────────┴─────┴───────┘
 //! ```
 //!
-//! Its name is the BLAKE3 of the key in hexadecimal; the first byte is the folder, `.row` follows.
+//! The path is the hexadecimal BLAKE3 hash of the key: the first byte names the directory, and the rest, with `.row`,
+//! the file.
 
-use super::checksum::{put_counted, seal, take_counted, unseal};
+use super::checksum::{put_prefixed, seal, take_prefixed, unseal};
 
 const TAG: [u8; 4] = *b"KVSR";
 
-/// The bytes of a row's file.
+/// Encodes a row's file.
 pub(super) fn encode(key: &[u8], value: &[u8]) -> Vec<u8> {
     seal(TAG, |out| {
-        put_counted(out, key);
+        put_prefixed(out, key);
         out.extend_from_slice(value);
     })
 }
 
-/// The key and value in a row's file, or what is wrong with it.
+/// Decodes a row's file into key and value, or describes its corruption.
 pub(super) fn decode(bytes: &[u8]) -> Result<(&[u8], &[u8]), String> {
     let mut body = unseal(TAG, bytes)?;
-    let key = take_counted(&mut body).ok_or("its key is cut off")?;
+    let key = take_prefixed(&mut body).ok_or("key is truncated")?;
     Ok((key, body))
 }
 
-/// The folder and the name, without extension, of a key's file.
+/// Returns the directory and the file stem for a key.
 pub(super) fn name(key: &[u8]) -> (String, String) {
     let name = blake3::hash(key).to_hex();
     let (folder, file) = name.split_at(2);
@@ -41,13 +42,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_read_back() {
+    fn rows_round_trip() {
         for (key, value) in [(&b"key"[..], &b"value"[..]), (b"", b""), (b"k", &[7; 5000])] {
             assert_eq!(decode(&encode(key, value)), Ok((key, value)));
         }
     }
 
-    /// The bytes on the disk stay what they are: see the drawings.
+    /// Pins the on-disk format shown in the module docs.
     #[test]
     fn the_format_is_fixed() {
         let bytes = encode(b"key", b"value");
@@ -57,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn every_damage_is_found() {
+    fn every_corruption_is_detected() {
         let whole = encode(b"key", b"value");
         for at in 0..whole.len() {
             let mut damaged = whole.clone();
@@ -70,21 +71,21 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn errors_describe_the_corruption() {
         let newer = {
             let mut bytes = b"KVSR\x02".to_vec();
             bytes.extend_from_slice(blake3::hash(&bytes).as_bytes());
             bytes
         };
         let cases = [
-            (Vec::new(), "cut off after 0 bytes"),
-            (vec![0; 100], "checksum is wrong"),
-            (newer, "version 2, this release knows 1"),
-            (seal(*b"KVSJ", |_| {}), "something else"),
-            (seal(TAG, |_| {}), "key is cut off"),
+            (Vec::new(), "truncated after 0 bytes"),
+            (vec![0; 100], "checksum mismatch"),
+            (newer, "version 2, this release reads 1"),
+            (seal(*b"KVSJ", |_| {}), "unexpected file type"),
+            (seal(TAG, |_| {}), "key is truncated"),
             (
                 seal(TAG, |out| out.extend_from_slice(&[9, 0, 0, 0, 0, 0, 0, 0, 1])),
-                "key is cut off",
+                "key is truncated",
             ),
         ];
         for (bytes, expected) in cases {

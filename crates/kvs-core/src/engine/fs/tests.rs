@@ -1,4 +1,4 @@
-//! Damage, crashes in the middle of a write, and what is found when it is opened again.
+//! Tests of corruption, crashes during a write, and recovery.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use super::*;
 use crate::engine::tests::{Rows, all, delete, get, message, put, write_set};
 use crate::error::Outcome;
 
-/// A closed store of two rows, its data folder, and the file of the row `\x01a`.
+/// Returns a closed store with two rows, its data directory, and the file of the row `\x01a`.
 fn closed() -> (TempDir, PathBuf, PathBuf) {
     let folder = tempdir().unwrap();
     let engine = Fs::open(folder.path()).unwrap();
@@ -30,9 +30,9 @@ fn rows(rows: &[(&[u8], &[u8])]) -> Rows {
     rows.iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
 }
 
-/// Opening is refused with an error that names `file` and says `expected`.
+/// Asserts that opening fails with an error that names `file` and contains `expected`.
 fn refused(folder: &TempDir, file: &Path, expected: &str) {
-    let error = Fs::open(folder.path()).err().expect("it was opened").to_string();
+    let error = Fs::open(folder.path()).err().expect("opening should fail").to_string();
     assert!(error.contains(&file.display().to_string()), "{error}");
     assert!(error.contains(expected), "{error:?} does not say {expected:?}");
 }
@@ -64,11 +64,11 @@ fn damaged_and_foreign_files_are_refused_by_name() {
         refused(&folder, &file, "checksum");
     }
     fs::write(&file, &whole[..20]).unwrap();
-    refused(&folder, &file, "cut off after 20 bytes");
+    refused(&folder, &file, "truncated after 20 bytes");
     fs::write(&file, "").unwrap();
-    refused(&folder, &file, "cut off after 0 bytes");
+    refused(&folder, &file, "truncated after 0 bytes");
     fs::write(&file, row::encode(b"\x01c", b"1")).unwrap();
-    refused(&folder, &file, "not that of the row in it");
+    refused(&folder, &file, "does not match the row's key");
     fs::File::create(&file).unwrap().set_len(1 << 40).unwrap();
     refused(&folder, &file, "too large");
     fs::write(&file, &whole).unwrap();
@@ -84,13 +84,13 @@ fn damaged_and_foreign_files_are_refused_by_name() {
     refused(&folder, &lost, "No such file");
     fs::create_dir(lost).unwrap();
     fs::write(data.join("journal"), "damaged").unwrap();
-    refused(&folder, &data.join("journal"), "cut off");
+    refused(&folder, &data.join("journal"), "truncated");
     fs::remove_file(data.join("journal")).unwrap();
     assert_eq!(all(&Fs::open(folder.path()).unwrap()).unwrap().len(), 2);
 }
 
 #[test]
-fn damage_while_it_is_open_is_an_error_of_the_read() {
+fn corruption_while_open_fails_the_read() {
     let (folder, _, file) = closed();
     let engine = Fs::open(folder.path()).unwrap();
     fs::write(&file, "damaged").unwrap();
@@ -103,7 +103,7 @@ fn damage_while_it_is_open_is_an_error_of_the_read() {
 }
 
 #[test]
-fn others_write_while_all_rows_are_read() {
+fn a_full_scan_does_not_block_writes() {
     let (folder, _, _) = closed();
     let engine = Fs::open(folder.path()).unwrap();
     let mut found = Rows::new();
@@ -120,7 +120,7 @@ fn others_write_while_all_rows_are_read() {
     assert!(names.all(|name| name != "fs.copy"), "the copy is left");
 }
 
-/// Stops a batch after each of its steps, as a crash would, and opens the store again.
+/// Stops a batch after each step, as a crash would, and reopens the store.
 #[test]
 fn a_crash_leaves_all_of_a_batch_or_nothing() {
     let writes = write_set(&[
@@ -132,17 +132,17 @@ fn a_crash_leaves_all_of_a_batch_or_nothing() {
     let after = rows(&[(b"\x01a", b"2"), (b"\x01c", b"2")]);
     let half = |count: usize| {
         move |files: &Files, changes: &Changes<'_>| {
-            files.commit(kinds(changes).take(count).collect::<Vec<_>>().into_iter()).unwrap();
+            files.apply(kinds(changes).take(count).collect::<Vec<_>>().into_iter()).unwrap();
         }
     };
     type Step<'a> = (&'a str, Box<dyn Fn(&Files, &Changes<'_>)>, &'a Rows);
     let steps: Vec<Step<'_>> = vec![
-        ("draft", Box::new(|files, changes| files.draft(changes).unwrap()), &before),
-        ("promise", Box::new(|files, _| files.promise().unwrap()), &after),
-        ("commit of one", Box::new(half(1)), &after),
-        ("commit of two", Box::new(half(2)), &after),
-        ("commit", Box::new(half(3)), &after),
-        ("forget", Box::new(|files, _| files.forget().unwrap()), &after),
+        ("stage", Box::new(|files, changes| files.stage(changes).unwrap()), &before),
+        ("commit_journal", Box::new(|files, _| files.commit_journal().unwrap()), &after),
+        ("apply of one", Box::new(half(1)), &after),
+        ("apply of two", Box::new(half(2)), &after),
+        ("apply", Box::new(half(3)), &after),
+        ("remove_journal", Box::new(|files, _| files.remove_journal().unwrap()), &after),
     ];
     for count in 0..=steps.len() {
         let (folder, data, _) = closed();
@@ -168,9 +168,9 @@ fn a_crash_leaves_all_of_a_batch_or_nothing() {
     }
 }
 
-/// A journal that can't be written changes nothing; a row that can't be named stops the store.
+/// A failed journal write changes nothing. A failed rename poisons the store.
 #[test]
-fn after_a_failure_nothing_half_is_served() {
+fn a_partly_applied_write_is_never_served() {
     let (folder, data, _) = closed();
     let engine = Fs::open(folder.path()).unwrap();
     let batch = write_set(&[
@@ -179,16 +179,16 @@ fn after_a_failure_nothing_half_is_served() {
     ]);
     let outcome = |result: EngineResult<()>| match result.unwrap_err() {
         EngineError::Failed { outcome, .. } => outcome,
-        EngineError::WouldBlock => panic!("it was allowed to wait"),
+        EngineError::WouldBlock => panic!("WouldBlock although blocking was allowed"),
     };
 
-    // A folder in the way of the journal's draft.
+    // A directory blocks the staged journal's path.
     fs::create_dir(data.join("journal.new")).unwrap();
     assert_eq!(outcome(engine.write(&batch, false, Wait::Allowed)), Outcome::NotApplied);
     fs::remove_dir(data.join("journal.new")).unwrap();
     assert_eq!(all(&engine).unwrap(), rows(&[(b"\x01a", b"1"), (b"\x01b", b"1")]));
 
-    // A folder in the way of a row.
+    // A directory blocks a row's path.
     let in_the_way = file_of(&data, b"\x01c");
     fs::create_dir(&in_the_way).unwrap();
     assert_eq!(outcome(engine.write(&batch, false, Wait::Allowed)), Outcome::Unknown);
@@ -196,7 +196,7 @@ fn after_a_failure_nothing_half_is_served() {
         [get(&engine, b"\x01a").map(drop), all(&engine).map(drop), put(&engine, b"\x01d", b"")]
     {
         let said = message(refused.unwrap_err());
-        assert!(said.contains("must be opened again") && said.contains(".new: "), "{said}");
+        assert!(said.contains("must be reopened") && said.contains(".new: "), "{said}");
     }
     drop(engine);
     fs::remove_dir(in_the_way).unwrap();
@@ -206,7 +206,7 @@ fn after_a_failure_nothing_half_is_served() {
 }
 
 #[test]
-fn what_is_too_large_is_refused_and_leaves_nothing() {
+fn an_oversized_row_is_refused_without_leftovers() {
     let (folder, data, _) = closed();
     let engine = Fs::open(folder.path()).unwrap();
     let error = put(&engine, b"\x01large", &vec![0; 65 << 20]).unwrap_err();

@@ -115,7 +115,7 @@ impl Env for DiskEnv {
             Err(error) => return Err(self.disk.fail(path, error)),
         };
         if is_log(path) || is_manifest(path) {
-            let whole = log_format::whole_bytes(&bytes)
+            let whole = log_format::valid_bytes(&bytes)
                 .map_err(|at| self.disk.fail(path, format!("it is damaged at byte {at}")))?;
             bytes.truncate(whole);
         }
@@ -271,7 +271,7 @@ pub(super) fn logs_end(folder: &Path) -> io::Result<Option<LogPlace>> {
         if is_log(&path) {
             let bytes = fs::read(&path)?;
             // Whoever opens the database tells of damage, and where it is.
-            let whole = log_format::whole_bytes(&bytes).unwrap_or(bytes.len());
+            let whole = log_format::valid_bytes(&bytes).unwrap_or(bytes.len());
             end = end.max(log_place(&path, whole as u64));
         }
     }

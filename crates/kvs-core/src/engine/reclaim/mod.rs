@@ -19,7 +19,7 @@ use crate::scan::Order;
 
 /// The share of garbage from which tables are compacted.
 const GARBAGE_SHARE_MIN: f64 = 1.0 / 3.0;
-/// Less garbage than this part of a write buffer is left alone.
+/// Garbage below this fraction (1/n) of a write buffer is not compacted.
 const BUFFER_PART_MIN: u64 = 16;
 /// How often a key range is halved for sampling, which gives up to 32 samples.
 const SAMPLE_DEPTH: u32 = 4;
@@ -32,7 +32,7 @@ pub(super) struct Table {
     pub(super) id: u64,
     pub(super) keys: KeyRange,
     pub(super) bytes: u64,
-    /// Its rows, tombstones included.
+    /// The number of rows, including tombstones.
     pub(super) rows: u64,
     pub(super) tombstones: u64,
 }
@@ -52,13 +52,13 @@ impl KeyRange {
 
 /// An engine that keeps each kind of row in an LSM tree.
 pub(super) trait Lsm: Engine {
-    /// Whether it can compact a key range. Otherwise it compacts a whole kind.
+    /// Whether the engine can compact a key range. Otherwise it compacts a whole kind.
     const COMPACTS_RANGES: bool;
 
-    /// The tables of a kind. Of two that overlap, the one with the newer rows comes first.
+    /// Returns the tables of a kind. Of two that overlap, the newer comes first.
     fn tables(&self, kind: RowKind) -> EngineResult<Vec<Table>>;
 
-    /// About how many tombstones of a kind are not in a table yet.
+    /// Returns the approximate number of unflushed tombstones of a kind.
     fn unflushed_tombstones(&self, kind: RowKind) -> EngineResult<u64>;
 
     /// Rewrites the tables of `candidate` down to the last level. May stop early once `proceed` returns false.
@@ -103,7 +103,7 @@ impl Candidate {
         self.expired_bytes += other.expired_bytes;
     }
 
-    /// The bytes that a compaction is expected to free. Each tombstone is assumed to delete one average row.
+    /// Estimates the bytes that a compaction would free. Each tombstone is assumed to delete one average row.
     pub(super) fn garbage_bytes(&self) -> u64 {
         let deleted_share =
             self.tombstones as f64 / self.rows.saturating_sub(self.tombstones).max(1) as f64;
@@ -209,7 +209,8 @@ enum Freed {
 }
 
 impl KindState {
-    /// Whether many rows were deleted and the deleting has stopped. Tombstones are small, and may never fill a write buffer.
+    /// Returns whether many rows were deleted and the deletes have stopped. Tombstones are small, and may never fill a
+    /// write buffer.
     fn has_idle_deletes(&mut self, tombstones: u64, tables: &[Table]) -> bool {
         let is_idle = std::mem::replace(&mut self.unflushed_tombstones, tombstones) == tombstones;
         let rows: u64 = tables.iter().map(|table| table.rows).sum();
@@ -234,7 +235,7 @@ impl KindState {
         Ok(())
     }
 
-    /// The share of a table's sampled bytes that has expired at `horizon_ms`.
+    /// Returns the share of a table's sampled bytes that has expired at `horizon_ms`.
     fn expired_share(&self, table: &Table, horizon_ms: u64) -> f64 {
         let (mut expired, mut all) = (0, 0);
         for sample in self.samples.get(&table.id).into_iter().flatten() {
@@ -247,7 +248,8 @@ impl KindState {
     }
 }
 
-/// The worthwhile compactions among `tables`, newest first. None overlaps another, and small ones are preferred.
+/// Chooses the worthwhile compactions among `tables`, which are ordered newest first. The chosen ones don't overlap,
+/// and small ones are preferred.
 fn choose(tables: &[Candidate], compacts_ranges: bool) -> Vec<Candidate> {
     let with_older_tables = |(index, table): (usize, &Candidate)| {
         let mut candidate = table.clone();
@@ -302,7 +304,7 @@ fn sample(engine: &dyn Engine, keys: &KeyRange) -> EngineResult<Vec<Sample>> {
     Ok(found.into_values().collect())
 }
 
-/// A key about halfway between `first` and the greater key `last`: at least `first`, and less than `last`.
+/// Returns a key about halfway between `first` and the greater key `last`: at least `first`, and less than `last`.
 fn middle(first: &[u8], last: &[u8]) -> Vec<u8> {
     let shared = first.iter().zip(last).take_while(|(a, b)| a == b).count();
     let number = |key: &[u8]| {

@@ -1,4 +1,4 @@
-//! Disk space comes back without a manual compaction, on each engine that has tables.
+//! Tests that each LSM engine reclaims disk space without a manual compaction.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,10 +15,10 @@ const WRITE_BUFFER_BYTES: usize = 256 << 10;
 const ROWS: u32 = 400;
 const VALUE_BYTES: usize = 10_000;
 const EXPIRY_MS: u64 = 5_000;
-/// Longer than anything takes.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// An upper bound that only a hang reaches.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A test for each engine, from a function that takes the way to open it.
+/// Generates one test per engine from a function that takes the engine's `open`.
 macro_rules! on_each_engine {
     ($($test:ident),* $(,)?) => {
         #[cfg(feature = "rocksdb")]
@@ -43,9 +43,9 @@ macro_rules! on_each_engine {
 }
 
 on_each_engine!(
-    expired_rows_go_when_the_horizon_reaches_them,
-    rows_that_expired_before_a_restart_go,
-    deleted_rows_go_although_their_tombstones_fill_no_buffer,
+    expired_rows_are_dropped_at_the_horizon,
+    rows_that_expired_before_a_restart_are_dropped,
+    deleted_rows_are_dropped_without_a_full_buffer,
     a_few_expired_rows_cause_no_compaction,
 );
 
@@ -73,7 +73,7 @@ fn run_passes(engine: &dyn Engine) {
     (0..4).for_each(|_| engine.reclaim_space(&|| true).unwrap());
 }
 
-/// Runs passes until the table files take less space than so many rows. Engines delete files in the background.
+/// Runs passes until the table files are smaller than `rows` rows. Engines delete files in the background.
 fn shrinks_below(engine: &dyn Engine, rows: u32) {
     let clock = SystemClock::default();
     loop {
@@ -81,7 +81,7 @@ fn shrinks_below(engine: &dyn Engine, rows: u32) {
         if bytes < u64::from(rows) * VALUE_BYTES as u64 {
             return;
         }
-        assert!(clock.monotonic() < PATIENCE, "{bytes} bytes are left");
+        assert!(clock.monotonic() < TIMEOUT, "{bytes} bytes are left");
         run_passes(engine);
     }
 }
@@ -100,7 +100,7 @@ fn table_bytes(directory: &Path) -> u64 {
     std::fs::read_dir(directory).unwrap().map(bytes).sum()
 }
 
-fn expired_rows_go_when_the_horizon_reaches_them<E: Lsm>(open: fn(&Path) -> E) {
+fn expired_rows_are_dropped_at_the_horizon<E: Lsm>(open: fn(&Path) -> E) {
     let folder = tempdir().unwrap();
     let engine = open(folder.path());
     fill(&engine, |n| n % 7 != 0);
@@ -113,13 +113,13 @@ fn expired_rows_go_when_the_horizon_reaches_them<E: Lsm>(open: fn(&Path) -> E) {
     assert!((0..ROWS).step_by(7).all(|n| keys.contains(&key(n))));
 }
 
-fn rows_that_expired_before_a_restart_go<E: Lsm>(open: fn(&Path) -> E) {
+fn rows_that_expired_before_a_restart_are_dropped<E: Lsm>(open: fn(&Path) -> E) {
     let folder = tempdir().unwrap();
     fill(&open(folder.path()), |_| true);
     shrinks_below(&open(folder.path()), ROWS / 10);
 }
 
-fn deleted_rows_go_although_their_tombstones_fill_no_buffer<E: Lsm>(open: fn(&Path) -> E) {
+fn deleted_rows_are_dropped_without_a_full_buffer<E: Lsm>(open: fn(&Path) -> E) {
     let folder = tempdir().unwrap();
     let engine = open(folder.path());
     fill(&engine, |_| false);

@@ -31,7 +31,7 @@ pub(super) fn closed_bytes(data: &Path) -> u64 {
 /// Whether a log that is no longer written is damaged or cut off.
 pub(super) fn is_closed_log_damaged(data: &Path) -> bool {
     closed(data).iter().filter_map(|path| fs::read(path).ok()).any(|log| {
-        log_format::whole_bytes(&log) != Ok(log.len())
+        log_format::valid_bytes(&log) != Ok(log.len())
             || !log_format::unfinished_batches(&log).is_empty()
     })
 }

@@ -415,7 +415,7 @@ impl Engine for RocksDb {
         self.compact_while(&|| true)
     }
 
-    fn compact_while(&self, goes_on: &dyn Fn() -> bool) -> EngineResult<()> {
+    fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
         let db = self.database.to_write(Wait::Allowed, &self.folder)?;
         let failed_before = background_errors(db)?;
         let files = db.live_files().map_err(EngineError::read)?;
@@ -423,7 +423,7 @@ impl Engine for RocksDb {
             let family = family(db, &[kind as u8])?;
             let mut start = None;
             for end in compaction::ends(&files, kind.name()) {
-                if !goes_on() {
+                if !proceed() {
                     return Ok(());
                 }
                 db.compact_range_cf(family, start.as_ref(), end.as_ref());

@@ -114,8 +114,8 @@ impl Engine for Faulty {
     }
 
     /// Goes on for as long as anybody wants it.
-    fn compact_while(&self, goes_on: &dyn Fn() -> bool) -> EngineResult<()> {
-        while goes_on() {
+    fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
+        while proceed() {
             std::thread::yield_now();
         }
         self.set(|counts| counts.compactions += 1);
