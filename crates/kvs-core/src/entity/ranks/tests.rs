@@ -45,7 +45,7 @@ async fn check<'a>(
     keys: impl Iterator<Item = &'a Vec<u8>>,
 ) {
     let options = CallOptions::default();
-    let (part, ranks) = (part(&options), entity::ranks(&*rows).unwrap());
+    let (part, ranks) = (part(&options), entity::ranks(rows).unwrap());
     for (n, key) in keys.enumerate() {
         let before = model.range::<Vec<u8>, _>(..key).count();
         let is_there = model.contains(key);
