@@ -1,21 +1,21 @@
-//! What can go wrong with a message, and whether it may have been handled.
+//! Errors of sending a message and of starting a region.
 
 use kvs_core::{DbaError, Outcome};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// A message got no reply.
+/// The error of a message that got no reply.
 ///
-/// [`outcome`](Self::outcome) says whether its handler may have run, and
-/// [`is_retryable`](Self::is_retryable) whether the same message may succeed later.
+/// [`outcome`](Self::outcome) says whether the handler may have run, and [`is_retryable`](Self::is_retryable) whether a
+/// retry may succeed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("a message for {entity:?} of the region {region}: {cause}")]
+#[error("message to {entity:?} in region {region}: {cause}")]
 pub struct SendError {
-    /// The region.
+    /// The region's name.
     pub region: String,
     /// The entity's id.
     pub entity: String,
-    /// What happened.
+    /// The reason.
     #[source]
     pub cause: Cause,
 }
@@ -25,13 +25,13 @@ impl SendError {
         Self { region: region.to_owned(), entity: entity.escape_ascii().to_string(), cause }
     }
 
-    /// Whether anything may have changed.
+    /// Returns whether the message may have been applied.
     pub fn outcome(&self) -> Outcome {
         self.cause.outcome()
     }
 
-    /// Whether the same message may succeed later. If the [outcome](Self::outcome) is *unknown*,
-    /// repeat it only with the same command id.
+    /// Returns whether a retry may succeed. If the [outcome](Self::outcome) is *unknown*, retry only with the same
+    /// command id.
     pub fn is_retryable(&self) -> bool {
         self.cause.is_retryable()
     }
@@ -41,7 +41,7 @@ const NOT_APPLIED: &str = "; it was not applied";
 
 impl From<SendError> for DbaError {
     fn from(error: SendError) -> Self {
-        // Whether anything has changed is said by who has this.
+        // `DbaError::Ring` prints the outcome itself.
         let reason = error.to_string().replacen(": outcome unknown: ", ": ", 1);
         Self::Ring {
             operation: "command",
@@ -53,90 +53,88 @@ impl From<SendError> for DbaError {
 }
 
 /// Why a message got no reply.
-// Nodes tell each other causes: the order of the variants is part of the wire format. New ones go to
-// the end.
+// The order of the variants is part of the wire format. Append new ones.
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Cause {
-    /// No node took the message on within the deadline and the number of tries: owners changed, or
-    /// were out of reach. Not applied; may be retried.
+    /// No node accepted the message before the deadline or the retry limit, because owners changed or were unreachable.
+    /// Not applied; retryable.
     #[error("not applied: {reason}")]
     NotApplied {
-        /// What the last try ended with.
+        /// The error of the last attempt.
         reason: String,
     },
 
-    /// The entity has too much to do: the message waited for its turn until its deadline, or found
-    /// no room in the mailbox. Not applied; may be retried, better later than sooner.
+    /// The entity is overloaded: the message was queued until its deadline, or the mailbox was full. Not applied; retry
+    /// after a delay.
     #[error("busy: {reason}; it was not applied")]
     Busy {
-        /// What the message waited for.
+        /// The limit that was reached.
         reason: String,
     },
 
-    /// Too few of the nodes that hold the entity are up. Not applied; may be retried.
+    /// Too few of the entity's replicas are up. Not applied; retryable.
     #[error("no majority: {reason}; it was not applied")]
     NoMajority {
-        /// Who was missing.
+        /// The missing replicas.
         reason: String,
     },
 
-    /// The message was sent, and its answer lost. Unknown; may be repeated with the same command id.
+    /// The message was sent, but the response was lost. Outcome unknown; retry with the same command id.
     #[error("outcome unknown: {reason}")]
     Unknown {
-        /// What happened.
+        /// The underlying error.
         reason: String,
     },
 
-    /// The handler had begun and was not done by the deadline; it was stopped, and the entity goes
-    /// on with fresh state. Unknown; may be repeated with the same command id.
-    #[error("outcome unknown: the handler was not done by the deadline")]
+    /// The handler was cancelled at the deadline, and the entity's state was dropped. Outcome unknown; retry with the
+    /// same command id.
+    #[error("outcome unknown: the handler did not finish before the deadline")]
     Deadline,
 
-    /// The handler panicked; the entity goes on with fresh state. Unknown; final, as it is likely to
-    /// panic again.
+    /// The handler panicked, and the entity's state was dropped. Outcome unknown; not retryable, because it would
+    /// probably panic again.
     #[error("outcome unknown: the handler panicked: {message}")]
     Panicked {
-        /// What the panic said, cut off at [`TEXT_BYTES_MAX`](crate::TEXT_BYTES_MAX) bytes.
+        /// The panic message, truncated to [`TEXT_BYTES_MAX`](crate::TEXT_BYTES_MAX) bytes.
         message: String,
     },
 
-    /// The handler at the owner doesn't know such a message: it is of another type, or of a newer
-    /// version. Not applied; final until the owner's program is a newer one.
-    #[error("not applied: no handler knows this message: {detail}")]
+    /// The owner can't decode the message, which has another type or a newer version. Not applied; not retryable until
+    /// the owner is upgraded.
+    #[error("not applied: the handler can't decode the message: {detail}")]
     UnknownMessage {
-        /// What the decoder said.
+        /// The decoder's error.
         detail: String,
     },
 
-    /// The owner has no region of that name. Not applied; may be retried once it is started there.
+    /// The owner hasn't started the region. Not applied; retryable.
     #[error("not applied: the region is not started at {at}")]
     UnknownRegion {
         /// The owner.
         at: String,
     },
 
-    /// The id or the message passes a limit. Not applied; final.
+    /// The entity id or the message violates a limit. Not applied; not retryable.
     #[error("not applied: {what} is {found}, the limit is {limit}")]
     Limit {
-        /// What passed the limit, with its unit.
+        /// The limited quantity, with its unit.
         what: String,
-        /// What was found.
+        /// The actual value.
         found: u64,
-        /// The least or the most that is allowed.
+        /// The allowed minimum or maximum.
         limit: u64,
     },
 
-    /// The message can't be turned into bytes. Not applied; final.
+    /// The message can't be encoded. Not applied; not retryable.
     #[error("not applied: the message can't be encoded: {detail}")]
     Encode {
-        /// What the encoder said.
+        /// The encoder's error.
         detail: String,
     },
 
-    /// The message was handled, and its reply is larger than a reply may be. Unknown: what the
-    /// handler did is done; final.
-    #[error("it was handled, but its reply of {found} bytes passes the limit of {limit}")]
+    /// The handler ran and its effects stand, but its reply exceeds the size limit. Reported as unknown; not retryable.
+    #[error("the message was handled, but its reply of {found} bytes exceeds the limit of {limit}")]
     ReplyTooLarge {
         /// The reply's size in bytes.
         found: u64,
@@ -144,17 +142,17 @@ pub enum Cause {
         limit: u64,
     },
 
-    /// The message was handled, and its reply can't be encoded, or is not understood here. Unknown:
-    /// what the handler did is done; final.
-    #[error("it was handled, but its reply can't be read: {detail}")]
+    /// The handler ran and its effects stand, but its reply can't be encoded or decoded. Reported as unknown; not
+    /// retryable.
+    #[error("the message was handled, but its reply can't be encoded or decoded: {detail}")]
     Reply {
-        /// What the codec said.
+        /// The codec's error.
         detail: String,
     },
 }
 
 impl Cause {
-    /// Whether anything may have changed.
+    /// Returns whether the message may have been applied.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::NotApplied { .. }
@@ -172,7 +170,7 @@ impl Cause {
         }
     }
 
-    /// Whether the same message may succeed later.
+    /// Returns whether a retry may succeed.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::NotApplied { .. }
@@ -191,12 +189,12 @@ impl Cause {
     }
 }
 
-/// A region could not be started. Nothing was left behind.
+/// The error of starting a region. Nothing was changed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartError {
-    /// There is a region of that name already.
-    #[error("a region {name:?} is started already")]
+    /// A region with this name already exists.
+    #[error("region {name:?} is already started")]
     Taken {
         /// The name.
         name: String,
@@ -206,13 +204,13 @@ pub enum StartError {
     Name {
         /// The name's length in bytes.
         found: usize,
-        /// The most that is allowed.
+        /// The maximum length.
         limit: usize,
     },
-    /// A limit of the configuration is zero, or the mailbox takes no more than one node's callers.
-    #[error("the configuration makes no sense: {detail}")]
+    /// A limit in the [`Config`](crate::Config) is zero, or conflicts with another limit.
+    #[error("invalid configuration: {detail}")]
     Config {
-        /// What is wrong with it.
+        /// The invalid setting.
         detail: &'static str,
     },
 }

@@ -1,4 +1,4 @@
-//! What an entity does with its messages.
+//! The [`Handler`] trait, which defines how entities process messages.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -11,38 +11,35 @@ use tokio::time::Instant;
 
 use crate::error::Cause;
 
-/// How long the state of an idle entity is kept, unless the handler says otherwise.
+/// How long an idle entity's state stays in memory by default.
 pub const KEEP: Duration = Duration::from_secs(120);
 
 /// Handles the messages of a region's entities.
 ///
-/// A region has one handler for all of its entities. For one entity it is called for one message at a
-/// time; for different entities at the same time.
+/// A region has one handler for all its entities. Calls for one entity are serialized; calls for different entities run
+/// concurrently.
 ///
-/// `handle` is called by the task of whoever sends, and goes on in a task of its own if it has to
-/// wait, so that it comes to its end even if the caller goes away. It must not block the thread. If
-/// it is not done by the message's deadline it is dropped where it waits.
+/// `handle` starts in the sender's task and moves to its own task when it first waits, so it finishes even if the
+/// sender is cancelled. It must not block the thread. At the message's deadline, its future is dropped.
 #[async_trait]
 pub trait Handler: Send + Sync + 'static {
-    /// What can be sent.
+    /// The type of the messages.
     type Message: Value;
 
-    /// What comes back.
+    /// The type of the replies.
     type Reply: Value;
 
-    /// What an entity in use keeps in memory.
+    /// The in-memory state of an active entity.
     ///
-    /// It is gone when the entity is passivated or moves, and after a panic or a deadline in
-    /// `handle`: what has to last belongs into a store.
+    /// The state is dropped when the entity is passivated or moves, and after a panic or timeout in `handle`. Keep
+    /// durable data in a store.
     type State: Send + 'static;
 
-    /// The state of an entity that comes into use. Part of handling its first message: the same
-    /// deadline holds.
+    /// Creates the state of an entity. This counts against the deadline of its first message.
     async fn activate(&self, entity: &[u8]) -> Self::State;
 
-    /// Handles one message. A message that was repeated with the same command id may come more than
-    /// once: whoever writes has to see to it that it is applied once, as
-    /// [`entity::run`](kvs_core::entity::run) does.
+    /// Handles one message. A message with a command id may be delivered more than once, so a handler that writes must
+    /// deduplicate it, as [`entity::run`](kvs_core::entity::run) does.
     async fn handle(
         &self,
         state: &mut Self::State,
@@ -50,66 +47,63 @@ pub trait Handler: Send + Sync + 'static {
         call: &Call,
     ) -> Handled<Self::Reply>;
 
-    /// Whether handling the message changes nothing. If its answer is lost it is sent again then,
-    /// without a command id, too, and in the end said not to be applied. Default no.
+    /// Returns whether the message is read-only. After a lost response, such a message is retried even without a
+    /// command id, and a final failure is reported as not applied. The default is `false`.
     fn only_reads(&self, _message: &Self::Message) -> bool {
         false
     }
 
-    /// How long the state of an idle entity is kept; it goes within one and a half times that. With
-    /// zero it goes at once. Default [`KEEP`].
+    /// Returns how long an idle entity's state stays in memory. It is dropped within 1.5 times that, or immediately for
+    /// zero. The default is [`KEEP`].
     fn keep(&self) -> Duration {
         KEEP
     }
 }
 
-/// The answer of a handler.
+/// The result of a handler.
 pub enum Handled<R> {
     /// The reply.
     Now(R),
-    /// The reply follows; the entity's next message begins meanwhile.
+    /// A deferred reply. The entity's next message can start before it is ready.
     ///
-    /// The future is for waiting, for example until what was written is replicated: it is dropped
-    /// when the caller goes away or the deadline passes.
+    /// The future should only wait, for example for replication. It is dropped when the caller is cancelled or the
+    /// deadline passes.
     Later(BoxFuture<'static, Result<R, Failure>>),
-    /// There is no reply.
+    /// The handler produced no reply.
     Failed(Failure),
 }
 
-/// Why a handler has no reply.
+/// The reason why a handler produced no reply.
 ///
-/// For what concerns where and whether a message is run. An error of the application, such as "no
-/// such account", is a reply.
+/// Use it for routing and availability problems only. An application error, such as "no such account", belongs in the
+/// reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Failure {
-    /// Nothing was or will be applied, and it may be later or elsewhere, for example because this node
-    /// doesn't own the entity any more: the message goes to the owner.
+    /// The message was not applied, for example because this node lost ownership. It is retried at the current owner.
     NotApplied {
-        /// What happened.
+        /// The underlying error.
         reason: String,
     },
-    /// Too few nodes answered, and nothing was or will be applied: the message is tried again for a
-    /// moment.
+    /// The message was not applied because there is no quorum. It is retried briefly.
     NoMajority {
-        /// Who was missing.
+        /// The missing replicas.
         reason: String,
     },
-    /// It may have been applied, or may still be: the message is tried again only if it has a command
-    /// id.
+    /// The message may have been applied, or may still be. It is retried only if it has a command id.
     Unknown {
-        /// What happened.
+        /// The underlying error.
         reason: String,
     },
 }
 
 impl Failure {
-    /// What an error of a store says of where and whether a message is run; `None` if it says nothing
-    /// of that, so that it belongs into the reply.
+    /// Converts a store error that concerns routing or availability. Returns `None` for other errors, which belong in
+    /// the reply.
     pub fn of_store(error: &DbaError) -> Option<Self> {
         let reason = error.to_string();
         match error {
-            // Late, it says nothing of what an earlier try may have done.
+            // A missed deadline says nothing about earlier attempts, so it must not become the reply.
             DbaError::NotOwner { .. } | DbaError::Deadline { .. } => {
                 Some(Self::NotApplied { reason })
             }
@@ -137,7 +131,7 @@ impl From<Failure> for Cause {
     }
 }
 
-/// What a message brings along.
+/// The metadata of a message.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub(crate) entity: Arc<[u8]>,
@@ -146,22 +140,22 @@ pub struct Call {
 }
 
 impl Call {
-    /// The id of the entity that the message is for.
+    /// Returns the id of the target entity.
     pub fn entity(&self) -> &Arc<[u8]> {
         &self.entity
     }
 
-    /// The message's command id, if it has one.
+    /// Returns the message's command id, if it has one.
     pub fn command(&self) -> Option<CommandId> {
         self.command
     }
 
-    /// How much time is left.
+    /// Returns the time until the deadline.
     pub fn remaining(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Command id and deadline as options for a store.
+    /// Returns the command id and deadline as options for a store call.
     pub fn options(&self) -> CallOptions {
         let options = CallOptions::default().deadline(self.remaining());
         match self.command {
@@ -171,7 +165,7 @@ impl Call {
     }
 }
 
-/// A handler without state, made of a function; see [`stateless`].
+/// A stateless handler that wraps a function; see [`stateless`].
 pub struct Stateless<F, M, R> {
     function: F,
     _types: PhantomData<fn(M) -> R>,
@@ -183,7 +177,7 @@ impl<F: Clone, M, R> Clone for Stateless<F, M, R> {
     }
 }
 
-/// The simple form of a [`Handler`]: an async function from a message to its reply.
+/// Creates a [`Handler`] from an async function that maps a message to its reply.
 pub fn stateless<F, M, R, Fut>(function: F) -> Stateless<F, M, R>
 where
     F: Fn(Call, M) -> Fut + Send + Sync + 'static,

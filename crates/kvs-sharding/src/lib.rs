@@ -1,18 +1,16 @@
-//! One owner for each entity: routing, mailboxes, and the change of owners.
+//! One owner per entity: routing, mailboxes and hand-over.
 //!
-//! Many things that programs keep are best changed by one process at a time: an account, a match that is
-//! being played, a game table, a feed. Such a thing is an *entity*, as in Akka's cluster sharding. If any
-//! process may change it, each change needs a lock or a transaction, and retries when two of them meet.
-//! *Sharding* avoids that. At any time each entity has one **owner** among the nodes. All messages for the
-//! entity go there, and the owner handles them one after another. So two handlers never work on one entity
-//! at the same time, while different entities run in parallel, on all nodes.
+//! An *entity* is a piece of state that only one process should change at a time, such as an account, a live match or a
+//! feed. If any process could change it, each change would need a lock or a transaction, and retries after conflicts.
+//! *Sharding* gives each entity one **owner** among the nodes instead. All messages for the entity go to its owner,
+//! which handles them one at a time. Different entities run in parallel, across all nodes.
 //!
 //! ```
 //! use async_trait::async_trait;
 //! use kvs_sharding::{Call, Handled, Handler, LocalSharding, stateless};
 //! use serde::{Deserialize, Serialize};
 //!
-//! /// What can be said to a match.
+//! /// The messages that a match accepts.
 //! #[derive(Serialize, Deserialize)]
 //! enum Message { Goal { home: bool }, Score }
 //!
@@ -46,15 +44,15 @@
 //! matches.send(b"Arsenal - Chelsea", Message::Goal { home: false }).await?;
 //! assert_eq!(matches.send(b"Leeds - Everton", Message::Score).await?, (1, 0));
 //!
-//! // Without state a function will do.
+//! // A stateless handler is just a function.
 //! let echo = sharding.start("echo", stateless(|_: Call, text: String| async move { text }))?;
 //! assert_eq!(echo.send(b"any", "hello".to_owned()).await?, "hello");
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 //!
-//! A [`Region`] is all entities of one kind. Its [`send`](Region::send) takes the id of an entity and a
-//! message, on any node. The [`Handler`] says what the entities do. With [`LocalSharding`] one process owns
-//! all entities.
+//! A [`Region`] is the set of all entities of one kind. [`send`](Region::send) takes an entity id and a message, and
+//! works on any node. The [`Handler`] defines what the entities do. With [`LocalSharding`], one process owns all
+//! entities.
 #![cfg_attr(
     feature = "cluster",
     doc = "[`Sharding`] spreads the entities over the nodes of a cluster, with the same API."
@@ -64,70 +62,64 @@
     doc = "`Sharding` (feature `cluster`) spreads the entities over nodes, with the same API."
 )]
 //!
-//! The idea is known from Akka and Pekko *Cluster Sharding* (regions, shards, passivation, hand-over)
-//! and from Orleans, whose *virtual actors* exist as soon as somebody sends to them (Bernstein et al.,
-//! *Orleans: Distributed Virtual Actors for Programmability and Scalability*, 2014).
+//! The model follows Akka and Pekko *Cluster Sharding* (regions, shards, passivation, hand-over) and Orleans, whose
+//! *virtual actors* are activated by their first message (Bernstein et al., *Orleans: Distributed Virtual Actors for
+//! Programmability and Scalability*, 2014).
 //!
 //! # The life of a message
-//! 1. **Accepted.** Each entity has a line of callers at each node. [`Config::callers_max`] messages
-//!    are let through at a time; the others wait in their callers' own memory, in order. That is the
-//!    back-pressure: who sends too fast, waits, and is told *busy* at the deadline.
-//! 2. **Routed.** The shard is the bucket that the entity's data is in. If the bucket has its owner
-//!    elsewhere, the encoded message goes there in one call, of which [`Config::calls_max`] are under
-//!    way to a node, with [`Config::calls_bytes_max`]; the others wait here as well.
-//! 3. **In the mailbox.** At the owner the messages wait for their turn, at most
-//!    [`Config::mailbox_max`] for each entity, and at most [`Config::held_bytes_max`] of other nodes. One
-//!    that finds no room goes back, and comes again until its deadline.
-//! 4. **Handled.** The handler runs in the caller's task as long as it needn't wait, then in one of
-//!    its own: what has begun is not torn off if the caller goes away. With [`Handled::Later`] it lets
-//!    the next message begin, while its own reply waits for something, such as for replicas to have
-//!    what was written.
-//! 5. **Replied.** A reply, or a [`SendError`]: it says whether the message may have been handled.
+//! 1. **Admitted.** A node has at most [`Config::callers_max`] messages in flight per entity. Further callers wait in
+//!    order, and fail as *busy* at their deadline. This is the back-pressure.
+//! 2. **Routed.** An entity's shard is the bucket that holds its data. If another node owns the bucket, the encoded
+//!    message is forwarded in one call. [`Config::calls_max`] and [`Config::calls_bytes_max`] limit the calls to each
+//!    node.
+//! 3. **Queued.** At the owner, the message waits in the entity's mailbox. [`Config::mailbox_max`] limits each mailbox,
+//!    and [`Config::held_bytes_max`] all forwarded messages together. The sender retries a refused message until its
+//!    deadline.
+//! 4. **Handled.** The handler starts in the caller's task and moves to its own task when it first waits, so cancelling
+//!    the caller doesn't interrupt it. With [`Handled::Later`], the next message starts while the reply still waits,
+//!    for example for replication.
+//! 5. **Replied.** The caller gets the reply, or a [`SendError`] that says whether the message may have been handled.
 //!
-//! An entity's state in memory is made at its first message and dropped when no message came for a
-//! while (*passivation*, [`Handler::keep`]), so that all of a million entities may be used, a few at a
-//! time.
+//! An entity's in-memory state is created by its first message and dropped after an idle period (*passivation*,
+//! [`Handler::keep`]). Only active entities take memory.
 //!
 //! # When owners change
-//! When a bucket is lost, what is being handled comes to its end, and what waits is refused as *not
-//! applied* with the new owner's name. `send` follows such refusals by itself, with pauses that
-//! grow and a bound on tries; the caller only notices a delay. What nobody can own for lack of a
-//! majority fails within a second or two.
+//! When a node loses a bucket, running handlers finish, and queued messages are refused as *not applied* with a
+//! redirect to the new owner. `send` follows redirects, with exponential backoff and a retry limit, so the caller only
+//! sees a delay. A message to a bucket without a quorum fails within about two seconds.
 //!
-//! An answer that got lost is another matter: the message may have been handled. It is sent again
-//! only if it has a [command id](kvs_core::CommandId), which is handed to the handler so that it
-//! applies the command once, as [`entity::run`](kvs_core::entity::run) does. Without one the caller
-//! gets the error *unknown*.
+//! If a response is lost, the message may have been handled. It is retried only if it has a [command
+//! id](kvs_core::CommandId), which the handler uses to apply it once, as [`entity::run`](kvs_core::entity::run) does.
+//! Otherwise the caller gets an *unknown* outcome.
 //!
-//! # What it doesn't promise
-//! **Routing is not a lock.** Nodes learn of a new owner at different times, and one that was cut off
-//! may go on believing in itself: for a while two nodes may handle messages of one entity. Safety
-//! comes from where the handler writes: the log of the entity's bucket takes no write of an owner
-//! that was deposed. A handler that only keeps state in memory has no such net, and loses the state
-//! whenever the entity moves.
+//! # Limits of the guarantee
+//! **Routing is not a lock.** Nodes learn of a new owner at different times, and a partitioned node may still consider
+//! itself the owner. Two nodes can therefore briefly handle messages for the same entity. Safety comes from fencing:
+//! the bucket's log rejects the writes of a deposed owner. State that is only in memory has no such protection, and is
+//! lost when the entity moves.
 //!
-//! A handler that blocks its thread, instead of waiting, can't be stopped at the deadline.
+//! A handler that blocks its thread can't be cancelled at the deadline.
 //!
-//! # Bad luck
-//! | what | the caller gets | the entity |
+//! # Failures
+//! | event | the caller gets | the entity |
 //! |---|---|---|
-//! | the handler panics | [`Cause::Panicked`] | goes on with fresh state |
-//! | the handler isn't done by the deadline | [`Cause::Deadline`], unknown | goes on with fresh state |
-//! | too many messages | [`Cause::Busy`], not applied | is not disturbed |
+//! | the handler panics | [`Cause::Panicked`] | continues with fresh state |
+//! | the handler misses the deadline | [`Cause::Deadline`], unknown | continues with fresh state |
+//! | too many messages | [`Cause::Busy`], not applied | is unaffected |
 //! | the reply is too large | [`Cause::ReplyTooLarge`] | has handled the message |
-//! | no handler knows the message | [`Cause::UnknownMessage`], not applied | is not disturbed |
+//! | the owner can't decode the message | [`Cause::UnknownMessage`], not applied | is unaffected |
 //! | the owner hasn't started the region | [`Cause::UnknownRegion`], not applied | – |
 
 #[cfg(feature = "cluster")]
 mod cluster;
 mod config;
-mod entities;
+mod dispatcher;
 mod error;
 mod handler;
-mod lines;
+mod limiter;
 mod local;
+mod mailbox;
 mod region;
-mod table;
 
 #[cfg(feature = "cluster")]
 pub use cluster::{PATIENCE, Sharding, TRIES_MAX};

@@ -6,15 +6,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use async_trait::async_trait;
 
 use crate::config::Config;
-use crate::entities::{Entities, Shards, encode_message, encode_reply};
+use crate::dispatcher::{Dispatcher, Shards, encode_message, encode_reply};
 use crate::error::{Cause, StartError};
 use crate::handler::{Call, Handler};
 use crate::region::{Region, Route, check_start};
 
-/// Sharding for one process: this process owns every entity.
+/// Sharding for a single process, which owns every entity.
 ///
-/// The same API as the clustered form, with the same limits, so that a program can go from one to
-/// the other. Messages are not copied: they are encoded only to learn their size.
+/// It has the same API and limits as sharding on a cluster, so a program can switch between them. Messages are passed
+/// by value, and encoded only to check their size.
 #[derive(Debug, Default)]
 pub struct LocalSharding {
     config: Config,
@@ -22,16 +22,15 @@ pub struct LocalSharding {
 }
 
 impl LocalSharding {
-    /// Sharding with these limits.
+    /// Creates a sharding with these limits.
     pub fn new(config: Config) -> Self {
         Self { config, names: Mutex::default() }
     }
 
-    /// Starts the region `name` (1 to 128 bytes), whose entities are `handler`'s. It lasts as long as
-    /// a handle on it.
+    /// Starts the region `name` (1 to 128 bytes). It runs until its last handle is dropped.
     ///
     /// # Panics
-    /// Outside of a runtime with timers, if the handler keeps state.
+    /// Panics outside a Tokio runtime with timers, if the handler keeps state.
     pub fn start<H: Handler>(
         &self,
         name: &str,
@@ -42,16 +41,16 @@ impl LocalSharding {
         if !names.insert(name.to_owned()) {
             return Err(StartError::Taken { name: name.to_owned() });
         }
-        let entities = Arc::new(Entities::new(handler, &self.config, Box::new(AllHere)));
-        let route = Local { entities, config: self.config.clone() };
+        let dispatcher = Arc::new(Dispatcher::new(handler, &self.config, Box::new(SingleShard)));
+        let route = Local { dispatcher, config: self.config.clone() };
         Ok(Region::new(name, &self.config, Arc::new(route)))
     }
 }
 
-/// One shard, which is always here.
-struct AllHere;
+/// A single shard that this process always owns.
+struct SingleShard;
 
-impl Shards for AllHere {
+impl Shards for SingleShard {
     fn of(&self, _entity: &[u8]) -> u32 {
         0
     }
@@ -62,7 +61,7 @@ impl Shards for AllHere {
 }
 
 struct Local<H: Handler> {
-    entities: Arc<Entities<H>>,
+    dispatcher: Arc<Dispatcher<H>>,
     config: Config,
 }
 
@@ -70,7 +69,7 @@ struct Local<H: Handler> {
 impl<H: Handler> Route<H::Message, H::Reply> for Local<H> {
     async fn route(&self, call: Call, message: H::Message) -> Result<H::Reply, Cause> {
         encode_message(&message, &self.config)?;
-        let reply = self.entities.deliver(call, message).await?;
+        let reply = self.dispatcher.deliver(call, message).await?;
         encode_reply(&reply, &self.config)?;
         Ok(reply)
     }
@@ -80,6 +79,6 @@ impl<H: Handler> Route<H::Message, H::Reply> for Local<H> {
     }
 
     fn entities(&self) -> usize {
-        self.entities.len()
+        self.dispatcher.len()
     }
 }

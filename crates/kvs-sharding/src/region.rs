@@ -1,4 +1,4 @@
-//! The way in.
+//! [`Region`], the handle for sending messages.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::config::{Config, DEADLINE_MAX, REGION_NAME_BYTES_MAX};
-use crate::entities::check_id;
+use crate::dispatcher::check_id;
 use crate::error::{Cause, SendError, StartError};
 use crate::handler::Call;
-use crate::lines::Lines;
+use crate::limiter::Limiter;
 
-/// Where the messages of one kind of entity go: to the entity's owner, wherever that is.
+/// A handle that sends messages to the entities of one kind, on whichever node owns them.
 ///
-/// `M` are the messages, `R` their replies; a message of another type is refused by the compiler:
+/// `M` is the message type and `R` the reply type. Sending another type doesn't compile:
 ///
 /// ```compile_fail
 /// # async fn example(region: kvs_sharding::Region<u64, String>) {
@@ -25,39 +25,38 @@ use crate::lines::Lines;
 /// # }
 /// ```
 ///
-/// Clones are the same region.
+/// Clones refer to the same region.
 pub struct Region<M, R> {
     name: Arc<str>,
     config: Config,
-    lines: Arc<Lines<Arc<[u8]>>>,
+    limiter: Arc<Limiter<Arc<[u8]>>>,
     route: Arc<dyn Route<M, R>>,
 }
 
 impl<M: Value, R: Value> Region<M, R> {
     pub(crate) fn new(name: &str, config: &Config, route: Arc<dyn Route<M, R>>) -> Self {
-        let lines = Arc::new(Lines::new(config.callers_max, "messages"));
-        Self { name: name.into(), config: config.clone(), lines, route }
+        let limiter = Arc::new(Limiter::new(config.callers_max, "messages"));
+        Self { name: name.into(), config: config.clone(), limiter, route }
     }
 
-    /// The region's name.
+    /// Returns the region's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
     /// Sends a message to the entity `id` (1 to 1,024 bytes) and waits for its reply.
     ///
-    /// Messages from one caller that waits for each reply are handled in that order; of messages that
-    /// are under way at once any may be first. If the future is dropped, the message may be handled
-    /// or not.
+    /// Messages that a caller awaits one after another are handled in that order; concurrent messages in any order. If
+    /// the future is dropped, the message may or may not be handled.
     pub async fn send(&self, id: &[u8], message: M) -> Result<R, SendError> {
         self.send_with(id, message, &CallOptions::default()).await
     }
 
-    /// [`send`](Self::send) with a deadline or a command id of its own. The other options are for
-    /// messages to carry themselves.
+    /// Like [`send`](Self::send), with the deadline and command id of `options`. Other options must be part of the
+    /// message.
     ///
-    /// The command id is handed to the handler. With one the message is sent again if an answer is
-    /// lost, so the handler may get it more than once.
+    /// The handler receives the command id. A message with an id is retried after a lost response, so it may be
+    /// delivered more than once.
     pub async fn send_with(
         &self,
         id: &[u8],
@@ -75,26 +74,26 @@ impl<M: Value, R: Value> Region<M, R> {
 
     async fn routed(&self, call: Call, message: M) -> Result<R, Cause> {
         check_id(&call.entity)?;
-        let _passed = self.lines.enter(&call.entity, 1, call.deadline).await?;
+        let _permit = self.limiter.acquire(&call.entity, 1, call.deadline).await?;
         self.route.route(call, message).await
     }
 
-    /// How long a message with these options may take.
+    /// Returns the deadline of a message with these options.
     pub fn deadline(&self, options: &CallOptions) -> Duration {
         options.deadline.unwrap_or(self.config.deadline).min(DEADLINE_MAX)
     }
 
-    /// Whether this node owns the entity `id`, as far as it knows. That is no promise: owners change.
+    /// Returns whether this node believes that it owns the entity `id`. The owner can change at any time.
     pub fn is_here(&self, id: &[u8]) -> bool {
         self.route.is_here(id)
     }
 
-    /// The id of the other node that owns the entity `id`, as far as this one knows.
+    /// Returns the id of the node that is believed to own the entity `id`, unless that is this node.
     pub fn other_owner(&self, id: &[u8]) -> Option<[u8; 16]> {
         self.route.other_owner(id)
     }
 
-    /// How many entities of this region are in memory at this node: in use, or idle for a while.
+    /// Returns the number of this region's entities in memory on this node, active or idle.
     pub fn entities(&self) -> usize {
         self.route.entities()
     }
@@ -105,7 +104,7 @@ impl<M, R> Clone for Region<M, R> {
         Self {
             name: self.name.clone(),
             config: self.config.clone(),
-            lines: self.lines.clone(),
+            limiter: self.limiter.clone(),
             route: self.route.clone(),
         }
     }
@@ -117,7 +116,7 @@ impl<M, R> fmt::Debug for Region<M, R> {
     }
 }
 
-/// The way from here to the owner.
+/// Delivers messages to the owner.
 #[async_trait]
 pub(crate) trait Route<M, R>: Send + Sync + 'static {
     async fn route(&self, call: Call, message: M) -> Result<R, Cause>;
@@ -131,7 +130,7 @@ pub(crate) trait Route<M, R>: Send + Sync + 'static {
     fn entities(&self) -> usize;
 }
 
-/// Checks what a region is started with.
+/// Validates a region's name and configuration.
 pub(crate) fn check_start(name: &str, config: &Config) -> Result<(), StartError> {
     if name.is_empty() || name.len() > REGION_NAME_BYTES_MAX {
         return Err(StartError::Name { found: name.len(), limit: REGION_NAME_BYTES_MAX });

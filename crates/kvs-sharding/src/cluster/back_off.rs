@@ -1,4 +1,4 @@
-//! How long and how often a message is tried.
+//! Retry limits and exponential backoff.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,39 +6,37 @@ use std::time::Duration;
 use kvs_core::env::Random;
 use tokio::time::{Instant, sleep_until};
 
-/// Most tries of one message. With the pauses between them they last longer than the default
-/// deadline.
+/// The maximum number of attempts per message. With backoff, they take longer than the default deadline.
 pub const TRIES_MAX: usize = 32;
 
-/// How long a message goes on being tried while nobody can own its entity, or the owner doesn't have
-/// the region yet.
+/// How long a message is retried while its entity has no quorum, or the owner hasn't started the region.
 pub const PATIENCE: Duration = Duration::from_secs(1);
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(320);
 
-/// Pauses that double, each shortened by chance, so that callers don't come back all at once.
+/// Exponential backoff with jitter, so that callers don't all retry at once.
 pub(super) struct BackOff {
     random: Arc<dyn Random>,
     pause: Duration,
     tries: usize,
     deadline: Instant,
-    /// The last try was made without a pause.
-    was_sent_on: bool,
+    /// Whether the last attempt followed a redirect without a delay.
+    was_redirected: bool,
 }
 
 impl BackOff {
     pub(super) fn new(random: Arc<dyn Random>, deadline: Instant) -> Self {
-        Self { random, pause: PAUSE_MIN, tries: 1, deadline, was_sent_on: false }
+        Self { random, pause: PAUSE_MIN, tries: 1, deadline, was_redirected: false }
     }
 
-    /// Another node is said to know better: goes there at once, or after a pause if the last try
-    /// came that way too, for two nodes may name each other. Whether there may be another try.
-    pub(super) async fn sent_on(&mut self) -> bool {
-        if self.was_sent_on {
+    /// Follows a redirect immediately, unless the last attempt was also a redirect: two nodes may name each other.
+    /// Returns whether another attempt is allowed.
+    pub(super) async fn redirect(&mut self) -> bool {
+        if self.was_redirected {
             return self.pause().await;
         }
-        self.was_sent_on = true;
+        self.was_redirected = true;
         self.again()
     }
 
@@ -47,12 +45,12 @@ impl BackOff {
         self.tries <= TRIES_MAX && Instant::now() < self.deadline
     }
 
-    /// Waits; then whether there may be another try.
+    /// Sleeps, then returns whether another attempt is allowed.
     pub(super) async fn pause(&mut self) -> bool {
         if self.tries >= TRIES_MAX {
             return false;
         }
-        self.was_sent_on = false;
+        self.was_redirected = false;
         let half = self.pause / 2;
         let half_us = u64::try_from(half.as_micros()).unwrap_or(u64::MAX).max(1);
         let pause = half + Duration::from_micros(self.random.next_u64() % half_us);

@@ -1,4 +1,4 @@
-//! The owner's side: messages that other nodes have accepted.
+//! The owner's side: handles messages that other nodes forward.
 
 use std::sync::{Arc, Weak};
 
@@ -11,52 +11,52 @@ use kvs_rng::log::{Owner, Owners, RegionHandler};
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
-use super::room::Held;
-use super::wire::{Answer, Refused, Request};
+use super::limits::InboundBudget;
+use super::wire::{Refused, Request, Response};
 use crate::config::{Config, DEADLINE_MAX};
-use crate::entities::{Entities, Shards, check_id, decode_message, encode_reply};
+use crate::dispatcher::{Dispatcher, Shards, check_id, decode_message, encode_reply};
 use crate::error::Cause;
 use crate::handler::{Call, Handler};
 
-/// A region as other nodes see it.
+/// The handler of a region's forwarded calls.
 pub(super) struct Host<H: Handler> {
-    entities: Arc<Entities<H>>,
+    dispatcher: Arc<Dispatcher<H>>,
     owners: Weak<dyn Owners>,
-    held: Arc<Held>,
+    budget: Arc<InboundBudget>,
     config: Config,
     _listener: Background,
 }
 
 impl<H: Handler> Host<H> {
     pub(super) fn new(
-        entities: Arc<Entities<H>>,
+        dispatcher: Arc<Dispatcher<H>>,
         owners: Weak<dyn Owners>,
         lost: broadcast::Receiver<Bucket>,
-        held: Arc<Held>,
+        budget: Arc<InboundBudget>,
         config: Config,
     ) -> Self {
-        let listener = Background::run(hand_over(entities.clone(), lost));
-        Self { entities, owners, held, config, _listener: listener }
+        let listener = Background::run(hand_over(dispatcher.clone(), lost));
+        Self { dispatcher, owners, budget, config, _listener: listener }
     }
 
-    async fn answer(&self, request: Request<'_>) -> Result<Vec<u8>, Cause> {
-        let Request { head, message } = request;
-        check_id(&head.entity)?;
-        let _held = self.held.take(message.len())?;
+    async fn deliver(&self, request: Request<'_>) -> Result<Vec<u8>, Cause> {
+        let Request { header, message } = request;
+        check_id(&header.entity)?;
+        let _permit = self.budget.try_acquire(message.len())?;
         if let Some(owners) = self.owners.upgrade()
-            && owners.owner(&head.entity) != Owner::Here
+            && owners.owner(&header.entity) != Owner::Here
         {
-            // Somebody takes this node for the owner, and may be right.
-            owners.ask(&head.entity).await;
+            // The sender believes that this node is the owner, and may be right.
+            owners.ask(&header.entity).await;
         }
-        let deadline = Instant::now() + head.remaining().min(DEADLINE_MAX);
-        let command = head.command.map(CommandId::from_bytes);
-        let call = Call { entity: head.entity.into(), command, deadline };
-        let reply = self.entities.deliver(call, decode_message(message)?).await?;
+        let deadline = Instant::now() + header.remaining().min(DEADLINE_MAX);
+        let command = header.command.map(CommandId::from_bytes);
+        let call = Call { entity: header.entity.into(), command, deadline };
+        let reply = self.dispatcher.deliver(call, decode_message(message)?).await?;
         encode_reply(&reply, &self.config)
     }
 
-    /// The owner to name to somebody who was wrong here.
+    /// Returns the node to redirect a refused message to.
     fn owner(&self, entity: &[u8], cause: &Cause) -> Option<NodeId> {
         if !matches!(cause, Cause::NotApplied { .. }) {
             return None;
@@ -70,46 +70,49 @@ impl<H: Handler> Host<H> {
 
 #[async_trait]
 impl<H: Handler> RegionHandler for Host<H> {
-    /// Whatever the bytes are, there is an answer.
+    /// Always responds, even to a malformed request.
     async fn call(&self, _from: NodeId, body: Vec<u8>) -> Vec<u8> {
         let request = match Request::from_bytes(&body) {
             Ok(request) => request,
             Err(detail) => {
                 let cause = Cause::UnknownMessage { detail };
-                return Answer::Refused(Refused { cause, owner: None }).to_bytes();
+                return Response::Refused(Refused { cause, owner: None }).to_bytes();
             }
         };
-        let entity = request.head.entity.clone();
-        let answer = match self.answer(request).await {
-            Ok(reply) => Answer::Reply(reply),
+        let entity = request.header.entity.clone();
+        let response = match self.deliver(request).await {
+            Ok(reply) => Response::Reply(reply),
             Err(cause) => {
                 let owner = self.owner(&entity, &cause);
-                Answer::Refused(Refused { cause, owner })
+                Response::Refused(Refused { cause, owner })
             }
         };
-        answer.to_bytes()
+        response.to_bytes()
     }
 }
 
-/// Hands over what is lost, as it is lost.
-async fn hand_over<H: Handler>(entities: Arc<Entities<H>>, mut lost: broadcast::Receiver<Bucket>) {
+/// Hands over each bucket that this node loses.
+async fn hand_over<H: Handler>(
+    dispatcher: Arc<Dispatcher<H>>,
+    mut lost: broadcast::Receiver<Bucket>,
+) {
     loop {
         match lost.recv().await {
-            Ok(bucket) => entities.hand_over(bucket.0),
-            // More was lost than is told one by one.
-            Err(broadcast::error::RecvError::Lagged(_)) => entities.hand_over_lost(),
+            Ok(bucket) => dispatcher.hand_over(bucket.0),
+            // Some events were dropped, so check every entity.
+            Err(broadcast::error::RecvError::Lagged(_)) => dispatcher.hand_over_lost(),
             Err(broadcast::error::RecvError::Closed) => return,
         }
     }
 }
 
-/// Entities by the bucket that they are in.
-pub(super) struct ByOwners(pub(super) Weak<dyn Owners>);
+/// Uses the ring's buckets as shards.
+pub(super) struct BucketShards(pub(super) Weak<dyn Owners>);
 
-impl Shards for ByOwners {
+impl Shards for BucketShards {
     fn of(&self, entity: &[u8]) -> u32 {
         let bucket = self.0.upgrade().and_then(|owners| owners.bucket_of(entity));
-        // Without a bucket there is no owner, and nothing is run.
+        // Without a layout there is no owner, so the message won't run anyway.
         bucket.map_or(0, |bucket| bucket.0)
     }
 

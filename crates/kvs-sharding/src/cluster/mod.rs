@@ -1,11 +1,11 @@
-//! Sharding on a cluster: any node accepts, the owner executes.
+//! Sharding on a cluster: any node accepts a message, and the owner handles it.
 //!
-//! `wire` is what goes from the accepting node to the owner and back, `host` the owner's side, `route`
-//! the accepting one, `room` how much there may be between them.
+//! `route` is the sending side, `host` the owner's side, `wire` the format between them, and `limits` their flow
+//! control.
 
 mod back_off;
 mod host;
-mod room;
+mod limits;
 mod route;
 mod wire;
 
@@ -16,15 +16,15 @@ use kvs_core::env::Env;
 use kvs_rng::log::{BODY_MAX, Owners};
 
 use crate::config::Config;
-use crate::entities::Entities;
+use crate::dispatcher::Dispatcher;
 use crate::error::StartError;
 use crate::handler::Handler;
 use crate::region::{Region, check_start};
-use host::{ByOwners, Host};
-use room::{Calls, Held};
-use route::Routed;
+use host::{BucketShards, Host};
+use limits::{InboundBudget, OutboundLimits};
+use route::Router;
 
-/// Room for what is around a message or a reply between two nodes.
+/// The bytes reserved for the header of a forwarded message or reply.
 const HEAD_BYTES_MAX: usize = 4 << 10;
 
 pub use back_off::{PATIENCE, TRIES_MAX};
@@ -35,23 +35,23 @@ pub struct Sharding {
     env: Env,
     config: Config,
     names: Mutex<BTreeSet<String>>,
-    calls: Arc<Calls>,
-    held: Arc<Held>,
+    calls: Arc<OutboundLimits>,
+    budget: Arc<InboundBudget>,
 }
 
 impl Sharding {
-    /// Sharding among the nodes that `owners` knows. One for each node: region names are told apart by
-    /// it.
+    /// Creates the sharding of a node. Use one instance per node, because it keeps region names unique.
     pub fn new(owners: Arc<dyn Owners>, env: Env, config: Config) -> Self {
-        let (calls, held) = (Arc::new(Calls::new(&config)), Arc::new(Held::new(&config)));
-        Self { owners, env, config, names: Mutex::default(), calls, held }
+        let (calls, budget) =
+            (Arc::new(OutboundLimits::new(&config)), Arc::new(InboundBudget::new(&config)));
+        Self { owners, env, config, names: Mutex::default(), calls, budget }
     }
 
-    /// Starts the region `name` (1 to 128 bytes) at this node, whose entities are `handler`'s. Every
-    /// node of the cluster has to start it. It lasts as long as the node.
+    /// Starts the region `name` (1 to 128 bytes) on this node. Every node of the cluster must start it. It runs until
+    /// the node stops.
     ///
     /// # Panics
-    /// Outside of a runtime with timers.
+    /// Panics outside a Tokio runtime with timers.
     pub fn start<H: Handler>(
         &self,
         name: &str,
@@ -63,29 +63,30 @@ impl Sharding {
         if !names.insert(name.to_owned()) {
             return Err(StartError::Taken { name: name.to_owned() });
         }
-        // The cluster keeps the host, so the host must not keep the cluster.
+        // `owners` holds the host, so a strong reference would be a cycle.
         let owners = Arc::downgrade(&self.owners);
-        let shards = ByOwners(owners.clone());
-        let entities = Arc::new(Entities::new(handler, &self.config, Box::new(shards)));
+        let shards = BucketShards(owners.clone());
+        let dispatcher = Arc::new(Dispatcher::new(handler, &self.config, Box::new(shards)));
         let config = self.config.clone();
-        let held = self.held.clone();
-        let host = Host::new(entities.clone(), owners, self.owners.lost(), held, config.clone());
+        let budget = self.budget.clone();
+        let host =
+            Host::new(dispatcher.clone(), owners, self.owners.lost(), budget, config.clone());
         self.owners.on_call(name, Arc::new(host));
         let (owners, calls) = (self.owners.clone(), self.calls.clone());
         let random = self.env.random.clone();
-        let route = Routed { name: name.into(), entities, owners, calls, random, config };
+        let route = Router { name: name.into(), dispatcher, owners, calls, random, config };
         Ok(Region::new(name, &self.config, Arc::new(route)))
     }
 
     fn check_sizes(&self) -> Result<(), StartError> {
-        let room = self.config.calls_bytes_max.min(self.config.held_bytes_max);
-        if self.config.message_bytes_max > room {
-            let detail = "calls_bytes_max or held_bytes_max has no room for a message";
+        let capacity = self.config.calls_bytes_max.min(self.config.held_bytes_max);
+        if self.config.message_bytes_max > capacity {
+            let detail = "calls_bytes_max or held_bytes_max is smaller than message_bytes_max";
             return Err(StartError::Config { detail });
         }
         let largest = self.config.message_bytes_max.max(self.config.reply_bytes_max);
         if largest > BODY_MAX - HEAD_BYTES_MAX {
-            let detail = "messages or replies may be larger than what a call takes";
+            let detail = "message_bytes_max or reply_bytes_max exceeds the size limit of a call";
             return Err(StartError::Config { detail });
         }
         Ok(())

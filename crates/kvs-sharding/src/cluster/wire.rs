@@ -1,18 +1,18 @@
-//! What goes between two nodes.
+//! The wire format of forwarded messages.
 //!
 //! ```text
 //! request   ┌──────┬───────────────────────────────────────┬─────────────────────┐
 //!           │ 0x01 │ entity, command id, time left in ms   │ the message's bytes │
 //!           └──────┴───────────────────────────────────────┴─────────────────────┘
-//! answer    ┌──────┬──────┬───────────────────┐
+//! response  ┌──────┬──────┬───────────────────┐
 //!           │ 0x01 │ 0x00 │ the reply's bytes │
 //!           └──────┴──────┴───────────────────┘
 //!           ┌──────┬──────┬──────────────────────────────┐
 //!           │ 0x01 │ 0x01 │ cause, owner if it knows one │
 //!           └──────┴──────┴──────────────────────────────┘
 //! ```
-//! The first byte is the version. What has no other description is in postcard. Messages and replies
-//! bring their own version ([`Value`](kvs_core::Value)).
+//! The first byte is the version. The header and the refusal are encoded with postcard. Messages and replies carry
+//! their own version ([`Value`](kvs_core::Value)).
 
 use std::time::Duration;
 
@@ -25,37 +25,37 @@ const VERSION: u8 = 1;
 const REPLY: u8 = 0;
 const REFUSED: u8 = 1;
 
-/// A message on its way to the owner.
+/// A forwarded message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Request<'a> {
-    pub(super) head: Head,
+    pub(super) header: Header,
     pub(super) message: &'a [u8],
 }
 
-/// What comes before the message.
+/// The metadata in front of the message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Head {
+pub(super) struct Header {
     pub(super) entity: Vec<u8>,
     pub(super) command: Option<[u8; 16]>,
     pub(super) remaining_ms: u64,
 }
 
-impl Head {
+impl Header {
     pub(super) fn remaining(&self) -> Duration {
         Duration::from_millis(self.remaining_ms)
     }
 }
 
-/// What the owner, or who was taken for it, says.
+/// The response of the node that a message was forwarded to.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Answer {
-    /// The reply's bytes.
+pub(super) enum Response {
+    /// The encoded reply.
     Reply(Vec<u8>),
-    /// There is no reply.
+    /// The message produced no reply.
     Refused(Refused),
 }
 
-/// Why there is no reply, and who may have one.
+/// The reason for a refusal, and the owner to redirect to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Refused {
     pub(super) cause: Cause,
@@ -64,22 +64,22 @@ pub(super) struct Refused {
 
 impl<'a> Request<'a> {
     pub(super) fn to_bytes(&self) -> Result<Vec<u8>, String> {
-        let mut bytes = Vec::with_capacity(64 + self.head.entity.len() + self.message.len());
+        let mut bytes = Vec::with_capacity(64 + self.header.entity.len() + self.message.len());
         bytes.push(VERSION);
-        postcard::to_io(&self.head, &mut bytes).map_err(|error| error.to_string())?;
+        postcard::to_io(&self.header, &mut bytes).map_err(|error| error.to_string())?;
         bytes.extend_from_slice(self.message);
         Ok(bytes)
     }
 
     pub(super) fn from_bytes(bytes: &'a [u8]) -> Result<Self, String> {
         let rest = versioned(bytes)?;
-        let (head, message) =
+        let (header, message) =
             postcard::take_from_bytes(rest).map_err(|error| format!("request: {error}"))?;
-        Ok(Self { head, message })
+        Ok(Self { header, message })
     }
 }
 
-impl Answer {
+impl Response {
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = vec![VERSION];
         match self {
@@ -89,7 +89,7 @@ impl Answer {
             }
             Self::Refused(refused) => {
                 bytes.push(REFUSED);
-                // If it failed, the answer would be cut off, and read as that.
+                // A failure leaves a truncated response, which the receiver rejects.
                 let _ = postcard::to_io(refused, &mut bytes);
             }
         }
@@ -101,11 +101,11 @@ impl Answer {
             [REPLY, reply @ ..] => Ok(Self::Reply(reply.to_vec())),
             [REFUSED, rest @ ..] => match postcard::take_from_bytes(rest) {
                 Ok((refused, [])) => Ok(Self::Refused(refused)),
-                Ok((_, rest)) => Err(format!("answer: {} bytes are left over", rest.len())),
-                Err(error) => Err(format!("answer: {error}")),
+                Ok((_, rest)) => Err(format!("response: {} bytes are left over", rest.len())),
+                Err(error) => Err(format!("response: {error}")),
             },
-            [tag, ..] => Err(format!("answer: unknown tag {tag:#04x}")),
-            [] => Err("answer: it is cut off".to_owned()),
+            [tag, ..] => Err(format!("response: unknown tag {tag:#04x}")),
+            [] => Err("response: truncated".to_owned()),
         }
     }
 }
@@ -113,8 +113,8 @@ impl Answer {
 fn versioned(bytes: &[u8]) -> Result<&[u8], String> {
     match bytes {
         [VERSION, rest @ ..] => Ok(rest),
-        [version, ..] => Err(format!("version {version}, this node knows {VERSION}")),
-        [] => Err("it is empty".to_owned()),
+        [version, ..] => Err(format!("version {version}, but this node supports {VERSION}")),
+        [] => Err("the message is empty".to_owned()),
     }
 }
 
@@ -126,35 +126,35 @@ mod tests {
 
     proptest! {
         #[test]
-        fn requests_come_back(
+        fn requests_round_trip(
             entity: Vec<u8>, command: Option<[u8; 16]>, remaining_ms: u64, message: Vec<u8>,
         ) {
-            let head = Head { entity, command, remaining_ms };
-            let request = Request { head, message: &message };
+            let header = Header { entity, command, remaining_ms };
+            let request = Request { header, message: &message };
             let bytes = request.to_bytes().unwrap();
             prop_assert_eq!(Request::from_bytes(&bytes).unwrap(), request);
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(bytes: Vec<u8>) {
+        fn decoding_never_panics(bytes: Vec<u8>) {
             let _ = Request::from_bytes(&bytes);
-            if let Ok(answer) = Answer::from_bytes(&bytes) {
-                prop_assert_eq!(Answer::from_bytes(&answer.to_bytes()).unwrap(), answer);
+            if let Ok(response) = Response::from_bytes(&bytes) {
+                prop_assert_eq!(Response::from_bytes(&response.to_bytes()).unwrap(), response);
             }
         }
     }
 
     #[test]
-    fn the_bytes_are_these() {
-        let head = Head { entity: b"e".to_vec(), command: Some([7; 16]), remaining_ms: 300 };
-        let request = Request { head, message: b"m" }.to_bytes().unwrap();
+    fn the_wire_format_is_stable() {
+        let header = Header { entity: b"e".to_vec(), command: Some([7; 16]), remaining_ms: 300 };
+        let request = Request { header, message: b"m" }.to_bytes().unwrap();
         let mut expected = vec![1, 1, b'e', 1];
         expected.extend([7; 16]);
         expected.extend([0xAC, 0x02, b'm']);
         assert_eq!(request, expected);
 
-        assert_eq!(Answer::Reply(b"r".to_vec()).to_bytes(), [1, 0, b'r']);
-        let refused = |cause| Answer::Refused(Refused { cause, owner: None }).to_bytes();
+        assert_eq!(Response::Reply(b"r".to_vec()).to_bytes(), [1, 0, b'r']);
+        let refused = |cause| Response::Refused(Refused { cause, owner: None }).to_bytes();
         let text = || "x".to_owned();
         let causes = [
             (Cause::NotApplied { reason: text() }, vec![0, 1, b'x']),
@@ -177,13 +177,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_exactly_known_is_refused() {
-        let answer = |bytes: &[u8]| Answer::from_bytes(bytes).unwrap_err();
-        assert!(answer(&[]).contains("empty"));
-        assert!(answer(&[2, 0]).contains("version 2"));
-        assert!(answer(&[1]).contains("cut off"));
-        assert!(answer(&[1, 9]).contains("unknown tag"));
-        assert!(answer(&[1, 1, 4, 0, 0]).contains("left over"));
+    fn malformed_input_is_rejected() {
+        let response = |bytes: &[u8]| Response::from_bytes(bytes).unwrap_err();
+        assert!(response(&[]).contains("empty"));
+        assert!(response(&[2, 0]).contains("version 2"));
+        assert!(response(&[1]).contains("truncated"));
+        assert!(response(&[1, 9]).contains("unknown tag"));
+        assert!(response(&[1, 1, 4, 0, 0]).contains("left over"));
         assert!(Request::from_bytes(&[2]).unwrap_err().contains("version 2"));
     }
 }

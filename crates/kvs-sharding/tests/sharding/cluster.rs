@@ -1,4 +1,4 @@
-//! The form for many nodes: owners that move, links that break.
+//! Sharding on a cluster, with changing owners and failing links.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,18 +13,18 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::fabric::{Fabric, Link};
-use crate::handlers::{Counting, Do, Done, Obeying};
-use crate::{World, small};
+use crate::handlers::{Action, Counting, Reply, Scripted};
+use crate::{Harness, small};
 
 const E: &[u8] = b"e";
 
-fn world(config: Config) -> Fabric {
+fn harness(config: Config) -> Fabric {
     Fabric::new(3, config)
 }
 
 crate::suite::suite!();
 
-/// The owner of `E`, and the two others.
+/// Returns the owner of `E` and the two other nodes.
 fn roles(fabric: &Fabric) -> (usize, usize, usize) {
     let owner = fabric.owner(E);
     (owner, (owner + 1) % 3, (owner + 2) % 3)
@@ -36,59 +36,59 @@ fn with_id() -> CallOptions {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_owner_executes() {
-    let fabric = world(small());
-    let handlers = [Obeying::default(), Obeying::default(), Obeying::default()];
+    let fabric = harness(small());
+    let handlers = [Scripted::default(), Scripted::default(), Scripted::default()];
     let regions: Vec<_> =
         (0..3).map(|node| fabric.start_at(node, "r", handlers[node].clone())).collect();
     let (owner, ..) = roles(&fabric);
     for region in &regions {
-        region.send(E, Do::Count).await.unwrap();
+        region.send(E, Action::Count).await.unwrap();
     }
     for (node, handler) in handlers.iter().enumerate() {
-        assert_eq!(handler.begun(), if node == owner { 3 } else { 0 });
+        assert_eq!(handler.started(), if node == owner { 3 } else { 0 });
     }
-    // One call for each message from elsewhere, none for one from here.
+    // Each forwarded message costs one call, and a local message none.
     assert_eq!(fabric.calls(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hand_over_ends_what_is_handled_and_sends_on_what_waits() {
-    let fabric = world(small());
-    let handlers = [Obeying::default(), Obeying::default(), Obeying::default()];
+async fn a_hand_over_finishes_the_running_message_and_redirects_queued_ones() {
+    let fabric = harness(small());
+    let handlers = [Scripted::default(), Scripted::default(), Scripted::default()];
     let regions: Vec<_> =
         (0..3).map(|node| fabric.start_at(node, "r", handlers[node].clone())).collect();
     let (owner, next, _) = roles(&fabric);
     let first = regions[owner].clone();
-    let first = spawn(async move { first.send(E, Do::AwaitPermit).await });
-    handlers[owner].until_begun(1).await;
+    let first = spawn(async move { first.send(E, Action::AwaitPermit).await });
+    handlers[owner].until_started(1).await;
     let waiting: Vec<_> = (0..30)
         .map(|n| {
             let region = regions[n % 3].clone();
-            spawn(async move { region.send(E, Do::Count).await })
+            spawn(async move { region.send(E, Action::Count).await })
         })
         .collect();
     sleep(Duration::from_millis(10)).await;
 
-    fabric.give(E, next);
+    fabric.transfer(E, next);
     let mut counts = Vec::new();
     for task in waiting {
         counts.push(task.await.unwrap().unwrap());
     }
-    // The new owner has done all of them while the old one was still busy with its last message.
-    assert!(counts.contains(&Done::Count(30)));
-    assert_eq!((handlers[owner].begun(), handlers[owner].ended()), (1, 0));
+    // The new owner handled all of them while the old one was still running its last message.
+    assert!(counts.contains(&Reply::Count(30)));
+    assert_eq!((handlers[owner].started(), handlers[owner].finished()), (1, 0));
     handlers[owner].permits.add_permits(1);
-    assert_eq!(first.await.unwrap().unwrap(), Done::Nothing);
+    assert_eq!(first.await.unwrap().unwrap(), Reply::Nothing);
     assert_eq!(regions[owner].entities(), 0);
 
-    // It comes back, and begins anew.
-    fabric.give(E, owner);
-    assert_eq!(regions[next].send(E, Do::Count).await.unwrap(), Done::Count(1));
+    // The entity moves back and starts with fresh state.
+    fabric.transfer(E, owner);
+    assert_eq!(regions[next].send(E, Action::Count).await.unwrap(), Reply::Count(1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_state_of_an_idle_entity_goes_with_its_bucket() {
-    let fabric = world(small());
+async fn losing_a_bucket_drops_the_state_of_idle_entities() {
+    let fabric = harness(small());
     let counting = Counting::default();
     let regions = fabric.start("r", counting.clone()).unwrap();
     let (owner, next, _) = roles(&fabric);
@@ -96,7 +96,7 @@ async fn the_state_of_an_idle_entity_goes_with_its_bucket() {
     for entity in [E, neighbour] {
         regions[owner].send(entity, 1).await.unwrap();
     }
-    fabric.give(E, next);
+    fabric.transfer(E, next);
     sleep(Duration::from_millis(1)).await;
     assert_eq!(counting.dropped(), 1);
     assert_eq!(regions[owner].send(neighbour, 1).await.unwrap(), 2);
@@ -104,18 +104,18 @@ async fn the_state_of_an_idle_entity_goes_with_its_bucket() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn news_of_losses_that_were_missed_are_found_out() {
-    let fabric = world(small());
+async fn a_lagging_listener_finds_all_lost_buckets() {
+    let fabric = harness(small());
     let counting = Counting::default();
     let regions = fabric.start("r", counting.clone()).unwrap();
     let (owner, next, _) = roles(&fabric);
     for entity in [E, b"f"] {
         regions[0].send(entity, 1).await.unwrap();
     }
-    fabric.give(E, next);
-    // More news than are kept for a listener.
+    fabric.transfer(E, next);
+    // Overflow the listener's channel.
     for _ in 0..10 {
-        fabric.tell(owner, b"none");
+        fabric.report_lost(owner, b"none");
     }
     sleep(Duration::from_millis(1)).await;
     assert_eq!(counting.dropped(), 1);
@@ -124,7 +124,7 @@ async fn news_of_losses_that_were_missed_are_found_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_larger_than_a_call_are_no_configuration() {
+async fn inconsistent_size_limits_are_rejected() {
     let changes: [fn(&mut Config); 3] = [
         |config| config.reply_bytes_max = 32 << 20,
         |config| config.calls_bytes_max = config.message_bytes_max - 1,
@@ -133,67 +133,67 @@ async fn messages_larger_than_a_call_are_no_configuration() {
     for change in changes {
         let mut config = Config::default();
         change(&mut config);
-        let region = world(config).start("r", Counting::default());
+        let region = harness(config).start("r", Counting::default());
         assert!(matches!(region, Err(StartError::Config { .. })));
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bucket_that_comes_back_at_once_has_one_message_at_a_time() {
-    let fabric = world(small());
-    let handler = Obeying::default();
+async fn messages_stay_serialized_when_a_bucket_returns_immediately() {
+    let fabric = harness(small());
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
     let (owner, next, _) = roles(&fabric);
     let first = regions[owner].clone();
-    let first = spawn(async move { first.send(E, Do::AwaitPermit).await });
-    handler.until_begun(1).await;
-    fabric.give(E, next);
-    fabric.give(E, owner);
+    let first = spawn(async move { first.send(E, Action::AwaitPermit).await });
+    handler.until_started(1).await;
+    fabric.transfer(E, next);
+    fabric.transfer(E, owner);
     let second = regions[next].clone();
-    let second = spawn(async move { second.send(E, Do::Count).await });
+    let second = spawn(async move { second.send(E, Action::Count).await });
     sleep(Duration::from_millis(10)).await;
-    assert_eq!(handler.begun(), 1);
+    assert_eq!(handler.started(), 1);
     handler.permits.add_permits(1);
     first.await.unwrap().unwrap();
     // The state from before the hand-over is not kept.
-    assert_eq!(second.await.unwrap().unwrap(), Done::Count(1));
-    assert_eq!(handler.most(), 1);
+    assert_eq!(second.await.unwrap().unwrap(), Reply::Count(1));
+    assert_eq!(handler.peak(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_belief_is_a_detour() {
-    let fabric = world(small());
+async fn a_stale_owner_costs_one_redirect() {
+    let fabric = harness(small());
     let regions = fabric.start("r", Counting::default()).unwrap();
-    let (owner, wrong, asking) = roles(&fabric);
-    fabric.believe(asking, E, Some(Owner::At(fabric.nodes[wrong].id)));
-    assert_eq!(regions[asking].send(E, 1).await.unwrap(), 1);
+    let (owner, wrong, caller) = roles(&fabric);
+    fabric.set_believed_owner(caller, E, Some(Owner::At(fabric.nodes[wrong].id)));
+    assert_eq!(regions[caller].send(E, 1).await.unwrap(), 1);
     assert_eq!(fabric.calls(), 2);
-    let learned = fabric.nodes[asking].learned.lock().unwrap().clone();
+    let learned = fabric.nodes[caller].learned.lock().unwrap().clone();
     assert_eq!(learned, [Some(fabric.nodes[owner].id)]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_nodes_that_name_each_other_one_finds_out() {
-    let fabric = world(small());
+async fn a_redirect_loop_is_resolved() {
+    let fabric = harness(small());
     let regions = fabric.start("r", Counting::default()).unwrap();
     let (owner, one, other) = roles(&fabric);
-    for asking in [owner, one] {
-        // The one that is asked first asks the other.
-        fabric.believe(owner, E, Some(Owner::At(fabric.nodes[one].id)));
-        fabric.believe(one, E, Some(Owner::At(fabric.nodes[other].id)));
-        fabric.believe(other, E, Some(Owner::At(fabric.nodes[one].id)));
-        assert!(regions[asking].send(E, 1).await.is_ok());
+    for caller in [owner, one] {
+        // The first node to get the message checks with the other.
+        fabric.set_believed_owner(owner, E, Some(Owner::At(fabric.nodes[one].id)));
+        fabric.set_believed_owner(one, E, Some(Owner::At(fabric.nodes[other].id)));
+        fabric.set_believed_owner(other, E, Some(Owner::At(fabric.nodes[one].id)));
+        assert!(regions[caller].send(E, 1).await.is_ok());
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_insist_on_each_other_are_not_asked_for_ever() {
-    let fabric = world(small());
+async fn attempts_are_bounded() {
+    let fabric = harness(small());
     let regions = fabric.start("r", Counting::default()).unwrap();
     let (owner, one, other) = roles(&fabric);
-    // Each believes in one that is not to be reached.
+    // Both nodes route to an unreachable owner.
     for node in [one, other] {
-        fabric.believe(node, E, Some(Owner::At(fabric.nodes[owner].id)));
+        fabric.set_believed_owner(node, E, Some(Owner::At(fabric.nodes[owner].id)));
         fabric.link(node, owner, Link::Cut);
     }
     let options = CallOptions::default().deadline(Duration::from_secs(600));
@@ -204,93 +204,93 @@ async fn nodes_that_insist_on_each_other_are_not_asked_for_ever() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_out_of_reach_is_tried_until_the_deadline() {
-    let fabric = world(small());
-    let handler = Obeying::default();
+async fn an_unreachable_owner_is_retried_until_the_deadline() {
+    let fabric = harness(small());
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, asking, _) = roles(&fabric);
-    fabric.link(asking, owner, Link::Cut);
+    let (owner, caller, _) = roles(&fabric);
+    fabric.link(caller, owner, Link::Cut);
     let began = Instant::now();
-    let error = regions[asking].send(E, Do::Count).await.unwrap_err();
+    let error = regions[caller].send(E, Action::Count).await.unwrap_err();
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, true));
-    assert!(error.to_string().contains("out of reach: cut"), "{error}");
+    assert!(error.to_string().contains("unreachable: cut"), "{error}");
     assert!(began.elapsed() <= Duration::from_millis(5100));
-    assert_eq!(handler.begun(), 0);
+    assert_eq!(handler.started(), 0);
 
-    let region = regions[asking].clone();
-    let waiting = spawn(async move { region.send(E, Do::Count).await });
+    let region = regions[caller].clone();
+    let waiting = spawn(async move { region.send(E, Action::Count).await });
     sleep(Duration::from_secs(1)).await;
-    fabric.link(asking, owner, Link::Up);
-    assert_eq!(waiting.await.unwrap().unwrap(), Done::Count(1));
+    fabric.link(caller, owner, Link::Up);
+    assert_eq!(waiting.await.unwrap().unwrap(), Reply::Count(1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_answer_is_unknown_and_not_tried_again() {
-    let fabric = world(small());
-    let handler = Obeying::default();
+async fn a_lost_response_is_unknown_and_not_retried() {
+    let fabric = harness(small());
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, asking, _) = roles(&fabric);
-    fabric.link(asking, owner, Link::Mute);
-    let error = regions[asking].send(E, Do::Count).await.unwrap_err();
+    let (owner, caller, _) = roles(&fabric);
+    fabric.link(caller, owner, Link::Mute);
+    let error = regions[caller].send(E, Action::Count).await.unwrap_err();
     assert!(matches!(error.cause, Cause::Unknown { .. }), "{error}");
-    assert_eq!((error.outcome(), handler.begun()), (Outcome::Unknown, 1));
+    assert_eq!((error.outcome(), handler.started()), (Outcome::Unknown, 1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_answer_to_a_command_is_asked_for_again() {
-    let fabric = world(small());
-    let handler = Obeying::default();
+async fn a_message_with_a_command_id_is_retried_after_a_lost_response() {
+    let fabric = harness(small());
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, asking, _) = roles(&fabric);
-    fabric.link(asking, owner, Link::Mute);
-    let region = regions[asking].clone();
-    let waiting = spawn(async move { region.send_with(E, Do::Command, &with_id()).await });
-    handler.until_begun(2).await;
-    fabric.link(asking, owner, Link::Up);
+    let (owner, caller, _) = roles(&fabric);
+    fabric.link(caller, owner, Link::Mute);
+    let region = regions[caller].clone();
+    let waiting = spawn(async move { region.send_with(E, Action::Command, &with_id()).await });
+    handler.until_started(2).await;
+    fabric.link(caller, owner, Link::Up);
     let id = with_id().command.map(|id| *id.as_bytes());
-    assert_eq!(waiting.await.unwrap().unwrap(), Done::Command(id));
+    assert_eq!(waiting.await.unwrap().unwrap(), Reply::Command(id));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_answer_to_a_read_is_asked_for_again_and_changes_nothing() {
-    let fabric = world(small());
-    let handler = Obeying::default();
+async fn a_read_is_retried_after_a_lost_response() {
+    let fabric = harness(small());
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, asking, _) = roles(&fabric);
-    fabric.link(asking, owner, Link::Mute);
-    let error = regions[asking].send(E, Do::Remaining).await.unwrap_err();
+    let (owner, caller, _) = roles(&fabric);
+    fabric.link(caller, owner, Link::Mute);
+    let error = regions[caller].send(E, Action::Remaining).await.unwrap_err();
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, true));
-    let begun = handler.begun();
-    assert!(begun > 1, "{begun}");
-    let region = regions[asking].clone();
-    let waiting = spawn(async move { region.send(E, Do::Remaining).await });
-    handler.until_begun(begun + 2).await;
-    fabric.link(asking, owner, Link::Up);
-    assert!(matches!(waiting.await.unwrap(), Ok(Done::Ms(_))));
+    let started = handler.started();
+    assert!(started > 1, "{started}");
+    let region = regions[caller].clone();
+    let waiting = spawn(async move { region.send(E, Action::Remaining).await });
+    handler.until_started(started + 2).await;
+    fabric.link(caller, owner, Link::Up);
+    assert!(matches!(waiting.await.unwrap(), Ok(Reply::Ms(_))));
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_later_refusal_makes_an_unknown_outcome_known() {
-    let fabric = world(small());
-    let handler = Obeying::default();
+    let fabric = harness(small());
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
-    let (owner, asking, _) = roles(&fabric);
-    fabric.link(asking, owner, Link::Mute);
-    let region = regions[asking].clone();
-    let waiting = spawn(async move { region.send_with(E, Do::Count, &with_id()).await });
-    handler.until_begun(1).await;
-    fabric.link(asking, owner, Link::Cut);
+    let (owner, caller, _) = roles(&fabric);
+    fabric.link(caller, owner, Link::Mute);
+    let region = regions[caller].clone();
+    let waiting = spawn(async move { region.send_with(E, Action::Count, &with_id()).await });
+    handler.until_started(1).await;
+    fabric.link(caller, owner, Link::Cut);
     let error = waiting.await.unwrap().unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown);
-    assert!(error.to_string().contains("out of reach: cut"), "{error}");
+    assert!(error.to_string().contains("unreachable: cut"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_majority_the_answer_comes_soon() {
-    let fabric = world(small());
+async fn a_message_fails_fast_without_a_majority() {
+    let fabric = harness(small());
     let regions = fabric.start("r", Counting::default()).unwrap();
     let reason = || "2 of 3 are down".to_owned();
-    fabric.believe(0, E, Some(Owner::Nobody { reason: reason() }));
+    fabric.set_believed_owner(0, E, Some(Owner::Nobody { reason: reason() }));
     let began = Instant::now();
     let error = regions[0].send(E, 1).await.unwrap_err();
     assert_eq!(error.cause, Cause::NoMajority { reason: reason() });
@@ -299,23 +299,23 @@ async fn without_a_majority_the_answer_comes_soon() {
     let region = regions[0].clone();
     let waiting = spawn(async move { region.send(E, 1).await });
     sleep(PATIENCE / 2).await;
-    fabric.believe(0, E, None);
+    fabric.set_believed_owner(0, E, None);
     assert_eq!(waiting.await.unwrap().unwrap(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_message_that_no_handler_knows_is_refused() {
-    let fabric = world(small());
-    let (owner, asking, third) = roles(&fabric);
+async fn an_undecodable_message_is_refused() {
+    let fabric = harness(small());
+    let (owner, caller, third) = roles(&fabric);
     let owned = fabric.start_at(owner, "r", stateless(|_: Call, on: bool| async move { on }));
-    let region = fabric.start_at(asking, "r", stateless(|_: Call, n: u64| async move { n }));
+    let region = fabric.start_at(caller, "r", stateless(|_: Call, n: u64| async move { n }));
     let error = region.send(E, 7).await.unwrap_err();
     assert!(matches!(error.cause, Cause::UnknownMessage { .. }), "{error}");
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, false));
-    // The entity goes on.
+    // The entity is unaffected.
     assert!(owned.send(E, true).await.unwrap());
 
-    // The owner has another idea of the reply.
+    // The owner uses another reply type.
     let region =
         fabric.start_at(third, "r", stateless(|_: Call, _: bool| async move { "text".to_owned() }));
     let error = region.send(E, true).await.unwrap_err();
@@ -324,10 +324,10 @@ async fn a_message_that_no_handler_knows_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_region_that_the_owner_does_not_know_is_refused_soon() {
-    let fabric = world(small());
-    let (owner, asking, _) = roles(&fabric);
-    let region = fabric.start_at(asking, "r", Counting::default());
+async fn a_message_to_an_unknown_region_fails_fast() {
+    let fabric = harness(small());
+    let (owner, caller, _) = roles(&fabric);
+    let region = fabric.start_at(caller, "r", Counting::default());
     let sent = timeout(PATIENCE * 2, region.send(E, 1)).await;
     let error = sent.unwrap().unwrap_err();
     assert_eq!(error.cause, Cause::UnknownRegion { at: fabric.nodes[owner].id.to_string() });
@@ -344,56 +344,55 @@ async fn a_region_that_the_owner_does_not_know_is_refused_soon() {
 async fn a_full_mailbox_pushes_back() {
     let mut config = Config::default();
     (config.callers_max, config.mailbox_max) = (4, 5);
-    let fabric = world(config);
-    let handler = Obeying::default();
+    let fabric = harness(config);
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
     let waiting: Vec<_> = (0..60)
         .map(|n| {
             let region = regions[n % 3].clone();
-            spawn(async move { region.send(E, Do::AwaitPermit).await })
+            spawn(async move { region.send(E, Action::AwaitPermit).await })
         })
         .collect();
     sleep(Duration::from_millis(300)).await;
-    // Four messages of each node are under way, which are more than the mailbox takes: some of the
-    // others' eight were refused, and came again.
+    // Each node has four messages in flight, which overflows the mailbox. So some of the eight forwarded ones were
+    // refused and retried.
     assert!(fabric.calls() > 8, "{}", fabric.calls());
     handler.permits.add_permits(60);
     for task in waiting {
         task.await.unwrap().unwrap();
     }
-    assert_eq!(handler.begun(), 60);
+    assert_eq!(handler.started(), 60);
 
-    let hanging = (0..60).map(|n| regions[n % 3].send(E, Do::Hang));
+    let hanging = (0..60).map(|n| regions[n % 3].send(E, Action::Hang));
     for error in join_all(hanging).await.into_iter().map(Result::unwrap_err) {
         assert!(matches!(error.cause, Cause::Busy { .. } | Cause::Deadline), "{error}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_leave_room_on_the_way_to_a_node() {
+async fn calls_to_a_node_are_limited() {
     let mut config = Config::default();
     config.calls_max = 3;
     let fabric = Fabric::new(2, config);
-    let handler = Obeying::default();
+    let handler = Scripted::default();
     let regions = fabric.start("r", handler.clone()).unwrap();
     let others = || (0..=255_u8).filter(|entity| fabric.owner(&[*entity]) == 1).take(20);
     assert_eq!(others().count(), 20);
     let region = &regions[0];
-    let hanging =
-        join_all(others().map(|entity| async move {
-            region.send(&[entity], Do::Hang).await.unwrap_err().cause
-        }));
+    let hanging = join_all(others().map(|entity| async move {
+        region.send(&[entity], Action::Hang).await.unwrap_err().cause
+    }));
     for cause in hanging.await {
         assert!(matches!(cause, Cause::Busy { .. } | Cause::Deadline), "{cause}");
     }
     join_all(others().map(|entity| async move {
-        region.send(&[entity], Do::Count).await.unwrap();
+        region.send(&[entity], Action::Count).await.unwrap();
     }))
     .await;
-    assert_eq!(fabric.nodes[0].most.load(Ordering::SeqCst), 3);
+    assert_eq!(fabric.nodes[0].peak.load(Ordering::SeqCst), 3);
 }
 
-/// Messages of 100 KiB, of which there is room for two on the way to a node, and for three at an owner.
+/// Returns a message of 100 KiB, and limits that allow two of them in flight to a node and three at an owner.
 fn large() -> (Config, String) {
     let mut config = Config::default();
     config.message_bytes_max = 110 << 10;
@@ -403,7 +402,7 @@ fn large() -> (Config, String) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn large_messages_leave_room_on_the_way_for_small_ones() {
+async fn large_messages_do_not_block_small_ones() {
     let (config, large) = large();
     let fabric = Fabric::new(2, config);
     let handler = stateless(|_: Call, text: String| async move {
@@ -432,16 +431,16 @@ async fn large_messages_leave_room_on_the_way_for_small_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_without_room_for_a_message_is_asked_again() {
+async fn a_message_is_retried_while_the_owner_is_over_budget() {
     let (config, large) = large();
-    let fabric = world(config);
-    let (permits, begun) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
+    let fabric = harness(config);
+    let (permits, started) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
     let handler = {
-        let (permits, begun) = (permits.clone(), begun.clone());
+        let (permits, started) = (permits.clone(), started.clone());
         stateless(move |_: Call, _: String| {
-            let (permits, begun) = (permits.clone(), begun.clone());
+            let (permits, started) = (permits.clone(), started.clone());
             async move {
-                begun.fetch_add(1, Ordering::SeqCst);
+                started.fetch_add(1, Ordering::SeqCst);
                 permits.acquire().await.unwrap().forget();
             }
         })
@@ -458,8 +457,8 @@ async fn an_owner_without_room_for_a_message_is_asked_again() {
     while fabric.calls() < 7 {
         sleep(Duration::from_millis(1)).await;
     }
-    // Three are held, and the fourth has come more than once.
-    assert_eq!(begun.load(Ordering::SeqCst), 3);
+    // Three are running, and the fourth has been retried.
+    assert_eq!(started.load(Ordering::SeqCst), 3);
     permits.add_permits(4);
     for send in sends {
         send.await.unwrap().unwrap();
@@ -467,15 +466,15 @@ async fn an_owner_without_room_for_a_message_is_asked_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whatever_bytes_come_the_host_answers() {
-    let fabric = world(small());
+async fn the_host_responds_to_malformed_requests() {
+    let fabric = harness(small());
     let regions = fabric.start("r", Counting::default()).unwrap();
     let host = fabric.nodes[0].hosted("r").unwrap();
     for body in [&[][..], &[0], &[1], &[9, 9, 9], &[1, 1, b'e', 0, 200, 1], &[1, 0, 0, 1, 1, 1, 0]]
     {
-        // Version 1, refused, a message that is not known or an entity that can't be.
-        let answer = host.call(fabric.nodes[1].id, body.to_vec()).await;
-        assert!(matches!(answer.as_slice(), [1, 1, 6 | 8, ..]), "{body:?}: {answer:?}");
+        // Version 1, refused, with the cause `UnknownMessage` or `Limit`.
+        let reply_to = host.call(fabric.nodes[1].id, body.to_vec()).await;
+        assert!(matches!(reply_to.as_slice(), [1, 1, 6 | 8, ..]), "{body:?}: {reply_to:?}");
     }
     assert_eq!(regions[0].send(E, 1).await.unwrap(), 1);
 }

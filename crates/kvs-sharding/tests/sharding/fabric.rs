@@ -1,4 +1,4 @@
-//! A few nodes in one process, with links and owners that tests change.
+//! An in-process cluster whose links and owners the tests control.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,41 +15,41 @@ use kvs_sharding::{Config, Handler, Region, Sharding};
 use tokio::sync::{broadcast, oneshot};
 use tokio::time::{sleep, timeout};
 
-use crate::{Started, World};
+use crate::{Harness, Started};
 
 const BUCKETS: u32 = 16;
 const LATENCY: Duration = Duration::from_micros(200);
 
-/// What a link does with calls.
+/// The state of a one-way link.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Link {
     Up,
-    /// Calls don't get through.
+    /// Requests are dropped.
     Cut,
-    /// Calls get through, their answers don't.
+    /// Requests arrive, but responses are dropped.
     Mute,
 }
 
-/// The nodes.
+/// The cluster.
 pub(crate) struct Fabric {
     pub(crate) nodes: Vec<Arc<Node>>,
     shardings: Vec<Sharding>,
 }
 
-/// One node, and all it knows.
+/// One node and its view of the owners.
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     shared: Arc<Shared>,
     hosts: Mutex<BTreeMap<String, Arc<dyn RegionHandler>>>,
-    /// What it believes of a bucket, if not the truth.
-    beliefs: Mutex<BTreeMap<u32, Owner>>,
+    /// Stale or wrong owners, by bucket.
+    believed_owners: Mutex<BTreeMap<u32, Owner>>,
     lost: broadcast::Sender<Bucket>,
-    /// Calls it has made.
+    /// The number of calls made.
     calls: AtomicUsize,
-    /// Calls under way, and the most there were at once.
+    /// The current and the peak number of calls in flight.
     now: AtomicUsize,
-    pub(crate) most: AtomicUsize,
-    /// What it was told of owners.
+    pub(crate) peak: AtomicUsize,
+    /// The redirects received.
     pub(crate) learned: Mutex<Vec<Option<NodeId>>>,
 }
 
@@ -73,8 +73,8 @@ impl Fabric {
         let (env, _clock) = Env::manual(1, 1);
         let shared = Arc::new(Shared::default());
         let nodes: Vec<_> = (0..count).map(|_| Node::new(&env, &shared)).collect();
-        let in_turn = nodes.iter().cycle();
-        lock(&shared.owners).extend((0..BUCKETS).zip(in_turn.map(|node| node.id)));
+        let round_robin = nodes.iter().cycle();
+        lock(&shared.owners).extend((0..BUCKETS).zip(round_robin.map(|node| node.id)));
         lock(&shared.nodes).extend(nodes.iter().map(|node| (node.id, node.clone())));
         let sharding = |node: &Arc<Node>| Sharding::new(node.clone(), env.clone(), config.clone());
         let shardings = nodes.iter().map(sharding).collect();
@@ -91,40 +91,40 @@ impl Fabric {
         self.shardings[node].start(name, handler).unwrap()
     }
 
-    /// The index of the node that owns the entity.
+    /// Returns the index of the node that owns the entity.
     pub(crate) fn owner(&self, entity: &[u8]) -> usize {
         let owner = lock(&self.nodes[0].shared.owners)[&bucket(entity)];
         self.nodes.iter().position(|node| node.id == owner).unwrap()
     }
 
-    /// Gives the entity's bucket to a node. The old owner is told.
-    pub(crate) fn give(&self, entity: &[u8], to: usize) {
+    /// Moves the entity's bucket to a node, and notifies the old owner.
+    pub(crate) fn transfer(&self, entity: &[u8], to: usize) {
         let old = self.owner(entity);
         lock(&self.nodes[0].shared.owners).insert(bucket(entity), self.nodes[to].id);
-        self.tell(old, entity);
+        self.report_lost(old, entity);
     }
 
     /// Tells a node that it has lost the entity's bucket.
-    pub(crate) fn tell(&self, node: usize, entity: &[u8]) {
+    pub(crate) fn report_lost(&self, node: usize, entity: &[u8]) {
         let _ = self.nodes[node].lost.send(Bucket(bucket(entity)));
     }
 
-    /// Sets what the link from one node to another does.
+    /// Sets the state of the link from one node to another.
     pub(crate) fn link(&self, from: usize, to: usize, link: Link) {
         let ends = (self.nodes[from].id, self.nodes[to].id);
         lock(&self.nodes[0].shared.links).insert(ends, link);
     }
 
-    /// Lets a node believe something of the entity's owner.
-    pub(crate) fn believe(&self, node: usize, entity: &[u8], owner: Option<Owner>) {
-        let mut beliefs = lock(&self.nodes[node].beliefs);
+    /// Overrides a node's view of the entity's owner.
+    pub(crate) fn set_believed_owner(&self, node: usize, entity: &[u8], owner: Option<Owner>) {
+        let mut believed_owners = lock(&self.nodes[node].believed_owners);
         match owner {
-            Some(owner) => beliefs.insert(bucket(entity), owner),
-            None => beliefs.remove(&bucket(entity)),
+            Some(owner) => believed_owners.insert(bucket(entity), owner),
+            None => believed_owners.remove(&bucket(entity)),
         };
     }
 
-    /// How many calls all nodes have made.
+    /// Returns the number of calls made by all nodes.
     pub(crate) fn calls(&self) -> usize {
         self.nodes.iter().map(|node| node.calls.load(Ordering::SeqCst)).sum()
     }
@@ -136,9 +136,9 @@ impl Drop for Fabric {
     }
 }
 
-struct UnderWay<'a>(&'a AtomicUsize);
+struct InFlight<'a>(&'a AtomicUsize);
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
@@ -150,11 +150,11 @@ impl Node {
             id: NodeId::new(env),
             shared: shared.clone(),
             hosts: Mutex::default(),
-            beliefs: Mutex::default(),
+            believed_owners: Mutex::default(),
             lost: broadcast::Sender::new(4),
             calls: AtomicUsize::new(0),
             now: AtomicUsize::new(0),
-            most: AtomicUsize::new(0),
+            peak: AtomicUsize::new(0),
             learned: Mutex::default(),
         })
     }
@@ -167,8 +167,8 @@ impl Node {
 #[async_trait]
 impl Owners for Node {
     fn owner(&self, entity: &[u8]) -> Owner {
-        if let Some(belief) = lock(&self.beliefs).get(&bucket(entity)) {
-            return belief.clone();
+        if let Some(believed) = lock(&self.believed_owners).get(&bucket(entity)) {
+            return believed.clone();
         }
         let owner = lock(&self.shared.owners)[&bucket(entity)];
         if owner == self.id { Owner::Here } else { Owner::At(owner) }
@@ -178,7 +178,7 @@ impl Owners for Node {
         if let Owner::At(other) = self.owner(entity) {
             let other = lock(&self.shared.nodes).get(&other).cloned();
             if other.is_some_and(|other| other.owner(entity) != Owner::Here) {
-                lock(&self.beliefs).insert(bucket(entity), Owner::Here);
+                lock(&self.believed_owners).insert(bucket(entity), Owner::Here);
             }
         }
         self.owner(entity)
@@ -196,8 +196,8 @@ impl Owners for Node {
         deadline: Duration,
     ) -> Result<Vec<u8>, OwnerCallError> {
         self.calls.fetch_add(1, Ordering::SeqCst);
-        self.most.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
-        let _under_way = UnderWay(&self.now);
+        self.peak.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+        let _in_flight = InFlight(&self.now);
         sleep(LATENCY).await;
         let link = lock(&self.shared.links).get(&(self.id, to)).copied().unwrap_or(Link::Up);
         if link == Link::Cut {
@@ -207,18 +207,18 @@ impl Owners for Node {
         let host = node
             .and_then(|node| node.hosted(region))
             .ok_or_else(|| OwnerCallError::NoRegion { node: to, region: region.to_owned() })?;
-        let (answer, answered) = oneshot::channel();
-        // It runs at the other node, until the connection breaks.
+        let (reply_to, response) = oneshot::channel();
+        // The handler runs on the other node until the call is dropped.
         let from = self.id;
         let _running = Background::run(async move {
-            let _ = answer.send(host.call(from, body).await);
+            let _ = reply_to.send(host.call(from, body).await);
         });
         let lost = |reason: &str| {
             OwnerCallError::from(PeerError { sent: true, reason: reason.to_owned() })
         };
-        let answered = timeout(deadline, answered).await.map_err(|_elapsed| lost("deadline"))?;
+        let response = timeout(deadline, response).await.map_err(|_elapsed| lost("deadline"))?;
         sleep(LATENCY).await;
-        if link == Link::Mute { Err(lost("mute")) } else { answered.map_err(|_gone| lost("gone")) }
+        if link == Link::Mute { Err(lost("mute")) } else { response.map_err(|_gone| lost("gone")) }
     }
 
     fn on_call(&self, region: &str, handler: Arc<dyn RegionHandler>) {
@@ -234,7 +234,7 @@ impl Owners for Node {
     }
 }
 
-impl World for Fabric {
+impl Harness for Fabric {
     fn start<H: Handler + Clone>(&self, name: &str, handler: H) -> Started<H> {
         self.shardings.iter().map(|sharding| sharding.start(name, handler.clone())).collect()
     }

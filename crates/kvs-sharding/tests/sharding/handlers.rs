@@ -1,4 +1,4 @@
-//! Handlers to test with.
+//! Handlers for the tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 pub(crate) const KEEP: Duration = Duration::from_secs(10);
 
-/// Adds numbers up in memory, and counts its states.
+/// Sums numbers in memory, and counts dropped states.
 #[derive(Clone, Default)]
 pub(crate) struct Counting {
     dropped: Arc<AtomicUsize>,
@@ -24,7 +24,7 @@ pub(crate) struct Sum {
 }
 
 impl Counting {
-    /// How many states are gone.
+    /// Returns the number of dropped states.
     pub(crate) fn dropped(&self) -> usize {
         self.dropped.load(Ordering::SeqCst)
     }
@@ -56,9 +56,9 @@ impl Handler for Counting {
     }
 }
 
-/// What to do.
+/// An instruction for [`Scripted`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Do {
+pub(crate) enum Action {
     /// Reply with how many messages this state has seen.
     Count,
     /// Reply with that many bytes.
@@ -66,7 +66,7 @@ pub(crate) enum Do {
     Panic,
     /// Never return.
     Hang,
-    /// Wait for a permit, and let others do the same at once.
+    /// Wait for a permit.
     AwaitPermit,
     /// Return, and then wait at the barrier.
     LaterAtBarrier,
@@ -82,7 +82,7 @@ pub(crate) enum Do {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Done {
+pub(crate) enum Reply {
     Count(usize),
     Bytes(Vec<u8>),
     Command(Option<[u8; 16]>),
@@ -90,90 +90,90 @@ pub(crate) enum Done {
     Nothing,
 }
 
-/// Does what it is told.
+/// Carries out the [`Action`] in each message.
 #[derive(Clone)]
-pub(crate) struct Obeying {
+pub(crate) struct Scripted {
     pub(crate) permits: Arc<Semaphore>,
     pub(crate) barrier: Arc<Barrier>,
-    /// Messages that were begun, and those that were ended.
-    pub(crate) begun: Arc<AtomicUsize>,
-    pub(crate) ended: Arc<AtomicUsize>,
-    /// Messages being handled, and the most there were at once.
+    /// The numbers of started and of finished messages.
+    pub(crate) started: Arc<AtomicUsize>,
+    pub(crate) finished: Arc<AtomicUsize>,
+    /// The current and the peak number of running messages.
     now: Arc<AtomicUsize>,
-    most: Arc<AtomicUsize>,
+    peak: Arc<AtomicUsize>,
 }
 
-impl Default for Obeying {
+impl Default for Scripted {
     fn default() -> Self {
         Self {
             permits: Arc::new(Semaphore::new(0)),
             barrier: Arc::new(Barrier::new(3)),
-            begun: Arc::default(),
-            ended: Arc::default(),
+            started: Arc::default(),
+            finished: Arc::default(),
             now: Arc::default(),
-            most: Arc::default(),
+            peak: Arc::default(),
         }
     }
 }
 
-impl Obeying {
-    pub(crate) fn begun(&self) -> usize {
-        self.begun.load(Ordering::SeqCst)
+impl Scripted {
+    pub(crate) fn started(&self) -> usize {
+        self.started.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn ended(&self) -> usize {
-        self.ended.load(Ordering::SeqCst)
+    pub(crate) fn finished(&self) -> usize {
+        self.finished.load(Ordering::SeqCst)
     }
 
-    /// The most messages that were handled at once.
-    pub(crate) fn most(&self) -> usize {
-        self.most.load(Ordering::SeqCst)
+    /// Returns the peak number of running messages.
+    pub(crate) fn peak(&self) -> usize {
+        self.peak.load(Ordering::SeqCst)
     }
 
-    /// Waits until that many messages have begun.
-    pub(crate) async fn until_begun(&self, count: usize) {
-        while self.begun() < count {
+    /// Waits until `count` messages have started.
+    pub(crate) async fn until_started(&self, count: usize) {
+        while self.started() < count {
             sleep(Duration::from_millis(1)).await;
         }
     }
 
-    async fn obey(&self, seen: usize, message: Do, call: &Call) -> Handled<Done> {
-        let reason = || "so it was told".to_owned();
+    async fn run(&self, seen: usize, message: Action, call: &Call) -> Handled<Reply> {
+        let reason = || "scripted failure".to_owned();
         match message {
-            Do::Count => Handled::Now(Done::Count(seen)),
-            Do::Large(bytes) => Handled::Now(Done::Bytes(vec![0; bytes])),
-            Do::Panic => panic!("it was told to"),
-            Do::Hang => std::future::pending().await,
-            Do::AwaitPermit => {
+            Action::Count => Handled::Now(Reply::Count(seen)),
+            Action::Large(bytes) => Handled::Now(Reply::Bytes(vec![0; bytes])),
+            Action::Panic => panic!("scripted panic"),
+            Action::Hang => std::future::pending().await,
+            Action::AwaitPermit => {
                 self.permits.acquire().await.unwrap().forget();
-                Handled::Now(Done::Nothing)
+                Handled::Now(Reply::Nothing)
             }
-            Do::LaterAtBarrier => {
+            Action::LaterAtBarrier => {
                 let barrier = self.barrier.clone();
                 Handled::Later(Box::pin(async move {
                     barrier.wait().await;
-                    Ok(Done::Nothing)
+                    Ok(Reply::Nothing)
                 }))
             }
-            Do::LaterPanic => Handled::Later(Box::pin(async { panic!("later") })),
-            Do::LaterHang => Handled::Later(Box::pin(std::future::pending())),
-            Do::NotApplied => Handled::Failed(Failure::NotApplied { reason: reason() }),
-            Do::NoMajority => Handled::Failed(Failure::NoMajority { reason: reason() }),
-            Do::Unknown => {
+            Action::LaterPanic => Handled::Later(Box::pin(async { panic!("later") })),
+            Action::LaterHang => Handled::Later(Box::pin(std::future::pending())),
+            Action::NotApplied => Handled::Failed(Failure::NotApplied { reason: reason() }),
+            Action::NoMajority => Handled::Failed(Failure::NoMajority { reason: reason() }),
+            Action::Unknown => {
                 let failure = Failure::Unknown { reason: reason() };
                 Handled::Later(Box::pin(async { Err(failure) }))
             }
-            Do::Command => {
-                Handled::Now(Done::Command(call.command().map(|command| *command.as_bytes())))
+            Action::Command => {
+                Handled::Now(Reply::Command(call.command().map(|command| *command.as_bytes())))
             }
-            Do::Remaining => {
-                Handled::Now(Done::Ms(u64::try_from(call.remaining().as_millis()).unwrap()))
+            Action::Remaining => {
+                Handled::Now(Reply::Ms(u64::try_from(call.remaining().as_millis()).unwrap()))
             }
         }
     }
 }
 
-/// Counts a message as one being handled.
+/// Counts a message as running until it is dropped.
 struct Handling(Arc<AtomicUsize>);
 
 impl Drop for Handling {
@@ -183,27 +183,27 @@ impl Drop for Handling {
 }
 
 #[async_trait]
-impl Handler for Obeying {
-    type Message = Do;
-    type Reply = Done;
+impl Handler for Scripted {
+    type Message = Action;
+    type Reply = Reply;
     type State = usize;
 
     async fn activate(&self, entity: &[u8]) -> usize {
-        assert_ne!(entity, b"never", "this one can't be activated");
+        assert_ne!(entity, b"never", "scripted panic in activate");
         0
     }
 
-    async fn handle(&self, state: &mut usize, message: Do, call: &Call) -> Handled<Done> {
-        self.begun.fetch_add(1, Ordering::SeqCst);
-        self.most.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+    async fn handle(&self, state: &mut usize, message: Action, call: &Call) -> Handled<Reply> {
+        self.started.fetch_add(1, Ordering::SeqCst);
+        self.peak.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
         let _handling = Handling(self.now.clone());
         *state += 1;
-        let handled = self.obey(*state, message, call).await;
-        self.ended.fetch_add(1, Ordering::SeqCst);
+        let handled = self.run(*state, message, call).await;
+        self.finished.fetch_add(1, Ordering::SeqCst);
         handled
     }
 
-    fn only_reads(&self, message: &Do) -> bool {
-        matches!(message, Do::Remaining)
+    fn only_reads(&self, message: &Action) -> bool {
+        matches!(message, Action::Remaining)
     }
 }

@@ -1,4 +1,4 @@
-//! The form for one process.
+//! Sharding within one process.
 
 use std::time::Duration;
 
@@ -7,32 +7,32 @@ use kvs_sharding::{Config, Failure, Handler, LocalSharding, StartError, stateles
 use tokio::time::sleep;
 
 use crate::handlers::Counting;
-use crate::{Started, World};
+use crate::{Harness, Started};
 
-impl World for LocalSharding {
+impl Harness for LocalSharding {
     fn start<H: Handler + Clone>(&self, name: &str, handler: H) -> Started<H> {
         Self::start(self, name, handler).map(|region| vec![region])
     }
 }
 
-fn world(config: Config) -> LocalSharding {
+fn harness(config: Config) -> LocalSharding {
     LocalSharding::new(config)
 }
 
 crate::suite::suite!();
 
 #[test]
-fn a_configuration_that_makes_no_sense_is_refused() {
+fn an_invalid_configuration_is_rejected() {
     for (callers_max, mailbox_max) in [(0, 10), (10, 10), (usize::MAX, 10)] {
         let mut config = Config::default();
         (config.callers_max, config.mailbox_max) = (callers_max, mailbox_max);
-        let region = world(config).start("r", stateless(|_, (): ()| async {}));
+        let region = harness(config).start("r", stateless(|_, (): ()| async {}));
         assert!(matches!(region, Err(StartError::Config { .. })));
     }
 }
 
 #[test]
-fn errors_of_stores_are_failures_if_another_try_may_help() {
+fn retryable_store_errors_become_failures() {
     let ring = |outcome, is_retryable| {
         let reason = "r".to_owned();
         Failure::of_store(&DbaError::Ring { operation: "o", reason, outcome, is_retryable })
@@ -61,11 +61,11 @@ fn errors_of_stores_are_failures_if_another_try_may_help() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_too_many_idle_entities_the_oldest_goes() {
+async fn the_longest_idle_entity_is_evicted() {
     let mut config = Config::default();
     config.idle_max = 2;
     let counting = Counting::default();
-    let region = world(config).start("r", counting.clone()).unwrap();
+    let region = harness(config).start("r", counting.clone()).unwrap();
     for entity in [b"a", b"b", b"a", b"c"] {
         region.send(entity, 1).await.unwrap();
         sleep(Duration::from_millis(1)).await;

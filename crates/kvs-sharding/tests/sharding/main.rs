@@ -1,4 +1,4 @@
-//! One suite for both forms of sharding, and what only a cluster can show.
+//! A suite that runs against local and clustered sharding, and tests specific to each.
 
 #![cfg(test)]
 
@@ -12,16 +12,16 @@ mod suite;
 
 use kvs_sharding::{Config, Handler, Region, StartError};
 
-/// A region at each of its nodes, or why it was not started.
+/// A region's handle on each node, or the error of starting it.
 type Started<H> = Result<Vec<Region<<H as Handler>::Message, <H as Handler>::Reply>>, StartError>;
 
-/// Where regions are started.
-pub(crate) trait World: Sync {
+/// Local or clustered sharding.
+pub(crate) trait Harness: Sync {
     /// Starts a region at every node.
     fn start<H: Handler + Clone>(&self, name: &str, handler: H) -> Started<H>;
 }
 
-/// Limits that are easy to reach.
+/// Returns a configuration with small size limits.
 pub(crate) fn small() -> Config {
     let mut config = Config::default();
     config.message_bytes_max = 1000;

@@ -1,4 +1,4 @@
-//! The entities in use at their owner.
+//! The mailboxes and in-memory state of entities at their owner.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,73 +10,73 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::Cause;
 
-/// The entities of one region that have messages here, or had some lately.
-pub(crate) struct Table<S> {
+/// The active and recently idle entities of one region.
+pub(crate) struct Mailboxes<S> {
     records: Mutex<Records<S>>,
     keep: Duration,
     mailbox_max: usize,
     idle_max: usize,
 }
 
-/// The shard of an entity, which is what is handed over as a whole, and the entity's id.
+/// An entity's shard and id. Keys sort by shard, so a hand-over is a range scan.
 pub(crate) type Name = (u32, Arc<[u8]>);
 
 struct Records<S> {
     entities: BTreeMap<Name, Record<S>>,
-    /// Those without messages, by how long they have been so: since when, and a number of its own.
+    /// The idle entities, keyed by the time they became idle and a unique number.
     idle: BTreeMap<(Instant, u64), Name>,
     next_number: u64,
 }
 
 struct Record<S> {
     entity: Arc<Entity<S>>,
-    /// How many messages are here: waiting, being handled, or with their reply to follow.
+    /// The number of messages that are queued, running, or waiting for a deferred reply.
     messages: usize,
-    /// Its place among the idle ones.
+    /// The entity's key in `Records::idle`.
     idle: Option<(Instant, u64)>,
-    /// The entity was handed over while it had messages: its state is not to be kept.
+    /// Whether the entity was handed over while it had messages. Its state must then be dropped.
     handed_over: bool,
 }
 
 struct Entity<S> {
-    /// Held by the message that has the turn; others wait in order.
+    /// Locked by the running message. Queued messages wait in order.
     slot: Arc<tokio::sync::Mutex<Slot<S>>>,
-    /// How often the entity was handed over.
+    /// The number of hand-overs so far.
     hand_overs: AtomicU64,
-    /// Tells those that wait of a hand-over.
+    /// Wakes the queued messages on a hand-over.
     drain: Notify,
 }
 
-/// The state of an entity, and the hand-overs that had been before it was made.
+/// An entity's state, and the value of `hand_overs` when it was stored.
 struct Slot<S> {
     state: Option<S>,
     hand_overs: u64,
 }
 
-impl<S> Table<S> {
+impl<S> Mailboxes<S> {
     pub(crate) fn new(keep: Duration, mailbox_max: usize, idle_max: usize) -> Self {
         let records = Records { entities: BTreeMap::new(), idle: BTreeMap::new(), next_number: 0 };
         Self { records: Mutex::new(records), keep, mailbox_max, idle_max }
     }
 
-    /// Puts a message into the mailbox of the entity `name`, or says that it is full.
-    pub(crate) fn enter(self: &Arc<Self>, name: Name) -> Result<Entered<S>, Cause> {
+    /// Adds a message to the entity's mailbox. Fails if the mailbox is full.
+    pub(crate) fn enqueue(self: &Arc<Self>, name: Name) -> Result<Enqueued<S>, Cause> {
         let mut records = self.records();
         let Records { entities, idle, .. } = &mut *records;
         let record = entities.entry(name.clone()).or_insert_with(Record::new);
         if record.messages >= self.mailbox_max {
-            let reason = format!("its mailbox holds {} messages", record.messages);
+            let reason = format!("the entity's mailbox is full ({} messages)", record.messages);
             return Err(Cause::Busy { reason });
         }
         record.messages += 1;
-        if let Some(place) = record.idle.take() {
-            idle.remove(&place);
+        if let Some(idle_key) = record.idle.take() {
+            idle.remove(&idle_key);
         }
         let entity = record.entity.clone();
-        Ok(Entered { table: self.clone(), name, entity })
+        Ok(Enqueued { mailboxes: self.clone(), name, entity })
     }
 
-    fn leave(&self, name: &Name) {
+    fn dequeue(&self, name: &Name) {
         let mut records = self.records();
         let Records { entities, idle, next_number } = &mut *records;
         let Some(record) = entities.get_mut(name) else { return };
@@ -84,21 +84,21 @@ impl<S> Table<S> {
         if record.messages > 0 {
             return;
         }
-        let gone = if self.keep.is_zero() || record.handed_over {
+        let removed = if self.keep.is_zero() || record.handed_over {
             entities.remove(name)
         } else {
-            let place = (Instant::now(), *next_number);
+            let idle_key = (Instant::now(), *next_number);
             *next_number += 1;
-            record.idle = Some(place);
-            idle.insert(place, name.clone());
+            record.idle = Some(idle_key);
+            idle.insert(idle_key, name.clone());
             if idle.len() > self.idle_max { records.passivate_first() } else { None }
         };
-        // The state's own code runs without the lock.
+        // Drop the state, which runs user code, outside the lock.
         drop(records);
-        drop(gone);
+        drop(removed);
     }
 
-    /// Passivates what has been idle for long enough.
+    /// Passivates the entities that have been idle for `keep`.
     pub(crate) fn sweep(&self) {
         let now = Instant::now();
         loop {
@@ -107,37 +107,37 @@ impl<S> Table<S> {
             if first.is_none_or(|(&(since, _), _)| now.duration_since(since) < self.keep) {
                 return;
             }
-            let gone = records.passivate_first();
+            let removed = records.passivate_first();
             drop(records);
-            drop(gone);
+            drop(removed);
         }
     }
 
-    /// Hands the entities of `shard` over: those who wait are refused, what is being handled comes
-    /// to its end, and nothing of their state is kept.
+    /// Hands over the entities of `shard`: refuses queued messages, lets running ones finish, and drops all state.
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over(&self, shard: u32) {
         let mut records = self.records();
         let start: Name = (shard, Arc::default());
-        let of_shard = records.entities.range(start..).take_while(|((of, _), _)| *of == shard);
-        let names: Vec<_> = of_shard.map(|(name, _)| name.clone()).collect();
-        let gone: Vec<_> = names.iter().filter_map(|name| records.hand_over(name)).collect();
-        // The state's own code runs without the lock.
+        let in_shard =
+            records.entities.range(start..).take_while(|((other, _), _)| *other == shard);
+        let names: Vec<_> = in_shard.map(|(name, _)| name.clone()).collect();
+        let removed: Vec<_> = names.iter().filter_map(|name| records.hand_over(name)).collect();
+        // Drop the state, which runs user code, outside the lock.
         drop(records);
-        drop(gone);
+        drop(removed);
     }
 
-    /// The same for the entities that `is_lost` says so of.
+    /// Hands over the entities for which `is_lost` returns `true`.
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over_if(&self, is_lost: impl Fn(&[u8]) -> bool) {
         let names: Vec<_> = self.records().entities.keys().cloned().collect();
         for name in names.iter().filter(|(_, entity)| is_lost(entity)) {
-            let gone = self.records().hand_over(name);
-            drop(gone);
+            let removed = self.records().hand_over(name);
+            drop(removed);
         }
     }
 
-    /// How many entities are in memory.
+    /// Returns the number of entities in memory.
     pub(crate) fn len(&self) -> usize {
         self.records().entities.len()
     }
@@ -153,12 +153,12 @@ impl<S> Records<S> {
         self.entities.remove(&name)
     }
 
-    /// Hands one entity over, and takes it out if it is idle.
+    /// Hands over one entity. Removes and returns it if it is idle.
     #[cfg(feature = "cluster")]
     fn hand_over(&mut self, name: &Name) -> Option<Record<S>> {
         let record = self.entities.get_mut(name)?;
-        if let Some(place) = record.idle {
-            self.idle.remove(&place);
+        if let Some(idle_key) = record.idle {
+            self.idle.remove(&idle_key);
             return self.entities.remove(name);
         }
         record.handed_over = true;
@@ -176,68 +176,70 @@ impl<S> Record<S> {
     }
 }
 
-/// A message in a mailbox. It is out when this is dropped.
-pub(crate) struct Entered<S> {
-    table: Arc<Table<S>>,
+/// A message's entry in a mailbox, removed on drop.
+pub(crate) struct Enqueued<S> {
+    mailboxes: Arc<Mailboxes<S>>,
     name: Name,
     entity: Arc<Entity<S>>,
 }
 
-impl<S> Entered<S> {
-    /// Waits for the turn, at most until `deadline`. A hand-over ends the waiting.
-    pub(crate) async fn turn(&self, deadline: Instant) -> Result<TurnOf<S>, Cause> {
-        // Made before anybody looks at the owner, so that no later hand-over is missed.
+impl<S> Enqueued<S> {
+    /// Waits for the entity's lock. Fails at `deadline` or on a hand-over.
+    pub(crate) async fn lock(&self, deadline: Instant) -> Result<EntityGuard<S>, Cause> {
+        // Registered before the ownership check, so that no later hand-over is missed.
         let drained = self.entity.drain.notified();
-        let taken = self.entity.hand_overs.load(Ordering::SeqCst);
+        let hand_overs_before = self.entity.hand_overs.load(Ordering::SeqCst);
         let slot = match self.entity.slot.clone().try_lock_owned() {
             Ok(slot) => slot,
-            Err(_held) => tokio::select! {
+            Err(_locked) => tokio::select! {
                 biased;
                 () = drained => return Err(handed_over()),
                 slot = timeout_at(deadline, self.entity.slot.clone().lock_owned()) => {
-                    slot.map_err(|_elapsed| late())?
+                    slot.map_err(|_elapsed| deadline_passed())?
                 }
             },
         };
         if Instant::now() >= deadline {
-            return Err(late());
+            return Err(deadline_passed());
         }
         let hand_overs = self.entity.hand_overs.load(Ordering::SeqCst);
-        if hand_overs != taken {
+        if hand_overs != hand_overs_before {
             return Err(handed_over());
         }
-        Ok(TurnOf { slot, hand_overs })
+        Ok(EntityGuard { slot, hand_overs })
     }
 }
 
-fn late() -> Cause {
-    Cause::Busy { reason: "the deadline passed before it was its turn".to_owned() }
+fn deadline_passed() -> Cause {
+    Cause::Busy { reason: "the deadline passed while the message was queued".to_owned() }
 }
 
 fn handed_over() -> Cause {
-    Cause::NotApplied { reason: "the entity was handed over while it waited".to_owned() }
-}
-
-impl<S> Drop for Entered<S> {
-    fn drop(&mut self) {
-        self.table.leave(&self.name);
+    Cause::NotApplied {
+        reason: "the entity moved to another node while the message was queued".to_owned(),
     }
 }
 
-/// The turn on an entity; dropping it lets the next message begin.
-pub(crate) struct TurnOf<S> {
+impl<S> Drop for Enqueued<S> {
+    fn drop(&mut self) {
+        self.mailboxes.dequeue(&self.name);
+    }
+}
+
+/// The lock of an entity. Dropping it lets the next message start.
+pub(crate) struct EntityGuard<S> {
     slot: OwnedMutexGuard<Slot<S>>,
     hand_overs: u64,
 }
 
-impl<S> TurnOf<S> {
-    /// Takes the state out, unless the entity has none from since the last hand-over.
+impl<S> EntityGuard<S> {
+    /// Takes the state, unless it predates the last hand-over.
     pub(crate) fn take_state(&mut self) -> Option<S> {
         let state = self.slot.state.take();
         state.filter(|_| self.slot.hand_overs == self.hand_overs)
     }
 
-    /// Puts the state back, for the next message.
+    /// Stores the state for the next message.
     pub(crate) fn put_state(&mut self, state: S) {
         self.slot.hand_overs = self.hand_overs;
         self.slot.state = Some(state);

@@ -1,4 +1,4 @@
-//! Messages at the owner of their entity.
+//! Runs messages at the owner, one at a time per entity.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -13,37 +13,37 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::config::{Config, TEXT_BYTES_MAX};
 use crate::error::Cause;
 use crate::handler::{Call, Handled, Handler};
-use crate::table::{Entered, Table, TurnOf};
+use crate::mailbox::{Enqueued, EntityGuard, Mailboxes};
 
-/// Shortest pause between two looks at the idle entities.
+/// The shortest interval between two sweeps of idle entities.
 const SWEEP_PAUSE_MIN: Duration = Duration::from_millis(10);
 
-/// Which entities are whose.
+/// Maps entities to shards and owners.
 pub(crate) trait Shards: Send + Sync + 'static {
-    /// The shard of an entity: what is handed over as a whole.
+    /// Returns the entity's shard, the unit of hand-over.
     fn of(&self, entity: &[u8]) -> u32;
 
-    /// Says why if this node is not the entity's owner.
+    /// Fails if this node doesn't own the entity.
     fn check(&self, entity: &[u8]) -> Result<(), Cause>;
 }
 
-/// The entities of one region at this node.
-pub(crate) struct Entities<H: Handler> {
+/// Delivers messages to the entities of one region on this node.
+pub(crate) struct Dispatcher<H: Handler> {
     handler: H,
-    table: Arc<Table<H::State>>,
+    mailboxes: Arc<Mailboxes<H::State>>,
     shards: Box<dyn Shards>,
     _sweeper: Option<Background>,
 }
 
-impl<H: Handler> Entities<H> {
+impl<H: Handler> Dispatcher<H> {
     pub(crate) fn new(handler: H, config: &Config, shards: Box<dyn Shards>) -> Self {
         let keep = handler.keep();
-        let table = Arc::new(Table::new(keep, config.mailbox_max, config.idle_max));
-        let sweeper = (!keep.is_zero()).then(|| Background::run(sweep(table.clone(), keep)));
-        Self { handler, table, shards, _sweeper: sweeper }
+        let mailboxes = Arc::new(Mailboxes::new(keep, config.mailbox_max, config.idle_max));
+        let sweeper = (!keep.is_zero()).then(|| Background::run(sweep(mailboxes.clone(), keep)));
+        Self { handler, mailboxes, shards, _sweeper: sweeper }
     }
 
-    /// Whether a message, by its bytes, changes nothing.
+    /// Returns whether an encoded message is read-only.
     #[cfg(feature = "cluster")]
     pub(crate) fn only_reads(&self, message: &[u8]) -> bool {
         decode_message(message).is_ok_and(|message| self.handler.only_reads(&message))
@@ -51,20 +51,20 @@ impl<H: Handler> Entities<H> {
 
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over(&self, shard: u32) {
-        self.table.hand_over(shard);
+        self.mailboxes.hand_over(shard);
     }
 
-    /// Hands over whatever is not this node's.
+    /// Hands over all entities that this node no longer owns.
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over_lost(&self) {
-        self.table.hand_over_if(|entity| self.shards.check(entity).is_err());
+        self.mailboxes.hand_over_if(|entity| self.shards.check(entity).is_err());
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.table.len()
+        self.mailboxes.len()
     }
 
-    /// Runs one message when its turn has come.
+    /// Queues a message, and runs it once it holds the entity's lock.
     pub(crate) async fn deliver(
         self: &Arc<Self>,
         call: Call,
@@ -72,14 +72,15 @@ impl<H: Handler> Entities<H> {
     ) -> Result<H::Reply, Cause> {
         let deadline = call.deadline;
         let shard = self.shards.of(&call.entity);
-        let entered = self.table.enter((shard, call.entity.clone()))?;
-        let turn = entered.turn(deadline).await?;
-        // What was lost before is known here; what is lost from now on lets this message end.
+        let enqueued = self.mailboxes.enqueue((shard, call.entity.clone()))?;
+        let guard = enqueued.lock(deadline).await?;
+        // This check catches an earlier loss of ownership. A later one lets the message finish.
         self.shards.check(&call.entity)?;
         let this = self.clone();
-        // Runs in the caller's task as long as it doesn't wait, and to its end in any case.
-        let handling = uncancelled(async move { this.handle(&call, message, turn, entered).await });
-        let (handled, _entered) = handling.await;
+        // The handler runs in the caller's task until it first waits, and finishes even if the caller is cancelled.
+        let handling =
+            uncancelled(async move { this.handle(&call, message, guard, enqueued).await });
+        let (handled, _enqueued) = handling.await;
         match handled? {
             Handled::Now(reply) => Ok(reply),
             Handled::Failed(failure) => Err(failure.into()),
@@ -91,12 +92,11 @@ impl<H: Handler> Entities<H> {
         &self,
         call: &Call,
         message: H::Message,
-        mut turn: TurnOf<H::State>,
-        entered: Entered<H::State>,
-    ) -> (Result<Handled<H::Reply>, Cause>, Entered<H::State>) {
-        // While the handler has it, the state is not in its place: if the handler is cut off, the
-        // next message makes a new one.
-        let state = turn.take_state();
+        mut guard: EntityGuard<H::State>,
+        enqueued: Enqueued<H::State>,
+    ) -> (Result<Handled<H::Reply>, Cause>, Enqueued<H::State>) {
+        // The state is moved out while the handler runs. After a panic or timeout, the next message creates a new one.
+        let state = guard.take_state();
         let handling = guarded(call.deadline, async {
             let mut state = match state {
                 Some(state) => state,
@@ -106,43 +106,43 @@ impl<H: Handler> Entities<H> {
             (handled, state)
         });
         let handled = handling.await.map(|(handled, state)| {
-            turn.put_state(state);
+            guard.put_state(state);
             handled
         });
-        (handled, entered)
+        (handled, enqueued)
     }
 }
 
-/// Runs what somebody else wrote: it ends at the deadline, and a panic ends only itself.
+/// Runs user code with a deadline, and catches its panics.
 async fn guarded<T>(deadline: Instant, future: impl Future<Output = T>) -> Result<T, Cause> {
     match timeout_at(deadline, AssertUnwindSafe(future).catch_unwind()).await {
         Ok(Ok(done)) => Ok(done),
-        Ok(Err(panic)) => Err(Cause::Panicked { message: text_of(&*panic) }),
+        Ok(Err(panic)) => Err(Cause::Panicked { message: panic_message(&*panic) }),
         Err(_elapsed) => Err(Cause::Deadline),
     }
 }
 
-fn text_of(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    let text = text.unwrap_or("it did not say why");
+    let text = text.unwrap_or("no panic message");
     text.get(..text.floor_char_boundary(TEXT_BYTES_MAX)).unwrap_or_default().to_owned()
 }
 
-async fn sweep<S>(table: Arc<Table<S>>, keep: Duration) {
+async fn sweep<S>(mailboxes: Arc<Mailboxes<S>>, keep: Duration) {
     loop {
         sleep((keep / 2).max(SWEEP_PAUSE_MIN)).await;
-        table.sweep();
+        mailboxes.sweep();
     }
 }
 
-/// Checks a message's id.
+/// Validates an entity id.
 pub(crate) fn check_id(id: &[u8]) -> Result<(), Cause> {
     kvs_core::limits::check_partition(id)
         .map_err(|error| limit(error.what, error.found, error.limit))
 }
 
-/// The bytes of a message, within the limit.
+/// Encodes a message and checks its size.
 pub(crate) fn encode_message(message: &impl Value, config: &Config) -> Result<Vec<u8>, Cause> {
     let bytes = message.to_bytes();
     let bytes = bytes.map_err(|error| Cause::Encode { detail: error.to_string() })?;
@@ -153,13 +153,12 @@ pub(crate) fn encode_message(message: &impl Value, config: &Config) -> Result<Ve
     Ok(bytes)
 }
 
-/// The message in these bytes.
 #[cfg(feature = "cluster")]
 pub(crate) fn decode_message<M: Value>(bytes: &[u8]) -> Result<M, Cause> {
     M::from_bytes(bytes).map_err(|error| Cause::UnknownMessage { detail: error.to_string() })
 }
 
-/// The bytes of a reply, within the limit.
+/// Encodes a reply and checks its size.
 pub(crate) fn encode_reply(reply: &impl Value, config: &Config) -> Result<Vec<u8>, Cause> {
     let bytes = reply.to_bytes();
     let bytes = bytes.map_err(|error| Cause::Reply { detail: error.to_string() })?;
