@@ -30,6 +30,10 @@ pub const FAILS: u16 = 0x0306;
 pub const READS_GROUPS: u16 = 0x0307;
 /// The same as [`HOLDS`], of buckets of which the node can't have lost anything.
 pub const USED: u16 = 0x0308;
+/// Opens, updates or renews the sender's subscription to commits. Needs feature level 2.
+pub const SUBSCRIBE: u16 = 0x0309;
+/// Reports commits to a subscriber. Needs feature level 2.
+pub const NOTIFY: u16 = 0x030A;
 
 /// The logs of one node's buckets: its part of all entities. Clones are handles of the same.
 ///
@@ -116,7 +120,7 @@ impl Logs {
     }
 
     /// Takes a request of another node: [`REQUEST`], [`CALL`], [`OWNS`], [`HOLDS`],
-    /// [`SETTLE`], [`FAILS`], [`READS_GROUPS`] or [`USED`]. Any bytes may come.
+    /// [`SETTLE`], [`FAILS`], [`READS_GROUPS`], [`USED`], [`SUBSCRIBE`] or [`NOTIFY`]. Any bytes may come.
     pub async fn handle(&self, from: NodeId, method: u16, body: &[u8]) -> Result<Vec<u8>> {
         match method {
             REQUEST => self.driver.handle(from, body).await,
@@ -126,6 +130,8 @@ impl Logs {
             SETTLE => self.driver.handle_settle(from, body).await,
             FAILS => Ok(self.driver.handle_fails(from)),
             READS_GROUPS => Ok(Vec::new()),
+            SUBSCRIBE => self.driver.notifier.handle_subscribe(from, body),
+            NOTIFY => self.driver.notifier.handle_notify(body),
             CALL if self.driver.participation.is_isolated() => {
                 Err(super::error::elsewhere("it can't connect to any other member"))
             }

@@ -127,6 +127,7 @@ mod entities;
 mod error;
 mod logs;
 mod network;
+mod notify;
 mod ownership;
 mod participation;
 mod recovery;
@@ -137,6 +138,8 @@ pub use bucket::HELD_BYTES_MAX;
 pub use counters::LogCounters;
 pub use disk::writes::{WRITES_BYTES_MAX, Writes};
 pub use entities::{COMMAND_TIMEOUT, COMMANDS_MAX, Entities, UNCOMMITTED_BYTES_MAX};
-pub use logs::{CALL, FAILS, HOLDS, Logs, OWNS, READS_GROUPS, REQUEST, SETTLE, Start, USED};
+pub use logs::{
+    CALL, FAILS, HOLDS, Logs, NOTIFY, OWNS, READS_GROUPS, REQUEST, SETTLE, SUBSCRIBE, Start, USED,
+};
 pub use ownership::{BODY_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, RegionHandler};
 pub use recovery::Arrived;

@@ -24,6 +24,7 @@ use super::counters::Counters;
 use super::disk::Writer;
 use super::disk::writes::Writes;
 use super::network::{GroupReaders, Outbox, PeerHealth};
+use super::notify::Notifier;
 use super::ownership::Ownership;
 use super::participation::{Leases, Participation};
 use super::recovery::{Doubts, Lag};
@@ -51,6 +52,7 @@ pub(crate) struct Driver {
     pub(crate) buckets: Buckets,
     pub(crate) writer: Writer,
     pub(crate) outbox: Outbox,
+    pub(crate) notifier: Notifier,
     batching: Batching,
     pub(crate) ownership: Ownership,
     pub(crate) lag: Lag,
@@ -89,6 +91,7 @@ impl Driver {
         // With leases nobody is slow: they would have to run out before a bucket could be taken over.
         let is_pace_judged = read_lease.is_zero();
         let peers = Arc::new(PeerHealth::new(id, peers, layouts.clone(), is_pace_judged));
+        let notifier = Notifier::start(id, peers.clone(), layouts.clone(), env.random.clone());
         Ok(Self {
             id,
             env,
@@ -97,6 +100,7 @@ impl Driver {
             waits_for_transfers: AtomicBool::new(true),
             layouts,
             outbox: Outbox::new(peers.clone()),
+            notifier,
             peers,
             group_readers: GroupReaders::default(),
             rows: store.raw(),
@@ -116,6 +120,7 @@ impl Driver {
         self.participation.close();
         self.writer.close();
         self.outbox.close();
+        self.notifier.close();
         self.hurry.notify_waiters();
     }
 

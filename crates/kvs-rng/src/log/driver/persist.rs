@@ -111,6 +111,11 @@ impl Driver {
 
     /// All entries up to `upto` are committed.
     pub(super) fn commit(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State, upto: u64) {
+        // Only the owner notifies. A woken reader needs the bucket's lock, so it sees the commit.
+        if !matches!(bucket.now().role, Role::Replica { .. }) {
+            let entries = state.pending.iter().take_while(|(seq, _)| *seq <= upto);
+            self.notifier.committed_entries(bucket.id, entries.filter_map(|(_, it)| it.as_ref()));
+        }
         let commands = state.commit(upto);
         if matches!(bucket.now().role, Role::Serving { .. }) {
             self.counters.committed(commands);

@@ -19,7 +19,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use kvs_core::entity::{
-    Begun, Gone, Held, KeyCount, Locks, Names, Place, Survey, Turn, View, Watches, history,
+    Begun, Changes, Gone, Held, KeyCount, Locks, Names, Place, Survey, Turn, View, Watches, history,
 };
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
@@ -420,6 +420,10 @@ impl EntityStore for Entities {
             }
             Err(error) => Box::pin(ready(Err(error))),
         }
+    }
+
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.driver.notifier.changes()
     }
 
     fn check_writable(&self) -> Result<()> {

@@ -186,6 +186,7 @@ impl Entities {
         }
         hold.bucket.progress.update(|progress| progress.applied = position.seq);
         self.watches.changed(name);
+        self.driver.notifier.committed(name);
         if let Some(session) = &hold.session {
             view::advance(session, hold.bucket.id, position.seq);
         }
