@@ -1,23 +1,23 @@
-//! From texts to the words that are found.
+//! Text analyzers, which turn field values into indexed terms.
 
 use tantivy::tokenizer::{
     AsciiFoldingFilter, Language, MAX_TOKEN_LEN, RawTokenizer, Stemmer, TextAnalyzer,
     TokenizerManager,
 };
 
-use crate::words::{ToBaseForm, Words, is_in_word};
+use crate::tokenizer::{ToBaseForm, Words, is_in_word};
 
-/// Most bytes of a word in a text, without case and accents.
+/// The maximum length of a word in bytes, after case and accent folding.
 pub(crate) const WORD_BYTES_MAX: usize = MAX_TOKEN_LEN;
-/// How many times as long a word may be without case and accents: `ﷺ` becomes 18 letters.
+/// The maximum factor by which folding can lengthen a word: `ﷺ` becomes 18 letters.
 const GROWTH_MAX: usize = 11;
 
-/// Words without case and accents, whatever their length.
+/// The analyzer for text fields: splits words of any length, and folds case and accents.
 pub(crate) const TEXT: &str = "kvs_text_1";
-/// The whole without case and accents.
+/// The analyzer for keyword fields: keeps the value as one term, and folds case and accents.
 pub(crate) const KEYWORD: &str = "kvs_keyword_1";
 
-/// The languages whose words have stems.
+/// The languages that support stemming.
 pub const LANGUAGES: [Language; 18] = [
     Language::Arabic,
     Language::Danish,
@@ -39,17 +39,17 @@ pub const LANGUAGES: [Language; 18] = [
     Language::Turkish,
 ];
 
-/// The stems of words in this language, without case and accents.
+/// Returns the name of the stemming analyzer for `language`.
 pub(crate) fn stemmed(language: Language) -> String {
     format!("{TEXT}_{}", name(language))
 }
 
-/// A language as people write it.
+/// Returns the lowercase English name of `language`.
 pub(crate) fn name(language: Language) -> String {
     format!("{language:?}").to_lowercase()
 }
 
-/// The analyzers of all fields. tantivy doesn't store them, so every index that is opened gets them.
+/// Returns all analyzers. tantivy doesn't persist them, so they are registered each time an index is opened.
 pub(crate) fn analyzers() -> TokenizerManager {
     let analyzers = TokenizerManager::default();
     analyzers.register(TEXT, words(None));
@@ -60,19 +60,19 @@ pub(crate) fn analyzers() -> TokenizerManager {
     analyzers
 }
 
-/// The words of a text, or their stems.
+/// Builds a text analyzer, with stemming if a language is given.
 fn words(language: Option<Language>) -> TextAnalyzer {
-    // What is left for the second filter are letters such as `ß`, `ø` and `ł`.
+    // ASCII folding handles letters that don't decompose, such as `ß`, `ø` and `ł`.
     let words =
         TextAnalyzer::builder(Words::default()).filter(ToBaseForm).filter(AsciiFoldingFilter);
     match language {
-        // Accents go first, so that a word has the same stem with and without.
+        // Fold accents before stemming, so that a word has the same stem with and without them.
         Some(language) => words.filter(Stemmer::new(language)).build(),
         None => words.build(),
     }
 }
 
-/// How long the first word of a text is that is longer than an index can hold.
+/// Returns the length of the first word in `text` that is too long to index.
 pub(crate) fn too_long(text: &str, language: Option<Language>) -> Option<usize> {
     let mut long = text
         .split(|letter: char| !is_in_word(letter))
@@ -99,14 +99,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_has_one_form_however_it_is_written() {
+    fn spellings_of_a_word_fold_to_one_term() {
         for (language, text, expected) in [
             (None, "İstanbul I\u{307}stanbul ISTANBUL", "istanbul istanbul istanbul"),
             (None, "München Mu\u{308}nchen, MUNCHEN", "munchen munchen munchen"),
             (None, "Αθήνα ΑΘΗΝΑ, Πάτρας ΠΑΤΡΑΣ", "αθηνα αθηνα πατρασ πατρασ"),
             (None, "Straße Ødegaard Łódź ﬁn", "strasse odegaard lodz fin"),
             (None, "שָׁלוֹם", "שלום"),
-            // What makes another letter stays, in either way to write it.
+            // Marks that form a different letter are kept, whether composed or decomposed.
             (None, "ガンバ カ\u{3099}ンハ\u{3099} 한국", "ガンバ ガンバ 한국"),
             (None, "Пётр мой мои\u{306}", "петр мой мой"),
             (Some(Language::Russian), "красный красная", "красн красн"),

@@ -1,4 +1,4 @@
-//! Changes of several callers, published together.
+//! Group commit: publishes the changes of concurrent callers together.
 
 use std::sync::Arc;
 
@@ -10,58 +10,59 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::document::Change;
 use crate::error::{Result, SearchError};
-use crate::follow::Step;
+use crate::follow::Batch;
 use crate::local::locked;
 use crate::published::newest;
 use crate::shared::{Shared, TRIES_MAX};
-use crate::told::Told;
+use crate::wire_error::WireError;
 use crate::writer::{Writer, changes_of};
 
-/// A commit takes the changes of further callers until it has about so many bytes.
+/// A commit stops accepting more batches once it holds about this many bytes.
 const GROUP_BYTES: usize = 32 << 20;
-/// How often a commit is tried anew that failed for another reason than another writer.
+/// The maximum number of failed attempts per commit. Losing to another writer doesn't count.
 const FAILURES_MAX: usize = 3;
 
-/// Changes of one caller, and whom to tell what became of them.
-pub(crate) struct Waiting {
-    step: Arc<Step>,
+/// A queued batch, with the channel for its result.
+pub(crate) struct PendingBatch {
+    batch: Arc<Batch>,
     done: oneshot::Sender<Result<()>>,
 }
 
-impl Waiting {
-    /// Counts its documents, which are in the index now or not.
+impl PendingBatch {
+    /// Adds the batch's documents to the metrics, as indexed or failed.
     fn count(&self, is_done: bool) {
         let outcome = if is_done { "indexed" } else { "failed" };
-        let documents = self.step.changes.len() as u64;
+        let documents = self.batch.changes.len() as u64;
         counter!("kvs_search_documents_total", "outcome" => outcome).increment(documents);
     }
 }
 
 impl Shared {
-    /// Makes and publishes changes, with those of others who come at the same time. Each step is done as a whole or not
-    /// at all. Comes to its end even if the caller goes away.
-    pub(crate) async fn write(self: &Arc<Self>, steps: Vec<Step>) -> Result<()> {
-        let wait = |step| {
+    /// Applies and publishes `batches`, sharing commits with concurrent callers. Each batch is atomic. Runs to
+    /// completion even if the caller drops the future.
+    pub(crate) async fn write(self: &Arc<Self>, batches: Vec<Batch>) -> Result<()> {
+        let wait = |batch| {
             let (done, answer) = oneshot::channel();
-            locked(&self.waiting).push_back(Waiting { step: Arc::new(step), done });
+            locked(&self.pending).push_back(PendingBatch { batch: Arc::new(batch), done });
             answer
         };
-        let (answers, this): (Vec<_>, _) = (steps.into_iter().map(wait).collect(), self.clone());
+        let (answers, this): (Vec<_>, _) = (batches.into_iter().map(wait).collect(), self.clone());
         uncancelled(async move {
             let mut writer = this.writer.lock().await;
-            let (mut answers, mut is_begun) = (answers.into_iter(), false);
+            let (mut answers, mut any_applied) = (answers.into_iter(), false);
             while let Some(mut answer) = answers.next() {
                 loop {
-                    // Whoever had the writer before may have taken them along.
+                    // The previous holder of the writer lock may already have committed this batch.
                     match answer.try_recv() {
                         Ok(Ok(())) => {
-                            is_begun = true;
+                            any_applied = true;
                             break;
                         }
                         Ok(Err(error)) => {
-                            // Later ones may have been in the same commit.
-                            is_begun |= answers.any(|mut it| matches!(it.try_recv(), Ok(Ok(()))));
-                            return Err(error.partly(is_begun));
+                            // Later batches may have succeeded in the same commit.
+                            any_applied |=
+                                answers.any(|mut it| matches!(it.try_recv(), Ok(Ok(()))));
+                            return Err(error.partly(any_applied));
                         }
                         Err(TryRecvError::Closed) => return Err(SearchError::Overtaken),
                         Err(TryRecvError::Empty) => this.commit(&mut writer).await,
@@ -73,64 +74,66 @@ impl Shared {
         .await
     }
 
-    /// Publishes what waits, as much as goes into one commit.
+    /// Publishes as many queued batches as fit in one commit.
     async fn commit(self: &Arc<Self>, open: &mut Option<Writer>) {
         let now = self.env.clock.monotonic();
         let next = locked(&self.committed).map_or(now, |last| last.saturating_add(self.pause));
         if next > now {
-            // Without a thread it comes too soon, which harms nobody.
+            // If no timer thread is available, the commit just happens early.
             after(next - now).await.ok();
         }
         *locked(&self.committed) = Some(self.env.clock.monotonic());
         let group = self.group();
-        let steps = group.iter().map(|one| one.step.clone()).collect();
-        match self.publish(open, steps).await {
+        let batches = group.iter().map(|one| one.batch.clone()).collect();
+        match self.publish(open, batches).await {
             Ok(refused) => {
                 for (one, refused) in group.into_iter().zip(refused) {
                     one.count(refused.is_none());
-                    // Who went away doesn't listen.
+                    // The caller may have stopped waiting.
                     let _ = one.done.send(refused.map_or(Ok(()), Err));
                 }
             }
             Err(error) => {
-                let (told, mut first) = (Told::from(&error), Some(error));
+                let (wire, mut first) = (WireError::from(&error), Some(error));
                 for one in group {
                     one.count(false);
-                    let error = first.take().unwrap_or_else(|| told.clone().into());
+                    let error = first.take().unwrap_or_else(|| wire.clone().into());
                     let _ = one.done.send(Err(error));
                 }
             }
         }
     }
 
-    fn group(&self) -> Vec<Waiting> {
-        let (mut waiting, mut bytes) = (locked(&self.waiting), 0);
-        // What an earlier step was refused for keeps back the later ones.
-        waiting.retain(|one| !one.done.is_closed());
-        let is_full = |one: &Waiting| {
+    fn group(&self) -> Vec<PendingBatch> {
+        let (mut pending, mut bytes) = (locked(&self.pending), 0);
+        // Drop the batches whose caller gave up because an earlier batch failed.
+        pending.retain(|one| !one.done.is_closed());
+        let is_full = |one: &PendingBatch| {
             let is_full = bytes >= GROUP_BYTES;
-            bytes += one.step.changes.iter().map(Change::bytes).sum::<usize>();
+            bytes += one.batch.changes.iter().map(Change::bytes).sum::<usize>();
             is_full
         };
-        let count = waiting.iter().position(is_full).unwrap_or(waiting.len());
-        waiting.drain(..count).collect()
+        let count = pending.iter().position(is_full).unwrap_or(pending.len());
+        pending.drain(..count).collect()
     }
 
-    /// Publishes the steps that are not refused. After a try with an unknown outcome only one that succeeds makes it known.
+    /// Publishes the valid batches, and returns an error for each rejected one. After an attempt with an unknown
+    /// outcome, the outcome stays unknown unless a later attempt succeeds.
     async fn publish(
         self: &Arc<Self>,
         open: &mut Option<Writer>,
-        steps: Vec<Arc<Step>>,
+        batches: Vec<Arc<Batch>>,
     ) -> Result<Vec<Option<SearchError>>> {
         let (mut tries, mut failures, mut doubt) = (0, 0, None);
         loop {
             tries += 1;
             let is_old = open.is_some();
-            match self.publish_once(open.take(), steps.clone()).await {
+            match self.publish_once(open.take(), batches.clone()).await {
                 Ok((writer, refused)) => {
-                    // There may be another index by now, which takes them. Who publishes something finds that out anyway.
+                    // If every batch was rejected, nothing was published, so this writer may not have noticed that the
+                    // index was replaced by one that accepts them. Check that the manifest is still current.
                     let is_in_doubt = is_old && refused.iter().all(Option::is_some);
-                    if !is_in_doubt || newest(&self.files).await? == Some(writer.list().0) {
+                    if !is_in_doubt || newest(&self.files).await? == Some(writer.manifest().0) {
                         *open = Some(writer);
                         return Ok(refused);
                     }
@@ -140,12 +143,12 @@ impl Shared {
                     let may_repeat = error.is_retryable() || error.is_overtaken();
                     if !may_repeat || tries >= TRIES_MAX || failures >= FAILURES_MAX {
                         return Err(match error {
-                            // Nothing is left of what may have been done.
+                            // The index was dropped, so an earlier unknown outcome no longer matters.
                             SearchError::NoIndex => SearchError::NoIndex,
                             error => doubt.unwrap_or(error),
                         });
                     }
-                    tracing::debug!(%error, "an index is taken anew");
+                    tracing::debug!(%error, "retrying an index commit with a new writer");
                     if error.outcome() == Outcome::Unknown {
                         doubt = Some(error);
                     }
@@ -157,7 +160,7 @@ impl Shared {
     async fn publish_once(
         self: &Arc<Self>,
         open: Option<Writer>,
-        steps: Vec<Arc<Step>>,
+        batches: Vec<Arc<Batch>>,
     ) -> Result<(Writer, Vec<Option<SearchError>>)> {
         let writer = match open {
             Some(writer) => writer,
@@ -165,16 +168,16 @@ impl Shared {
         };
         let before = self.changed.mark();
         self.local.forget_failure();
-        let written = writer.write(steps, &self.local).await;
+        let written = writer.write(batches, &self.local).await;
         let (writer, refused) = written.map_err(|error| self.local.explained(error))?;
         if refused.iter().any(Option::is_none) {
-            self.changed.raise(before, changes_of(writer.list().1)?);
+            self.changed.raise(before, changes_of(writer.manifest().1)?);
         }
-        // What merges have left behind goes.
+        // Delete the local files that merges made obsolete.
         let _copying = self.copying.lock().await;
-        let (local, files) = (self.local.clone(), writer.list().1.files.clone());
+        let (local, files) = (self.local.clone(), writer.manifest().1.files.clone());
         if let Err(error) = blocking(move || local.clean(|name| files.contains_key(name))).await {
-            tracing::debug!(%error, "what merges have left behind goes with the next commit");
+            tracing::debug!(%error, "failed to delete merged index files; the next commit will retry");
         }
         Ok((writer, refused))
     }
@@ -187,7 +190,7 @@ impl Shared {
         Ok(writer)
     }
 
-    /// Sees to it that a writer, which has threads and memory of its own, doesn't stay open while nobody writes.
+    /// Starts a task that closes the writer once it is idle, to free its threads and memory.
     fn close_when_idle(self: &Arc<Self>) {
         if Handle::try_current().is_err() {
             return;
@@ -197,7 +200,7 @@ impl Shared {
             let mut seen = None;
             loop {
                 if let Err(error) = after(idle).await {
-                    tracing::debug!(%error, "no thread to close an index's writer");
+                    tracing::debug!(%error, "no timer thread to close an idle index writer");
                     return;
                 }
                 let Some(this) = this.upgrade() else { return };
@@ -214,7 +217,7 @@ impl Shared {
         *locked(&self.closer) = Some(Background::run(closing));
     }
 
-    /// Ends merges, publishes what came of them, and closes the writer if it is open.
+    /// Closes the writer if it is open, after finishing and publishing its merges.
     pub(crate) async fn close(&self) {
         let mut writer = self.writer.lock().await;
         if let Some(writer) = writer.take() {
@@ -224,7 +227,7 @@ impl Shared {
 
     async fn end(&self, writer: Writer) {
         if let Err(error) = writer.close(&self.local).await {
-            tracing::debug!(%error, "what was merged of an index is merged again later");
+            tracing::debug!(%error, "failed to publish an index merge; it will be redone later");
         }
     }
 }
@@ -240,10 +243,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::follow::{Followed, Moment};
-    use crate::published::{LIST, Publisher};
-    use crate::scene::{Event, World};
+    use crate::follow::{FollowState, Moment};
+    use crate::published::{MANIFEST, Publisher};
     use crate::shared::empty;
+    use crate::test_support::{Fault, TestStore};
     use crate::{Fields, Index, Indexes};
 
     async fn index(idle: Duration) -> Index<Value> {
@@ -257,44 +260,44 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn callers_share_commits_and_no_mistakes() {
+    async fn callers_share_commits_but_not_errors() {
         let index = index(Duration::MAX).await;
-        let callers = (0..20).map(|n| {
+        let batches = (0..20).map(|n| {
             let goals = if n == 7 { json!("none") } else { json!(n) };
             let index = index.clone();
             spawn(async move { index.put([(n.to_string(), json!({ "goals": goals }))]).await })
         });
-        for (n, caller) in callers.collect::<Vec<_>>().into_iter().enumerate() {
+        for (n, caller) in batches.collect::<Vec<_>>().into_iter().enumerate() {
             let put = caller.await.unwrap();
             assert_eq!(put.is_err(), n == 7, "{put:?}");
         }
         assert_eq!(index.search("goals:[0 TO *]").await.unwrap().total, 19);
-        // A commit makes a segment.
+        // Each commit creates one segment.
         let segments = index.shared.load(0).await.unwrap().searcher.segment_readers().len();
         assert!(segments <= 3, "{segments} commits");
     }
 
     #[tokio::test]
-    async fn an_open_writer_learns_that_its_index_is_another_one() {
+    async fn an_open_writer_notices_a_recreated_index() {
         let index = index(Duration::MAX).await;
         let Shared { files, env, .. } = &*index.shared;
-        // The later one begins with an earlier moment.
+        // The second index starts at a lower position than the first.
         for number in [5, 3] {
-            files.delete(LIST).await.unwrap();
+            files.delete(MANIFEST).await.unwrap();
             let (about, meta) = empty(&Fields::new().text("name"), 0).unwrap();
             let moment = Moment { number, changes: 0 };
-            let followed = Some(Followed { table: "t".to_owned(), moment });
+            let followed = Some(FollowState { table: "t".to_owned(), moment });
             Publisher::take_to_follow(files, env, Some((&about, &meta)), followed).await.unwrap();
             let moment = Some(Moment { number, changes: 1 });
-            index.shared.write(vec![Step { changes: Vec::new(), moment }]).await.unwrap();
+            index.shared.write(vec![Batch { changes: Vec::new(), moment }]).await.unwrap();
         }
     }
 
     #[tokio::test]
-    async fn an_open_writer_refuses_nothing_by_fields_that_are_gone() {
-        let world = World::new();
+    async fn an_open_writer_validates_against_replaced_fields() {
+        let world = TestStore::new();
         let [index, elsewhere] =
-            [world.index(&world.scene()).await, world.index(&world.scene()).await];
+            [world.index(&world.process()).await, world.index(&world.process()).await];
         index.put([("7", json!({ "goals": 58 }))]).await.unwrap();
         let fields = Fields::new().text("goals");
         elsewhere.replacement(&fields).await.unwrap().publish().await.unwrap();
@@ -303,16 +306,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_may_be_done_is_not_told_as_undone() {
+    async fn a_possibly_applied_write_reports_an_unknown_outcome() {
         let mut at = 0;
         loop {
             at += 1;
-            let (world, document) = (World::new(), json!({ "name": "Saka" }));
-            let scene = world.scene();
-            let index = world.index(&scene).await;
-            scene.meets(at, Event::Crash { happens: true });
+            let (world, document) = (TestStore::new(), json!({ "name": "Saka" }));
+            let process = world.process();
+            let index = world.index(&process).await;
+            process.inject(at, Fault::Crash { happens: true });
             let put = index.put([("7", document)]).await;
-            let found = world.index(&world.scene()).await.search("saka").await.unwrap().total;
+            let found = world.index(&world.process()).await.search("saka").await.unwrap().total;
             match put {
                 Ok(()) => {
                     assert_eq!(found, 1);
@@ -324,7 +327,7 @@ mod tests {
                 }
             }
         }
-        assert!(at > 8, "there were only {at} places");
+        assert!(at > 8, "only {at} crash points were tested");
     }
 
     #[tokio::test]

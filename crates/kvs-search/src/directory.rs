@@ -1,4 +1,4 @@
-//! The files of an index as tantivy sees them.
+//! tantivy's `Directory` trait, implemented over the local copy of an index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, Write};
@@ -14,61 +14,61 @@ use tantivy::directory::{
 use tantivy::{Directory, TantivyError};
 
 use crate::error::Result;
-use crate::local::{Local, Place, Unfinished, locked};
+use crate::local::{Local, Location, PartialFile, locked};
 
-/// The file that says which segments there are.
+/// The file that lists the segments.
 pub(crate) const META: &str = "meta.json";
 
-/// The files of an index, as one reader or one writer sees them.
+/// One reader's or writer's view of the files of an index.
 ///
-/// All share the segments, which never change. What changes is in memory, for each of them apart: which segments there
-/// are. So nobody sees what is not published, and nothing has to be synced. Files that tantivy deletes stay until
-/// [`Local::clean`], since others may need them.
+/// All views share the immutable segment files. Each keeps its own mutable segment list in memory, so readers never see
+/// unpublished commits and nothing needs an fsync. Files that tantivy deletes are kept until [`Local::clean`], because
+/// other views may need them.
 #[derive(Clone, Debug)]
 pub(crate) struct View {
     local: Local,
     mapped: Option<MmapDirectory>,
-    small: Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>,
-    /// How many files are being written.
+    in_memory: Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>,
+    /// The number of files being written.
     unfinished: Arc<AtomicUsize>,
 }
 
 impl View {
-    /// A view of the index that has the segments that `meta` names.
+    /// Creates a view of the segments that `meta` lists.
     pub(crate) fn new(local: &Local, meta: &str) -> Result<Self> {
-        let mapped = match local.place() {
-            Place::Folder(folder) => Some(MmapDirectory::open(folder).map_err(TantivyError::from)?),
-            Place::Memory(_) => None,
+        let mapped = match local.location() {
+            Location::Directory(dir) => Some(MmapDirectory::open(dir).map_err(TantivyError::from)?),
+            Location::Memory(_) => None,
         };
-        let small = BTreeMap::from([(PathBuf::from(META), meta.as_bytes().to_vec())]);
-        let (small, unfinished) = (Arc::new(Mutex::new(small)), Arc::default());
-        Ok(Self { local: local.clone(), mapped, small, unfinished })
+        let in_memory = BTreeMap::from([(PathBuf::from(META), meta.as_bytes().to_vec())]);
+        let (in_memory, unfinished) = (Arc::new(Mutex::new(in_memory)), Arc::default());
+        Ok(Self { local: local.clone(), mapped, in_memory, unfinished })
     }
 
-    /// Which segments there are, in tantivy's words.
+    /// Returns the segment list, as tantivy's `meta.json`.
     pub(crate) fn meta(&self) -> String {
-        let small = locked(&self.small);
-        let meta = small.get(Path::new(META)).map(Vec::as_slice).unwrap_or_default();
+        let in_memory = locked(&self.in_memory);
+        let meta = in_memory.get(Path::new(META)).map(Vec::as_slice).unwrap_or_default();
         String::from_utf8_lossy(meta).into_owned()
     }
 
-    /// Keeps these files until they are published, even if a merge takes their place.
+    /// Protects these files from deletion until they are published, even if a merge replaces them.
     pub(crate) fn publishing(&self, names: &BTreeSet<String>) {
         self.local.publishing(names.clone());
     }
 
-    /// Whether there is a file of that name.
+    /// Returns whether the file exists.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.local.exists(name)
     }
 
-    /// Whether segments are being written or merged.
+    /// Returns whether segments are being written or merged.
     pub(crate) fn is_busy(&self) -> bool {
         self.unfinished.load(Ordering::Relaxed) > 0
     }
 }
 
-/// The name of a file, none of which is in a folder.
+/// Returns the file name. An index has no subdirectories.
 fn name(path: &Path) -> String {
     path.to_string_lossy().into_owned()
 }
@@ -78,9 +78,9 @@ impl Directory for View {
         if let Some(mapped) = &self.mapped {
             return mapped.get_file_handle(path);
         }
-        let found = match self.local.place() {
-            Place::Memory(files) => locked(files).get(&name(path)).cloned(),
-            Place::Folder(_) => None,
+        let found = match self.local.location() {
+            Location::Memory(files) => locked(files).get(&name(path)).cloned(),
+            Location::Directory(_) => None,
         };
         let bytes = found.ok_or_else(|| OpenReadError::FileDoesNotExist(path.to_owned()))?;
         Ok(Arc::new(FileSlice::from(bytes)))
@@ -92,7 +92,7 @@ impl Directory for View {
     }
 
     fn exists(&self, path: &Path) -> Result<bool, OpenReadError> {
-        Ok(locked(&self.small).contains_key(path) || self.has(&name(path)))
+        Ok(locked(&self.in_memory).contains_key(path) || self.has(&name(path)))
     }
 
     fn open_write(&self, path: &Path) -> Result<WritePtr, OpenWriteError> {
@@ -105,16 +105,16 @@ impl Directory for View {
         let file = self.local.begin(&name).map_err(|error| wrap(io::Error::other(error)))?;
         self.unfinished.fetch_add(1, Ordering::Relaxed);
         let unfinished = self.unfinished.clone();
-        Ok(BufWriter::new(Box::new(Writing { file: Some(file), unfinished })))
+        Ok(BufWriter::new(Box::new(FileWriter { file: Some(file), unfinished })))
     }
 
     fn atomic_read(&self, path: &Path) -> Result<Vec<u8>, OpenReadError> {
-        let found = locked(&self.small).get(path).cloned();
+        let found = locked(&self.in_memory).get(path).cloned();
         found.ok_or_else(|| OpenReadError::FileDoesNotExist(path.to_owned()))
     }
 
     fn atomic_write(&self, path: &Path, data: &[u8]) -> io::Result<()> {
-        locked(&self.small).insert(path.to_owned(), data.to_vec());
+        locked(&self.in_memory).insert(path.to_owned(), data.to_vec());
         Ok(())
     }
 
@@ -122,28 +122,28 @@ impl Directory for View {
         Ok(())
     }
 
-    /// There is one writer for a view, and no file goes while a reader opens it.
+    /// Needs no lock: a view has one writer, and no file is deleted while a reader opens it.
     fn acquire_lock(&self, _lock: &Lock) -> Result<DirectoryLock, LockError> {
         Ok(DirectoryLock::from(Box::new(())))
     }
 
-    /// Readers are told by who publishes.
+    /// Does nothing: readers are reloaded explicitly.
     fn watch(&self, _callback: WatchCallback) -> tantivy::Result<WatchHandle> {
         Ok(WatchHandle::empty())
     }
 }
 
-/// A file that tantivy writes.
-struct Writing {
-    file: Option<Unfinished>,
+/// A file that tantivy is writing.
+struct FileWriter {
+    file: Option<PartialFile>,
     unfinished: Arc<AtomicUsize>,
 }
 
-impl Write for Writing {
+impl Write for FileWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.file {
             Some(file) => file.write(bytes),
-            None => Err(io::Error::other("the file is complete")),
+            None => Err(io::Error::other("the file is already closed")),
         }
     }
 
@@ -152,13 +152,13 @@ impl Write for Writing {
     }
 }
 
-impl TerminatingWrite for Writing {
+impl TerminatingWrite for FileWriter {
     fn terminate_ref(&mut self, _: AntiCallToken) -> io::Result<()> {
-        self.file.take().map_or(Ok(()), Unfinished::end)
+        self.file.take().map_or(Ok(()), PartialFile::end)
     }
 }
 
-impl Drop for Writing {
+impl Drop for FileWriter {
     fn drop(&mut self) {
         self.unfinished.fetch_sub(1, Ordering::Relaxed);
     }

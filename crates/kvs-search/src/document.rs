@@ -1,4 +1,4 @@
-//! Documents: JSON objects with keys.
+//! Converts keyed JSON documents into tantivy documents.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -9,35 +9,35 @@ use crate::analysis::{WORD_BYTES_MAX, too_long};
 use crate::error::{Result, SearchError};
 use crate::fields::{Fields, KEY, Kind, RECORD};
 
-/// Most bytes of a key.
+/// The maximum length of a document key, in bytes.
 pub const KEY_BYTES_MAX: usize = 1_024;
-/// Most bytes of a document as JSON.
+/// The maximum size of a document as JSON, in bytes.
 pub const DOCUMENT_BYTES_MAX: usize = 8 << 20;
-/// Most bytes of a keyword.
+/// The maximum length of a keyword, in bytes.
 pub const KEYWORD_BYTES_MAX: usize = 8 << 10;
 
-/// A change of one document.
+/// A change to one document.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Change {
-    /// The document, as JSON, takes the place of the one with this key.
+    /// Inserts the JSON document, replacing any with the same key.
     Put { key: String, record: String },
-    /// There is no document with this key any more.
+    /// Deletes the document with this key.
     Delete { key: String },
 }
 
 impl Change {
-    /// The document `key` as it is to be.
+    /// Validates and encodes a put.
     pub(crate) fn put<T: Serialize>(key: String, document: &T) -> Result<Self> {
         let refused = |problem: String| SearchError::Document { key: key.clone(), problem };
         check_key(&key)?;
         let record = serde_json::to_string(document).map_err(|error| refused(error.to_string()))?;
         if !record.starts_with('{') {
-            return Err(refused("it is no object with named fields".to_owned()));
+            return Err(refused("it is not a JSON object".to_owned()));
         }
         if record.len() > DOCUMENT_BYTES_MAX {
             let length = record.len();
             return Err(refused(format!(
-                "it has {length} bytes as JSON, the limit is {DOCUMENT_BYTES_MAX}"
+                "its JSON is {length} bytes long, the limit is {DOCUMENT_BYTES_MAX}"
             )));
         }
         Ok(Self::Put { key, record })
@@ -48,7 +48,7 @@ impl Change {
         Ok(Self::Delete { key })
     }
 
-    /// How many bytes it has at most, as it travels.
+    /// Returns an upper bound on the encoded size.
     pub(crate) fn bytes(&self) -> usize {
         const HEAD_BYTES: usize = 8;
         match self {
@@ -57,72 +57,72 @@ impl Change {
         }
     }
 
-    /// [`apply`](Self::apply) for a record of a table, or for a hash, which may be anything: one that can't be indexed isn't
-    /// found, and one with a word that is too long is found by its others. The log names the `index`.
-    pub(crate) fn apply_or_leave_out(
+    /// Like [`apply`](Self::apply), but lenient, for table records and hashes, which the index can't reject. Skips a
+    /// record that can't be indexed, or just a word that is too long, and logs a warning that names `index`.
+    pub(crate) fn apply_lenient(
         &self,
-        form: &Form,
+        handles: &FieldHandles,
         index: &str,
         table: Option<&str>,
     ) -> Result<(Term, Option<TantivyDocument>)> {
-        let lacking = |word: SearchError| {
-            tracing::warn!(index, table, error = %word, "a word of a record is left out of an index");
+        let on_long_word = |word: SearchError| {
+            tracing::warn!(index, table, error = %word, "skipped a word that is too long to index");
             Ok(())
         };
-        self.make(form, lacking).or_else(|error| {
-            tracing::warn!(index, table, %error, "a record is left out of an index");
+        self.make(handles, on_long_word).or_else(|error| {
+            tracing::warn!(index, table, %error, "skipped a record that can't be indexed");
             let (Self::Put { key, .. } | Self::Delete { key }) = self;
-            Ok((Term::from_field_text(form.key, key), None))
+            Ok((Term::from_field_text(handles.key, key), None))
         })
     }
 
-    /// What is no longer to be found, and what is.
-    pub(crate) fn apply(&self, form: &Form) -> Result<(Term, Option<TantivyDocument>)> {
-        self.make(form, Err)
+    /// Returns the term to delete and the document to add, if any.
+    pub(crate) fn apply(&self, handles: &FieldHandles) -> Result<(Term, Option<TantivyDocument>)> {
+        self.make(handles, Err)
     }
 
-    /// The same; of words that are too long, which tantivy leaves out, `lacking` is told.
+    /// Like [`apply`](Self::apply), and calls `on_long_word` for words that are too long, which tantivy drops silently.
     fn make(
         &self,
-        form: &Form,
-        lacking: impl Fn(SearchError) -> Result<()>,
+        handles: &FieldHandles,
+        on_long_word: impl Fn(SearchError) -> Result<()>,
     ) -> Result<(Term, Option<TantivyDocument>)> {
         match self {
-            Self::Delete { key } => Ok((Term::from_field_text(form.key, key), None)),
+            Self::Delete { key } => Ok((Term::from_field_text(handles.key, key), None)),
             Self::Put { key, record } => {
                 let refused = |problem| SearchError::Document { key: key.clone(), problem };
                 let object: Json =
                     serde_json::from_str(record).map_err(|error| refused(error.to_string()))?;
                 let mut document = TantivyDocument::new();
-                document.add_text(form.key, key);
-                document.add_bytes(form.record, record.as_bytes());
-                for (name, kind, field) in &form.fields {
+                document.add_text(handles.key, key);
+                document.add_bytes(handles.record, record.as_bytes());
+                for (name, kind, field) in &handles.fields {
                     if let Some(value) = member(&object, name) {
                         if let Some(bytes) = long_word(*kind, value) {
                             let problem = format!(
                                 "{name}: a word has {bytes} bytes, the limit is {WORD_BYTES_MAX}"
                             );
-                            lacking(refused(problem))?;
+                            on_long_word(refused(problem))?;
                         }
                         add(&mut document, *field, *kind, value)
                             .map_err(|problem| refused(format!("{name}: {problem}")))?;
                     }
                 }
-                Ok((Term::from_field_text(form.key, key), Some(document)))
+                Ok((Term::from_field_text(handles.key, key), Some(document)))
             }
         }
     }
 }
 
-/// The fields of an index, where documents are made and read.
+/// The tantivy handles of an index's fields.
 #[derive(Clone)]
-pub(crate) struct Form {
+pub(crate) struct FieldHandles {
     pub(crate) key: Field,
     pub(crate) record: Field,
     pub(crate) fields: Vec<(String, Kind, Field)>,
 }
 
-impl Form {
+impl FieldHandles {
     pub(crate) fn new(fields: &Fields, schema: &Schema) -> Result<Self> {
         let field = |name: &str| schema.get_field(name);
         let fields = fields.iter().map(|(name, kind)| Ok((name.to_owned(), kind, field(name)?)));
@@ -138,14 +138,15 @@ fn check_key(key: &str) -> Result<()> {
     match key.len() {
         1..=KEY_BYTES_MAX => Ok(()),
         length => {
-            let problem = format!("its key has {length} bytes, keys have 1 to {KEY_BYTES_MAX}");
+            let problem =
+                format!("its key is {length} bytes long, but must be 1 to {KEY_BYTES_MAX}");
             let key = key.chars().take(40).collect();
             Err(SearchError::Document { key, problem })
         }
     }
 }
 
-/// The member of that name, or, if there is none, the one that its parts between dots lead to.
+/// Returns the member `name`, or else the value at the dotted path `name`.
 pub(crate) fn member<'a>(object: &'a Json, name: &str) -> Option<&'a Json> {
     object.get(name).or_else(|| {
         let (first, rest) = name.split_once('.')?;
@@ -153,14 +154,14 @@ pub(crate) fn member<'a>(object: &'a Json, name: &str) -> Option<&'a Json> {
     })
 }
 
-/// The number of `5.0`, as some programs write a whole one.
-fn whole(value: &Json) -> Option<i64> {
+/// Converts a float without a fraction to an integer, because some programs write 5 as `5.0`.
+fn as_integer(value: &Json) -> Option<i64> {
     const EXACT_MAX: f64 = (1_u64 << 53) as f64;
     let number = value.as_f64()?;
     (number.fract() == 0.0 && number.abs() <= EXACT_MAX).then_some(number as i64)
 }
 
-/// How long a word of a text is that is too long for an index, if there is one.
+/// Returns the length of the first word in `value` that is too long to index.
 fn long_word(kind: Kind, value: &Json) -> Option<usize> {
     match (kind, value) {
         (_, Json::Array(items)) => items.iter().find_map(|item| long_word(kind, item)),
@@ -181,14 +182,14 @@ fn add(
         (_, Json::Array(items)) => {
             items.iter().try_for_each(|item| add(document, field, kind, item))?;
         }
-        (Kind::Integer, value) => match value.as_i64().or_else(|| whole(value)) {
+        (Kind::Integer, value) => match value.as_i64().or_else(|| as_integer(value)) {
             Some(number) => document.add_i64(field, number),
-            None => return Err(format!("{value} is no whole number of 64 bits")),
+            None => return Err(format!("{value} is not a 64-bit integer")),
         },
         (Kind::Number, value) => match value.as_f64() {
-            // Of the two zeros one is found.
+            // Adding 0.0 normalizes -0.0.
             Some(number) => document.add_f64(field, number + 0.0),
-            None => return Err(format!("{value} is no number")),
+            None => return Err(format!("{value} is not a number")),
         },
         (Kind::Keyword, Json::String(text)) if text.len() > KEYWORD_BYTES_MAX => {
             return Err(format!(
@@ -199,7 +200,9 @@ fn add(
         (_, Json::String(text)) => document.add_text(field, text),
         (_, Json::Number(_) | Json::Bool(_)) => document.add_text(field, value.to_string()),
         (_, Json::Object(_)) => {
-            return Err("it is an object, which can't be indexed as a whole".to_owned());
+            return Err(
+                "an object can't be indexed; declare its members as fields instead".to_owned()
+            );
         }
     }
     Ok(())
@@ -212,30 +215,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_that_is_too_long_is_refused_or_left_out() {
+    fn a_word_that_is_too_long_is_rejected_or_skipped() {
         let fields =
             Fields::new().text("name").text_in("report", tantivy::tokenizer::Language::German);
-        let form = Form::new(&fields, &fields.schema().unwrap()).unwrap();
+        let handles = FieldHandles::new(&fields, &fields.schema().unwrap()).unwrap();
         let word = |letter: &str, bytes: usize| letter.repeat(bytes / letter.len());
         for (field, text, is_fine) in [
             ("name", word("x", WORD_BYTES_MAX), true),
             ("name", word("x", WORD_BYTES_MAX + 1), false),
             ("name", word("x ", 2 * WORD_BYTES_MAX), true),
-            // Without accents it is shorter, or longer.
+            // Folding can shorten or lengthen a word.
             ("name", word("ä", WORD_BYTES_MAX + 10), true),
             ("name", word("⒇", WORD_BYTES_MAX - 10), false),
             ("name", word("ﷺ", WORD_BYTES_MAX / 10), false),
             ("report", word("x", WORD_BYTES_MAX + 1), false),
         ] {
             let change = Change::put("7".to_owned(), &json!({ field: [text] })).unwrap();
-            match change.apply(&form) {
+            match change.apply(&handles) {
                 Ok(_) => assert!(is_fine, "{field}"),
                 Err(SearchError::Document { problem, .. }) => {
                     assert!(!is_fine && problem.contains(field), "{problem}");
                 }
                 Err(error) => panic!("{error}"),
             }
-            let (_, document) = change.apply_or_leave_out(&form, "any", None).unwrap();
+            let (_, document) = change.apply_lenient(&handles, "any", None).unwrap();
             assert!(document.is_some(), "{field}");
         }
     }

@@ -1,4 +1,4 @@
-//! What can go wrong with indexes.
+//! The error type of this crate.
 
 use std::io;
 
@@ -9,111 +9,110 @@ use thiserror::Error;
 /// The result of an operation on an index.
 pub type Result<T, E = SearchError> = std::result::Result<T, E>;
 
-/// An error of an operation on an index.
+/// An error from an operation on an index.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SearchError {
-    /// There is no index of that name. Nothing changed; final until somebody makes it.
-    #[error("there is no such index: it has to be made first, with its fields")]
+    /// The index doesn't exist. Nothing changed. Create the index before retrying.
+    #[error("no such index: create it first, with its fields")]
     NoIndex,
 
-    /// The index has other fields than those that were declared. Nothing changed; final for these fields.
-    #[error("the index has other fields: {found}")]
+    /// The index exists with different fields. Nothing changed, and a retry fails the same way.
+    #[error("the index already exists with different fields: {found}")]
     OtherFields {
-        /// The fields that it has.
+        /// The fields of the existing index.
         found: String,
     },
 
-    /// No index can have these fields. Nothing changed; final.
-    #[error("the field {name:?} is not possible: {problem}")]
+    /// A field is invalid. Nothing changed, and a retry fails the same way.
+    #[error("invalid field {name:?}: {problem}")]
     Field {
-        /// The field.
+        /// The field's name.
         name: String,
-        /// What is wrong with it.
+        /// Why the field is invalid.
         problem: String,
     },
 
-    /// A document can't be indexed. None of those of its step is; final for this document.
+    /// A document can't be indexed, so its whole batch was rejected. A retry fails the same way.
     #[error("the document {key:?} can't be indexed: {problem}")]
     Document {
         /// The document's key.
         key: String,
-        /// What is wrong with it.
+        /// Why the document was rejected.
         problem: String,
     },
 
-    /// The query can't be read. Final for this query.
-    #[error("the query can't be read at character {at}: {problem}")]
+    /// The query is invalid. A retry fails the same way.
+    #[error("invalid query at character {at}: {problem}")]
     Query {
-        /// The character at which it goes wrong, counted from 1.
+        /// The position of the error, in characters from 1.
         at: usize,
-        /// What is wrong there.
+        /// What is wrong at that position.
         problem: String,
     },
 
-    /// Others write to the index all the time. Nothing of this call is known to be published; it may be repeated.
-    #[error("others write to the index at the same time; try again")]
+    /// The call repeatedly lost to concurrent writers. None of its changes are known to be published, and it is safe to
+    /// retry.
+    #[error("too many concurrent writers to the index; try again")]
     Overtaken,
 
-    /// The index follows a table, and can't be changed otherwise. Nothing changed; final.
+    /// The index follows a table, so it can't be written directly. Nothing changed.
     #[error(
-        "the index follows the table {table:?}: put and delete records there. Nothing was done"
+        "the index follows the table {table:?}: write to the table instead. Nothing was changed"
     )]
     Follows {
-        /// The table.
+        /// The table's name.
         table: String,
     },
 
-    /// The index follows hashes, and can't be changed otherwise. Nothing changed; final.
-    #[error("the index follows hashes: change these. Nothing was done")]
+    /// The index follows hashes, so it can't be written directly. Nothing changed.
+    #[error("the index follows hashes: write to the hashes instead. Nothing was changed")]
     FollowsHashes,
 
-    /// Somebody else has changed the index since its replacement was begun. Nothing was replaced; what is to take the
-    /// index's place has to be gathered anew.
-    #[error("the index was changed since its replacement was begun; nothing was replaced")]
+    /// The index was modified after the replacement started. Nothing was replaced; build the replacement again.
+    #[error("the index was modified while its replacement was being built; nothing was replaced")]
     Changed,
 
-    /// What is stored of the index is not what was written. Final until the store is mended, or the index is made
-    /// anew.
-    #[error("the index is damaged: {file} in the stored file {stored:?} is not what was written")]
+    /// The stored index is corrupt. Repair the store or recreate the index.
+    #[error("the index is damaged: {file} in the stored file {stored:?} fails its checksum")]
     Damaged {
-        /// The file of the index.
+        /// The corrupt index file.
         file: String,
-        /// The stored file that holds it.
+        /// The stored file that contains it.
         stored: String,
     },
 
-    /// The copy of the index on this machine can't be read or written. What is stored of it is as it was; the call may
-    /// be repeated.
-    #[error("the copy of the index on this machine can't be used: {0}")]
+    /// The local copy of the index can't be read or written. The stored index is unchanged, and the call is safe to
+    /// retry.
+    #[error("can't access the local copy of the index: {0}")]
     Io(#[from] io::Error),
 
-    /// The index failed on this machine. What is stored of it is as it was; the call may be repeated.
-    #[error("the index failed: {0}")]
+    /// tantivy failed on this machine. The stored index is unchanged, and the call is safe to retry.
+    #[error("the search engine failed: {0}")]
     Engine(#[source] tantivy::TantivyError),
 
-    /// The call was done in several steps, and what others put is in the index.
-    #[error("{0}; other documents of the same call are in the index")]
+    /// The call was split into several batches, and some of them were applied before this error.
+    #[error("{0}; other documents of the same call were indexed")]
     Partly(#[source] Box<SearchError>),
 
     /// The store failed.
     #[error(transparent)]
     File(#[from] FileError),
 
-    /// What another caller, or another node, was told that did this work along with its own.
+    /// An error from work that another node did, or that another caller did in a shared commit.
     #[error("{problem}")]
     Elsewhere {
-        /// What went wrong.
+        /// The error message.
         problem: String,
         /// Whether anything may have changed.
         outcome: Outcome,
-        /// Whether the same call may succeed later.
+        /// Whether a retry may succeed.
         is_retryable: bool,
     },
 }
 
 impl SearchError {
-    /// Whether anything may have changed.
+    /// Returns whether the failed call may have changed anything.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::File(error) => error.outcome(),
@@ -123,7 +122,7 @@ impl SearchError {
         }
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether a retry may succeed.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Overtaken | Self::Io(_) | Self::Engine(_) => true,
@@ -134,12 +133,12 @@ impl SearchError {
         }
     }
 
-    /// The same for a call of which other steps may be done.
-    pub(crate) fn partly(self, is_begun: bool) -> Self {
-        if is_begun { Self::Partly(Box::new(self)) } else { self }
+    /// Wraps the error in [`Partly`](Self::Partly) if other batches of the call were applied.
+    pub(crate) fn partly(self, any_applied: bool) -> Self {
+        if any_applied { Self::Partly(Box::new(self)) } else { self }
     }
 
-    /// Whether somebody else has published meanwhile.
+    /// Returns whether another writer published concurrently.
     pub(crate) fn is_overtaken(&self) -> bool {
         matches!(
             self,

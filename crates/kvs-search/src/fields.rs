@@ -1,4 +1,4 @@
-//! Which fields of documents are indexed, and how.
+//! The schema of an index: which fields are indexed, and how.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,17 +12,17 @@ use tantivy::tokenizer::Language;
 use crate::analysis::{KEYWORD, TEXT, name, stemmed};
 use crate::error::{Result, SearchError};
 
-/// The field that holds the keys of documents.
+/// The internal field for the document's key.
 pub(crate) const KEY: &str = "_key";
-/// The field that holds documents as they were put.
+/// The internal field for the original JSON document.
 pub(crate) const RECORD: &str = "_record";
-/// Most fields of an index.
+/// The maximum number of fields in an index.
 pub const FIELDS_MAX: usize = 256;
 
-/// The fields of documents by which an index finds them.
+/// The indexed fields of a document.
 ///
-/// A name is that of a member of the document's JSON object; `team.name` is the member `name` of the object `team`.
-/// What is missing or `null` is not indexed, and of a list each item is.
+/// A field name refers to a member of the document's JSON object, and `team.name` to the member `name` of the nested
+/// object `team`. Missing and `null` values are skipped. Each element of an array is indexed.
 ///
 /// ```
 /// use kvs_search::Fields;
@@ -40,18 +40,18 @@ pub(crate) enum Kind {
     Text,
     Keyword,
     Integer,
-    /// Text by the stems of its words.
+    /// Text with stemming.
     Stemmed(Language),
     Number,
 }
 
 impl Kind {
-    /// Whether words that name no field are looked for in it.
+    /// Returns whether query terms without a field name search this kind of field.
     pub(crate) fn is_text(self) -> bool {
         matches!(self, Self::Text | Self::Stemmed(_))
     }
 
-    /// Whether documents can be in its order.
+    /// Returns whether hits can be sorted by this kind of field.
     pub(crate) fn is_sorted(self) -> bool {
         matches!(self, Self::Keyword | Self::Integer | Self::Number)
     }
@@ -70,20 +70,20 @@ impl fmt::Display for Kind {
 }
 
 impl Fields {
-    /// No fields.
+    /// Creates an empty set of fields.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A field of words, in which case and accents don't matter. Words of a query that name no field are looked for in
-    /// all fields of this kind.
+    /// Adds a text field, which is split into words, ignoring case and accents. Query terms without a field name search
+    /// all text fields.
     #[must_use]
     pub fn text(self, name: impl Into<String>) -> Self {
         self.with(name, Kind::Text)
     }
 
-    /// A field of words in a language, which are found by their stems: `goals` finds `goal` as well. Wildcards look at
-    /// the stems.
+    /// Adds a text field with stemming for `language`, so that `goals` also finds `goal`. Wildcards match against the
+    /// stems.
     ///
     /// ```
     /// use kvs_search::{Fields, Language};
@@ -96,20 +96,20 @@ impl Fields {
         self.with(name, Kind::Stemmed(language))
     }
 
-    /// A field that is found as a whole, as in `division:"serie a"`. Case and accents don't matter.
+    /// Adds a keyword field, which matches only as a whole, as in `division:"serie a"`. Case and accents are ignored.
     #[must_use]
     pub fn keyword(self, name: impl Into<String>) -> Self {
         self.with(name, Kind::Keyword)
     }
 
-    /// A field of whole numbers of 64 bits.
+    /// Adds a 64-bit integer field.
     #[must_use]
     pub fn integer(self, name: impl Into<String>) -> Self {
         self.with(name, Kind::Integer)
     }
 
-    /// A field of numbers with or without a fraction. They have some 15 digits, so a whole number of more is better an
-    /// [`integer`](Self::integer).
+    /// Adds a floating-point field. It has about 15 significant digits, so use [`integer`](Self::integer) for longer
+    /// integers.
     #[must_use]
     pub fn number(self, name: impl Into<String>) -> Self {
         self.with(name, Kind::Number)
@@ -124,16 +124,16 @@ impl Fields {
         self.0.iter().map(|(name, kind)| (name.as_str(), *kind))
     }
 
-    /// How the field `name` is indexed.
+    /// Returns the kind of the field `name`.
     pub(crate) fn kind(&self, name: &str) -> Option<Kind> {
         self.0.get(name).copied()
     }
 
-    /// The fields in tantivy's words.
+    /// Builds the tantivy schema.
     pub(crate) fn schema(&self) -> Result<Schema> {
         if self.0.is_empty() || self.0.len() > FIELDS_MAX {
             let problem =
-                format!("an index has 1 to {FIELDS_MAX} fields, these are {}", self.0.len());
+                format!("an index must have 1 to {FIELDS_MAX} fields, not {}", self.0.len());
             return Err(SearchError::Field { name: String::new(), problem });
         }
         let mut schema = Schema::builder();
@@ -158,7 +158,7 @@ impl Fields {
         Ok(schema.build())
     }
 
-    /// The fields in which words are looked for that name none.
+    /// Returns the default fields: those that query terms without a field name search.
     pub(crate) fn texts(&self, schema: &Schema) -> Vec<Field> {
         let texts = self.iter().filter(|(_, kind)| kind.is_text());
         texts.filter_map(|(name, _)| schema.get_field(name).ok()).collect()
@@ -184,13 +184,13 @@ fn strings(analyzer: &str, option: IndexRecordOption) -> TextOptions {
     TextOptions::default().set_indexing_options(indexing)
 }
 
-/// Checks that queries can name the field.
+/// Checks that the name can be written in a query.
 fn check_name(name: &str) -> Result<()> {
     let is_plain = |letter: char| letter.is_alphanumeric() || "_.-".contains(letter);
-    let begins = name.starts_with(char::is_alphabetic);
-    if begins && name.len() <= 255 && name.chars().all(is_plain) {
+    let starts_value = name.starts_with(char::is_alphabetic);
+    if starts_value && name.len() <= 255 && name.chars().all(is_plain) {
         return Ok(());
     }
-    let problem = "a name begins with a letter and has letters, digits, `_`, `.` and `-`, in all up to 255 bytes";
+    let problem = "a name must start with a letter, contain only letters, digits, `_`, `.` and `-`, and be at most 255 bytes long";
     Err(SearchError::Field { name: name.to_owned(), problem: problem.to_owned() })
 }

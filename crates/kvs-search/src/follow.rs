@@ -1,15 +1,16 @@
-//! Indexes that follow a table: what is put there is found without being put here.
+//! Indexes that follow a table or hashes, and so index their changes automatically.
 //!
-//! The table marks each record that is changed. Who searches first has the records brought into the index, and then
-//! the marks deleted. Nobody remembers anything meanwhile, so whoever dies in between leaves marks behind, and the next
-//! one brings the same records again.
+//! The table records a dirty key for each changed record. A search first indexes the dirty records, and then clears
+//! their dirty keys. No other state is kept: after a crash between the two steps, the next search indexes the same
+//! records again.
 //!
-//! Records are those of one [`Moment`] of the table, and the published list says which one the index has seen. Those of
-//! an earlier moment are refused. So who stood still for a while can't put old records in the place of newer ones.
+//! Each batch of records is read at one [`Moment`], a position in the table's history, and the manifest stores the
+//! position that the index has reached. Batches from earlier positions are rejected, so a stalled process can't
+//! overwrite newer records with old ones.
 //!
-//! Hashes are followed in the same way. They are in many places, which have no moments in common. So whoever brings some
-//! in names the moment that the index has seen before they were read, and makes the next one of it. If others were
-//! faster, the hashes are read anew.
+//! Hashes are followed the same way, but they are spread over buckets that share no change counter. So an indexer notes
+//! the index's position before it reads the hashes, and commits its batch as the next position. If another indexer
+//! committed first, it reads the hashes again.
 
 use std::sync::Arc;
 
@@ -20,34 +21,34 @@ use serde::{Deserialize, Serialize};
 
 use crate::document::{Change, DOCUMENT_BYTES_MAX};
 use crate::error::{Result, SearchError};
-use crate::find::ended;
+use crate::execute::expired;
 use crate::hashes::HashSchema;
 use crate::shared::{Shared, TRIES_MAX};
 
-/// When something was so in a table. Later ones are greater.
+/// A position in a table's change history. Later positions compare greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Moment {
-    /// Goes up when all that was there before is void.
+    /// The generation. When it increases, everything indexed before is obsolete.
     pub number: u32,
-    /// How many changes there were.
+    /// The number of changes so far.
     pub changes: u64,
 }
 
-/// The table that an index follows, and how far.
+/// The source that an index follows, and the position that it has reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Followed {
-    /// Its name; of hashes, [`HASHES`] and their schema.
+pub(crate) struct FollowState {
+    /// The table's name, or for hashes, [`HASHES`] followed by their schema.
     pub(crate) table: String,
     pub(crate) moment: Moment,
 }
 
-/// By how much the number of an index of hashes grows at most when it begins anew.
-const NUMBERS_MAX: u64 = 1 << 16;
-/// What stands in the place of a table's name before the [`HashSchema`] of hashes, as JSON.
+/// The maximum increase of a hash index's generation when it is rebuilt.
+const GENERATION_STEP_MAX: u64 = 1 << 16;
+/// The prefix that marks a source as a JSON-encoded [`HashSchema`] instead of a table name.
 const HASHES: char = '\0';
 
-impl Followed {
-    /// Hashes from the beginning on.
+impl FollowState {
+    /// Returns the initial state of an index of hashes.
     pub(crate) fn new_hashes(schema: &HashSchema, number: u32) -> Result<Self> {
         let schema = serde_json::to_string(schema)
             .map_err(|error| DbaError::encode("schema of hashes", error))?;
@@ -55,19 +56,19 @@ impl Followed {
         Ok(Self { table: format!("{HASHES}{schema}"), moment })
     }
 
-    /// What the hashes are, if it is hashes.
+    /// Returns the schema, if the source is hashes.
     pub(crate) fn hashes(&self) -> Option<Result<HashSchema>> {
         let schema = self.table.strip_prefix(HASHES)?;
         let decoded = serde_json::from_str(schema);
         Some(decoded.map_err(|error| DbaError::decode("schema of hashes", error).into()))
     }
 
-    /// The name of the table, if it is one.
+    /// Returns the table's name, if the source is a table.
     pub(crate) fn table(&self) -> Option<&str> {
         (!self.is_hashes()).then_some(&*self.table)
     }
 
-    /// The error for who changes the index otherwise.
+    /// Returns the error for a direct write to this index.
     pub(crate) fn refusal(&self) -> SearchError {
         match self.is_hashes() {
             true => SearchError::FollowsHashes,
@@ -75,7 +76,7 @@ impl Followed {
         }
     }
 
-    /// Ends that the index of this name is told anything.
+    /// Unsubscribes `index` from the source's changes.
     pub(crate) async fn end(&self, source: &dyn Source, index: &str) -> Result<()> {
         match self.is_hashes() {
             true => source.end_hashes(index).await,
@@ -83,12 +84,12 @@ impl Followed {
         }
     }
 
-    /// The same source after a restore. No change log knows the new number of an index of hashes, so the next search
-    /// starts from scratch.
+    /// Returns the state to use after a restore. No change log knows the new generation of an index of hashes, so the
+    /// next search rebuilds the index.
     pub(crate) fn detached(&self, env: &Env) -> Self {
         let Moment { number, changes } = self.moment;
         let moment = match self.is_hashes() {
-            true => Moment { number: next_number(number, env), changes: changes + 1 },
+            true => Moment { number: next_generation(number, env), changes: changes + 1 },
             false => self.moment,
         };
         Self { table: self.table.clone(), moment }
@@ -98,7 +99,7 @@ impl Followed {
         self.table.starts_with(HASHES)
     }
 
-    /// Whether what is of a moment may be brought in.
+    /// Returns whether a batch read at `moment` may be applied.
     fn takes(&self, moment: Moment) -> bool {
         let Moment { number, changes } = self.moment;
         match self.is_hashes() {
@@ -108,84 +109,86 @@ impl Followed {
     }
 }
 
-/// A higher number for an index of hashes. It is random, so that nodes that choose one concurrently differ.
-fn next_number(number: u32, env: &Env) -> u32 {
-    let step = env.random.next_u64() % NUMBERS_MAX;
-    number.wrapping_add(1 + u32::try_from(step).unwrap_or_default())
+/// Returns a higher generation for an index of hashes. The step is random, so that nodes that choose concurrently get
+/// different ones.
+fn next_generation(number: u32, env: &Env) -> u32 {
+    let batch = env.random.next_u64() % GENERATION_STEP_MAX;
+    number.wrapping_add(1 + u32::try_from(batch).unwrap_or_default())
 }
 
-/// Records that have changed.
+/// A batch of changed records.
 #[derive(Clone, Debug, Default)]
 pub struct News {
-    /// Of which moment they are.
+    /// The position at which the records were read.
     pub moment: Moment,
-    /// Keys, each with its record as JSON; none if it was deleted.
+    /// Each key with its record as JSON, or `None` if the record was deleted.
     pub records: Vec<(String, Option<String>)>,
-    /// The last of the keys, as the table has it.
+    /// The last key of the batch, in the table's encoding.
     pub last: Vec<u8>,
-    /// Whether there are more.
+    /// Whether more changes are pending.
     pub more: bool,
 }
 
-/// Where the tables are that indexes follow.
+/// The change streams of the tables and hashes that indexes can follow.
 #[async_trait]
 pub trait Source: Send + Sync + 'static {
-    /// Has the table tell an index of all records, and of each change from now on, in moments whose number is `from` or
-    /// higher.
+    /// Subscribes `index` to `table`: all existing records and all future changes are reported, with a generation of at
+    /// least `from`.
     async fn begin(&self, table: &str, index: &str, from: u32) -> Result<()>;
 
-    /// Ends that, if the table is there.
+    /// Unsubscribes `index` from `table`. Does nothing if the table doesn't exist.
     async fn end(&self, table: &str, index: &str) -> Result<()>;
 
-    /// What has changed since the index has [seen](Self::seen) something; `None` if the table doesn't tell it.
+    /// Returns changes that the index has not yet [acknowledged](Self::seen), or `None` if it isn't subscribed.
     async fn news(&self, table: &str, index: &str) -> Result<Option<News>>;
 
-    /// Says that an index has these news.
+    /// Acknowledges that the index has applied `news`.
     async fn seen(&self, table: &str, index: &str, news: News) -> Result<()>;
 
-    /// [`begin`](Self::begin) for hashes. `number` is another one for each index that is made.
+    /// Like [`begin`](Self::begin), for hashes. `number` is different for each index that is created.
     async fn begin_hashes(&self, _schema: &HashSchema, _index: &str, _number: u32) -> Result<()> {
         Err(no_hashes())
     }
 
-    /// [`end`](Self::end) for hashes.
+    /// Like [`end`](Self::end), for hashes.
     async fn end_hashes(&self, _index: &str) -> Result<()> {
         Ok(())
     }
 
-    /// [`news`](Self::news) of hashes, whose moment is not looked at; `None` if not all are followed with this number.
+    /// Like [`news`](Self::news), for hashes; the returned position is ignored. Returns `None` unless every bucket is
+    /// subscribed with this `number`.
     async fn news_of_hashes(&self, _: &HashSchema, _number: u32) -> Result<Option<News>> {
         Err(no_hashes())
     }
 
-    /// [`seen`](Self::seen) of hashes.
+    /// Like [`seen`](Self::seen), for hashes.
     async fn seen_of_hashes(&self, _number: u32, _: News) -> Result<()> {
         Err(no_hashes())
     }
 }
 
-/// The error for indexes of hashes where there are none.
+/// Returns the error for a source that doesn't support hashes.
 pub(crate) fn no_hashes() -> SearchError {
-    DbaError::Unsupported { operation: "an index of hashes", on: "here" }.into()
+    DbaError::Unsupported { operation: "an index of hashes", on: "on this store" }.into()
 }
 
-/// Changes that are made together.
+/// Changes that are applied atomically.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Step {
+pub(crate) struct Batch {
     pub(crate) changes: Vec<Change>,
-    /// The moment of the table that they are of, if the index follows one.
+    /// The source position at which they were read, if the index follows a source.
     pub(crate) moment: Option<Moment>,
 }
 
-impl From<Vec<Change>> for Step {
+impl From<Vec<Change>> for Batch {
     fn from(changes: Vec<Change>) -> Self {
         Self { changes, moment: None }
     }
 }
 
-impl Step {
-    /// News for the index `name` of what it has `followed`.
-    fn of(news: &News, name: &str, followed: &Followed) -> Self {
+impl Batch {
+    /// Converts `news` into a batch for the index `name`.
+    fn of(news: &News, name: &str, followed: &FollowState) -> Self {
         let changes = news.records.iter().map(|(key, record)| match record {
             Some(record) if record.len() <= DOCUMENT_BYTES_MAX => {
                 Change::Put { key: key.clone(), record: record.clone() }
@@ -197,7 +200,7 @@ impl Step {
                     table,
                     key,
                     bytes,
-                    "a record is too large for an index, and is left out"
+                    "skipped a record that is too large to index"
                 );
                 Change::Delete { key: key.clone() }
             }
@@ -206,25 +209,26 @@ impl Step {
         Self { changes: changes.collect(), moment: Some(news.moment) }
     }
 
-    /// Whether an index that has `followed` a table may take this in; tells whether what it has is void.
-    pub(crate) fn check(&self, followed: &mut Option<Followed>) -> Result<bool> {
+    /// Checks that the index may apply this batch, and advances `followed`. Returns whether the existing documents are
+    /// obsolete and must be deleted first.
+    pub(crate) fn check(&self, followed: &mut Option<FollowState>) -> Result<bool> {
         match (followed, self.moment) {
             (None, None) => Ok(false),
             (Some(followed), None) => Err(followed.refusal()),
             (Some(followed), Some(moment)) if followed.takes(moment) => {
-                let is_void = moment.number > followed.moment.number;
+                let is_obsolete = moment.number > followed.moment.number;
                 followed.moment = moment;
-                Ok(is_void)
+                Ok(is_obsolete)
             }
-            // Others were faster, or have made another index of this name.
+            // Another indexer committed first, or the index was recreated.
             (_, Some(_)) => Err(SearchError::Overtaken),
         }
     }
 }
 
 impl Shared {
-    /// Brings into the index what has changed in the table that it follows, if any. Where searches may be a little
-    /// behind, that is done by one of them at a time, and no more often than changes are published.
+    /// Indexes the pending changes of the followed source, if any. With a commit interval, searches may lag: only one
+    /// at a time catches up, and at most once per interval.
     pub(crate) async fn follow(self: &Arc<Self>) -> Result<()> {
         let Some(source) = &self.source else { return Ok(()) };
         let mut followed = match self.following.try_lock() {
@@ -237,10 +241,10 @@ impl Shared {
             return Ok(());
         }
         let Some(mut known) = self.load(0).await?.followed.clone() else { return Ok(()) };
-        match self.bring_in(&**source, &mut known).await {
+        match self.catch_up(&**source, &mut known).await {
             Ok(()) => *followed = Some(now),
             Err(SearchError::NoIndex) => {
-                // It was removed meanwhile, and may have begun anew for this search.
+                // The index was dropped concurrently, and this search may have subscribed it again.
                 known.end(&**source, &self.name).await?;
                 return Err(SearchError::NoIndex);
             }
@@ -249,23 +253,27 @@ impl Shared {
         Ok(())
     }
 
-    /// Brings in all that is new since what is `known`.
-    async fn bring_in(self: &Arc<Self>, source: &dyn Source, known: &mut Followed) -> Result<()> {
+    /// Indexes all changes since `known`.
+    async fn catch_up(
+        self: &Arc<Self>,
+        source: &dyn Source,
+        known: &mut FollowState,
+    ) -> Result<()> {
         let mut tries = 0;
         loop {
             let news = match known.hashes() {
                 None => self.news_of_table(source, known).await?,
                 Some(schema) => self.news_of_hashes(source, &schema?, known.moment).await?,
             };
-            let (more, is_void) = (news.more, news.moment.number != known.moment.number);
-            let has_news = !news.records.is_empty() || is_void;
+            let (more, is_obsolete) = (news.more, news.moment.number != known.moment.number);
+            let has_news = !news.records.is_empty() || is_obsolete;
             if has_news {
-                let step = Step::of(&news, &self.name, known);
-                match self.change(vec![step]).await {
+                let batch = Batch::of(&news, &self.name, known);
+                match self.change(vec![batch]).await {
                     Err(SearchError::Overtaken) if tries < TRIES_MAX => {
                         tries += 1;
-                        // What was brought in meanwhile is newer than what is known here.
-                        self.changed.outdate();
+                        // Another indexer has advanced past the cached snapshot.
+                        self.changed.invalidate();
                         let Some(newer) = self.load(0).await?.followed.clone() else {
                             return Ok(());
                         };
@@ -277,7 +285,7 @@ impl Shared {
                 known.moment = news.moment;
             }
             match known.is_hashes() {
-                // Also those that are nothing to an index, which would be told again for ever.
+                // Acknowledge even if no hash was relevant, or the same dirty keys would be reported forever.
                 true => source.seen_of_hashes(known.moment.number, news).await?,
                 false if has_news => source.seen(&known.table, &self.name, news).await?,
                 false => {}
@@ -290,8 +298,9 @@ impl Shared {
 }
 
 impl Shared {
-    /// News of a table. If another one has its name by now, that begins anew, and what the index has is void.
-    async fn news_of_table(&self, source: &dyn Source, known: &Followed) -> Result<News> {
+    /// Fetches a table's changes. If the table was recreated, subscribes again with a new generation, which makes the
+    /// indexed documents obsolete.
+    async fn news_of_table(&self, source: &dyn Source, known: &FollowState) -> Result<News> {
         let (table, index) = (&known.table, &self.name);
         if let Some(news) = source.news(table, index).await? {
             return Ok(news);
@@ -300,8 +309,8 @@ impl Shared {
         source.news(table, index).await?.ok_or(SearchError::Overtaken)
     }
 
-    /// News of hashes since a moment, for the next one. If somebody has ended that they are followed, as who loads an
-    /// archive does, that begins anew, and what the index has is void.
+    /// Fetches changed hashes as the batch after `known`. If the subscription is gone, as after a restore, subscribes
+    /// again with a new generation, which makes the indexed documents obsolete.
     async fn news_of_hashes(
         self: &Arc<Self>,
         source: &dyn Source,
@@ -311,7 +320,7 @@ impl Shared {
         let (mut number, changes) = (known.number, known.changes + 1);
         let mut news = source.news_of_hashes(schema, number).await?;
         if news.is_none() {
-            number = next_number(number, &self.env);
+            number = next_generation(number, &self.env);
             // An index that skipped the initial scan must still find the hashes that it had before.
             let all = (known.changes > 0).then(|| schema.clone().finding_earlier());
             source.begin_hashes(all.as_ref().unwrap_or(schema), &self.name, number).await?;
@@ -320,10 +329,10 @@ impl Shared {
         let mut news = news.ok_or(SearchError::Overtaken)?;
         news.moment = Moment { number, changes };
         if !news.records.is_empty() {
-            // What has ended goes along with the others.
-            let (loaded, now_ms) = (self.load(0).await?, self.env.clock.confirmed_ms());
-            let ended = blocking(move || ended(&loaded, now_ms)).await?;
-            news.records.splice(..0, ended.into_iter().map(|name| (name, None)));
+            // Remove expired hashes in the same batch.
+            let (snapshot, now_ms) = (self.load(0).await?, self.env.clock.confirmed_ms());
+            let expired = blocking(move || expired(&snapshot, now_ms)).await?;
+            news.records.splice(..0, expired.into_iter().map(|name| (name, None)));
         }
         Ok(news)
     }
@@ -334,9 +343,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_of_an_earlier_moment_is_refused() {
+    fn batches_from_earlier_positions_are_rejected() {
         let at = |number, changes| Moment { number, changes };
-        let mut followed = Some(Followed { table: "t".to_owned(), moment: at(1, 5) });
+        let mut followed = Some(FollowState { table: "t".to_owned(), moment: at(1, 5) });
         for (moment, expected) in [
             (at(1, 5), Some(false)),
             (at(1, 4), None),
@@ -345,11 +354,11 @@ mod tests {
             (at(1, 10), None),
             (at(2, 3), Some(false)),
         ] {
-            let step = Step { changes: Vec::new(), moment: Some(moment) };
-            assert_eq!(step.check(&mut followed).ok(), expected, "{moment:?}");
+            let batch = Batch { changes: Vec::new(), moment: Some(moment) };
+            assert_eq!(batch.check(&mut followed).ok(), expected, "{moment:?}");
         }
         let schema = HashSchema::new(["p:"]);
-        let mut hashes = Some(Followed::new_hashes(&schema, 7).unwrap());
+        let mut hashes = Some(FollowState::new_hashes(&schema, 7).unwrap());
         for (moment, is_taken) in [
             (at(7, 0), false),
             (at(7, 1), true),
@@ -360,11 +369,11 @@ mod tests {
             (at(9, 3), true),
             (at(8, 4), false),
         ] {
-            let step = Step { changes: Vec::new(), moment: Some(moment) };
-            assert_eq!(step.check(&mut hashes).is_ok(), is_taken, "{moment:?}");
+            let batch = Batch { changes: Vec::new(), moment: Some(moment) };
+            assert_eq!(batch.check(&mut hashes).is_ok(), is_taken, "{moment:?}");
         }
         assert_eq!(hashes.as_ref().unwrap().hashes().unwrap().unwrap(), schema);
-        let by_hand = Step::from(Vec::new());
+        let by_hand = Batch::from(Vec::new());
         let error = by_hand.check(&mut hashes).unwrap_err();
         assert!(matches!(error, SearchError::FollowsHashes), "{error}");
 

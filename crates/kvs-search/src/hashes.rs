@@ -1,4 +1,4 @@
-//! Indexes of hashes: which ones they follow, and by which fields these are found.
+//! The schema of an index of hashes, as in RediSearch's `FT.CREATE`.
 
 use std::collections::BTreeSet;
 
@@ -9,19 +9,19 @@ use tantivy::tokenizer::Language;
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
 
-/// When a hash ends, in milliseconds since 1970 UTC.
-pub(crate) const ENDS: &str = "hash.ends";
-/// Texts are in an order by so many of their first letters.
+/// The internal field for a hash's expiry time, in milliseconds since the Unix epoch.
+pub(crate) const EXPIRY_FIELD: &str = "hash.ends";
+/// Text attributes sort by this many leading characters.
 const ORDERED_LETTERS: usize = 256;
 
-/// What RediSearch doesn't look for, unless an index says otherwise.
+/// RediSearch's default stop words.
 const STOP_WORDS: [&str; 33] = [
     "a", "is", "the", "an", "and", "are", "as", "at", "be", "but", "by", "for", "if", "in", "into",
     "it", "no", "not", "of", "on", "or", "such", "that", "their", "then", "there", "these", "they",
     "this", "to", "was", "will", "with",
 ];
 
-/// Which hashes an index follows, and by which of their fields it finds them.
+/// The schema of an index of hashes: which hashes it follows, and which of their fields it indexes.
 ///
 /// ```
 /// use kvs_search::{Attribute, HashSchema};
@@ -38,11 +38,11 @@ pub struct HashSchema {
     attributes: Vec<Attribute>,
     language: Language,
     stop_words: Option<Vec<String>>,
-    /// Whether it finds hashes that were there before it, and not changed since.
+    /// Whether hashes that existed before the index are indexed too (the initial scan).
     finds_earlier: bool,
 }
 
-/// A field of hashes by which an index finds them.
+/// An indexed field of a hash.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attribute {
     field: String,
@@ -65,28 +65,28 @@ impl Attribute {
         Self { name: field.clone(), field, kind, is_sortable: false }
     }
 
-    /// A field that is found by its words, and by others with the same stems.
+    /// Creates a full-text attribute, with stemming.
     pub fn text(field: impl Into<String>) -> Self {
         Self::new(field, AttributeKind::Text { weight: 1.0, is_stemmed: true })
     }
 
-    /// A field with tags between commas, each of which is found as a whole.
+    /// Creates an attribute of comma-separated tags, each of which matches only as a whole.
     pub fn tag(field: impl Into<String>) -> Self {
         Self::new(field, AttributeKind::Tag { separator: ',' })
     }
 
-    /// A field that holds a number.
+    /// Creates a numeric attribute.
     pub fn numeric(field: impl Into<String>) -> Self {
         Self::new(field, AttributeKind::Numeric)
     }
 
-    /// Has another name in queries than the field has.
+    /// Sets the name that queries use, if it differs from the field's name.
     #[must_use]
     pub fn named(self, name: impl Into<String>) -> Self {
         Self { name: name.into(), ..self }
     }
 
-    /// Its words count so many times as much.
+    /// Multiplies the score of matches in a text attribute.
     #[must_use]
     pub fn weight(mut self, by: f64) -> Self {
         if let AttributeKind::Text { weight, .. } = &mut self.kind {
@@ -95,7 +95,7 @@ impl Attribute {
         self
     }
 
-    /// Finds words only as they are.
+    /// Disables stemming for a text attribute.
     #[must_use]
     pub fn unstemmed(mut self) -> Self {
         if let AttributeKind::Text { is_stemmed, .. } = &mut self.kind {
@@ -104,7 +104,7 @@ impl Attribute {
         self
     }
 
-    /// What is between tags.
+    /// Sets the separator of a tag attribute.
     #[must_use]
     pub fn separator(mut self, between: char) -> Self {
         if let AttributeKind::Tag { separator } = &mut self.kind {
@@ -113,23 +113,23 @@ impl Attribute {
         self
     }
 
-    /// Lets hashes be sorted by a text. By tags and numbers they always can be.
+    /// Allows sorting by a text attribute. Tag and numeric attributes are always sortable.
     #[must_use]
     pub fn sortable(self) -> Self {
         Self { is_sortable: true, ..self }
     }
 
-    /// The field of the hashes.
+    /// Returns the name of the hash field.
     pub fn field(&self) -> &str {
         &self.field
     }
 
-    /// Its name in queries.
+    /// Returns the name that queries use.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// What RediSearch calls its type.
+    /// Returns the attribute's type, as RediSearch names it.
     pub fn kind_name(&self) -> &'static str {
         match self.kind {
             AttributeKind::Text { .. } => "TEXT",
@@ -138,7 +138,7 @@ impl Attribute {
         }
     }
 
-    /// What RediSearch calls the options that have values, each with its value.
+    /// Returns the options that have values, as RediSearch names them.
     pub fn options(&self) -> Vec<(&'static str, String)> {
         match self.kind {
             AttributeKind::Text { weight, .. } => vec![("WEIGHT", weight.to_string())],
@@ -147,20 +147,20 @@ impl Attribute {
         }
     }
 
-    /// What RediSearch calls the other options that are set.
+    /// Returns the flags that are set, as RediSearch names them.
     pub fn flags(&self) -> Vec<&'static str> {
         let is_unstemmed = matches!(self.kind, AttributeKind::Text { is_stemmed: false, .. });
         let flags = [("SORTABLE", self.is_sortable), ("NOSTEM", is_unstemmed)];
         flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag).collect()
     }
 
-    /// The index's field of the words' stems, if it has one.
+    /// Returns the internal field for the stemmed words, if the attribute is stemmed.
     pub(crate) fn stems(&self) -> Option<String> {
         let is_stemmed = matches!(self.kind, AttributeKind::Text { is_stemmed: true, .. });
         is_stemmed.then(|| format!("{}.stem", self.name))
     }
 
-    /// The index's field by which hashes are sorted, if they can be.
+    /// Returns the internal field to sort by, if the attribute is sortable.
     pub(crate) fn order(&self) -> Option<String> {
         match self.kind {
             AttributeKind::Text { .. } => self.is_sortable.then(|| format!("{}.order", self.name)),
@@ -168,7 +168,7 @@ impl Attribute {
         }
     }
 
-    /// Adds what is indexed of a value.
+    /// Adds the indexed forms of `value` to `document`.
     fn add(&self, value: &[u8], document: &mut Map<String, Json>) {
         let text = String::from_utf8_lossy(value);
         let value = match self.kind {
@@ -186,7 +186,7 @@ impl Attribute {
                 let tags = text.split(separator).map(str::trim).filter(|tag| !tag.is_empty());
                 tags.collect()
             }
-            // What is no number keeps the hash from being indexed, as with any other document.
+            // A value that isn't a number stays a string, so the hash is rejected like any other invalid document.
             AttributeKind::Numeric => {
                 let number = text.trim().parse().ok().and_then(Number::from_f64);
                 number.map_or_else(|| text.into(), Json::Number)
@@ -197,7 +197,7 @@ impl Attribute {
 }
 
 impl HashSchema {
-    /// The hashes whose names begin with one of these; all if there are none.
+    /// Creates a schema for the hashes whose names start with one of `prefixes`, or for all hashes if there are none.
     pub fn new(prefixes: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let mut prefixes: Vec<String> = prefixes.into_iter().map(Into::into).collect();
         if prefixes.is_empty() {
@@ -207,27 +207,27 @@ impl HashSchema {
         Self { prefixes, attributes, language, stop_words: None, finds_earlier: true }
     }
 
-    /// Finds them by one more field.
+    /// Adds an attribute.
     #[must_use]
     pub fn with(mut self, attribute: Attribute) -> Self {
         self.attributes.push(attribute);
         self
     }
 
-    /// The language of the texts, English unless it is said.
+    /// Sets the stemming language. The default is English.
     #[must_use]
     pub fn language(self, language: Language) -> Self {
         Self { language, ..self }
     }
 
-    /// The words that queries leave out, unless they have no others.
+    /// Sets the stop words, which a query ignores unless it has no other words.
     #[must_use]
     pub fn stop_words(self, words: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let words = words.into_iter().map(|word| word.into().to_lowercase());
         Self { stop_words: Some(words.collect()), ..self }
     }
 
-    /// Finds hashes that are there already only once they are changed.
+    /// Skips the initial scan: an existing hash is indexed only when it next changes.
     #[must_use]
     pub fn only_later(self) -> Self {
         Self { finds_earlier: false, ..self }
@@ -238,22 +238,22 @@ impl HashSchema {
         Self { finds_earlier: true, ..self }
     }
 
-    /// What the names of the hashes begin with.
+    /// Returns the name prefixes of the followed hashes.
     pub fn prefixes(&self) -> &[String] {
         &self.prefixes
     }
 
-    /// The fields by which they are found.
+    /// Returns the attributes.
     pub fn attributes(&self) -> &[Attribute] {
         &self.attributes
     }
 
-    /// Whether it finds hashes that were there before it.
+    /// Returns whether hashes that existed before the index are indexed.
     pub fn finds_earlier(&self) -> bool {
         self.finds_earlier
     }
 
-    /// Whether queries leave out this word.
+    /// Returns whether `word` is a stop word.
     pub(crate) fn is_stop_word(&self, word: &str) -> bool {
         let word = word.to_lowercase();
         match &self.stop_words {
@@ -262,24 +262,26 @@ impl HashSchema {
         }
     }
 
-    /// The fields of the index.
+    /// Returns the fields of the underlying index.
     ///
     /// # Errors
-    /// [`SearchError::Field`] if two of them would have the same name, or a weight is no number.
+    /// Fails with [`SearchError::Field`] if two fields have the same name, or if a weight is negative or not finite.
     pub(crate) fn fields(&self) -> Result<Fields> {
-        let (mut fields, mut names) = (Fields::new().integer(ENDS), BTreeSet::from([ENDS.into()]));
+        let (mut fields, mut names) =
+            (Fields::new().integer(EXPIRY_FIELD), BTreeSet::from([EXPIRY_FIELD.into()]));
         for attribute in &self.attributes {
             let name = attribute.name.clone();
             let (stems, order) = (attribute.stems(), attribute.order());
             for name in BTreeSet::from_iter([Some(name.clone()), stems.clone(), order.clone()]) {
                 if let Some(name) = name.filter(|name| !names.insert(name.clone())) {
-                    let problem = "another one has this name".to_owned();
+                    let problem = "the name is already in use".to_owned();
                     return Err(SearchError::Field { name, problem });
                 }
             }
             fields = match attribute.kind {
                 AttributeKind::Text { weight, .. } if !(weight.is_finite() && weight >= 0.0) => {
-                    let problem = format!("its weight is {weight}, not a number from 0 on");
+                    let problem =
+                        format!("the weight must be a finite, non-negative number, not {weight}");
                     return Err(SearchError::Field { name, problem });
                 }
                 AttributeKind::Text { .. } => {
@@ -296,11 +298,11 @@ impl HashSchema {
         Ok(fields)
     }
 
-    /// What is indexed of a hash: the values of its attributes, and when it ends.
+    /// Builds the JSON document for a hash, from the values of its attributes and its expiry time.
     pub fn document(&self, values: Vec<Option<Vec<u8>>>, end_ms: Option<u64>) -> String {
         let mut document = Map::new();
         if let Some(end_ms) = end_ms.and_then(|end_ms| i64::try_from(end_ms).ok()) {
-            document.insert(ENDS.to_owned(), end_ms.into());
+            document.insert(EXPIRY_FIELD.to_owned(), end_ms.into());
         }
         for (attribute, value) in self.attributes.iter().zip(values) {
             if let Some(value) = value {
@@ -324,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_has_what_is_looked_for() {
+    fn a_hash_document_has_all_indexed_fields() {
         let values = ["Bukayo Saka", "", "Arsenal; England ;", " 58.50"];
         let values = values.map(|value| Some(value.as_bytes().to_vec()));
         let document: Json =
@@ -335,18 +337,18 @@ mod tests {
         });
         assert_eq!(document, expected);
         assert_eq!(schema().document(vec![None; 4], None), "{}");
-        // It can't be indexed, which is told elsewhere.
+        // The indexer rejects and logs this document later.
         let many = vec![None, None, None, Some(b"many".to_vec())];
         assert_eq!(schema().document(many, None), r#"{"goals":"many"}"#);
     }
 
     #[test]
-    fn each_field_of_the_index_has_a_name_of_its_own() {
+    fn index_field_names_are_unique() {
         let fields = schema().fields().unwrap().to_string();
         let expected = "goals: number, hash.ends: integer, name: text, name.order: keyword, \
                         name.stem: text in english, note: text, team: keyword";
         assert_eq!(fields, expected);
-        for name in ["team", "name.stem", ENDS] {
+        for name in ["team", "name.stem", EXPIRY_FIELD] {
             let error = schema().with(Attribute::tag("other").named(name)).fields().unwrap_err();
             assert!(matches!(&error, SearchError::Field { name: it, .. } if it == name), "{error}");
         }

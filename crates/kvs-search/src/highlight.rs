@@ -1,4 +1,4 @@
-//! Where the words of a query are in a document.
+//! Highlights the words of a query in matching documents.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,24 +10,24 @@ use tantivy::snippet::SnippetGenerator;
 
 use crate::document::member;
 use crate::error::Result;
-use crate::query::Wanted;
-use crate::shared::Loaded;
+use crate::query::QueryTerm;
+use crate::shared::Snapshot;
 
-/// About how long the part of a text is that is shown, in bytes.
-const PART_BYTES: usize = 150;
+/// The approximate length of a snippet, in bytes.
+const SNIPPET_BYTES: usize = 150;
 
-/// The part of a text with the most words of the query.
+/// The snippet of a text field that contains the most query words.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Highlight {
-    /// The part, of some 150 bytes.
+    /// The snippet, about 150 bytes long.
     pub text: String,
-    /// Which bytes of it are words of the query.
+    /// The byte ranges of the query words in the snippet.
     pub found: Vec<Range<usize>>,
 }
 
 impl Highlight {
-    /// The text with something before and behind each word of the query.
+    /// Returns the snippet with `before` and `behind` around each query word.
     ///
     /// ```
     /// # use kvs_search::Highlight;
@@ -38,7 +38,7 @@ impl Highlight {
         self.joined(|part| part.to_owned(), before, behind)
     }
 
-    /// The text as HTML, with the words of the query in bold.
+    /// Returns the snippet as escaped HTML, with the query words in bold.
     pub fn html(&self) -> String {
         let escaped = |part: &str| {
             part.replace('&', "&amp;")
@@ -50,40 +50,40 @@ impl Highlight {
     }
 
     fn joined(&self, shown: impl Fn(&str) -> String, before: &str, behind: &str) -> String {
-        let (mut whole, mut at) = (String::new(), 0);
+        let (mut output, mut at) = (String::new(), 0);
         let part = |range: Range<usize>| shown(self.text.get(range).unwrap_or_default());
         for Range { start, end } in self.found.iter().cloned() {
-            whole += &part(at..start);
-            whole += &[before, &part(start..end), behind].concat();
+            output += &part(at..start);
+            output += &[before, &part(start..end), behind].concat();
             at = end;
         }
-        whole + &part(at..self.text.len())
+        output + &part(at..self.text.len())
     }
 }
 
-/// Finds the words of one query in documents.
+/// Builds the highlights for one query.
 pub(crate) struct Highlighter {
-    loaded: Arc<Loaded>,
-    wanted: Vec<Wanted>,
+    snapshot: Arc<Snapshot>,
+    wanted: Vec<QueryTerm>,
 }
 
 impl Highlighter {
-    pub(crate) fn new(loaded: &Arc<Loaded>, wanted: Vec<Wanted>) -> Self {
-        Self { loaded: loaded.clone(), wanted }
+    pub(crate) fn new(snapshot: &Arc<Snapshot>, wanted: Vec<QueryTerm>) -> Self {
+        Self { snapshot: snapshot.clone(), wanted }
     }
 
-    /// The fields of a document in which there are some.
+    /// Returns a highlight for each field of `record` that contains query words.
     pub(crate) fn of(&self, record: &str) -> Result<BTreeMap<String, Highlight>> {
         let object: Json = serde_json::from_str(record).unwrap_or_default();
         let mut found = BTreeMap::new();
-        for (name, kind, field) in &self.loaded.form.fields {
+        for (name, kind, field) in &self.snapshot.handles.fields {
             let wanted: Vec<_> = self.wanted.iter().filter(|one| one.field == *field).collect();
             if !kind.is_text() || wanted.is_empty() {
                 continue;
             }
             let mut text = String::new();
             member(&object, name).into_iter().for_each(|value| gather(value, &mut text));
-            let mut analyzer = self.loaded.searcher.index().tokenizer_for_field(*field)?;
+            let mut analyzer = self.snapshot.searcher.index().tokenizer_for_field(*field)?;
             let mut words = BTreeMap::new();
             analyzer.token_stream(&text).process(&mut |token| {
                 if wanted.iter().any(|one| one.word.is(&token.text)) {
@@ -92,7 +92,7 @@ impl Highlighter {
             });
             if !words.is_empty() {
                 let part =
-                    SnippetGenerator::new(words, analyzer, *field, PART_BYTES).snippet(&text);
+                    SnippetGenerator::new(words, analyzer, *field, SNIPPET_BYTES).snippet(&text);
                 let (text, marks) = (part.fragment().to_owned(), part.highlighted().to_vec());
                 found.insert(name.clone(), Highlight { text, found: marks });
             }
@@ -101,7 +101,7 @@ impl Highlighter {
     }
 }
 
-/// The texts of a field, one behind the other.
+/// Appends all strings and scalars in `value` to `text`, separated by spaces.
 fn gather(value: &Json, text: &mut String) {
     match value {
         Json::Array(items) => items.iter().for_each(|item| gather(item, text)),

@@ -1,4 +1,4 @@
-//! What is asked of an index.
+//! [`Index`], the typed handle to a full-text index.
 
 use std::borrow::Borrow;
 use std::marker::PhantomData;
@@ -11,22 +11,22 @@ use serde::de::DeserializeOwned;
 use crate::document::Change;
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
-use crate::follow::{Followed, Step};
+use crate::follow::{Batch, FollowState};
 use crate::hashes::HashSchema;
 use crate::published::current;
 use crate::query::HashQuery;
 use crate::replacement::Replacement;
-use crate::search::{Found, Hit, Question, Search};
+use crate::search::{Found, Hit, QuerySpec, Search};
 use crate::shared::Shared;
 use crate::verify::Verified;
 use crate::writer::fields_of;
 
-/// Changes of about so many bytes are a step. With one more document it still is no larger than a value of a store.
-const STEP_BYTES: usize = 8 << 20;
+/// Writes are split into batches of about this size. Even with one more document, a batch fits in a store value.
+const BATCH_BYTES: usize = 8 << 20;
 
-/// A full-text index of documents of type `T`: any that `serde` makes a JSON object of.
+/// A full-text index of documents of type `T`, which must serialize to a JSON object.
 ///
-/// Clones are handles of the same index.
+/// Clones are handles to the same index.
 pub struct Index<T> {
     pub(crate) shared: Arc<Shared>,
     documents: PhantomData<fn() -> T>,
@@ -45,14 +45,14 @@ impl<T> Index<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> Index<T> {
-    /// Indexes documents, each in place of the one that has its key, and returns when they are found.
+    /// Indexes documents, replacing any with the same keys. Returns once they are searchable.
     ///
-    /// All are encoded before the first is indexed, so give those of a large source in parts. Some 8 MiB of them are
-    /// a step, which is published as a whole, together with what others put at the same time. After an error some of these steps may
-    /// have been done; putting the same documents again does no harm.
+    /// All documents are encoded before the first is indexed, so pass a large data set in several calls. They are
+    /// published in atomic batches of about 8 MiB, which share commits with concurrent callers. After an error some
+    /// batches may have been applied; it is safe to put the same documents again.
     ///
     /// # Errors
-    /// [`SearchError::Document`] if one of them can't be indexed.
+    /// Fails with [`SearchError::Document`] if a document can't be indexed.
     pub fn put<K: Into<String>, D: Borrow<T>>(
         &self,
         documents: impl IntoIterator<Item = (K, D)>,
@@ -60,7 +60,7 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         self.write(changes(documents))
     }
 
-    /// Removes the documents with these keys; what isn't there need not be removed.
+    /// Deletes the documents with these keys. Missing keys are ignored.
     pub fn delete<K: Into<String>>(
         &self,
         keys: impl IntoIterator<Item = K>,
@@ -68,50 +68,50 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         self.write(keys.into_iter().map(|key| Change::delete(key.into())).collect())
     }
 
-    /// The documents that a query finds, best first, once it is awaited. See the [crate](crate#queries) for what can be
-    /// asked.
+    /// Builds a search that runs when awaited, and returns the best matches first. See the [query
+    /// syntax](crate#queries).
     pub fn search(&self, query: impl Into<String>) -> Search<T> {
         Search::new(self.shared.clone(), query.into())
     }
 
-    /// How many documents there are.
+    /// Returns the number of documents.
     pub async fn len(&self) -> Result<u64> {
-        let all = Question { query: "*".to_owned(), ..Question::default() };
+        let all = QuerySpec { query: "*".to_owned(), ..QuerySpec::default() };
         Ok(self.shared.ask(all).await?.total)
     }
 
-    /// Whether there are no documents.
+    /// Returns whether the index has no documents.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
     }
 
-    /// The fields of the index.
+    /// Returns the indexed fields.
     pub async fn fields(&self) -> Result<Fields> {
-        let (_, list) = current(&self.shared.files).await?.ok_or(SearchError::NoIndex)?;
-        fields_of(&list)
+        let (_, manifest) = current(&self.shared.files).await?.ok_or(SearchError::NoIndex)?;
+        fields_of(&manifest)
     }
 
-    /// The table that the index follows, if any.
+    /// Returns the name of the table that the index follows, if any.
     pub async fn table(&self) -> Result<Option<String>> {
-        let (_, list) = current(&self.shared.files).await?.ok_or(SearchError::NoIndex)?;
-        Ok(list.followed.as_ref().and_then(Followed::table).map(str::to_owned))
+        let (_, manifest) = current(&self.shared.files).await?.ok_or(SearchError::NoIndex)?;
+        Ok(manifest.followed.as_ref().and_then(FollowState::table).map(str::to_owned))
     }
 
-    /// The hashes that the index follows, if any.
+    /// Returns the schema of the hashes that the index follows, if any.
     pub async fn hashes(&self) -> Result<Option<HashSchema>> {
         Ok(self.shared.load(0).await?.hashes.clone())
     }
 
-    /// The names of the hashes that a query finds, in an index that follows hashes. What they hold has to be asked of
-    /// them.
+    /// Searches an index of hashes, and returns the names of the matching hashes. Read the hashes themselves for their
+    /// contents.
     ///
     /// # Errors
-    /// [`SearchError::NoIndex`] if the index doesn't follow hashes.
+    /// Fails with [`SearchError::NoIndex`] if the index doesn't follow hashes.
     pub async fn search_hashes(&self, query: HashQuery) -> Result<Found<()>> {
         let (limit, offset, is_descending) = (query.limit, query.offset, query.is_descending);
         let hashes = Some(Box::new(query));
-        let question = Question { limit, offset, is_descending, hashes, ..Question::default() };
-        let Found { total, hits, counts } = self.shared.find(question).await?;
+        let spec = QuerySpec { limit, offset, is_descending, hashes, ..QuerySpec::default() };
+        let Found { total, hits, counts } = self.shared.find(spec).await?;
         let nameless = |Hit { key, score, highlights, .. }: Hit<String>| Hit {
             key,
             record: (),
@@ -121,7 +121,7 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         Ok(Found { total, hits: hits.into_iter().map(nameless).collect(), counts })
     }
 
-    /// Begins to gather what is to take the place of all documents, and of the fields.
+    /// Starts building a [`Replacement`], which atomically replaces all documents and the fields.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -148,34 +148,33 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         Replacement::begin(self.shared.clone(), fields).await
     }
 
-    /// Compares all that is stored of the index, and its copy here, with the checksums that were taken when it was
-    /// written. A copy that differs is fetched again.
+    /// Verifies the checksums of the stored index and of its local copy. Corrupt local files are downloaded again.
     ///
     /// # Errors
-    /// [`SearchError::Damaged`] names what is stored and is not what was written.
+    /// Fails with [`SearchError::Damaged`], which names the file, if the stored index is corrupt.
     pub async fn verify(&self) -> Result<Verified> {
-        self.shared.compare().await
+        self.shared.verify_anywhere().await
     }
 
     fn write(&self, changes: Result<Vec<Change>>) -> BoxFuture<'static, Result<()>> {
         let shared = self.shared.clone();
         Box::pin(async move {
-            let (mut steps, mut step, mut bytes) = (Vec::new(), Vec::new(), 0);
+            let (mut batches, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
             for change in changes? {
                 bytes += change.bytes();
-                step.push(change);
-                if bytes >= STEP_BYTES {
-                    steps.push(std::mem::take(&mut step));
+                batch.push(change);
+                if bytes >= BATCH_BYTES {
+                    batches.push(std::mem::take(&mut batch));
                     bytes = 0;
                 }
             }
-            steps.extend(Some(step).filter(|step| !step.is_empty()));
-            shared.change(steps.into_iter().map(Step::from).collect()).await
+            batches.extend(Some(batch).filter(|batch| !batch.is_empty()));
+            shared.change(batches.into_iter().map(Batch::from).collect()).await
         })
     }
 }
 
-/// What putting these documents changes.
+/// Encodes documents as put changes.
 pub(crate) fn changes<T: Serialize, K: Into<String>, D: Borrow<T>>(
     documents: impl IntoIterator<Item = (K, D)>,
 ) -> Result<Vec<Change>> {

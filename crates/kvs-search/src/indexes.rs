@@ -1,4 +1,4 @@
-//! The indexes of a store.
+//! [`Indexes`]: creates, opens and drops the indexes of a store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -13,23 +13,23 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
-use crate::follow::{Followed, Moment, Source, no_hashes};
+use crate::follow::{FollowState, Moment, Source, no_hashes};
 use crate::hashes::HashSchema;
 use crate::index::Index;
 use crate::local::{Local, locked};
-use crate::published::{LIST, Publisher, current, newest};
+use crate::published::{MANIFEST, Publisher, current, newest};
 use crate::request::{Answer, Remote, Request};
 use crate::shared::{Shared, TRIES_MAX, empty};
 use crate::writer::fields_of;
 
-/// Searches that run at the same time in one process; others wait.
+/// The maximum number of concurrent searches in one process. Further searches wait.
 pub(crate) const SEARCHES_MAX: usize = 16;
-/// How long a writer stays open while nobody uses it, unless [`Indexes::idle`] says otherwise.
+/// The default for [`Indexes::idle`].
 const IDLE: Duration = Duration::from_secs(10);
-/// What the names of the directories begin with that hold indexes.
+/// The name prefix of the directories that store indexes.
 const DIRECTORIES: &str = "search/";
 
-/// The indexes of a store that are in use in this process.
+/// The registry of a store's indexes that are open in this process.
 #[derive(Clone)]
 pub struct Indexes {
     copies: Copies,
@@ -43,39 +43,39 @@ pub struct Indexes {
 }
 
 impl Indexes {
-    /// None yet. Copies of what is stored go to `copies`.
+    /// Creates an empty registry, which keeps local copies of indexes in `copies`.
     pub fn new(copies: Copies, env: Env) -> Self {
         let searches = Arc::new(Semaphore::new(SEARCHES_MAX));
         let (idle, pause, open) = (IDLE, Duration::ZERO, Arc::default());
         Self { copies, env, idle, pause, remote: None, source: None, open, searches }
     }
 
-    /// Closes the writer of an index, which has 7 threads and 14 MB, when nobody has written for this time; 10 seconds
-    /// if it isn't said. The next put opens one again.
+    /// Sets how long an index's writer (7 threads, 14 MB) stays open without writes. The default is 10 seconds. The
+    /// next put reopens it.
     #[must_use]
     pub fn idle(self, idle: Duration) -> Self {
         Self { idle, ..self }
     }
 
-    /// Publishes what callers change at most once in this time, so that they share a commit; at once if it isn't said.
+    /// Sets the minimum interval between commits, so that more callers share each one. The default is zero.
     #[must_use]
     pub fn pause(self, pause: Duration) -> Self {
         Self { pause, ..self }
     }
 
-    /// Has all that is asked done elsewhere, if `remote` does it.
+    /// Forwards requests to `remote`, which may decline them.
     #[must_use]
     pub fn remote(self, remote: Arc<dyn Remote>) -> Self {
         Self { remote: Some(remote), ..self }
     }
 
-    /// Lets indexes follow the tables that are there.
+    /// Lets indexes follow the tables and hashes of `source`.
     #[must_use]
     pub fn source(self, source: Arc<dyn Source>) -> Self {
         Self { source: Some(source), ..self }
     }
 
-    /// Does here what was asked elsewhere of the index `name`, stored in `files`.
+    /// Executes a forwarded request locally, on the index `name` stored in `files`.
     pub async fn answer(&self, name: &str, files: Files, request: Request) -> Answer {
         match self.existing(name, files).await {
             Ok(shared) => shared.answer(request).await,
@@ -83,11 +83,11 @@ impl Indexes {
         }
     }
 
-    /// The same, or has it done where a [`remote`](Self::remote) does it.
+    /// Like [`answer`](Self::answer), but first offers the request to the [`remote`](Self::remote).
     pub async fn carry_out(&self, name: &str, files: Files, request: Request) -> Answer {
         let done = async {
             let shared = self.existing(name, files).await?;
-            let answer = shared.elsewhere(&request).await?;
+            let answer = shared.forward(&request).await?;
             Ok::<_, SearchError>(match answer {
                 Some(answer) => answer,
                 None => shared.answer(request).await,
@@ -96,35 +96,36 @@ impl Indexes {
         done.await.unwrap_or_else(Answer::from)
     }
 
-    /// The name of the directory that holds the index `name`.
+    /// Returns the name of the directory that stores the index `name`.
     pub fn directory(name: &str) -> String {
         format!("{DIRECTORIES}{name}")
     }
 
-    /// The index that the directory of this name would hold.
+    /// Returns the name of the index that `directory` would store.
     pub fn name_of(directory: &str) -> Option<&str> {
         directory.strip_prefix(DIRECTORIES)
     }
 
-    /// Makes `files` read-only while the directory holds the index `name`. For handles that are given to users.
+    /// Makes `files` read-only while the directory stores the index `name`. Used for file handles that are given to
+    /// users.
     #[doc(hidden)]
     pub fn protect(name: &str, files: Files) -> Files {
         files.reserved_by(
-            LIST,
+            MANIFEST,
             format!("the search index {name:?}; drop the index to remove its files"),
         )
     }
 
-    /// Whether there is an index in `files`.
+    /// Returns whether `files` stores an index.
     pub async fn exists(files: &Files) -> Result<bool> {
         Ok(newest(files).await?.is_some())
     }
 
-    /// The index `name`, stored in `files`. If there is none it is made with these `fields`; without them it has to be
-    /// there.
+    /// Opens the index `name` stored in `files`. If it doesn't exist, creates it with `fields`.
     ///
     /// # Errors
-    /// [`SearchError::OtherFields`] if it has other fields; [`SearchError::NoIndex`].
+    /// Fails with [`SearchError::OtherFields`] if the index has different fields, and with [`SearchError::NoIndex`] if
+    /// it doesn't exist and `fields` is `None`.
     pub async fn open<T>(
         &self,
         name: &str,
@@ -138,8 +139,8 @@ impl Indexes {
             return Ok(Index::new(self.shared(name, files)?));
         };
         match current(&files).await? {
-            Some((_, list)) => {
-                let found = fields_of(&list)?;
+            Some((_, manifest)) => {
+                let found = fields_of(&manifest)?;
                 if *fields != found {
                     return Err(SearchError::OtherFields { found: found.to_string() });
                 }
@@ -153,11 +154,11 @@ impl Indexes {
         Ok(Index::new(self.shared(name, files)?))
     }
 
-    /// The index `name`, stored in `files`, of the records of a table. If there is none it is made, and the table tells it
-    /// of all records and changes. They are brought into it as it is searched.
+    /// Opens the index `name` stored in `files`, which follows `table`. If it doesn't exist, creates it and subscribes
+    /// it to the table. Each search first indexes the pending records.
     ///
     /// # Errors
-    /// [`SearchError::OtherFields`] if it has other fields, or follows something else.
+    /// Fails with [`SearchError::OtherFields`] if the index has different fields or a different source.
     pub async fn open_following<T>(
         &self,
         name: &str,
@@ -165,35 +166,36 @@ impl Indexes {
         fields: &Fields,
         table: &str,
     ) -> Result<Index<T>> {
-        if let Some((_, list)) = current(&files).await? {
-            let found = fields_of(&list)?;
-            let followed = list.followed.as_ref().and_then(Followed::table);
+        if let Some((_, manifest)) = current(&files).await? {
+            let found = fields_of(&manifest)?;
+            let followed = manifest.followed.as_ref().and_then(FollowState::table);
             if *fields != found || followed != Some(table) {
                 let followed = followed.unwrap_or("none");
-                let found = format!("{found}; the table that it follows: {followed}");
+                let found = format!("{found}; followed table: {followed}");
                 return Err(SearchError::OtherFields { found });
             }
         } else {
             check_name(name)?;
             let source = self.source.as_ref().ok_or_else(|| DbaError::Unsupported {
                 operation: "following a table",
-                on: "without one",
+                on: "on a store without tables",
             })?;
             let (about, meta) = empty(fields, 0)?;
-            let followed = Followed { table: table.to_owned(), moment: Moment::default() };
+            let followed = FollowState { table: table.to_owned(), moment: Moment::default() };
             let new = Some((about.as_str(), meta.as_str()));
             Publisher::take_to_follow(&files, &self.env, new, Some(followed)).await?;
-            // Others who do the same have the table begin anew, and what this index has is void then.
+            // A concurrent creator subscribes again with a new generation, which only causes a rebuild.
             self.begun(name, &files, source.begin(table, name, 0).await).await?;
         }
         Ok(Index::new(self.shared(name, files)?))
     }
 
-    /// The index `name`, stored in `files`, of the hashes that `schema` says. If there is none it is made, and it is told
-    /// of all hashes and changes. They are brought into it as it is searched.
+    /// Opens the index `name` stored in `files`, which follows the hashes that `schema` selects. If it doesn't exist,
+    /// creates it and subscribes it to those hashes. Each search first indexes the pending hashes.
     ///
     /// # Errors
-    /// [`SearchError::OtherFields`] if the index is another one; [`SearchError::Field`] if there can't be one like this.
+    /// Fails with [`SearchError::OtherFields`] if the index has a different schema, and with [`SearchError::Field`] if
+    /// the schema is invalid.
     pub async fn open_hashes<T>(
         &self,
         name: &str,
@@ -202,11 +204,11 @@ impl Indexes {
     ) -> Result<Index<T>> {
         let mut tries = 0;
         loop {
-            let found = current(&files).await?.map(|(_, list)| list);
-            if let Some(list) = found {
-                let followed = list.followed.as_ref();
-                if followed.and_then(Followed::hashes).transpose()?.as_ref() != Some(schema) {
-                    let found = fields_of(&list)?.to_string();
+            let found = current(&files).await?.map(|(_, manifest)| manifest);
+            if let Some(manifest) = found {
+                let followed = manifest.followed.as_ref();
+                if followed.and_then(FollowState::hashes).transpose()?.as_ref() != Some(schema) {
+                    let found = fields_of(&manifest)?.to_string();
                     return Err(SearchError::OtherFields { found });
                 }
                 return Ok(Index::new(self.shared(name, files)?));
@@ -217,46 +219,51 @@ impl Indexes {
             }
             check_name(name)?;
             let source = self.source.as_ref().ok_or_else(no_hashes)?;
-            // Drawn anew, so that nobody takes what an index of the same name was told for what this one is. It may grow.
+            // A random generation keeps this index from using the change log of an earlier one with the same name. It
+            // has 31 bits, so that it can still grow.
             let number = u32::try_from(self.env.random.next_u64() >> 33).unwrap_or_default();
             let (about, meta) = empty(&schema.fields()?, 0)?;
-            let followed = Some(Followed::new_hashes(schema, number)?);
+            let followed = Some(FollowState::new_hashes(schema, number)?);
             let new = Some((about.as_str(), meta.as_str()));
             let published =
                 Publisher::take_to_follow(&files, &self.env, new, followed.clone()).await?;
-            // Of others who do the same one is first.
-            if published.list().1.followed == followed {
+            // Among concurrent creators, only the one whose manifest won subscribes.
+            if published.manifest().1.followed == followed {
                 let begun = source.begin_hashes(schema, name, number).await;
                 self.begun(name, &files, begun).await?;
             }
         }
     }
 
-    /// Removes a new index again if it could not begin to follow something; else forgets what had its name. It is there
-    /// before, so that nothing is noted for an index that never comes: if its maker dies, the first search begins anew.
+    /// Completes the creation of an index that follows a source: drops the index if subscribing failed, and otherwise
+    /// discards the state cached under its name.
+    ///
+    /// The manifest is written before the subscription, so a source never logs changes for an index that doesn't exist.
+    /// If the creator crashes in between, the first search subscribes.
     async fn begun(&self, name: &str, files: &Files, begun: Result<()>) -> Result<()> {
         if begun.is_err() {
             self.remove(name, files).await?;
         } else if let Some(shared) = self.known(name) {
-            shared.begins().await;
+            shared.reset_cache().await;
         }
         begun
     }
 
-    /// Removes the index `name`, stored in `files`; tells whether there was one.
+    /// Drops the index `name` stored in `files`. Returns whether it existed.
     pub async fn remove(&self, name: &str, files: &Files) -> Result<bool> {
-        let list = current(files).await;
-        if let (Err(_), Some(source)) = (&list, &self.source) {
-            // The list is unreadable, so the index may follow hashes. Dropping it must not depend on that.
+        let manifest = current(files).await;
+        if let (Err(_), Some(source)) = (&manifest, &self.source) {
+            // The manifest is unreadable, so the index may follow hashes. The drop must succeed even if unsubscribing
+            // fails.
             let _ = source.end_hashes(name).await;
         }
-        let list = list.ok().flatten().map(|(_, list)| list);
-        let followed = list.and_then(|list| list.followed).zip(self.source.as_deref());
+        let manifest = manifest.ok().flatten().map(|(_, manifest)| manifest);
+        let followed = manifest.and_then(|manifest| manifest.followed).zip(self.source.as_deref());
         if let Some((followed, source)) = &followed {
             followed.end(*source, name).await?;
         }
-        let existed = files.delete(LIST).await?;
-        // Who has searched meanwhile has had it begin anew.
+        let existed = files.delete(MANIFEST).await?;
+        // A concurrent search may have subscribed again.
         if let Some((followed, source)) = &followed {
             followed.end(*source, name).await?;
         }
@@ -264,10 +271,10 @@ impl Indexes {
         while let Some(file) = stream::next(&mut stored).await.transpose()? {
             names.push(file.name);
         }
-        // Whoever makes an index writes its files after the list. So if there is no list now, these are nobody's. An index
-        // that has been made meanwhile removes by itself what it doesn't name.
+        // A creator writes the manifest before any other file, so without a manifest these files are orphans. If the
+        // index was recreated concurrently, its next commit deletes them.
         if newest(files).await?.is_none() {
-            for name in names.iter().filter(|name| *name != LIST) {
+            for name in names.iter().filter(|name| *name != MANIFEST) {
                 files.delete(name).await?;
             }
         }
@@ -280,7 +287,7 @@ impl Indexes {
     }
 
     /// Empties the index `name` if it follows a table or hashes, so that the next search rebuilds it. Call this after
-    /// these were replaced without the index's knowledge, as by a restore. Returns whether the index was emptied.
+    /// the source was replaced without change notifications, as by a restore. Returns whether the index was emptied.
     ///
     /// ```
     /// # async fn example(indexes: kvs_search::Indexes, files: kvs_core::file::Files) -> Result<(), kvs_search::SearchError> {
@@ -294,29 +301,29 @@ impl Indexes {
         self.existing(name, files).await?.reset().await
     }
 
-    /// Removes the copies of indexes that others have removed. These `names` are those of all indexes that there are.
+    /// Deletes the local copies of indexes that other processes dropped. `names` lists all existing indexes.
     pub async fn retain(&self, names: &[String]) -> Result<()> {
         let open: Vec<_> = locked(&self.open).values().cloned().collect();
         for shared in open {
-            // It may be newer than the names.
+            // The index may have been created after `names` was listed.
             if !names.contains(&shared.name) && !Self::exists(&shared.files).await? {
                 shared.forget().await?;
             }
         }
         let (this, mut needed) =
-            (self.clone(), names.iter().map(folder_of).collect::<BTreeSet<_>>());
+            (self.clone(), names.iter().map(dir_prefix).collect::<BTreeSet<_>>());
         blocking(move || {
-            // Nobody opens one meanwhile.
+            // Hold the lock, so that no index is opened during the deletion.
             let open = locked(&this.open);
-            needed.extend(open.keys().map(folder_of));
-            let is_needed = |folder: &str| needed.iter().any(|needed| folder.starts_with(needed));
+            needed.extend(open.keys().map(dir_prefix));
+            let is_needed = |dir: &str| needed.iter().any(|needed| dir.starts_with(needed));
             Ok(this.copies.retain(is_needed)?)
         })
         .await
     }
 
-    /// Ends merges and closes all writers. For programs that write, and end soon after: what is merged when they end
-    /// is to be merged again otherwise.
+    /// Finishes running merges and closes all writers. Call this before a short-lived process exits, or its merges have
+    /// to be redone.
     pub async fn close(&self) {
         let open: Vec<_> = locked(&self.open).values().cloned().collect();
         for shared in open {
@@ -324,11 +331,11 @@ impl Indexes {
         }
     }
 
-    /// Whether there is such an index. If queries are answered elsewhere, that is asked there: it may have a copy, and
-    /// answer though the store can't.
+    /// Returns whether the index exists. Asks the remote first, because it may be able to answer from its local copy
+    /// while the store is unavailable.
     async fn is_there(&self, name: &str, files: &Files) -> Result<bool> {
         if let Some(remote) = &self.remote
-            && let Some(answer) = remote.carry_out(name, &Request::for_nothing()).await?
+            && let Some(answer) = remote.carry_out(name, &Request::probe()).await?
         {
             return Ok(!answer.lacks_index());
         }
@@ -342,7 +349,7 @@ impl Indexes {
         locked(&self.open).get(name).cloned()
     }
 
-    /// An index that is there. Names of others take no room.
+    /// Returns the state of an existing index. Names that don't exist are not cached, so they use no memory.
     async fn existing(&self, name: &str, files: Files) -> Result<Arc<Shared>> {
         if let Some(shared) = self.known(name) {
             return Ok(shared);
@@ -358,7 +365,7 @@ impl Indexes {
         if let Some(shared) = open.get(name) {
             return Ok(shared.clone());
         }
-        let local = Local::open(self.copies.clone(), &folder_of(name))?;
+        let local = Local::open(self.copies.clone(), &dir_prefix(name))?;
         let shared = Arc::new(Shared {
             name: name.to_owned(),
             remote: self.remote.clone(),
@@ -368,7 +375,7 @@ impl Indexes {
             local,
             searches: self.searches.clone(),
             writer: Default::default(),
-            waiting: Default::default(),
+            pending: Default::default(),
             idle: self.idle,
             pause: self.pause,
             committed: Default::default(),
@@ -377,19 +384,19 @@ impl Indexes {
             copying: Default::default(),
             replacing: Default::default(),
             following: Default::default(),
-            loaded: Default::default(),
+            snapshot: Default::default(),
         });
         open.insert(name.to_owned(), shared.clone());
         Ok(shared)
     }
 }
 
-/// What the names of the folders begin with that hold an index's copy.
-fn folder_of(name: impl AsRef<str>) -> String {
+/// Returns the name prefix of the local directories of the index `name`.
+fn dir_prefix(name: impl AsRef<str>) -> String {
     format!("{:032x}", xxh3_128(name.as_ref().as_bytes()))
 }
 
-/// Names of indexes are like those of all that is in a store: neither empty nor too long.
+/// Checks that an index name is a valid key: neither empty nor too long.
 fn check_name(name: &str) -> Result<()> {
     Ok(check_partition(name.as_bytes()).map_err(DbaError::from)?)
 }
@@ -400,16 +407,16 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::scene::{Event, World};
+    use crate::test_support::{Fault, TestStore};
 
-    /// Has another process do what is asked.
-    struct Elsewhere {
+    /// Forwards requests to another simulated process.
+    struct Forwarder {
         indexes: Indexes,
         files: Files,
     }
 
     #[async_trait]
-    impl Remote for Elsewhere {
+    impl Remote for Forwarder {
         async fn carry_out(&self, name: &str, request: &Request) -> Result<Option<Answer>> {
             let (files, request) = (self.files.clone(), request.clone());
             Ok(Some(self.indexes.carry_out(name, files, request).await))
@@ -417,12 +424,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_answers_queries_tells_whether_there_is_an_index() {
-        let world = World::new();
-        let (node, client) = (world.scene(), world.scene());
+    async fn the_remote_says_whether_an_index_exists() {
+        let world = TestStore::new();
+        let (node, client) = (world.process(), world.process());
         let (indexes, files) = (world.indexes(), world.files(&node));
-        let elsewhere = Elsewhere { indexes: indexes.clone(), files: files.clone() };
-        let connected = world.indexes().remote(Arc::new(elsewhere));
+        let forward = Forwarder { indexes: indexes.clone(), files: files.clone() };
+        let connected = world.indexes().remote(Arc::new(forward));
         let open = || connected.open::<Value>("test", world.files(&client), None);
         assert!(matches!(open().await.err(), Some(SearchError::NoIndex)));
 
@@ -430,8 +437,8 @@ mod tests {
         let index = indexes.open::<Value>("test", files, Some(&fields)).await.unwrap();
         index.put([("7", json!({ "name": "Saka" }))]).await.unwrap();
         assert_eq!(index.search("saka").await.unwrap().total, 1);
-        for scene in [node, client.clone()] {
-            scene.meets(1, Event::Crash { happens: false });
+        for process in [node, client.clone()] {
+            process.inject(1, Fault::Crash { happens: false });
         }
         assert_eq!(open().await.unwrap().search("saka").await.unwrap().total, 1);
     }

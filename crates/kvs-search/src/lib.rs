@@ -1,4 +1,4 @@
-//! Full-text search over documents, in any kvs store.
+//! Full-text search over JSON documents, stored in any kvs store.
 //!
 //! ```
 //! # use std::sync::Arc;
@@ -26,43 +26,42 @@
 //! ```
 //!
 //! # Queries
-//! | query | finds documents |
+//! | query | matches documents that have |
 //! |---|---|
-//! | `austria wien` | with both words, in any of the text fields |
-//! | `köln OR mainz` | with one of them |
-//! | `köln OR mainz date:2015*` | with one of them, and of that year: operators bind closer than no operator |
-//! | `köln NOT mainz`, `köln -mainz` | with one and without the other |
-//! | `"austria wien"` | with these words next to each other; `"…"~2` lets two words be between them |
-//! | `sal*`, `*burg`, `m?ller` | with words that begin, end or look like that |
-//! | `salzbrug~`, `salzbrug~2` | with words in which one letter, or two, are others, missing, too many, or in each other's place |
-//! | `home:köln`, `division:"serie a"` | with this in one field |
-//! | `home_score:[5 TO *]`, `date:{2015-08-01 TO 2016-01-01]` | with a value between two; `{` and `}` leave out the value itself |
-//! | `division: IN [bundesliga "serie a"]` | with one of these values |
-//! | `salzburg AND (home_score:5 OR away_score:5)` | as said |
-//! | `*` | all |
-//! | `NOT köln` | all others |
+//! | `austria wien` | both words, in any text field |
+//! | `köln OR mainz` | either word |
+//! | `köln OR mainz date:2015*` | either word, and that year: explicit operators bind tighter than the implicit `AND` |
+//! | `köln NOT mainz`, `köln -mainz` | the first word but not the second |
+//! | `"austria wien"` | this phrase; `"…"~2` allows up to two words in between |
+//! | `sal*`, `*burg`, `m?ller` | a word that matches the wildcard pattern |
+//! | `salzbrug~`, `salzbrug~2` | a word within one or two edits (substitution, insertion, deletion or transposition) |
+//! | `home:köln`, `division:"serie a"` | the value in the named field |
+//! | `home_score:[5 TO *]`, `date:{2015-08-01 TO 2016-01-01]` | a value in the range; `{` and `}` exclude the bound |
+//! | `division: IN [bundesliga "serie a"]` | one of these values |
+//! | `salzburg AND (home_score:5 OR away_score:5)` | the word, and either score |
+//! | `*` | anything: all documents match |
+//! | `NOT köln` | no such word |
 //!
-//! Case and accents don't matter. `||`, `&&` and `!` are `OR`, `AND` and `-`. A query has at most 4 KiB, 64 parentheses
-//! and 64 times `NOT`.
+//! Matching ignores case and accents. `||`, `&&` and `!` are aliases for `OR`, `AND` and `-`. A query can have at most
+//! 4 KiB, 64 opening parentheses and 64 `NOT` operators.
 //!
-//! Besides, a [`Search`] can [sort](Search::sort) the documents, [count](Search::count) those that match by keywords,
-//! and [show](Search::highlight) where in a document the words are.
+//! A [`Search`] can also [sort](Search::sort) the hits, compute [facet counts](Search::count), and
+//! [highlight](Search::highlight) the matching words.
 //!
 //! # How it works
-//! tantivy indexes and searches in a folder of its own. What it commits is copied into the store, as files that never
-//! change and a list of them, and from there to each process that searches. Queries read that copy, and see all of a
-//! commit or nothing of it. The index is on disk twice, and one process writes at a time: who writes next takes over.
+//! tantivy indexes and searches in a local directory. Each commit is uploaded to the store as immutable files plus a
+//! manifest, and every process that searches downloads them into its own local copy. Queries read that copy, and see
+//! each commit atomically. The index therefore takes disk space twice. One process writes at a time: a new writer
+//! fences off the previous one.
 
 mod analysis;
-mod changed;
 mod commit;
-mod counts;
 mod directory;
 mod document;
 mod error;
+mod execute;
+mod facets;
 mod fields;
-mod find;
-mod first;
 mod follow;
 mod hashes;
 mod highlight;
@@ -74,14 +73,16 @@ mod query;
 mod rebuild;
 mod replacement;
 mod request;
-#[cfg(test)]
-mod scene;
 mod search;
 mod shared;
 mod sort;
-mod told;
+#[cfg(test)]
+mod test_support;
+mod tokenizer;
+mod top_k;
 mod verify;
-mod words;
+mod watermark;
+mod wire_error;
 mod writer;
 
 pub use analysis::LANGUAGES;

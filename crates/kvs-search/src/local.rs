@@ -1,7 +1,7 @@
-//! An index's files where they are used: in a folder, or in memory.
+//! The local copy of an index's files, in a directory or in memory.
 //!
-//! They are a copy of what is [published](crate::published), or what is about to be. Nothing is synced: after a loss of
-//! power the copy is compared with the checksums of the list, and what differs is fetched again.
+//! It holds [published](crate::published) files, and files about to be published. Nothing is synced: after a reboot,
+//! each file is checked against the manifest's checksum and downloaded again if it differs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -15,97 +15,95 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::error::{Result, SearchError};
 
-/// The file that says since which start of the machine the copy is whole.
+/// The file that stores the boot id under which the copy was last known to be intact.
 const BOOT: &str = "boot";
-/// What the names of unfinished files end with.
+/// The suffix of partially written files.
 const UNFINISHED: &str = ".new";
-/// What the names of delete bitmaps end with. Two writers may give different ones the same name, while a segment's other
-/// files have names that nobody else draws.
+/// The suffix of delete bitmaps. Two writers may use the same name for different bitmaps, whereas the other files of a
+/// segment have unique random names.
 pub(crate) const DELETES: &str = ".del";
 const BUFFER_BYTES: usize = 1 << 16;
 
-/// The bytes of a file in memory.
+/// The contents of an in-memory file.
 pub(crate) type Bytes = Arc<[u8]>;
 
-/// The files of one index at hand. Clones are handles of the same ones.
+/// The local files of one index. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Local(Arc<Inner>);
 
 struct Inner {
     copies: Copies,
     name: String,
-    place: Place,
+    location: Location,
     state: Mutex<State>,
 }
 
-/// Where the files are.
-pub(crate) enum Place {
-    /// In a folder.
-    Folder(PathBuf),
-    /// In memory.
+/// Where the files are kept.
+pub(crate) enum Location {
+    Directory(PathBuf),
     Memory(Mutex<BTreeMap<String, Bytes>>),
 }
 
 #[derive(Default)]
 struct State {
-    /// Files that are what they were when they were written, with their length and checksum if these are known.
-    whole: BTreeMap<String, Option<(u64, u64)>>,
-    /// Files that were written here and are not known to be of no use.
+    /// Files known to be intact, with their length and checksum if known.
+    intact: BTreeMap<String, Option<(u64, u64)>>,
+    /// Files that the local writer created and still needs.
     own: BTreeSet<String>,
-    /// Files that are being published, whether who wrote them still needs them or not.
-    leaving: BTreeSet<String>,
-    /// Why the last file that failed could not be written, for tantivy's errors to be explained by.
+    /// Files being uploaded, which must be kept even if the writer no longer needs them.
+    uploading: BTreeSet<String>,
+    /// The cause of the last failed file write, used to explain tantivy's next error.
     failure: Option<SearchError>,
 }
 
 impl Local {
-    /// The files in the folder `name` of `copies`.
+    /// Opens the directory `name` in `copies`.
     pub(crate) fn open(copies: Copies, name: &str) -> Result<Self> {
-        let place = match copies.folder(name)? {
-            Some(folder) => Place::Folder(folder),
-            None => Place::Memory(Mutex::default()),
+        let location = match copies.folder(name)? {
+            Some(dir) => Location::Directory(dir),
+            None => Location::Memory(Mutex::default()),
         };
         let mut state = State::default();
-        if let Place::Folder(folder) = &place {
-            let is_same_boot = match (fs::read_to_string(folder.join(BOOT)), boot_id()) {
+        if let Location::Directory(dir) = &location {
+            let is_same_boot = match (fs::read_to_string(dir.join(BOOT)), boot_id()) {
                 (Ok(found), Some(boot)) => found == boot,
                 _ => false,
             };
-            for file in fs::read_dir(folder)? {
+            for file in fs::read_dir(dir)? {
                 let name = file?.file_name().to_string_lossy().into_owned();
                 if name.ends_with(UNFINISHED) {
-                    fs::remove_file(folder.join(name))?;
+                    fs::remove_file(dir.join(name))?;
                 } else if is_same_boot {
-                    state.whole.insert(name, None);
+                    state.intact.insert(name, None);
                 }
             }
         }
         let name = name.to_owned();
-        Ok(Self(Arc::new(Inner { copies, name, place, state: Mutex::new(state) })))
+        Ok(Self(Arc::new(Inner { copies, name, location, state: Mutex::new(state) })))
     }
 
-    /// Room for other files of the same index, without any.
-    pub(crate) fn beside(&self) -> Result<Self> {
-        let beside = Self::open(self.0.copies.clone(), &format!("{}-next", self.0.name))?;
-        beside.clear()?;
-        Ok(beside)
+    /// Returns an empty scratch directory for the same index.
+    pub(crate) fn scratch(&self) -> Result<Self> {
+        let scratch = Self::open(self.0.copies.clone(), &format!("{}-next", self.0.name))?;
+        scratch.clear()?;
+        Ok(scratch)
     }
 
-    /// Where the files are.
-    pub(crate) fn place(&self) -> &Place {
-        &self.0.place
+    /// Returns where the files are kept.
+    pub(crate) fn location(&self) -> &Location {
+        &self.0.location
     }
 
-    /// Whether there is such a file, and it is what it should be.
+    /// Returns whether the file exists with this length and checksum.
     pub(crate) fn holds(&self, name: &str, bytes: u64, checksum: u64) -> Result<bool> {
-        let known = self.state().whole.get(name).copied();
+        let known = self.state().intact.get(name).copied();
         match known {
             Some(Some(known)) if known != (bytes, checksum) => return Ok(false),
             Some(None) if name.ends_with(DELETES) => {}
             Some(_) => return Ok(self.length(name) == Some(bytes)),
             None => {}
         }
-        // Only its content tells.
+        // Nothing is cached about this file, so read it.
         let measured = match self.measure(name) {
             Err(SearchError::Io(error)) if error.kind() == io::ErrorKind::NotFound => {
                 return Ok(false);
@@ -115,26 +113,26 @@ impl Local {
         if measured != (bytes, checksum) {
             return Ok(false);
         }
-        self.state().whole.insert(name.to_owned(), Some(measured));
+        self.state().intact.insert(name.to_owned(), Some(measured));
         Ok(true)
     }
 
     fn length(&self, name: &str) -> Option<u64> {
-        match self.place() {
-            Place::Folder(folder) => fs::metadata(folder.join(name)).ok().map(|it| it.len()),
-            Place::Memory(files) => locked(files).get(name).map(|bytes| bytes.len() as u64),
+        match self.location() {
+            Location::Directory(dir) => fs::metadata(dir.join(name)).ok().map(|it| it.len()),
+            Location::Memory(files) => locked(files).get(name).map(|bytes| bytes.len() as u64),
         }
     }
 
-    /// The same, whatever is known of the file: all of it is read.
-    pub(crate) fn examine(&self, name: &str, bytes: u64, checksum: u64) -> Result<bool> {
-        self.state().whole.remove(name);
+    /// Like [`holds`](Self::holds), but always reads the whole file.
+    pub(crate) fn recheck(&self, name: &str, bytes: u64, checksum: u64) -> Result<bool> {
+        self.state().intact.remove(name);
         self.holds(name, bytes, checksum)
     }
 
-    /// The length and the checksum of a file.
+    /// Returns the length and checksum of a file.
     pub(crate) fn measure(&self, name: &str) -> Result<(u64, u64)> {
-        if let Some(Some(known)) = self.state().whole.get(name) {
+        if let Some(Some(known)) = self.state().intact.get(name) {
             return Ok(*known);
         }
         let (mut file, mut checksum, mut length) = (self.read(name)?, Xxh3Default::new(), 0);
@@ -149,7 +147,7 @@ impl Local {
         }
     }
 
-    /// The bytes of files, one behind the other.
+    /// Returns a reader over the concatenated files.
     pub(crate) fn read_all(&self, names: &[String]) -> Result<Box<dyn Read + Send>> {
         let mut all: Box<dyn Read + Send> = Box::new(io::empty());
         for name in names {
@@ -159,94 +157,95 @@ impl Local {
     }
 
     fn read(&self, name: &str) -> Result<Box<dyn Read + Send>> {
-        match self.place() {
-            Place::Folder(folder) => Ok(Box::new(BufReader::new(File::open(folder.join(name))?))),
-            Place::Memory(files) => match locked(files).get(name) {
+        match self.location() {
+            Location::Directory(dir) => Ok(Box::new(BufReader::new(File::open(dir.join(name))?))),
+            Location::Memory(files) => match locked(files).get(name) {
                 Some(bytes) => Ok(Box::new(Cursor::new(bytes.clone()))),
                 None => Err(io::Error::from(io::ErrorKind::NotFound).into()),
             },
         }
     }
 
-    /// Whether there is a file of that name.
+    /// Returns whether the file exists.
     pub(crate) fn exists(&self, name: &str) -> bool {
-        match self.place() {
-            Place::Folder(folder) => folder.join(name).exists(),
-            Place::Memory(files) => locked(files).contains_key(name),
+        match self.location() {
+            Location::Directory(dir) => dir.join(name).exists(),
+            Location::Memory(files) => locked(files).contains_key(name),
         }
     }
 
-    /// Begins a file, which is there once it is finished.
-    pub(crate) fn begin(&self, name: &str) -> Result<Unfinished> {
-        let content = match self.place() {
-            Place::Folder(folder) => {
-                let path = Temporary(folder.join(format!("{name}{UNFINISHED}")));
+    /// Starts writing a file, which becomes visible when it is finished.
+    pub(crate) fn begin(&self, name: &str) -> Result<PartialFile> {
+        let content = match self.location() {
+            Location::Directory(dir) => {
+                let path = Temporary(dir.join(format!("{name}{UNFINISHED}")));
                 Content::File(File::create(&path.0)?, path)
             }
-            Place::Memory(_) => Content::Memory(Vec::new()),
+            Location::Memory(_) => Content::Memory(Vec::new()),
         };
         let (local, name) = (self.clone(), name.to_owned());
-        Ok(Unfinished { local, name, content, length: 0, checksum: Xxh3Default::new() })
+        Ok(PartialFile { local, name, content, length: 0, checksum: Xxh3Default::new() })
     }
 
-    /// Notes that a file was written here, which nobody else has so far.
+    /// Records that the local writer created this unpublished file.
     pub(crate) fn own(&self, name: &str) {
         self.state().own.insert(name.to_owned());
     }
 
-    /// Forgets what an earlier writer has written and not published.
+    /// Releases the unpublished files of an earlier writer.
     pub(crate) fn disown_all(&self) {
         let mut state = self.state();
         state.own.clear();
-        state.leaving.clear();
+        state.uploading.clear();
     }
 
-    /// Keeps exactly these files until they are published.
+    /// Protects exactly these files from deletion until they are published.
     pub(crate) fn publishing(&self, names: BTreeSet<String>) {
-        self.state().leaving = names;
+        self.state().uploading = names;
     }
 
-    /// Notes that who wrote a file needs it no more.
+    /// Records that the writer no longer needs this file.
     pub(crate) fn disown(&self, name: &str) {
         self.state().own.remove(name);
     }
 
-    /// Removes all files but those that `is_named`, and those that are about to be published. What is being read may
-    /// be removed: it lasts as long as somebody reads it.
+    /// Deletes all files except those that `is_named` accepts and those about to be published. Open readers can still
+    /// read a deleted file.
     pub(crate) fn clean(&self, is_named: impl Fn(&str) -> bool) -> Result<()> {
         let mut state = self.state();
-        let State { whole, own, leaving, .. } = &mut *state;
-        let is_needed = |name: &str| is_named(name) || own.contains(name) || leaving.contains(name);
-        match self.place() {
-            Place::Folder(folder) => {
-                for file in fs::read_dir(folder)? {
+        let State { intact, own, uploading, .. } = &mut *state;
+        let is_needed =
+            |name: &str| is_named(name) || own.contains(name) || uploading.contains(name);
+        match self.location() {
+            Location::Directory(dir) => {
+                for file in fs::read_dir(dir)? {
                     let name = file?.file_name().to_string_lossy().into_owned();
                     if name != BOOT && !name.ends_with(UNFINISHED) && !is_needed(&name) {
-                        fs::remove_file(folder.join(name))?;
+                        fs::remove_file(dir.join(name))?;
                     }
                 }
                 if let Some(boot) = boot_id() {
-                    fs::write(folder.join(BOOT), boot)?;
+                    fs::write(dir.join(BOOT), boot)?;
                 }
             }
-            Place::Memory(files) => locked(files).retain(|name, _| is_needed(name)),
+            Location::Memory(files) => locked(files).retain(|name, _| is_needed(name)),
         }
-        whole.retain(|name, _| is_needed(name));
+        intact.retain(|name, _| is_needed(name));
         Ok(())
     }
 
-    /// Removes all files.
+    /// Deletes all files.
     pub(crate) fn clear(&self) -> Result<()> {
         self.disown_all();
         self.clean(|_| false)
     }
 
-    /// Forgets why a file could not be written, as of a merge, which nobody was told.
+    /// Clears the recorded write failure, which may be from a background merge that no caller saw.
     pub(crate) fn forget_failure(&self) {
         self.state().failure = None;
     }
 
-    /// What an error of tantivy's comes from, which tells little of files.
+    /// Replaces a tantivy error with the file error that caused it, because tantivy drops the details.
     pub(crate) fn explained(&self, error: SearchError) -> SearchError {
         match (error, self.state().failure.take()) {
             (SearchError::Engine(_), Some(failure)) => failure,
@@ -261,15 +260,15 @@ impl Local {
 
 impl std::fmt::Debug for Local {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.place() {
-            Place::Folder(folder) => write!(f, "{}", folder.display()),
-            Place::Memory(_) => write!(f, "memory"),
+        match self.location() {
+            Location::Directory(dir) => write!(f, "{}", dir.display()),
+            Location::Memory(_) => write!(f, "memory"),
         }
     }
 }
 
 /// A file that is being written.
-pub(crate) struct Unfinished {
+pub(crate) struct PartialFile {
     local: Local,
     name: String,
     content: Content,
@@ -282,18 +281,18 @@ enum Content {
     Memory(Vec<u8>),
 }
 
-/// Where an unfinished file is. It is removed if it gets no other name.
+/// The path of a partial file, which is deleted on drop unless it was renamed.
 struct Temporary(PathBuf);
 
 impl Drop for Temporary {
     fn drop(&mut self) {
-        // As a rule it is there no more. What can't be removed goes at the next start.
+        // Usually the file was renamed already. If the deletion fails, the next start retries it.
         let _ = fs::remove_file(&self.0);
     }
 }
 
-impl Unfinished {
-    /// Adds bytes.
+impl PartialFile {
+    /// Appends bytes.
     pub(crate) fn append(mut self, bytes: &[u8]) -> Result<Self> {
         self.add(bytes)?;
         Ok(self)
@@ -307,7 +306,7 @@ impl Unfinished {
         Ok(())
     }
 
-    /// Gives the file its name, if it has this length and checksum; otherwise it is thrown away.
+    /// Renames the file into place if it has this length and checksum, and otherwise discards it.
     pub(crate) fn finish(self, bytes: u64, checksum: u64) -> Result<bool> {
         if (self.length, self.checksum.digest()) != (bytes, checksum) {
             return Ok(false);
@@ -316,20 +315,20 @@ impl Unfinished {
         Ok(true)
     }
 
-    /// Gives the file its name.
+    /// Renames the file into place.
     pub(crate) fn end(self) -> io::Result<()> {
-        match (self.content, self.local.place()) {
+        match (self.content, self.local.location()) {
             (Content::File(file, path), _) => {
                 drop(file);
                 fs::rename(&path.0, path.0.with_file_name(&self.name))?;
             }
-            (Content::Memory(bytes), Place::Memory(files)) => {
+            (Content::Memory(bytes), Location::Memory(files)) => {
                 locked(files).insert(self.name.clone(), bytes.into());
             }
-            (Content::Memory(_), Place::Folder(_)) => {}
+            (Content::Memory(_), Location::Directory(_)) => {}
         }
         let measured = Some((self.length, self.checksum.digest()));
-        self.local.state().whole.insert(self.name, measured);
+        self.local.state().intact.insert(self.name, measured);
         Ok(())
     }
 }
@@ -348,13 +347,13 @@ impl Content {
     }
 }
 
-/// For tantivy, whose errors don't carry ours.
-impl Write for Unfinished {
+/// Records failures separately, because tantivy's errors can't carry a [`SearchError`].
+impl Write for PartialFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.add(bytes).map_err(|failure| {
-            let told = io::Error::other(failure.to_string());
+            let wire = io::Error::other(failure.to_string());
             self.local.state().failure = Some(failure);
-            told
+            wire
         })?;
         Ok(bytes.len())
     }
@@ -382,16 +381,16 @@ mod tests {
     }
 
     #[test]
-    fn files_of_one_name_and_length_are_told_apart() {
-        let folder = tempfile::tempdir().unwrap();
-        let engine = Fs::open(folder.path()).unwrap();
+    fn checksums_distinguish_files_of_equal_name_and_length() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = Fs::open(dir.path()).unwrap();
         let copies = Store::new(engine, Durability::Os, Env::system()).copies();
         let open = || Local::open(copies.clone(), "index").unwrap();
         let local = open();
         let others = write(&local, "a.7.del", b"others");
         let ours = write(&local, "a.7.del", b"ours__");
         local.clean(|_| true).unwrap();
-        // After a restart nobody knows the checksum any more.
+        // The cached checksum is lost on restart.
         for local in [local, open()] {
             assert!(!local.holds("a.7.del", others.0, others.1).unwrap());
             assert!(local.holds("a.7.del", ours.0, ours.1).unwrap());
@@ -400,14 +399,14 @@ mod tests {
 
     #[test]
     fn a_failure_explains_only_errors_of_the_engine_that_it_caused() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let local = Local::open(Copies::in_memory(), "index").unwrap();
         let failing = || {
-            let path = folder.path().join("file");
+            let path = dir.path().join("file");
             fs::write(&path, "").unwrap();
-            // It is open for reading only.
+            // Writes fail, because the file is open read-only.
             let content = Content::File(File::open(&path).unwrap(), Temporary(path));
-            Unfinished { content, ..local.begin("a.store").unwrap() }
+            PartialFile { content, ..local.begin("a.store").unwrap() }
         };
         let engine = || SearchError::Engine(tantivy::TantivyError::SystemError("any".to_owned()));
         assert!(matches!(failing().append(b"x").err(), Some(SearchError::Io(_))));

@@ -1,4 +1,4 @@
-//! Rebuilding an index whose table or hashes were replaced without its knowledge, as by a restore.
+//! Rebuilds an index whose source was replaced without change notifications, as by a restore.
 
 use std::collections::BTreeSet;
 
@@ -8,8 +8,8 @@ use crate::shared::{Shared, TRIES_MAX, empty};
 use crate::writer::{changes_of, fields_of};
 
 impl Shared {
-    /// Empties the index, and makes the next search index everything again. Returns false, with nothing changed, if the
-    /// index follows neither a table nor hashes.
+    /// Empties the index, so that the next search indexes its source from scratch. Returns `false` and changes nothing
+    /// if the index follows neither a table nor hashes.
     pub(crate) async fn reset(&self) -> Result<bool> {
         let mut tries = 0;
         loop {
@@ -22,11 +22,11 @@ impl Shared {
     }
 
     async fn try_reset(&self) -> Result<bool> {
-        let Some((id, list)) = current(&self.files).await? else { return Ok(false) };
-        let (Some(followed), Some(source)) = (&list.followed, &self.source) else {
+        let Some((id, manifest)) = current(&self.files).await? else { return Ok(false) };
+        let (Some(followed), Some(source)) = (&manifest.followed, &self.source) else {
             return Ok(false);
         };
-        let (about, meta) = empty(&fields_of(&list)?, changes_of(&list)? + 1)?;
+        let (about, meta) = empty(&fields_of(&manifest)?, changes_of(&manifest)? + 1)?;
         let mut publisher = Publisher::replacing(&self.files, &self.env, id, about, meta.clone());
         publisher.set_followed(Some(followed.detached(&self.env)));
         publisher.publish(meta, BTreeSet::new(), &self.local).await?;

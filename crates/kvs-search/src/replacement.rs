@@ -1,4 +1,4 @@
-//! Another content for an index, all at once.
+//! Atomic replacement of an index's contents.
 
 use std::borrow::Borrow;
 use std::marker::PhantomData;
@@ -9,74 +9,73 @@ use tokio::sync::OwnedMutexGuard;
 
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
-use crate::follow::Step;
+use crate::follow::Batch;
 use crate::index::changes;
 use crate::local::Local;
 use crate::published::{Publisher, current};
 use crate::shared::{Shared, TRIES_MAX, empty};
 use crate::writer::{Indexer, Segments, changes_of};
 
-/// Documents that will take the place of all that an index has. See [`Index::replacement`](crate::Index::replacement).
+/// A new set of documents that will replace an index's contents. See [`Index::replacement`](crate::Index::replacement).
 ///
-/// Nobody finds them before [`publish`](Self::publish); until then, and if that is never called, the index stays as it
-/// is.
-#[must_use = "nothing is replaced before it is published"]
+/// The documents are invisible until [`publish`](Self::publish). Dropping the replacement leaves the index unchanged.
+#[must_use = "a replacement has no effect until it is published"]
 pub struct Replacement<T> {
     shared: Arc<Shared>,
     about: String,
-    /// How much had changed when this was begun.
+    /// The index's change count when the replacement started.
     changed: u64,
     indexer: Indexer,
-    room: Room,
+    scratch: ScratchDir,
     documents: PhantomData<fn() -> T>,
 }
 
-/// A place for the files of a replacement, one at a time for each index.
-struct Room {
+/// The scratch directory of a replacement. An index has at most one at a time.
+struct ScratchDir {
     local: Local,
-    _only: OwnedMutexGuard<()>,
+    _lock: OwnedMutexGuard<()>,
 }
 
-impl Drop for Room {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         if let Err(error) = self.local.clear() {
-            tracing::debug!(%error, "the files of an index's replacement go with the next one");
+            tracing::debug!(%error, "failed to delete an index replacement's files; the next replacement will retry");
         }
     }
 }
 
 impl<T> Replacement<T> {
     pub(crate) async fn begin(shared: Arc<Shared>, fields: &Fields) -> Result<Self> {
-        let (_, list) = current(&shared.files).await?.ok_or(SearchError::NoIndex)?;
-        if let Some(followed) = list.followed {
+        let (_, manifest) = current(&shared.files).await?.ok_or(SearchError::NoIndex)?;
+        if let Some(followed) = manifest.followed {
             return Err(followed.refusal());
         }
-        let changed = changes_of(&list)?;
+        let changed = changes_of(&manifest)?;
         let (about, meta) = empty(fields, changed + 1)?;
-        let _only = shared.replacing.clone().lock_owned().await;
-        let room = Room { local: shared.local.beside()?, _only };
-        let indexer = Indexer::open(&shared.name, &room.local, fields, &meta).await?;
-        Ok(Self { shared, about, changed, indexer, room, documents: PhantomData })
+        let _lock = shared.replacing.clone().lock_owned().await;
+        let scratch = ScratchDir { local: shared.local.scratch()?, _lock };
+        let indexer = Indexer::open(&shared.name, &scratch.local, fields, &meta).await?;
+        Ok(Self { shared, about, changed, indexer, scratch, documents: PhantomData })
     }
 
-    /// Puts what was gathered in the place of all that the index has.
+    /// Atomically replaces the index's contents with the added documents.
     ///
     /// # Errors
-    /// [`SearchError::Changed`] if somebody has changed the index since the replacement was begun.
+    /// Fails with [`SearchError::Changed`] if the index was modified after the replacement started.
     pub async fn publish(self) -> Result<()> {
-        let Self { shared, about, changed, indexer, room, .. } = self;
+        let Self { shared, about, changed, indexer, scratch, .. } = self;
         let Segments { meta, names } = indexer.commit().await?.0.finish().await?;
         let (before, mut tries) = (shared.changed.mark(), 0);
         loop {
             tries += 1;
-            let (id, list) = current(&shared.files).await?.ok_or(SearchError::NoIndex)?;
-            if changes_of(&list)? != changed {
+            let (id, manifest) = current(&shared.files).await?.ok_or(SearchError::NoIndex)?;
+            if changes_of(&manifest)? != changed {
                 return Err(SearchError::Changed);
             }
             let (files, env) = (&shared.files, &shared.env);
             let mut publisher = Publisher::replacing(files, env, id, about.clone(), meta.clone());
-            match publisher.publish(meta.clone(), names.clone(), &room.local).await {
-                // Somebody has merged segments, or is about to write.
+            match publisher.publish(meta.clone(), names.clone(), &scratch.local).await {
+                // Another writer published a merge, or took over the index to write.
                 Err(SearchError::Overtaken) if tries < TRIES_MAX => {}
                 Err(error) => return Err(error),
                 Ok(()) => break,
@@ -88,16 +87,16 @@ impl<T> Replacement<T> {
 }
 
 impl<T: Serialize> Replacement<T> {
-    /// Adds documents, each in place of the one that has its key. Give those of a large source in parts.
+    /// Adds documents, replacing any with the same keys. Pass a large data set in several calls.
     ///
     /// # Errors
-    /// [`SearchError::Document`] if one of them can't be indexed. The replacement is of no more use then.
+    /// Fails with [`SearchError::Document`] if a document can't be indexed. The replacement is then discarded.
     pub async fn put<K: Into<String>, D: Borrow<T>>(
         self,
         documents: impl IntoIterator<Item = (K, D)>,
     ) -> Result<Self> {
-        let step = Arc::new(Step::from(changes(documents)?));
-        let (indexer, refused, _) = self.indexer.add(vec![step], None).await?;
+        let batch = Arc::new(Batch::from(changes(documents)?));
+        let (indexer, refused, _) = self.indexer.add(vec![batch], None).await?;
         match refused.into_iter().flatten().next() {
             Some(error) => Err(error),
             None => Ok(Self { indexer, ..self }),

@@ -1,4 +1,4 @@
-//! What is asked of an index, as a value: it is done here, or travels to where it is done.
+//! Serializable requests to an index, which run locally or are forwarded to another process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,91 +9,92 @@ use serde::{Deserialize, Serialize};
 
 use crate::document::Change;
 use crate::error::{Result, SearchError};
-use crate::follow::{Moment, Step};
-use crate::search::{Found, Question};
+use crate::follow::{Batch, Moment};
+use crate::search::{Found, QuerySpec};
 use crate::shared::Shared;
-use crate::told::Told;
 use crate::verify::Verified;
+use crate::wire_error::WireError;
 
-/// Something to be done with an index. `docs/FORMAT.md` draws it.
+/// A request to an index. `docs/FORMAT.md` describes its encoding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Request(Task);
 
-/// New ones come at the end.
+/// A wire format: add new variants only at the end.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Task {
-    Find(Question),
+    Find(QuerySpec),
     Change(Vec<Change>),
     Verify,
-    /// Changes of a table that the index follows.
+    /// Changes from the source that the index follows.
     Follow(Moment, Vec<Change>),
 }
 
-/// What came of a [`Request`].
+/// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Answer(Outcome);
 
-/// New ones come at the end.
+/// A wire format: add new variants only at the end.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Outcome {
-    Failed(Told),
+    Failed(WireError),
     Found(Found<String>),
-    /// How many changes the index has seen, these among them.
+    /// The index's change count after this write.
     Changed(u64),
     Verified(Verified),
 }
 
-/// Does what is asked of indexes elsewhere.
+/// Forwards index requests to another process.
 #[async_trait]
 pub trait Remote: Send + Sync + 'static {
-    /// What came of a request about the index `name`; `None` if it is to be done here.
+    /// Sends `request` for the index `name` and returns the response, or `None` if the caller should execute it
+    /// locally.
     async fn carry_out(&self, name: &str, request: &Request) -> Result<Option<Answer>>;
 }
 
 impl Request {
-    /// A query that finds nothing, for who only wants to know whether there is an index.
-    pub(crate) fn for_nothing() -> Self {
-        Self(Task::Find(Question::default()))
+    /// Returns an empty query, which only tests whether the index exists.
+    pub(crate) fn probe() -> Self {
+        Self(Task::Find(QuerySpec::default()))
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether the request is read-only.
     pub fn is_query(&self) -> bool {
         !matches!(self.0, Task::Change(_) | Task::Follow(..))
     }
 
-    /// Whether it would undo what others have put since, if it were done later than it was sent.
+    /// Returns whether the request could overwrite newer writes if it were delayed.
     pub fn overwrites(&self) -> bool {
         matches!(self.0, Task::Change(_))
     }
 }
 
 impl Answer {
-    /// Whether it says that there is no such index.
+    /// Returns whether the response says that the index doesn't exist.
     pub(crate) fn lacks_index(&self) -> bool {
-        matches!(self.0, Outcome::Failed(Told::NoIndex))
+        matches!(self.0, Outcome::Failed(WireError::NoIndex))
     }
 
-    /// Why it failed, if it may be tried again with some hope.
+    /// Returns the error, if the request failed and a retry may succeed.
     pub fn retryable(&self) -> Option<SearchError> {
-        let Outcome::Failed(told) = &self.0 else { return None };
-        Some(SearchError::from(told.clone())).filter(SearchError::is_retryable)
+        let Outcome::Failed(wire) = &self.0 else { return None };
+        Some(SearchError::from(wire.clone())).filter(SearchError::is_retryable)
     }
 }
 
 impl From<SearchError> for Answer {
     fn from(error: SearchError) -> Self {
-        Self(Outcome::Failed(Told::from(&error)))
+        Self(Outcome::Failed(WireError::from(&error)))
     }
 }
 
 impl Shared {
-    /// Does here what was asked for elsewhere.
+    /// Executes a forwarded request locally.
     pub(crate) async fn answer(self: &Arc<Self>, Request(task): Request) -> Answer {
         let outcome = match task {
-            // The index need not be fetched for that.
-            Task::Find(question) if question == Question::default() => match self.exists().await {
+            // An existence probe doesn't need to download the index.
+            Task::Find(spec) if spec == QuerySpec::default() => match self.exists().await {
                 Ok(true) => {
                     let (hits, counts) = (Vec::new(), BTreeMap::new());
                     Ok(Outcome::Found(Found { total: 0, hits, counts }))
@@ -101,23 +102,23 @@ impl Shared {
                 Ok(false) => Err(SearchError::NoIndex),
                 Err(error) => Err(error),
             },
-            Task::Find(question) => self.find(question).await.map(Outcome::Found),
-            Task::Change(changes) => self.write_here(changes.into()).await,
+            Task::Find(spec) => self.find(spec).await.map(Outcome::Found),
+            Task::Change(changes) => self.write_locally(changes.into()).await,
             Task::Follow(moment, changes) => {
-                self.write_here(Step { changes, moment: Some(moment) }).await
+                self.write_locally(Batch { changes, moment: Some(moment) }).await
             }
             Task::Verify => self.verify().await.map(Outcome::Verified),
         };
         outcome.map_or_else(Answer::from, Answer)
     }
 
-    async fn write_here(self: &Arc<Self>, step: Step) -> Result<Outcome> {
-        self.write(vec![step]).await?;
+    async fn write_locally(self: &Arc<Self>, batch: Batch) -> Result<Outcome> {
+        self.write(vec![batch]).await?;
         Ok(Outcome::Changed(self.changed.mark().changes))
     }
 
-    /// What came of a request where others do what is asked; `None` if it is to be done here.
-    pub(crate) async fn elsewhere(&self, request: &Request) -> Result<Option<Answer>> {
+    /// Offers `request` to the remote. Returns `None` if it must run locally.
+    pub(crate) async fn forward(&self, request: &Request) -> Result<Option<Answer>> {
         let Some(remote) = &self.remote else { return Ok(None) };
         let before = self.changed.mark();
         let answer = remote.carry_out(&self.name, request).await?;
@@ -127,33 +128,34 @@ impl Shared {
         Ok(answer)
     }
 
-    /// What a query finds, wherever it is asked.
-    pub(crate) async fn ask(self: &Arc<Self>, question: Question) -> Result<Found<String>> {
-        // Whoever answers elsewhere has to have seen what was changed by way of others. What is here has it anyway.
+    /// Runs a query, remotely or locally.
+    pub(crate) async fn ask(self: &Arc<Self>, spec: QuerySpec) -> Result<Found<String>> {
+        // A remote node must include the writes that this process made through other nodes. The local copy includes
+        // them anyway.
         let changes = self.changed.mark().changes;
-        let request = Request(Task::Find(Question { changes, ..question }));
-        match (self.elsewhere(&request).await?, request.0) {
+        let request = Request(Task::Find(QuerySpec { changes, ..spec }));
+        match (self.forward(&request).await?, request.0) {
             (Some(Answer(Outcome::Found(found))), _) => Ok(found),
-            (None, Task::Find(question)) => self.find(Question { changes: 0, ..question }).await,
-            (answer, _) => Err(strange(answer)),
+            (None, Task::Find(spec)) => self.find(QuerySpec { changes: 0, ..spec }).await,
+            (answer, _) => Err(unexpected_response(answer)),
         }
     }
 
-    /// Makes changes, wherever that is done, in these steps.
-    pub(crate) async fn change(self: &Arc<Self>, steps: Vec<Step>) -> Result<()> {
+    /// Applies `batches`, remotely or locally.
+    pub(crate) async fn change(self: &Arc<Self>, batches: Vec<Batch>) -> Result<()> {
         if self.remote.is_none() {
-            // Several steps may share a commit.
-            return self.write(steps).await;
+            // Several batches may share a commit.
+            return self.write(batches).await;
         }
-        for (done, step) in steps.into_iter().enumerate() {
-            let request = Request(match step.moment {
-                None => Task::Change(step.changes.clone()),
-                Some(moment) => Task::Follow(moment, step.changes.clone()),
+        for (done, batch) in batches.into_iter().enumerate() {
+            let request = Request(match batch.moment {
+                None => Task::Change(batch.changes.clone()),
+                Some(moment) => Task::Follow(moment, batch.changes.clone()),
             });
-            let changed = match self.elsewhere(&request).await {
+            let changed = match self.forward(&request).await {
                 Ok(Some(Answer(Outcome::Changed(_)))) => Ok(()),
-                Ok(None) => self.write(vec![step]).await,
-                Ok(answer) => Err(strange(answer)),
+                Ok(None) => self.write(vec![batch]).await,
+                Ok(answer) => Err(unexpected_response(answer)),
                 Err(error) => Err(error),
             };
             changed.map_err(|error| error.partly(done > 0))?;
@@ -161,21 +163,21 @@ impl Shared {
         Ok(())
     }
 
-    /// Compares the index with what was written, wherever that is done.
-    pub(crate) async fn compare(self: &Arc<Self>) -> Result<Verified> {
-        match self.elsewhere(&Request(Task::Verify)).await? {
+    /// Verifies the index's checksums, remotely or locally.
+    pub(crate) async fn verify_anywhere(self: &Arc<Self>) -> Result<Verified> {
+        match self.forward(&Request(Task::Verify)).await? {
             Some(Answer(Outcome::Verified(verified))) => Ok(verified),
             None => self.verify().await,
-            answer => Err(strange(answer)),
+            answer => Err(unexpected_response(answer)),
         }
     }
 }
 
-/// The error of an answer that isn't what was asked for.
-fn strange(answer: Option<Answer>) -> SearchError {
+/// Converts a failed or mismatched response into an error.
+fn unexpected_response(answer: Option<Answer>) -> SearchError {
     match answer {
-        Some(Answer(Outcome::Failed(told))) => told.into(),
-        _ => DbaError::decode("answer about an index", "it answers something else").into(),
+        Some(Answer(Outcome::Failed(wire))) => wire.into(),
+        _ => DbaError::decode("index response", "it doesn't match the request").into(),
     }
 }
 
@@ -188,8 +190,8 @@ mod tests {
     use crate::search::Hit;
 
     #[test]
-    fn the_bytes_stay_as_they_are() {
-        let question = Question {
+    fn the_wire_format_is_stable() {
+        let spec = QuerySpec {
             query: "q".to_owned(),
             limit: 10,
             offset: 1,
@@ -203,7 +205,7 @@ mod tests {
         let put = Change::Put { key: "k".to_owned(), record: "{}".to_owned() };
         let delete = Change::Delete { key: "k".to_owned() };
         for (task, bytes) in [
-            (Task::Find(question), &b"\x00\x01q\x0a\x01\x01\x01s\x01\x01\x01c\x00\x09"[..]),
+            (Task::Find(spec), &b"\x00\x01q\x0a\x01\x01\x01s\x01\x01\x01c\x00\x09"[..]),
             (Task::Change(vec![put, delete.clone()]), b"\x01\x02\x00\x01k\x02{}\x01\x01k"),
             (Task::Verify, b"\x02"),
             (
@@ -225,10 +227,11 @@ mod tests {
         };
         let counts = BTreeMap::from([("c".to_owned(), vec![("w".to_owned(), 3)])]);
         let verified = Verified { documents: 1, files: 2, bytes: 3, mended: vec!["m".to_owned()] };
-        let other = Told::Other { problem: "p".to_owned(), is_unknown: true, is_retryable: false };
+        let other =
+            WireError::Other { problem: "p".to_owned(), is_unknown: true, is_retryable: false };
         for (outcome, bytes) in [
             (Outcome::Failed(other), &b"\x00\x00\x01p\x01\x00"[..]),
-            (Outcome::Failed(Told::NoIndex), b"\x00\x01"),
+            (Outcome::Failed(WireError::NoIndex), b"\x00\x01"),
             (
                 Outcome::Found(Found { total: 5, hits: vec![hit], counts }),
                 b"\x01\x05\x01\x01k\x02{}\x00\x00\x80\x3f\x01\x01f\x01t\x02\x00\x01\x02\x03\x01\x01c\x01\x01w\x03",

@@ -1,4 +1,4 @@
-//! Asking an index.
+//! The search builder and its results.
 
 use std::collections::BTreeMap;
 use std::future::IntoFuture;
@@ -15,25 +15,25 @@ use crate::highlight::Highlight;
 use crate::query::HashQuery;
 use crate::shared::Shared;
 
-/// Most documents in an answer, those that are skipped included.
+/// The maximum of a search's `offset` plus `limit`.
 pub const HITS_MAX: usize = 10_000;
-/// Most bytes of the documents in an answer, as JSON.
+/// The maximum total size of the returned documents as JSON, in bytes.
 pub const ANSWER_BYTES_MAX: usize = 64 << 20;
-/// Most keywords that are counted of a field: the most frequent ones.
+/// The maximum number of facet counts per field. The most frequent keywords are returned.
 pub const COUNTS_MAX: usize = 1_000;
 const HITS_DEFAULT: usize = 10;
 
-/// A query that is asked when it is awaited.
-#[must_use = "it is asked when it is awaited"]
+/// A search that runs when it is awaited.
+#[must_use = "a search does nothing unless it is awaited"]
 pub struct Search<T> {
     shared: Arc<Shared>,
-    question: Question,
+    spec: QuerySpec,
     documents: PhantomData<fn() -> T>,
 }
 
-/// What is asked.
+/// A query and its options.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Question {
+pub(crate) struct QuerySpec {
     pub(crate) query: String,
     pub(crate) limit: usize,
     pub(crate) offset: usize,
@@ -41,80 +41,80 @@ pub(crate) struct Question {
     pub(crate) is_descending: bool,
     pub(crate) counts: Vec<String>,
     pub(crate) highlights: bool,
-    /// How many changes of the index the answer has to have seen.
+    /// The minimum change count that the index must have reached, for read-your-writes.
     pub(crate) changes: u64,
-    /// What is asked instead of the query of an index of hashes. It is answered in this process.
+    /// Replaces `query` for an index of hashes. Such queries always run locally.
     #[serde(skip)]
     pub(crate) hashes: Option<Box<HashQuery>>,
 }
 
-/// What a query found.
+/// The result of a search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Found<T> {
-    /// How many documents match.
+    /// The number of matching documents.
     pub total: u64,
-    /// Those that were asked for, best first unless it is said otherwise; equal ones in the order of their keys.
+    /// The requested page of hits, best first unless sorted by a field. Ties are ordered by key.
     pub hits: Vec<Hit<T>>,
-    /// For each field that was to be [counted](Search::count) its keywords, the most frequent first, and how many of the
-    /// documents that match have them.
+    /// For each [counted](Search::count) field, its keywords with the number of matching documents, most frequent
+    /// first.
     pub counts: BTreeMap<String, Vec<(String, u64)>>,
 }
 
-/// A document that matches.
+/// A matching document.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Hit<T> {
-    /// Its key.
+    /// The document's key.
     pub key: String,
-    /// The document as it was put.
+    /// The document.
     pub record: T,
-    /// How well it matches, compared with others of the same answer; 0 if they are sorted by a field.
+    /// The relevance score, comparable only within one result. It is 0 if the hits are sorted by a field.
     pub score: f32,
-    /// The fields of text in which the words of the query are, if [that](Search::highlight) was asked.
+    /// A snippet of each text field that contains query words, if [highlighting](Search::highlight) was requested.
     pub highlights: BTreeMap<String, Highlight>,
 }
 
 impl<T> Search<T> {
     pub(crate) fn new(shared: Arc<Shared>, query: String) -> Self {
-        let question = Question { query, limit: HITS_DEFAULT, ..Question::default() };
-        Self { shared, question, documents: PhantomData }
+        let spec = QuerySpec { query, limit: HITS_DEFAULT, ..QuerySpec::default() };
+        Self { shared, spec, documents: PhantomData }
     }
 
-    /// At most so many documents; 10 if it isn't said.
+    /// Sets the maximum number of hits. The default is 10.
     pub fn limit(mut self, limit: usize) -> Self {
-        self.question.limit = limit;
+        self.spec.limit = limit;
         self
     }
 
-    /// Without the first `offset` ones.
+    /// Skips the first `offset` hits.
     pub fn offset(mut self, offset: usize) -> Self {
-        self.question.offset = offset;
+        self.spec.offset = offset;
         self
     }
 
-    /// In the order of a field of keywords or numbers, the lowest first. Documents without the field come last.
+    /// Sorts by a keyword or numeric field, in ascending order. Documents without the field come last.
     pub fn sort(mut self, field: impl Into<String>) -> Self {
-        (self.question.sort, self.question.is_descending) = (Some(field.into()), false);
+        (self.spec.sort, self.spec.is_descending) = (Some(field.into()), false);
         self
     }
 
-    /// The same, the highest first.
+    /// Like [`sort`](Self::sort), in descending order.
     pub fn sort_descending(self, field: impl Into<String>) -> Self {
         let mut this = self.sort(field);
-        this.question.is_descending = true;
+        this.spec.is_descending = true;
         this
     }
 
-    /// Counts of all documents that match how many have each keyword of a field. May be repeated for other fields.
+    /// Counts how many matching documents have each keyword of `field`. Call it again to count other fields.
     pub fn count(mut self, field: impl Into<String>) -> Self {
-        self.question.counts.push(field.into());
+        self.spec.counts.push(field.into());
         self
     }
 
-    /// Shows for each document where the words of the query are in its fields of text.
+    /// Highlights the query words in the text fields of each hit.
     pub fn highlight(mut self) -> Self {
-        self.question.highlights = true;
+        self.spec.highlights = true;
         self
     }
 }
@@ -125,7 +125,7 @@ impl<T: DeserializeOwned + Send + 'static> IntoFuture for Search<T> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let Found { total, hits, counts } = self.shared.ask(self.question).await?;
+            let Found { total, hits, counts } = self.shared.ask(self.spec).await?;
             let hits = hits.into_iter().map(|hit| {
                 let record = serde_json::from_str(&hit.record).map_err(|error| {
                     SearchError::from(DbaError::decode(std::any::type_name::<T>(), error))

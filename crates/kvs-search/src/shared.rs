@@ -1,4 +1,4 @@
-//! What all handles of an index in this process have in common.
+//! The state that all handles to an index share within a process, including its cached snapshot.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -12,163 +12,169 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 use tokio::task::JoinHandle;
 
-use crate::changed::{Changed, Mark};
-use crate::commit::Waiting;
+use crate::commit::PendingBatch;
 use crate::directory::View;
-use crate::document::Form;
+use crate::document::FieldHandles;
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
-use crate::follow::{Followed, Source};
+use crate::follow::{FollowState, Source};
 use crate::hashes::HashSchema;
 use crate::local::{Local, locked};
 use crate::published::{current, fetch, newest};
 use crate::request::Remote;
 use crate::sort::ByKey;
+use crate::watermark::{Watermark, WriteTracker};
 use crate::writer::{Writer, changes_of, fields_of, open};
 
-/// How long an answer may be behind what others have published.
+/// How far a search may lag behind other processes' commits.
 const LAG: Duration = Duration::from_secs(1);
-/// How old a copy is when somebody looks for a newer one, so that nobody has to wait for that.
-const RENEWED: Duration = Duration::from_millis(500);
-/// How often something is tried anew that others have overtaken.
+/// The age at which a snapshot is refreshed in the background, so that searches don't have to wait.
+const REFRESH_AGE: Duration = Duration::from_millis(500);
+/// The maximum number of attempts when losing to concurrent writers.
 pub(crate) const TRIES_MAX: usize = 20;
 
-/// An index as this process uses it.
+/// The per-process state of an index.
 pub(crate) struct Shared {
     pub(crate) name: String,
-    /// Who does what is asked, if that isn't done here.
+    /// Where requests are forwarded, if anywhere.
     pub(crate) remote: Option<Arc<dyn Remote>>,
     pub(crate) source: Option<Arc<dyn Source>>,
     pub(crate) files: Files,
     pub(crate) env: Env,
     pub(crate) local: Local,
     pub(crate) searches: Arc<Semaphore>,
-    /// Held by who changes the index.
+    /// The open writer, locked for each commit.
     pub(crate) writer: AsyncMutex<Option<Writer>>,
-    /// Changes that go with the next commit.
-    pub(crate) waiting: Mutex<VecDeque<Waiting>>,
-    /// How long the writer stays open while nobody uses it, and who sees to that.
+    /// Batches queued for the next commit.
+    pub(crate) pending: Mutex<VecDeque<PendingBatch>>,
+    /// How long the writer stays open without writes, before `closer` closes it.
     pub(crate) idle: Duration,
-    /// How long a commit comes at least after the one before, and when that was.
+    /// The minimum interval between commits. `committed` is the time of the last one.
     pub(crate) pause: Duration,
     pub(crate) committed: Mutex<Option<Duration>>,
     pub(crate) closer: Mutex<Option<Background>>,
-    pub(crate) changed: Changed,
-    /// Held by who brings files here or removes them.
+    pub(crate) changed: WriteTracker,
+    /// Held while downloading or deleting local files.
     pub(crate) copying: AsyncMutex<()>,
-    /// Held by a replacement that is being made.
+    /// Held while a replacement is being built.
     pub(crate) replacing: Arc<AsyncMutex<()>>,
-    /// Held by who brings in what has changed in a table, and when that was done last.
+    /// Held while indexing the source's changes. Stores the time of the last catch-up.
     pub(crate) following: AsyncMutex<Option<Duration>>,
-    pub(crate) loaded: Mutex<Option<Recent>>,
+    pub(crate) snapshot: Mutex<Option<CachedSnapshot>>,
 }
 
-/// What was loaded, and when that was the newest.
-pub(crate) struct Recent {
-    asked: Duration,
-    /// What this process had done until then.
-    mark: Mark,
-    loaded: Arc<Loaded>,
-    /// Who looks for something newer beside those who ask.
-    renewing: Option<JoinHandle<()>>,
+/// The cached snapshot, and when it was last known to be current.
+pub(crate) struct CachedSnapshot {
+    checked_at: Duration,
+    /// This process's write watermark at that time.
+    mark: Watermark,
+    snapshot: Arc<Snapshot>,
+    /// The background refresh, if one was started.
+    refreshing: Option<JoinHandle<()>>,
 }
 
-/// The index as it was published under one id.
-pub(crate) struct Loaded {
+/// A searchable snapshot of one published manifest.
+pub(crate) struct Snapshot {
     id: FileId,
     changes: u64,
     pub(crate) fields: Fields,
-    pub(crate) followed: Option<Followed>,
-    /// What it is if it follows hashes.
+    pub(crate) followed: Option<FollowState>,
+    /// The schema, if the index follows hashes.
     pub(crate) hashes: Option<HashSchema>,
-    pub(crate) form: Form,
+    pub(crate) handles: FieldHandles,
     pub(crate) searcher: Searcher,
-    /// What each document takes of its files, about.
+    /// The average size of a document in the index's files.
     pub(crate) document_bytes: u64,
     pub(crate) keys: ByKey,
 }
 
 impl Shared {
-    /// The index as it is published, or was a second ago; with all that this process has changed, and at least so many
-    /// changes. If the store can't tell at present, what was loaded does, however old it is.
-    pub(crate) async fn load(self: &Arc<Self>, changes: u64) -> Result<Arc<Loaded>> {
-        if let Some(loaded) = self.at_hand(changes) {
-            return Ok(loaded);
+    /// Returns a snapshot that is at most [`LAG`] old, includes this process's writes, and has at least `changes`
+    /// changes. While the store is unavailable, the age limit doesn't apply.
+    pub(crate) async fn load(self: &Arc<Self>, changes: u64) -> Result<Arc<Snapshot>> {
+        if let Some(snapshot) = self.cached(changes) {
+            return Ok(snapshot);
         }
         let _copying = self.copying.lock().await;
-        match self.at_hand(changes) {
-            Some(loaded) => Ok(loaded),
-            None => self.renew(changes).await,
+        match self.cached(changes) {
+            Some(snapshot) => Ok(snapshot),
+            None => self.refresh(changes).await,
         }
     }
 
-    /// Whether there is such an index, by the same rules.
+    /// Returns whether the index exists, with the same staleness rules as [`load`](Self::load).
     pub(crate) async fn exists(self: &Arc<Self>) -> Result<bool> {
-        if self.at_hand(0).is_some() {
+        if self.cached(0).is_some() {
             return Ok(true);
         }
         match newest(&self.files).await {
-            Err(error) => self.keep(0, error.into()).map(|_| true),
+            Err(error) => self.fall_back(0, error.into()).map(|_| true),
             Ok(newest) => Ok(newest.is_some()),
         }
     }
 
-    /// What was loaded, if nobody has to ask the store. Where answers may be a little behind, somebody does so beside them
-    /// before it is too old: as long as there are searches, none waits for other nodes.
-    fn at_hand(self: &Arc<Self>, changes: u64) -> Option<Arc<Loaded>> {
-        let mut recent = locked(&self.loaded);
-        let recent = recent.as_mut().filter(|recent| self.is_enough(recent, changes))?;
-        let age = self.env.clock.monotonic().saturating_sub(recent.asked);
-        let is_renewed = recent.renewing.as_ref().is_some_and(|renewing| !renewing.is_finished());
-        if age >= LAG && !is_renewed {
+    /// Returns the cached snapshot if it is recent enough. With a commit interval, also refreshes it in the background
+    /// before it gets too old, so that a steady stream of searches never waits for other nodes.
+    fn cached(self: &Arc<Self>, changes: u64) -> Option<Arc<Snapshot>> {
+        let mut cache = locked(&self.snapshot);
+        let cache = cache.as_mut().filter(|cache| self.is_fresh_enough(cache, changes))?;
+        let age = self.env.clock.monotonic().saturating_sub(cache.checked_at);
+        let is_refreshing =
+            cache.refreshing.as_ref().is_some_and(|refreshing| !refreshing.is_finished());
+        if age >= LAG && !is_refreshing {
             return None;
         }
-        let may_renew = !self.pause.is_zero() && Handle::try_current().is_ok();
-        if age >= RENEWED && !is_renewed && may_renew {
+        let may_refresh = !self.pause.is_zero() && Handle::try_current().is_ok();
+        if age >= REFRESH_AGE && !is_refreshing && may_refresh {
             let this = self.clone();
-            recent.renewing = Some(spawn(async move {
+            cache.refreshing = Some(spawn(async move {
                 let _copying = this.copying.lock().await;
-                if let Err(error) = this.renew(0).await {
-                    tracing::debug!(%error, "who searches next looks for an index's changes");
+                if let Err(error) = this.refresh(0).await {
+                    tracing::debug!(%error, "background index refresh failed; the next search will retry");
                 }
             }));
         }
-        Some(recent.loaded.clone())
+        Some(cache.snapshot.clone())
     }
 
-    /// Whether so many changes are in it, and those of this process.
-    fn is_enough(&self, recent: &Recent, changes: u64) -> bool {
-        self.changed.is_at(recent.mark) && recent.loaded.changes >= changes
+    /// Returns whether the snapshot has at least `changes` changes and all of this process's writes.
+    fn is_fresh_enough(&self, cache: &CachedSnapshot, changes: u64) -> bool {
+        self.changed.is_at(cache.mark) && cache.snapshot.changes >= changes
     }
 
-    /// Finds out what is published, and loads it if it is something new. Who calls it holds `copying`.
-    async fn renew(&self, changes: u64) -> Result<Arc<Loaded>> {
+    /// Checks the manifest, and loads a new snapshot if it changed. The caller holds `copying`.
+    async fn refresh(&self, changes: u64) -> Result<Arc<Snapshot>> {
         let mut tries = 0;
         loop {
             tries += 1;
-            let (asked, mark) = (self.env.clock.monotonic(), self.changed.mark());
-            let known = locked(&self.loaded).as_ref().map(|recent| recent.loaded.clone());
-            let loaded = match self.published(known).await {
-                Ok(loaded) => loaded,
-                // The index has changed while it was read.
+            let (checked_at, mark) = (self.env.clock.monotonic(), self.changed.mark());
+            let known = locked(&self.snapshot).as_ref().map(|cache| cache.snapshot.clone());
+            let snapshot = match self.published(known).await {
+                Ok(snapshot) => snapshot,
+                // The index changed during the download.
                 Err(error) if error.is_overtaken() && tries < TRIES_MAX => continue,
                 Err(SearchError::NoIndex) => {
                     self.unload();
                     return Err(SearchError::NoIndex);
                 }
-                Err(error) => return self.keep(changes, error),
+                Err(error) => return self.fall_back(changes, error),
             };
-            let mut recent = locked(&self.loaded);
-            // Otherwise it is for those who have asked before.
+            let mut cache = locked(&self.snapshot);
+            // If this process wrote in the meantime, the snapshot is only good for the current caller.
             if self.changed.is_at(mark) {
-                *recent = Some(Recent { asked, mark, loaded: loaded.clone(), renewing: None });
+                *cache = Some(CachedSnapshot {
+                    checked_at,
+                    mark,
+                    snapshot: snapshot.clone(),
+                    refreshing: None,
+                });
             }
-            return Ok(loaded);
+            return Ok(snapshot);
         }
     }
 
-    /// What is published: `known`, if it is still that.
-    async fn published(&self, known: Option<Arc<Loaded>>) -> Result<Arc<Loaded>> {
+    /// Returns the published snapshot, reusing `known` if it is still current.
+    async fn published(&self, known: Option<Arc<Snapshot>>) -> Result<Arc<Snapshot>> {
         if let Some(known) = known
             && newest(&self.files).await? == Some(known.id)
         {
@@ -177,43 +183,43 @@ impl Shared {
         self.read().await
     }
 
-    /// Goes on with what was loaded if the store can't tell at present, and if it has so many changes. What fails on this
-    /// machine, as on a full disk, may last, so who searches is told.
-    fn keep(&self, changes: u64, error: SearchError) -> Result<Arc<Loaded>> {
-        let is_away = match &error {
+    /// Falls back to the cached snapshot if the store is temporarily unavailable and the snapshot has enough changes.
+    /// Local failures such as a full disk may persist, so they are returned to the caller.
+    fn fall_back(&self, changes: u64, error: SearchError) -> Result<Arc<Snapshot>> {
+        let is_unavailable = match &error {
             SearchError::File(FileError::Dba(DbaError::DiskFull { .. })) => false,
             SearchError::File(error) => error.is_retryable(),
             _ => false,
         };
-        let mut recent = locked(&self.loaded);
-        match recent.as_mut() {
-            Some(recent) if is_away && self.is_enough(recent, changes) => {
-                tracing::debug!(%error, "an index is searched as it was");
-                recent.asked = self.env.clock.monotonic();
-                Ok(recent.loaded.clone())
+        let mut cache = locked(&self.snapshot);
+        match cache.as_mut() {
+            Some(cache) if is_unavailable && self.is_fresh_enough(cache, changes) => {
+                tracing::debug!(%error, "the store is unavailable; searching a cached snapshot of the index");
+                cache.checked_at = self.env.clock.monotonic();
+                Ok(cache.snapshot.clone())
             }
             _ => Err(error),
         }
     }
 
-    /// Has the next one who asks load the index anew.
+    /// Drops the cached snapshot, so that the next search loads the index again.
     pub(crate) fn unload(&self) {
-        let mut recent = locked(&self.loaded);
-        self.changed.outdate();
-        *recent = None;
+        let mut cache = locked(&self.snapshot);
+        self.changed.invalidate();
+        *cache = None;
     }
 
-    /// Another index has the name from now on, or none: nothing that is known here is of use.
-    pub(crate) async fn begins(&self) {
+    /// Discards all cached state, because the index was dropped or recreated.
+    pub(crate) async fn reset_cache(&self) {
         self.unload();
         self.changed.forget();
         *self.following.lock().await = None;
     }
 
-    /// Gives back the room of the copy here: the index is gone.
+    /// Deletes the local copy of a dropped index.
     pub(crate) async fn forget(&self) -> Result<()> {
         let (writer, local) = (self.writer.lock().await.take(), self.local.clone());
-        self.begins().await;
+        self.reset_cache().await;
         blocking(move || {
             drop(writer);
             local.clear()
@@ -221,25 +227,27 @@ impl Shared {
         .await
     }
 
-    async fn read(&self) -> Result<Arc<Loaded>> {
-        let (id, list) = current(&self.files).await?.ok_or(SearchError::NoIndex)?;
-        fetch(&self.files, &list, &self.local).await?;
-        let (fields, changes, local) = (fields_of(&list)?, changes_of(&list)?, self.local.clone());
+    async fn read(&self) -> Result<Arc<Snapshot>> {
+        let (id, manifest) = current(&self.files).await?.ok_or(SearchError::NoIndex)?;
+        fetch(&self.files, &manifest, &self.local).await?;
+        let (fields, changes, local) =
+            (fields_of(&manifest)?, changes_of(&manifest)?, self.local.clone());
         blocking(move || {
-            let index = open(View::new(&local, &list.meta)?)?;
+            let index = open(View::new(&local, &manifest.meta)?)?;
             let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
-            local.clean(|name| list.files.contains_key(name))?;
-            let (form, searcher) = (Form::new(&fields, &index.schema())?, reader.searcher());
-            let followed = list.followed;
-            let hashes = followed.as_ref().and_then(Followed::hashes).transpose()?;
-            let bytes: u64 = list.files.values().map(|part| part.bytes).sum();
-            Ok(Arc::new(Loaded {
+            local.clean(|name| manifest.files.contains_key(name))?;
+            let (handles, searcher) =
+                (FieldHandles::new(&fields, &index.schema())?, reader.searcher());
+            let followed = manifest.followed;
+            let hashes = followed.as_ref().and_then(FollowState::hashes).transpose()?;
+            let bytes: u64 = manifest.files.values().map(|part| part.bytes).sum();
+            Ok(Arc::new(Snapshot {
                 id,
                 changes,
                 fields,
                 followed,
                 hashes,
-                form,
+                handles,
                 document_bytes: bytes / searcher.num_docs().max(1),
                 keys: ByKey::new(&searcher)?,
                 searcher,
@@ -249,7 +257,7 @@ impl Shared {
     }
 }
 
-/// An index without documents, after `opstamp` changes: its fields, and tantivy's words for it.
+/// Returns the field list and tantivy's `meta.json` for an empty index with `opstamp` changes.
 pub(crate) fn empty(fields: &Fields, opstamp: u64) -> Result<(String, String)> {
     let failed = |error: serde_json::Error| SearchError::Io(error.into());
     let mut meta = tantivy::IndexMeta::with_schema(fields.schema()?);
@@ -266,11 +274,11 @@ mod tests {
 
     use super::*;
     use crate::Index;
-    use crate::scene::{Event, World};
+    use crate::test_support::{Fault, TestStore};
 
-    /// Where answers may be a little behind.
+    /// Any nonzero commit interval enables background refreshes.
     const PAUSE: Duration = Duration::from_nanos(1);
-    /// By then everything is done.
+    /// A timeout that only a hang can reach.
     const SOON: Duration = Duration::from_secs(60);
 
     async fn put(index: &Index<Value>, name: &str) {
@@ -279,38 +287,38 @@ mod tests {
 
     async fn total(index: &Index<Value>) -> u64 {
         let found = timeout(SOON, index.search("*")).await;
-        found.expect("it waits for the store").unwrap().total
+        found.expect("the search blocked on the store").unwrap().total
     }
 
     #[tokio::test]
-    async fn an_index_is_searched_though_the_store_does_not_answer() {
-        let (world, clock) = World::with_clock();
-        let (scene, indexes) = (world.scene(), world.indexes().pause(PAUSE));
-        put(&world.index(&scene).await, "saka").await;
-        let open = || indexes.open::<Value>("test", world.files(&scene), None);
+    async fn searches_work_while_the_store_is_unavailable() {
+        let (world, clock) = TestStore::with_clock();
+        let (process, indexes) = (world.process(), world.indexes().pause(PAUSE));
+        put(&world.index(&process).await, "saka").await;
+        let open = || indexes.open::<Value>("test", world.files(&process), None);
         assert_eq!(total(&open().await.unwrap()).await, 1);
-        scene.meets(1, Event::Crash { happens: false });
-        for age in [RENEWED, LAG, 60 * LAG, Duration::ZERO] {
+        process.inject(1, Fault::Crash { happens: false });
+        for age in [REFRESH_AGE, LAG, 60 * LAG, Duration::ZERO] {
             clock.advance(age);
             assert_eq!(total(&open().await.unwrap()).await, 1, "{age:?}");
         }
         let full = DbaError::DiskFull { path: "copies".into(), free: 0, reserve: 1 };
-        assert!(open().await.unwrap().shared.keep(0, full.into()).is_err());
+        assert!(open().await.unwrap().shared.fall_back(0, full.into()).is_err());
     }
 
     #[tokio::test]
-    async fn the_store_is_asked_beside_searches() {
-        let (world, clock) = World::with_clock();
-        let (scene, indexes) = (world.scene(), world.indexes().pause(PAUSE));
-        let elsewhere = world.index(&world.scene()).await;
+    async fn snapshots_refresh_in_the_background() {
+        let (world, clock) = TestStore::with_clock();
+        let (process, indexes) = (world.process(), world.indexes().pause(PAUSE));
+        let elsewhere = world.index(&world.process()).await;
         put(&elsewhere, "saka").await;
-        let index = indexes.open("test", world.files(&scene), None).await.unwrap();
+        let index = indexes.open("test", world.files(&process), None).await.unwrap();
         assert_eq!(total(&index).await, 1);
         let (answer, answered) = oneshot::channel::<()>();
         let waits = async move { answered.await.unwrap_or_default() };
-        scene.meets(1, Event::Meanwhile(Box::pin(waits)));
+        process.inject(1, Fault::Pause(Box::pin(waits)));
         put(&elsewhere, "rice").await;
-        for age in [RENEWED, 60 * LAG] {
+        for age in [REFRESH_AGE, 60 * LAG] {
             clock.advance(age);
             assert_eq!(total(&index).await, 1, "{age:?}");
         }
@@ -321,21 +329,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_index_that_was_made_anew_elsewhere_is_searched_like_any_other() {
-        let (world, clock) = World::with_clock();
-        let scene = world.scene();
-        let index = world.index(&scene).await;
+    async fn an_index_recreated_by_another_process_is_cached_normally() {
+        let (world, clock) = TestStore::with_clock();
+        let process = world.process();
+        let index = world.index(&process).await;
         for name in ["saka", "rice", "white"] {
             put(&index, name).await;
         }
         assert_eq!(total(&index).await, 3);
-        assert!(world.indexes().remove("test", &world.files(&world.scene())).await.unwrap());
-        put(&world.index(&world.scene()).await, "havertz").await;
+        assert!(world.indexes().remove("test", &world.files(&world.process())).await.unwrap());
+        put(&world.index(&world.process()).await, "havertz").await;
         put(&index, "saliba").await;
         assert_eq!(total(&index).await, 2);
         clock.advance(LAG);
         assert_eq!(total(&index).await, 2);
-        let asked = scene.commands();
-        assert_eq!((total(&index).await, scene.commands()), (2, asked));
+        let checked_at = process.commands();
+        assert_eq!((total(&index).await, process.commands()), (2, checked_at));
     }
 }

@@ -1,4 +1,4 @@
-//! Sorting by numbers, and by the keys of documents.
+//! Sort key computers for numeric fields and document keys.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -13,9 +13,9 @@ use tantivy::{DocId, Score, Searcher, SegmentReader};
 
 use crate::fields::KEY;
 
-/// Sorts by the first number of a field, whole or not: by bits that have the order of the numbers.
+/// Sorts by the first value of an integer or float field, using its order-preserving `u64` form.
 ///
-/// tantivy's own computer fails if no document of a segment has the field.
+/// tantivy's own computer fails on a segment in which no document has the field.
 pub(crate) struct ByNumber(String);
 
 impl ByNumber {
@@ -35,7 +35,7 @@ impl SortKeyComputer for ByNumber {
     }
 }
 
-/// The numbers of a segment.
+/// The numeric column of one segment.
 pub(crate) struct Numbers(Option<Column<u64>>);
 
 impl SegmentSortKeyComputer for Numbers {
@@ -52,13 +52,13 @@ impl SegmentSortKeyComputer for Numbers {
     }
 }
 
-/// How many keys stay in memory once they were read.
+/// The number of document keys cached in memory. Keys are read often, because they break ties in score.
 const KEYS_KEPT: usize = 10_000;
 
-/// Sorts by the keys of documents, the lowest first.
+/// Sorts by document key, in ascending order.
 ///
-/// tantivy's own computer reads the key of every document that may be among the first, which takes longer than finding
-/// them. This one reads keys only to tell apart documents that are equal otherwise, and are in different segments.
+/// tantivy's own computer reads the key of every candidate, which takes longer than the query itself. This one reads
+/// keys only to break ties between documents in different segments.
 #[derive(Clone)]
 pub(crate) struct ByKey {
     columns: Arc<HashMap<SegmentId, Option<StrColumn>>>,
@@ -66,7 +66,7 @@ pub(crate) struct ByKey {
 }
 
 impl ByKey {
-    /// Opens the keys of all segments, which takes longer than many a query.
+    /// Opens the key columns of all segments. Done once per snapshot, because it is slower than many queries.
     pub(crate) fn new(searcher: &Searcher) -> tantivy::Result<Self> {
         let open =
             |segment: &SegmentReader| Ok((segment.segment_id(), segment.fast_fields().str(KEY)?));
@@ -88,7 +88,7 @@ impl SortKeyComputer for ByKey {
     }
 }
 
-/// The keys of a segment.
+/// The key column of one segment.
 pub(crate) struct Keys {
     segment: SegmentId,
     column: Option<StrColumn>,
@@ -97,7 +97,7 @@ pub(crate) struct Keys {
 
 impl SegmentSortKeyComputer for Keys {
     type SortKey = DocumentKey;
-    /// The place of a key among those of the segment, which are in order.
+    /// The key's ordinal in the segment's sorted dictionary.
     type SegmentSortKey = Option<u64>;
     type SegmentComparator = ReverseComparator;
 
@@ -105,18 +105,18 @@ impl SegmentSortKeyComputer for Keys {
         self.column.as_ref()?.ords().first(document)
     }
 
-    fn convert_segment_sort_key(&self, place: Option<u64>) -> DocumentKey {
+    fn convert_segment_sort_key(&self, ordinal: Option<u64>) -> DocumentKey {
         let (segment, keys, read) = (self.segment, self.column.clone(), self.read.clone());
-        DocumentKey { segment, keys, place, read, text: OnceLock::new() }
+        DocumentKey { segment, keys, ordinal, read, text: OnceLock::new() }
     }
 }
 
-/// The key of a document, which is read when it is looked at.
+/// A document key that is read lazily.
 #[derive(Clone, Debug)]
 pub(crate) struct DocumentKey {
     segment: SegmentId,
     keys: Option<StrColumn>,
-    place: Option<u64>,
+    ordinal: Option<u64>,
     read: Arc<Cache<(SegmentId, u64), Arc<str>>>,
     text: OnceLock<Arc<str>>,
 }
@@ -124,12 +124,14 @@ pub(crate) struct DocumentKey {
 impl DocumentKey {
     fn text(&self) -> &str {
         self.text.get_or_init(|| {
-            let Some((keys, place)) = self.keys.as_ref().zip(self.place) else { return "".into() };
-            let read = self.read.get_or_insert_with(&(self.segment, place), || {
+            let Some((keys, ordinal)) = self.keys.as_ref().zip(self.ordinal) else {
+                return "".into();
+            };
+            let read = self.read.get_or_insert_with(&(self.segment, ordinal), || {
                 let mut text = String::new();
-                keys.ord_to_str(place, &mut text).map(|_| Arc::from(text))
+                keys.ord_to_str(ordinal, &mut text).map(|_| Arc::from(text))
             });
-            // A key that can't be read is empty.
+            // An unreadable key sorts as the empty string.
             read.unwrap_or_default()
         })
     }
@@ -144,7 +146,7 @@ impl PartialEq for DocumentKey {
 impl PartialOrd for DocumentKey {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         match self.segment == other.segment {
-            true => self.place.partial_cmp(&other.place),
+            true => self.ordinal.partial_cmp(&other.ordinal),
             false => self.text().partial_cmp(other.text()),
         }
     }

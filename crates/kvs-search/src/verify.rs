@@ -1,4 +1,4 @@
-//! Comparing an index with what was written.
+//! Checksum verification of an index.
 
 use std::sync::Arc;
 
@@ -9,28 +9,28 @@ use crate::error::{Result, SearchError};
 use crate::published::{check, current};
 use crate::shared::{Shared, TRIES_MAX};
 
-/// What was read of an index and found to be as it was written.
+/// The result of a successful verification.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Verified {
-    /// How many documents the index has.
+    /// The number of documents in the index.
     pub documents: u64,
-    /// How many files it consists of.
+    /// The number of index files.
     pub files: u64,
-    /// How many bytes these have.
+    /// Their total size in bytes.
     pub bytes: u64,
-    /// The files whose copy here was not what was written. They were fetched again.
+    /// The local files that were corrupt and were downloaded again.
     pub mended: Vec<String>,
 }
 
 impl Shared {
-    /// Reads all that is stored, and the copy that is here.
+    /// Reads and checks all stored files and the local copy.
     pub(crate) async fn verify(self: &Arc<Self>) -> Result<Verified> {
         let mut tries = 0;
         loop {
             tries += 1;
             match self.verify_once().await {
-                // The index has changed while it was read.
+                // The index changed during the check.
                 Err(error) if error.is_overtaken() && tries < TRIES_MAX => {}
                 verified => return verified,
             }
@@ -38,14 +38,14 @@ impl Shared {
     }
 
     async fn verify_once(self: &Arc<Self>) -> Result<Verified> {
-        let (_, list) = current(&self.files).await?.ok_or(SearchError::NoIndex)?;
-        check(&self.files, &list).await?;
+        let (_, manifest) = current(&self.files).await?.ok_or(SearchError::NoIndex)?;
+        check(&self.files, &manifest).await?;
         let copying = self.copying.lock().await;
-        let (local, parts) = (self.local.clone(), list.files.clone());
+        let (local, parts) = (self.local.clone(), manifest.files.clone());
         let mended = blocking(move || {
             let mut mended = Vec::new();
             for (name, part) in parts {
-                if local.exists(&name) && !local.examine(&name, part.bytes, part.checksum)? {
+                if local.exists(&name) && !local.recheck(&name, part.bytes, part.checksum)? {
                     mended.push(name);
                 }
             }
@@ -54,13 +54,13 @@ impl Shared {
         let mended = mended.await?;
         drop(copying);
         if !mended.is_empty() {
-            // Neither readers nor the writer go on with what they have of them.
+            // Close the snapshot and the writer, which may have the corrupt files open.
             self.unload();
             let writer = self.writer.lock().await.take();
             blocking(move || drop(writer)).await;
         }
         let documents = self.load(0).await?.searcher.num_docs();
-        let bytes = list.files.values().map(|part| part.bytes).sum();
-        Ok(Verified { documents, files: list.files.len() as u64, bytes, mended })
+        let bytes = manifest.files.values().map(|part| part.bytes).sum();
+        Ok(Verified { documents, files: manifest.files.len() as u64, bytes, mended })
     }
 }

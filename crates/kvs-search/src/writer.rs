@@ -1,4 +1,4 @@
-//! Changing an index.
+//! The index writer: builds segments with tantivy and publishes them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,35 +12,35 @@ use tantivy::{Index, IndexWriter};
 
 use crate::analysis::analyzers;
 use crate::directory::View;
-use crate::document::Form;
+use crate::document::FieldHandles;
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
-use crate::follow::{Followed, Step};
+use crate::follow::{Batch, FollowState};
 use crate::local::Local;
-use crate::published::{List, Publisher, fetch};
+use crate::published::{Manifest, Publisher, fetch};
 
-/// What tantivy may gather in memory before it writes a segment.
+/// tantivy's memory budget before it flushes a segment.
 const BUFFER_BYTES: usize = 50 << 20;
-/// Which part of a segment's documents may be deleted before it is written anew.
+/// The fraction of deleted documents at which a segment is rewritten.
 const DELETED_MAX: f32 = 0.3;
 
-/// tantivy at work: it makes segments of documents, and merges them in the background.
+/// A tantivy writer, which builds segments and merges them in the background.
 pub(crate) struct Indexer {
-    /// The name of the index.
+    /// The index's name, for log messages.
     name: String,
     view: View,
-    form: Form,
+    handles: FieldHandles,
     index: IndexWriter,
 }
 
-/// What an index consists of: in tantivy's words, and its files.
+/// The segments of an index: tantivy's `meta.json` and the names of the files.
 pub(crate) struct Segments {
     pub(crate) meta: String,
     pub(crate) names: BTreeSet<String>,
 }
 
 impl Indexer {
-    /// Goes on with the segments of the index `name` that `meta` names, which `local` has.
+    /// Opens a writer on the segments that `meta` lists, which must be in `local`.
     pub(crate) async fn open(
         name: &str,
         local: &Local,
@@ -62,21 +62,21 @@ impl Indexer {
             Ok::<_, SearchError>(writer)
         })
         .await?;
-        let form = Form::new(fields, &index.index().schema())?;
-        Ok(Self { name: name.to_owned(), view, form, index })
+        let handles = FieldHandles::new(fields, &index.index().schema())?;
+        Ok(Self { name: name.to_owned(), view, handles, index })
     }
 
-    /// Takes in the changes of several callers: all of a caller's or none. Tells for each what is wrong with them, if
-    /// anything, and how far the index has `followed` a table then.
+    /// Adds the batches, each entirely or not at all. Returns an error for each rejected batch, and the new position in
+    /// the followed source.
     pub(crate) async fn add(
         self,
-        callers: Vec<Arc<Step>>,
-        mut followed: Option<Followed>,
-    ) -> Result<(Self, Vec<Option<SearchError>>, Option<Followed>)> {
+        batches: Vec<Arc<Batch>>,
+        mut followed: Option<FollowState>,
+    ) -> Result<(Self, Vec<Option<SearchError>>, Option<FollowState>)> {
         blocking(move || {
-            let mut refused = Vec::with_capacity(callers.len());
-            for step in callers {
-                match step.check(&mut followed) {
+            let mut refused = Vec::with_capacity(batches.len());
+            for batch in batches {
+                match batch.check(&mut followed) {
                     Ok(false) => {}
                     Ok(true) => drop(self.index.delete_query(Box::new(AllQuery))?),
                     Err(error) => {
@@ -84,10 +84,10 @@ impl Indexer {
                         continue;
                     }
                 }
-                let table = followed.as_ref().and_then(Followed::table);
-                let ready = step.changes.iter().map(|change| match step.moment {
-                    None => change.apply(&self.form),
-                    Some(_) => change.apply_or_leave_out(&self.form, &self.name, table),
+                let table = followed.as_ref().and_then(FollowState::table);
+                let ready = batch.changes.iter().map(|change| match batch.moment {
+                    None => change.apply(&self.handles),
+                    Some(_) => change.apply_lenient(&self.handles, &self.name, table),
                 });
                 refused.push(match ready.collect::<Result<Vec<_>>>() {
                     Ok(ready) => {
@@ -107,7 +107,7 @@ impl Indexer {
         .await
     }
 
-    /// Writes segments of all that was taken in.
+    /// Flushes all added documents to segments.
     pub(crate) async fn commit(mut self) -> Result<(Self, Segments)> {
         blocking(move || {
             self.index.commit()?;
@@ -117,7 +117,7 @@ impl Indexer {
         .await
     }
 
-    /// Waits until there is nothing left to merge.
+    /// Waits for all merges to finish.
     pub(crate) async fn finish(self) -> Result<Segments> {
         blocking(move || {
             let index = self.index.index().clone();
@@ -128,14 +128,14 @@ impl Indexer {
     }
 }
 
-/// What there is now. Merges go on meanwhile and change it.
+/// Returns the current segments. Retries if a concurrent merge changes them.
 fn segments(view: &View, index: &Index) -> Result<Segments> {
     loop {
         let meta = view.meta();
         let names = index.load_metas()?.list_segment_files().into_iter();
         let names = names.map(|path| path.to_string_lossy().into_owned()).collect();
         view.publishing(&names);
-        // What is merged from now on goes only when this is published.
+        // The files are now protected: a later merge can't delete them before they are published.
         if view.meta() == meta {
             let names = names.into_iter().filter(|name| view.has(name)).collect();
             return Ok(Segments { meta, names });
@@ -143,35 +143,35 @@ fn segments(view: &View, index: &Index) -> Result<Segments> {
     }
 }
 
-/// The one that may write to an index, until somebody else takes it.
+/// The exclusive writer of an index, until another process takes over.
 pub(crate) struct Writer {
     publisher: Publisher,
     indexer: Indexer,
 }
 
 impl Writer {
-    /// Takes the index `name`. Nobody else brings files to `local` meanwhile, or opens them.
+    /// Takes over the index `name`. The caller must keep others from downloading to `local` or opening its files.
     pub(crate) async fn take(name: &str, files: &Files, env: &Env, local: &Local) -> Result<Self> {
         let publisher = Publisher::take(files, env, None).await?;
-        let list = publisher.list().1;
-        fetch(files, list, local).await?;
-        // What an earlier writer has committed here and not published has names that this one may give, too.
-        let (own, named) = (local.clone(), list.files.clone());
+        let manifest = publisher.manifest().1;
+        fetch(files, manifest, local).await?;
+        // Delete an earlier writer's unpublished files, because this writer may reuse their names.
+        let (own, named) = (local.clone(), manifest.files.clone());
         blocking(move || own.clean(|name| named.contains_key(name))).await?;
-        let indexer = Indexer::open(name, local, &fields_of(list)?, &list.meta).await?;
+        let indexer = Indexer::open(name, local, &fields_of(manifest)?, &manifest.meta).await?;
         Ok(Self { publisher, indexer })
     }
 
-    /// Makes the changes of several callers and publishes them; tells for each caller whose changes were refused why.
-    /// After an error this writer is gone, and what is published is as it was, unless the error's outcome is unknown.
+    /// Applies and publishes the batches, and returns an error for each rejected one. A failure consumes the writer,
+    /// and leaves the published index unchanged unless the error's outcome is unknown.
     pub(crate) async fn write(
         self,
-        callers: Vec<Arc<Step>>,
+        batches: Vec<Arc<Batch>>,
         local: &Local,
     ) -> Result<(Self, Vec<Option<SearchError>>)> {
         let Self { mut publisher, indexer } = self;
-        let followed = publisher.list().1.followed.clone();
-        let (mut indexer, refused, followed) = indexer.add(callers, followed).await?;
+        let followed = publisher.manifest().1.followed.clone();
+        let (mut indexer, refused, followed) = indexer.add(batches, followed).await?;
         if refused.iter().any(Option::is_none) {
             let segments;
             (indexer, segments) = indexer.commit().await?;
@@ -182,29 +182,29 @@ impl Writer {
         Ok((Self { publisher, indexer }, refused))
     }
 
-    /// Whether segments are being merged.
+    /// Returns whether segments are being merged.
     pub(crate) fn is_busy(&self) -> bool {
         self.indexer.view.is_busy()
     }
 
-    /// Ends merges and publishes what came of them.
+    /// Waits for merges and publishes their result.
     pub(crate) async fn close(self, local: &Local) -> Result<()> {
         let Self { mut publisher, indexer } = self;
         let segments = indexer.finish().await?;
-        if segments.meta != publisher.list().1.meta {
+        if segments.meta != publisher.manifest().1.meta {
             publisher.publish(segments.meta, segments.names, local).await?;
             local.publishing(BTreeSet::new());
         }
         Ok(())
     }
 
-    /// What this writer published last.
-    pub(crate) fn list(&self) -> (FileId, &List) {
-        self.publisher.list()
+    /// Returns the manifest that this writer last published.
+    pub(crate) fn manifest(&self) -> (FileId, &Manifest) {
+        self.publisher.manifest()
     }
 }
 
-/// tantivy's index of a view.
+/// Opens a tantivy index on `view`, with our analyzers.
 pub(crate) fn open(view: View) -> tantivy::Result<Index> {
     let mut index = Index::open(view)?;
     let analyzers = analyzers();
@@ -213,20 +213,20 @@ pub(crate) fn open(view: View) -> tantivy::Result<Index> {
     Ok(index)
 }
 
-/// The fields that a list declares.
-pub(crate) fn fields_of(list: &List) -> Result<Fields> {
-    serde_json::from_str(&list.about)
-        .map_err(|error| kvs_core::DbaError::decode("fields of an index", error).into())
+/// Decodes the fields in a manifest.
+pub(crate) fn fields_of(manifest: &Manifest) -> Result<Fields> {
+    serde_json::from_str(&manifest.about)
+        .map_err(|error| kvs_core::DbaError::decode("index fields", error).into())
 }
 
-/// How many changes an index has seen. Merges are none.
-pub(crate) fn changes_of(list: &List) -> Result<u64> {
+/// Returns the index's change count. Merges don't increase it.
+pub(crate) fn changes_of(manifest: &Manifest) -> Result<u64> {
     #[derive(Deserialize)]
     struct Meta {
         opstamp: u64,
     }
-    let meta: Meta = serde_json::from_str(&list.meta)
-        .map_err(|error| kvs_core::DbaError::decode("segments of an index", error))?;
+    let meta: Meta = serde_json::from_str(&manifest.meta)
+        .map_err(|error| kvs_core::DbaError::decode("index segment list", error))?;
     Ok(meta.opstamp)
 }
 
@@ -236,21 +236,22 @@ mod tests {
 
     use super::*;
     use crate::document::Change;
-    use crate::scene::World;
     use crate::shared::Shared;
+    use crate::test_support::TestStore;
 
     fn named(name: &str) -> Value {
         json!({ "name": name })
     }
 
-    /// Ten documents, of which somebody has replaced one here, and was killed before it was published.
-    async fn interrupted(world: &World) -> crate::Index<Value> {
-        let index = world.index(&world.scene()).await;
+    /// Creates ten documents, then simulates a writer that crashes after committing an update locally but before
+    /// publishing it.
+    async fn interrupted(world: &TestStore) -> crate::Index<Value> {
+        let index = world.index(&world.process()).await;
         index.put((0..10).map(|key| (key.to_string(), named("old")))).await.unwrap();
         let Shared { name, files, env, local, .. } = &*index.shared;
         let Writer { indexer, .. } = Writer::take(name, files, env, local).await.unwrap();
-        let step = vec![Change::put("3".to_owned(), &named("lost")).unwrap()].into();
-        let (indexer, _, _) = indexer.add(vec![Arc::new(step)], None).await.unwrap();
+        let batch = vec![Change::put("3".to_owned(), &named("lost")).unwrap()].into();
+        let (indexer, _, _) = indexer.add(vec![Arc::new(batch)], None).await.unwrap();
         indexer.commit().await.unwrap();
         index
     }
@@ -264,17 +265,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_not_published_keeps_nobody_from_writing() {
-        let index = interrupted(&World::new()).await;
+    async fn an_unpublished_commit_does_not_block_writers() {
+        let index = interrupted(&TestStore::new()).await;
         index.put([("3", named("new"))]).await.unwrap();
         assert_eq!(totals(&index).await, [9, 0, 1]);
     }
 
     #[tokio::test]
-    async fn what_was_not_published_is_not_taken_for_what_others_publish() {
-        let world = World::new();
+    async fn unpublished_files_are_not_mistaken_for_published_ones() {
+        let world = TestStore::new();
         let index = interrupted(&world).await;
-        world.index(&world.scene()).await.put([("4", named("new"))]).await.unwrap();
+        world.index(&world.process()).await.put([("4", named("new"))]).await.unwrap();
         assert_eq!(totals(&index).await, [9, 0, 1]);
         let old = index.search("old").await.unwrap();
         assert!(old.hits.iter().all(|hit| hit.key != "4"), "{old:?}");

@@ -1,21 +1,21 @@
-//! Reading: what a list names, brought to where it is used.
+//! Downloads and verifies the files of a manifest.
 
 use kvs_core::env::blocking;
 use kvs_core::file::{FileError, FileStream, Files};
 use kvs_core::stream;
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::list::{List, Part};
+use super::manifest::{FileRange, Manifest};
 use crate::error::{Result, SearchError};
 use crate::local::Local;
 
-/// Brings all files that `list` names and `local` lacks.
+/// Downloads the files of `manifest` that `local` lacks.
 ///
 /// # Errors
-/// [`FileError::NotFound`] or [`FileError::Changed`] if the index has changed since the list was read: it is to be
-/// read again. [`SearchError::Damaged`] if what is stored is not what was.
-pub(crate) async fn fetch(files: &Files, list: &List, local: &Local) -> Result<()> {
-    let (own, named) = (local.clone(), list.files.clone());
+/// Fails with [`FileError::NotFound`] or [`FileError::Changed`] if the index changed after the manifest was read; read
+/// it again. Fails with [`SearchError::Damaged`] if a stored file is corrupt.
+pub(crate) async fn fetch(files: &Files, manifest: &Manifest, local: &Local) -> Result<()> {
+    let (own, named) = (local.clone(), manifest.files.clone());
     let missing = blocking(move || {
         let mut missing = Vec::new();
         for (name, part) in named {
@@ -31,12 +31,12 @@ pub(crate) async fn fetch(files: &Files, list: &List, local: &Local) -> Result<(
     Ok(())
 }
 
-/// Reads all stored files that `list` names.
+/// Verifies the checksums of all stored files of `manifest`.
 ///
 /// # Errors
-/// As [`fetch`].
-pub(crate) async fn check(files: &Files, list: &List) -> Result<()> {
-    for (name, part) in &list.files {
+/// Same as [`fetch`].
+pub(crate) async fn check(files: &Files, manifest: &Manifest) -> Result<()> {
+    for (name, part) in &manifest.files {
         let (mut pieces, mut checksum) = (read(files, name, part).await?, Xxh3Default::new());
         while let Some(piece) = stream::next(&mut pieces).await {
             checksum.update(&piece.map_err(|error| broken(name, part, error))?);
@@ -48,7 +48,7 @@ pub(crate) async fn check(files: &Files, list: &List) -> Result<()> {
     Ok(())
 }
 
-async fn fetch_one(files: &Files, name: &str, part: &Part, local: &Local) -> Result<()> {
+async fn fetch_one(files: &Files, name: &str, part: &FileRange, local: &Local) -> Result<()> {
     let mut pieces = read(files, name, part).await?;
     let mut copy = local.begin(name)?;
     while let Some(piece) = stream::next(&mut pieces).await {
@@ -62,7 +62,7 @@ async fn fetch_one(files: &Files, name: &str, part: &Part, local: &Local) -> Res
     }
 }
 
-async fn read(files: &Files, name: &str, part: &Part) -> Result<FileStream<Vec<u8>>> {
+async fn read(files: &Files, name: &str, part: &FileRange) -> Result<FileStream<Vec<u8>>> {
     let stored = files.open(&part.of).await?;
     match stored.read(part.start..part.start.saturating_add(part.bytes)) {
         Err(FileError::Range { .. }) => Err(damaged(name, part)),
@@ -70,13 +70,13 @@ async fn read(files: &Files, name: &str, part: &Part) -> Result<FileStream<Vec<u
     }
 }
 
-fn broken(name: &str, part: &Part, error: FileError) -> SearchError {
+fn broken(name: &str, part: &FileRange, error: FileError) -> SearchError {
     match error {
         FileError::Damaged { .. } => damaged(name, part),
         error => error.into(),
     }
 }
 
-fn damaged(name: &str, part: &Part) -> SearchError {
+fn damaged(name: &str, part: &FileRange) -> SearchError {
     SearchError::Damaged { file: name.to_owned(), stored: part.of.clone() }
 }

@@ -1,24 +1,24 @@
-//! An index as it is stored, whatever its files mean.
+//! Stores an index in the store, as opaque immutable files and a manifest.
 //!
 //! An index is a directory of [`Files`](kvs_core::file::Files):
 //!
-//! | file | holds | contract |
+//! | file | contents | contract |
 //! |---|---|---|
-//! | a segment | its files, one behind the other | written once, before the list that names it; no name is used again |
-//! | deletes | the delete bitmaps that a commit added | the same |
-//! | `list` | [`List`]: what the index is, and where each of its files is | replaced only by who knows the one before; what it doesn't name is garbage |
+//! | a segment | the segment's files, concatenated | written once, before the manifest that refers to it; names are never reused |
+//! | deletes | the delete bitmaps that one commit added | the same |
+//! | `list` | the [`Manifest`]: the schema, and the location of each index file | replaced only by compare-and-swap; unreferenced files are garbage |
 //!
-//! A [`Publisher`] first *takes* the index: it replaces the list by itself, under another id. From then on every other
-//! publisher is refused, with nothing changed. It uploads only after that, and deletes only in the step that
-//! replaces the list. So one that stood still for a while can neither undo what its successor published nor delete
-//! files of it, and no clock is involved. [`fetch`] brings what a list names to where it is used.
+//! A [`Publisher`] first *takes over* the index by rewriting the manifest under a new id. That fences off all other
+//! publishers: their next compare-and-swap fails and changes nothing. A publisher uploads only after taking over, and
+//! deletes files only atomically with a manifest swap. So a stalled publisher can neither undo its successor's commits
+//! nor delete its files, and no clock is involved. [`fetch`] downloads a manifest's files to the local copy.
 
 mod fetch;
-mod list;
+mod manifest;
 mod publisher;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use fetch::{check, fetch};
-pub(crate) use list::{LIST, List, current, newest};
+pub(crate) use manifest::{MANIFEST, Manifest, current, newest};
 pub(crate) use publisher::Publisher;

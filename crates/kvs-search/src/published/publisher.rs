@@ -1,4 +1,4 @@
-//! Writing: uploads first, then one list in place of the other.
+//! Publishes a commit: uploads the new files, then swaps the manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,52 +6,51 @@ use kvs_core::env::{Env, blocking};
 use kvs_core::file::{FileError, FileId, Files, source};
 use kvs_core::{Outcome, stream};
 
-use super::list::{LIST, List, Part, current};
+use super::manifest::{FileRange, MANIFEST, Manifest, current};
 use crate::error::{Result, SearchError};
-use crate::follow::Followed;
+use crate::follow::FollowState;
 use crate::local::{DELETES, Local};
 
-/// How often an index is taken anew from others who take it at the same time.
+/// The maximum number of attempts to take over an index that other writers compete for.
 const TAKES_MAX: usize = 100;
-/// How often a list is put again of which nobody knows whether it holds.
+/// The maximum number of attempts for a manifest swap whose outcome is unknown.
 const PUTS_MAX: usize = 3;
 
-/// Who may change an index, until the next one takes it.
+/// The exclusive right to change an index, until another publisher takes over.
 pub(crate) struct Publisher {
     files: Files,
     env: Env,
     id: FileId,
-    list: List,
+    manifest: Manifest,
 }
 
 impl Publisher {
-    /// Takes the index in `files` from whoever has it; if there is none, it begins with what `new` says it is about
-    /// and with this `meta`.
+    /// Takes over the index in `files`. If it doesn't exist, creates it from `new`: the encoded fields and `meta.json`.
     pub(crate) async fn take(files: &Files, env: &Env, new: Option<(&str, &str)>) -> Result<Self> {
         Self::take_to_follow(files, env, new, None).await
     }
 
-    /// [`take`](Self::take) for an index that follows a table from its beginning on.
+    /// Like [`take`](Self::take), but a newly created index follows a source.
     pub(crate) async fn take_to_follow(
         files: &Files,
         env: &Env,
         new: Option<(&str, &str)>,
-        followed: Option<Followed>,
+        followed: Option<FollowState>,
     ) -> Result<Self> {
         for _ in 0..TAKES_MAX {
             let writer = FileId::random(env);
-            let (expected, list) = match (current(files).await?, new) {
-                (Some((id, list)), _) => (Some(id), List { writer, ..list }),
+            let (expected, manifest) = match (current(files).await?, new) {
+                (Some((id, manifest)), _) => (Some(id), Manifest { writer, ..manifest }),
                 (None, Some((about, meta))) => {
                     let (about, meta) = (about.to_owned(), meta.to_owned());
                     let (files, followed) = (BTreeMap::new(), followed.clone());
-                    (None, List { about, writer, meta, files, followed })
+                    (None, Manifest { about, writer, meta, files, followed })
                 }
                 (None, None) => return Err(SearchError::NoIndex),
             };
-            match put(files, env, expected, &list, &[]).await? {
+            match put(files, env, expected, &manifest, &[]).await? {
                 Put::Done(id) => {
-                    return Ok(Self { files: files.clone(), env: env.clone(), id, list });
+                    return Ok(Self { files: files.clone(), env: env.clone(), id, manifest });
                 }
                 Put::Overtaken { .. } => {}
             }
@@ -59,8 +58,8 @@ impl Publisher {
         Err(SearchError::Overtaken)
     }
 
-    /// Puts `about` and `meta` in place of the index that has this id, once something is published, unless somebody
-    /// else changes the index before. Needn't take it: what is uploaded is garbage to others until then.
+    /// Returns a publisher whose first commit replaces the whole index, provided that the manifest still has this `id`.
+    /// It doesn't take over first, so until then other writers treat its uploads as garbage.
     pub(crate) fn replacing(
         files: &Files,
         env: &Env,
@@ -69,26 +68,25 @@ impl Publisher {
         meta: String,
     ) -> Self {
         let (writer, files_of_it) = (FileId::random(env), BTreeMap::new());
-        let list = List { about, writer, meta, files: files_of_it, followed: None };
-        Self { files: files.clone(), env: env.clone(), id, list }
+        let manifest = Manifest { about, writer, meta, files: files_of_it, followed: None };
+        Self { files: files.clone(), env: env.clone(), id, manifest }
     }
 
-    /// Says with the next list how far a table was followed.
-    pub(crate) fn set_followed(&mut self, followed: Option<Followed>) {
-        self.list.followed = followed;
+    /// Sets the source position that the next manifest records.
+    pub(crate) fn set_followed(&mut self, followed: Option<FollowState>) {
+        self.manifest.followed = followed;
     }
 
-    /// The list that this publisher put last.
-    pub(crate) fn list(&self) -> (FileId, &List) {
-        (self.id, &self.list)
+    /// Returns the manifest that this publisher last wrote.
+    pub(crate) fn manifest(&self) -> (FileId, &Manifest) {
+        (self.id, &self.manifest)
     }
 
-    /// Makes the index consist of the files `names`, of which `local` has those that are new, and which are what
-    /// `meta` says.
+    /// Publishes `meta` and the files `names`, uploading the new ones from `local`.
     ///
     /// # Errors
-    /// [`SearchError::Overtaken`] if somebody else has taken the index: nothing is changed, and this publisher is of
-    /// no more use. After any other error another one has to [`take`](Self::take) the index, to find out what holds.
+    /// Fails with [`SearchError::Overtaken`] if another publisher took over; nothing changed. After any error this
+    /// publisher is unusable: [`take`](Self::take) the index again to learn its state.
     pub(crate) async fn publish(
         &mut self,
         meta: String,
@@ -96,33 +94,33 @@ impl Publisher {
         local: &Local,
     ) -> Result<()> {
         let (old, new): (Vec<String>, Vec<String>) =
-            names.into_iter().partition(|name| self.list.files.contains_key(name));
-        let mut parts: BTreeMap<String, Part> = old
+            names.into_iter().partition(|name| self.manifest.files.contains_key(name));
+        let mut parts: BTreeMap<String, FileRange> = old
             .into_iter()
-            .filter_map(|name| self.list.files.get(&name).cloned().map(|part| (name, part)))
+            .filter_map(|name| self.manifest.files.get(&name).cloned().map(|part| (name, part)))
             .collect();
         for (stored, names) in self.gather(new) {
             parts.extend(self.upload(stored, names, local).await?);
         }
-        let list = List { meta, files: parts, ..self.list.clone() };
-        let garbage = self.garbage(&list).await?;
+        let manifest = Manifest { meta, files: parts, ..self.manifest.clone() };
+        let garbage = self.garbage(&manifest).await?;
         let dropping: Vec<&str> = garbage.iter().map(String::as_str).collect();
-        self.id = match put(&self.files, &self.env, Some(self.id), &list, &dropping).await? {
+        self.id = match put(&self.files, &self.env, Some(self.id), &manifest, &dropping).await? {
             Put::Done(id) => id,
             Put::Overtaken { doubt: None } => return Err(SearchError::Overtaken),
             Put::Overtaken { doubt: Some(error) } => return Err(error.into()),
         };
-        self.list = list;
+        self.manifest = manifest;
         if !dropping.is_empty()
             && let Err(error) = self.files.cleanup().await
         {
-            tracing::debug!(%error, "the room of an index's old files comes back later");
+            tracing::debug!(%error, "failed to reclaim the space of old index files; a later commit will retry");
         }
         Ok(())
     }
 
-    /// Which new files go into which stored one, whose name was never used: those of a segment into one, and delete
-    /// bitmaps into another, as they are replaced by themselves.
+    /// Groups new index files into stored files with fresh names: one per segment, and one for all delete bitmaps,
+    /// because those are replaced independently.
     fn gather(&self, names: Vec<String>) -> BTreeMap<String, Vec<String>> {
         let upload = FileId::random(&self.env);
         let mut stored: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -134,13 +132,13 @@ impl Publisher {
         stored
     }
 
-    /// Stores files one behind the other, and says where they are.
+    /// Uploads the files, concatenated, and returns their locations.
     async fn upload(
         &self,
         stored: String,
         names: Vec<String>,
         local: &Local,
-    ) -> Result<Vec<(String, Part)>> {
+    ) -> Result<Vec<(String, FileRange)>> {
         let (from, asked) = (local.clone(), names.clone());
         let measure =
             move || asked.iter().map(|name| from.measure(name)).collect::<Result<Vec<_>>>();
@@ -150,19 +148,19 @@ impl Publisher {
         self.files.put(&stored, source::reader(content)).await?;
         let mut start = 0;
         let parts = names.into_iter().zip(measured).map(|(name, (bytes, checksum))| {
-            let part = Part { of: stored.clone(), start, bytes, checksum };
+            let part = FileRange { of: stored.clone(), start, bytes, checksum };
             start += bytes;
             (name, part)
         });
         Ok(parts.collect())
     }
 
-    /// All stored files that `list` doesn't name.
-    async fn garbage(&self, list: &List) -> Result<Vec<String>> {
-        let named: BTreeSet<&str> = list.files.values().map(|part| part.of.as_str()).collect();
+    /// Returns the stored files that `manifest` doesn't refer to.
+    async fn garbage(&self, manifest: &Manifest) -> Result<Vec<String>> {
+        let named: BTreeSet<&str> = manifest.files.values().map(|part| part.of.as_str()).collect();
         let (mut stored, mut garbage) = (self.files.list("").await?, Vec::new());
         while let Some(file) = stream::next(&mut stored).await.transpose()? {
-            if file.name != LIST && !named.contains(file.name.as_str()) {
+            if file.name != MANIFEST && !named.contains(file.name.as_str()) {
                 garbage.push(file.name);
             }
         }
@@ -170,30 +168,31 @@ impl Publisher {
     }
 }
 
-/// What became of a list.
+/// The result of a manifest swap.
 enum Put {
-    /// It holds, under this id.
+    /// The manifest was stored under this id.
     Done(FileId),
-    /// There is another one than was expected. It may have taken the place of this one, if there is a `doubt`.
+    /// The current manifest wasn't the expected one. If `doubt` is set, an earlier attempt may have succeeded and then
+    /// been replaced.
     Overtaken { doubt: Option<FileError> },
 }
 
-/// Puts a list in place of the `expected` one. After a try with an unknown outcome only another one that succeeds makes it
-/// known.
+/// Swaps the manifest if the current one is `expected`. After an attempt with an unknown outcome, the outcome stays
+/// unknown unless a later attempt succeeds.
 async fn put(
     files: &Files,
     env: &Env,
     expected: Option<FileId>,
-    list: &List,
+    manifest: &Manifest,
     dropping: &[&str],
 ) -> Result<Put, FileError> {
-    let (id, bytes) = (FileId::random(env), list.clone().stored()?);
+    let (id, bytes) = (FileId::random(env), manifest.clone().stored()?);
     let (mut puts, mut doubt) = (0, None);
     loop {
         puts += 1;
-        match files.put_if(LIST, expected, id, source::bytes(&bytes), dropping).await {
+        match files.put_if(MANIFEST, expected, id, source::bytes(&bytes), dropping).await {
             Ok(_) => return Ok(Put::Done(id)),
-            // The same again finds out what became of it.
+            // The swap is idempotent, so a retry reveals the outcome.
             Err(error) if error.outcome() == Outcome::Unknown && puts < PUTS_MAX => {
                 doubt = Some(error);
             }

@@ -1,4 +1,4 @@
-//! Publishing with plain bytes: several writers, pauses and crashes at any place.
+//! Tests of publishing with opaque files: concurrent writers, and pauses and crashes at every command.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -7,35 +7,35 @@ use kvs_core::env::Env;
 use kvs_core::file::Files;
 use kvs_core::{Copies, Outcome};
 
-use super::{List, Publisher, current, fetch};
+use super::{Manifest, Publisher, current, fetch};
 use crate::error::{Result, SearchError};
 use crate::local::Local;
-use crate::scene::{Event, World};
+use crate::test_support::{Fault, TestStore};
 
-impl World {
-    /// The index's files, with an event at this command.
-    fn files_with(&self, at: usize, event: Event) -> Files {
-        let scene = self.scene();
-        scene.meets(at, event);
-        self.files(&scene)
+impl TestStore {
+    /// Returns the index's files, with a fault at the `at`-th command.
+    fn files_with(&self, at: usize, fault: Fault) -> Files {
+        let process = self.process();
+        process.inject(at, fault);
+        self.files(&process)
     }
 
-    /// The index's files as they are.
+    /// Returns the index's files, without faults.
     fn plain(&self) -> Files {
-        self.files(&self.scene())
+        self.files(&self.process())
     }
 
-    /// The names in the newest list, after reading all that it names.
+    /// Downloads all files of the current manifest, and returns their names.
     async fn read(&self) -> BTreeSet<String> {
         let files = self.plain();
-        let Some((_, list)) = current(&files).await.unwrap() else { return BTreeSet::new() };
+        let Some((_, manifest)) = current(&files).await.unwrap() else { return BTreeSet::new() };
         let local = Local::open(Copies::in_memory(), "reader").unwrap();
-        fetch(&files, &list, &local).await.unwrap();
-        assert_eq!(list.meta, format!("{} files", list.files.len()));
-        list.files.into_keys().collect()
+        fetch(&files, &manifest, &local).await.unwrap();
+        assert_eq!(manifest.meta, format!("{} files", manifest.files.len()));
+        manifest.files.into_keys().collect()
     }
 
-    /// How many files are stored.
+    /// Returns the number of stored files.
     async fn stored(&self) -> usize {
         let mut stored = self.plain().list("").await.unwrap();
         let mut count = 0;
@@ -47,7 +47,7 @@ impl World {
     }
 }
 
-/// Takes the index and adds a file to it; then replaces the file of that name with `next` in its place.
+/// Takes over the index, publishes `{name}.old`, and then replaces it with `{name}.new`.
 async fn add(files: &Files, env: &Env, name: &str) -> Result<()> {
     let mut publisher = Publisher::take(files, env, Some(("test", "0 files"))).await?;
     let local = Local::open(Copies::in_memory(), "writer").unwrap();
@@ -57,7 +57,7 @@ async fn add(files: &Files, env: &Env, name: &str) -> Result<()> {
         let mut new = local.begin(&file).unwrap();
         new.write_all(file.repeat(300).as_bytes()).unwrap();
         new.end().unwrap();
-        let List { files: known, .. } = publisher.list().1;
+        let Manifest { files: known, .. } = publisher.manifest().1;
         let mut names: BTreeSet<String> = known.keys().cloned().collect();
         names.insert(file);
         gone.map(|gone| names.remove(&gone));
@@ -66,7 +66,7 @@ async fn add(files: &Files, env: &Env, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// The same until nobody overtakes it.
+/// Like [`add`], but retries when another writer takes over.
 async fn added(files: &Files, env: &Env, name: &str) {
     for _ in 0..10 {
         match add(files, env, name).await {
@@ -74,19 +74,19 @@ async fn added(files: &Files, env: &Env, name: &str) {
             done => return done.unwrap(),
         }
     }
-    panic!("it is overtaken for ever");
+    panic!("lost to another writer on every attempt");
 }
 
 #[tokio::test]
-async fn a_writer_that_stands_still_harms_nobody() {
+async fn a_stalled_writer_loses_no_commits() {
     let mut at = 0;
     loop {
         at += 1;
-        let world = World::new();
+        let world = TestStore::new();
         added(&world.plain(), &world.env, "first").await;
         let others = world.clone();
-        let meanwhile = async move { added(&others.plain(), &others.env, "second").await };
-        let files = world.files_with(at, Event::Meanwhile(Box::pin(meanwhile)));
+        let concurrently = async move { added(&others.plain(), &others.env, "second").await };
+        let files = world.files_with(at, Fault::Pause(Box::pin(concurrently)));
         added(&files, &world.env, "third").await;
         let found = world.read().await;
         let was_met = found.contains("second.new");
@@ -101,7 +101,7 @@ async fn a_writer_that_stands_still_harms_nobody() {
             break;
         }
     }
-    assert!(at > 10, "there were only {at} places to stand still at");
+    assert!(at > 10, "only {at} pause points were tested");
 }
 
 #[tokio::test]
@@ -110,16 +110,16 @@ async fn a_crash_at_any_command_leaves_an_index_that_opens() {
         let mut at = 0;
         loop {
             at += 1;
-            let world = World::new();
+            let world = TestStore::new();
             added(&world.plain(), &world.env, "first").await;
-            let crashing = world.files_with(at, Event::Crash { happens });
+            let crashing = world.files_with(at, Fault::Crash { happens });
             let done = add(&crashing, &world.env, "second").await;
             let (is_done, found) = (done.is_ok(), world.read().await);
             let is_refused = done.is_err_and(|error| error.outcome() == Outcome::NotApplied);
             assert!(!(is_refused && found.contains("second.new")), "crash at {at}: {found:?}");
             assert!(found.contains("first.new"), "crash at {at}: {found:?}");
             assert!(!is_done || found.contains("second.new"), "crash at {at}: {found:?}");
-            // The next one goes on, and removes what was left behind.
+            // The next writer continues, and deletes the leftovers.
             added(&world.plain(), &world.env, "third").await;
             let found = world.read().await;
             assert!(found.contains("first.new") && found.contains("third.new"), "{found:?}");
@@ -128,25 +128,25 @@ async fn a_crash_at_any_command_leaves_an_index_that_opens() {
                 break;
             }
         }
-        assert!(at > 8, "there were only {at} places");
+        assert!(at > 8, "only {at} crash points were tested");
     }
 }
 
 #[tokio::test]
-async fn who_removes_an_index_leaves_alone_what_others_make_after_it() {
+async fn dropping_an_index_spares_a_concurrently_recreated_one() {
     let (mut at, mut after) = (0, 0);
     loop {
         at += 1;
-        let world = World::new();
+        let world = TestStore::new();
         added(&world.plain(), &world.env, "first").await;
         let others = world.clone();
-        let meanwhile = async move { added(&others.plain(), &others.env, "second").await };
-        let scene = world.scene();
-        scene.meets(at, Event::Meanwhile(Box::pin(meanwhile)));
-        assert!(world.indexes().remove("test", &world.files(&scene)).await.unwrap());
-        // All that it names is read.
+        let concurrently = async move { added(&others.plain(), &others.env, "second").await };
+        let process = world.process();
+        process.inject(at, Fault::Pause(Box::pin(concurrently)));
+        assert!(world.indexes().remove("test", &world.files(&process)).await.unwrap());
+        // Every file in the manifest must be readable.
         let found = world.read().await;
-        if scene.commands() < at {
+        if process.commands() < at {
             break;
         }
         after += usize::from(found.contains("second.new"));
@@ -154,18 +154,18 @@ async fn who_removes_an_index_leaves_alone_what_others_make_after_it() {
         let stored = world.stored().await;
         assert!(!found.is_empty() || stored == 0, "made before command {at}: {stored} are left");
     }
-    assert!(after > 3, "there were only {after} places to make one at");
+    assert!(after > 3, "only {after} recreation points were tested");
 }
 
 #[tokio::test]
-async fn what_is_damaged_is_noticed() {
-    let world = World::new();
+async fn corruption_is_detected() {
+    let world = TestStore::new();
     let files = world.plain();
     added(&files, &world.env, "first").await;
-    let (_, mut list) = current(&files).await.unwrap().unwrap();
-    list.files.values_mut().for_each(|part| part.checksum ^= 1);
+    let (_, mut manifest) = current(&files).await.unwrap().unwrap();
+    manifest.files.values_mut().for_each(|part| part.checksum ^= 1);
     let local = Local::open(Copies::in_memory(), "reader").unwrap();
-    let error = fetch(&files, &list, &local).await.unwrap_err();
+    let error = fetch(&files, &manifest, &local).await.unwrap_err();
     assert!(matches!(error, SearchError::Damaged { .. }), "{error}");
     assert!(!local.exists("first.new"));
 }

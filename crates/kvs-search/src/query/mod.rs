@@ -1,14 +1,14 @@
-//! Queries as people type them.
+//! Parses user queries.
 //!
-//! The grammar is tantivy's, read leniently, so that `M'gladbach` is a word. What tantivy would drop or misread without
-//! a word is seen to here: wildcards, words that are only like others, operators without anything behind them, and what
-//! would take too long.
+//! The grammar is tantivy's, parsed leniently so that `M'gladbach` is one word. This module handles what tantivy would
+//! silently drop or misread: wildcards, fuzzy terms and dangling operators. It also rejects queries that are too
+//! expensive.
 
-mod excluded;
 mod hashes;
-mod joined;
+mod negation;
+mod rewrite;
+mod terms;
 mod tree;
-mod wanted;
 
 use tantivy::Searcher;
 use tantivy::query::{EmptyQuery, Query};
@@ -16,39 +16,39 @@ use tantivy::query_grammar::parse_query_lenient;
 
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
-use tree::Reading;
+use tree::QueryBuilder;
 
 pub use hashes::{HASH_QUERY_BYTES_MAX, HashQuery};
 pub(crate) use hashes::{order_of, read_hashes};
-pub(crate) use wanted::Wanted;
+pub(crate) use terms::QueryTerm;
 
-/// Longest query, in bytes.
+/// The maximum length of a query, in bytes.
 pub const QUERY_BYTES_MAX: usize = 4 << 10;
-/// How deep parentheses may be, and how many times something may be negated.
+/// The limit on a query's parentheses, and on its `NOT` operators.
 pub const QUERY_DEPTH_MAX: usize = 64;
 
-/// What a text asks for.
-pub(crate) struct Asked {
+/// A parsed query.
+pub(crate) struct ParsedQuery {
     pub(crate) query: Box<dyn Query>,
-    /// The words that make a document match.
-    pub(crate) wanted: Vec<Wanted>,
+    /// The terms to highlight.
+    pub(crate) wanted: Vec<QueryTerm>,
 }
 
-/// What a text asks of an index with these fields.
-pub(crate) fn read(text: &str, fields: &Fields, searcher: &Searcher) -> Result<Asked> {
+/// Parses `text` for an index with these fields.
+pub(crate) fn read(text: &str, fields: &Fields, searcher: &Searcher) -> Result<ParsedQuery> {
     check_size(text)?;
-    let joined = joined::joined(text)?;
-    let (tree, errors) = parse_query_lenient(&joined.text);
+    let rewrite = rewrite::rewrite(text)?;
+    let (tree, errors) = parse_query_lenient(&rewrite.text);
     if let Some(error) = errors.into_iter().next() {
-        let problem = format!("{}; signs within words need quotation marks", error.message);
-        return Err(refused(character(text, joined.typed(error.pos)), problem));
+        let problem = format!("{}; words with punctuation need quotation marks", error.message);
+        return Err(refused(character(text, rewrite.original(error.pos)), problem));
     }
-    let mut reading = Reading::new(text, fields, searcher);
-    let query = reading.query(tree, true)?;
-    Ok(Asked { query: query.unwrap_or_else(|| Box::new(EmptyQuery)), wanted: reading.wanted })
+    let mut builder = QueryBuilder::new(text, fields, searcher);
+    let query = builder.query(tree, true)?;
+    Ok(ParsedQuery { query: query.unwrap_or_else(|| Box::new(EmptyQuery)), wanted: builder.wanted })
 }
 
-/// tantivy's parser calls itself for each parenthesis and each `NOT`.
+/// Limits the query's size, because tantivy's parser recurses for each parenthesis and `NOT`.
 fn check_size(text: &str) -> Result<()> {
     if text.len() > QUERY_BYTES_MAX {
         let problem = format!("it has {} bytes, the limit is {QUERY_BYTES_MAX}", text.len());
@@ -61,12 +61,12 @@ fn check_size(text: &str) -> Result<()> {
     let negated = text.match_indices("NOT").filter(|(at, _)| is_word(*at)).nth(QUERY_DEPTH_MAX);
     match (opened, negated) {
         (Some((at, _)), _) => deep(character(text, at), "parentheses"),
-        (_, Some((at, _))) => deep(character(text, at), "times NOT"),
+        (_, Some((at, _))) => deep(character(text, at), "NOT operators"),
         _ => Ok(()),
     }
 }
 
-/// Which character a byte of the query belongs to, as people count.
+/// Converts a byte offset to a 1-based character position.
 fn character(text: &str, byte: usize) -> usize {
     text.char_indices().take_while(|(at, _)| *at < byte).count() + 1
 }

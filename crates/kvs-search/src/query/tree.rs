@@ -1,4 +1,4 @@
-//! From the tree of a text to tantivy's query.
+//! Builds a tantivy query from a syntax tree.
 
 use tantivy::query::{
     AllQuery, BooleanQuery, BoostQuery, EmptyQuery, FuzzyTermQuery, Occur, Query, QueryParser,
@@ -10,35 +10,35 @@ use tantivy::query_grammar::{
 use tantivy::schema::Field;
 use tantivy::{Searcher, Term};
 
-use super::excluded::Excluded;
-use super::wanted::{Wanted, Word};
+use super::negation::Excluded;
+use super::terms::{QueryTerm, Word};
 use super::{character, refused};
 use crate::analysis::keyword;
 use crate::error::{Result, SearchError};
 use crate::fields::{Fields, Kind};
-use crate::words::is_in_word;
+use crate::tokenizer::is_in_word;
 
-/// Most letters that may be others in `word~2`.
-const LETTERS_MAX: u8 = 2;
-/// Longest word that others may only be like, in letters: what recognises them grows with it.
-const LIKE_MAX: usize = 64;
+/// The maximum edit distance of a fuzzy term, as in `word~2`.
+const EDITS_MAX: u8 = 2;
+/// The maximum length of a fuzzy term in characters, because its automaton grows with the length.
+const FUZZY_LEN_MAX: usize = 64;
 
-/// Most patterns of a query, one for each field in which a word with `*`, `?` or `~` is looked for: each takes memory.
+/// The maximum number of wildcard and fuzzy patterns in a query, counted once per searched field. Each one uses memory.
 const PATTERNS_MAX: usize = 256;
 
-/// Reads the tree of one text.
-pub(super) struct Reading<'a> {
+/// Converts one query's syntax tree.
+pub(super) struct QueryBuilder<'a> {
     text: &'a str,
     fields: &'a Fields,
     searcher: &'a Searcher,
-    /// Reads what is as tantivy understands it.
+    /// Converts the leaves that need no special handling.
     parser: QueryParser,
     patterns: usize,
-    /// What was found that documents are to have.
-    pub(super) wanted: Vec<Wanted>,
+    /// The non-negated terms seen so far, for highlighting.
+    pub(super) wanted: Vec<QueryTerm>,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> QueryBuilder<'a> {
     pub(super) fn new(text: &'a str, fields: &'a Fields, searcher: &'a Searcher) -> Self {
         let schema = searcher.schema();
         let analyzers = searcher.index().tokenizers().clone();
@@ -47,8 +47,7 @@ impl<'a> Reading<'a> {
         Self { text, fields, searcher, parser, patterns: 0, wanted: Vec::new() }
     }
 
-    /// The query of a part of the tree, whose words are `wanted` or not. `None` if there is nothing in it to look for,
-    /// as in `&`.
+    /// Converts a subtree, and records its terms if `wanted`. Returns `None` if it has no searchable terms, as in `&`.
     pub(super) fn query(
         &mut self,
         tree: UserInputAst,
@@ -66,7 +65,7 @@ impl<'a> Reading<'a> {
                     self.word(word, wanted)
                 }
                 UserInputLeaf::Regex { .. } => {
-                    Err(refused(1, "patterns between slashes are not known; use * and ?"))
+                    Err(refused(1, "regular expressions are not supported; use * and ?"))
                 }
                 UserInputLeaf::Exists { field }
                 | UserInputLeaf::Range {
@@ -101,7 +100,7 @@ impl<'a> Reading<'a> {
         if parts.is_empty() {
             return Ok(None);
         }
-        // What only says what is not wanted wants all the rest.
+        // A purely negative query matches all other documents.
         if parts.iter().all(|(occur, _)| *occur == Occur::MustNot) {
             parts.push((Occur::Must, Box::new(AllQuery)));
         }
@@ -111,18 +110,18 @@ impl<'a> Reading<'a> {
         }))
     }
 
-    /// What has anything in a field.
+    /// Builds a query for documents that have any value in `field`.
     fn exists(&mut self, field: String) -> Result<Option<Box<dyn Query>>> {
         let Some(kind) = self.fields.kind(&field) else { return Err(self.no_field(&field)) };
         if !kind.is_text() {
             return self.leaf(UserInputLeaf::Exists { field }, false);
         }
-        let at = self.place(&field);
+        let at = self.position(&field);
         let field = self.searcher.schema().get_field(&field)?;
-        Ok(Some(matching(field, &Word::Wild("*".to_owned()), at)?))
+        Ok(Some(matching(field, &Word::Wildcard("*".to_owned()), at)?))
     }
 
-    /// What tantivy makes of a leaf.
+    /// Converts a leaf with tantivy's parser.
     fn leaf(&mut self, leaf: UserInputLeaf, wanted: bool) -> Result<Option<Box<dyn Query>>> {
         let field = match &leaf {
             UserInputLeaf::Literal(UserInputLiteral { field_name: field, .. })
@@ -131,7 +130,7 @@ impl<'a> Reading<'a> {
             _ => String::new(),
         };
         let query = self.parser.build_query_from_user_input_ast(leaf.into());
-        let query = query.map_err(|error| self.explained(error, &field))?;
+        let query = query.map_err(|error| self.explain(error, &field))?;
         if query.is::<EmptyQuery>() {
             return Ok(None);
         }
@@ -139,7 +138,7 @@ impl<'a> Reading<'a> {
             query.query_terms(&mut |term, _| {
                 if let Some(word) = term.value().as_str() {
                     let word = Word::Exact(word.to_owned());
-                    self.wanted.push(Wanted { field: term.field(), word });
+                    self.wanted.push(QueryTerm { field: term.field(), word });
                 }
             });
         }
@@ -154,13 +153,13 @@ impl<'a> Reading<'a> {
             _ => false,
         };
         if is_operator {
-            return Err(refused(at, format!("there is nothing behind {}", word.phrase)));
+            return Err(refused(at, format!("there is nothing after {}", word.phrase)));
         }
         if word.prefix {
             word.phrase.push('*');
         }
-        let like = like(&word.phrase);
-        if like.is_none() && !word.phrase.contains(['*', '?']) {
+        let fuzzy = fuzzy(&word.phrase);
+        if fuzzy.is_none() && !word.phrase.contains(['*', '?']) {
             return self.leaf(word.into(), wanted);
         }
         let fields = self.fields_of(&word)?;
@@ -171,8 +170,8 @@ impl<'a> Reading<'a> {
         }
         let mut any: Vec<(Occur, Box<dyn Query>)> = Vec::new();
         for (field, kind) in fields {
-            let words = match like {
-                Some((word, letters)) => self.like(word, letters, field, at)?,
+            let words = match fuzzy {
+                Some((word, letters)) => self.fuzzy(word, letters, field, at)?,
                 None => wildcards(&word.phrase, kind),
             };
             let all = words.iter().map(|word| Ok((Occur::Must, matching(field, word, at)?)));
@@ -181,13 +180,13 @@ impl<'a> Reading<'a> {
                 any.push((Occur::Should, Box::new(BooleanQuery::new(all))));
             }
             if wanted {
-                self.wanted.extend(words.into_iter().map(|word| Wanted { field, word }));
+                self.wanted.extend(words.into_iter().map(|word| QueryTerm { field, word }));
             }
         }
         Ok(if any.is_empty() { None } else { Some(Box::new(BooleanQuery::new(any))) })
     }
 
-    /// The fields in which a word is looked for.
+    /// Returns the fields in which to search for `word`.
     fn fields_of(&self, word: &UserInputLiteral) -> Result<Vec<(Field, Kind)>> {
         let schema = self.searcher.schema();
         let found = |(name, kind): (&str, Kind)| Ok((schema.get_field(name)?, kind));
@@ -195,46 +194,48 @@ impl<'a> Reading<'a> {
             return self.fields.iter().filter(|(_, kind)| kind.is_text()).map(found).collect();
         };
         match self.fields.kind(name) {
-            Some(Kind::Integer) => {
-                Err(refused(self.place(name), format!("{name} has whole numbers and no words")))
-            }
-            Some(Kind::Number) => {
-                Err(refused(self.place(name), format!("{name} has numbers and no words")))
-            }
+            Some(Kind::Integer) => Err(refused(
+                self.position(name),
+                format!("{name} is an integer field, so *, ? and ~ don't apply"),
+            )),
+            Some(Kind::Number) => Err(refused(
+                self.position(name),
+                format!("{name} is a numeric field, so *, ? and ~ don't apply"),
+            )),
             Some(kind) => Ok(vec![found((name, kind))?]),
             None => Err(self.no_field(name)),
         }
     }
 
-    /// The words of a field that are like `word`.
-    fn like(&self, word: &str, letters: u8, field: Field, at: usize) -> Result<Vec<Word>> {
-        if letters > LETTERS_MAX {
-            let problem = format!("at most {LETTERS_MAX} letters may be others, as in {word}~2");
+    /// Analyzes `word` for `field`, and returns a fuzzy pattern for each token.
+    fn fuzzy(&self, word: &str, letters: u8, field: Field, at: usize) -> Result<Vec<Word>> {
+        if letters > EDITS_MAX {
+            let problem = format!("the edit distance can be at most {EDITS_MAX}, as in {word}~2");
             return Err(refused(at, problem));
         }
-        if word.chars().count() > LIKE_MAX {
-            return Err(refused(at, format!("a word before ~ has at most {LIKE_MAX} letters")));
+        if word.chars().count() > FUZZY_LEN_MAX {
+            return Err(refused(
+                at,
+                format!("a word before ~ can have at most {FUZZY_LEN_MAX} letters"),
+            ));
         }
         let mut words = Vec::new();
         self.searcher
             .index()
             .tokenizer_for_field(field)?
             .token_stream(word)
-            .process(&mut |token| words.push(Word::Like(token.text.clone(), letters)));
+            .process(&mut |token| words.push(Word::Fuzzy(token.text.clone(), letters)));
         Ok(words)
     }
 
-    /// Says what the parser found in words that help, and where.
-    fn explained(&self, error: QueryParserError, field: &str) -> SearchError {
+    /// Converts a parser error into a helpful message with a position.
+    fn explain(&self, error: QueryParserError, field: &str) -> SearchError {
         let compared = |has: &str| {
-            refused(
-                self.place(field),
-                format!("{field} has {has}, and is compared with something else"),
-            )
+            refused(self.position(field), format!("{field} can only be compared with {has}"))
         };
         match error {
             QueryParserError::FieldDoesNotExist(name) => self.no_field(&name),
-            QueryParserError::ExpectedInt(_) => compared("whole numbers of 64 bits"),
+            QueryParserError::ExpectedInt(_) => compared("64-bit integers"),
             QueryParserError::ExpectedFloat(_) => compared("numbers"),
             error => refused(1, error.to_string()),
         }
@@ -242,46 +243,46 @@ impl<'a> Reading<'a> {
 
     fn no_field(&self, name: &str) -> SearchError {
         let problem = format!(
-            "there is no field {name:?}; there are {}. Put it in quotation marks if it is no field",
+            "there is no field {name:?}; the fields are {}. To search for it as text, put it in quotation marks",
             self.fields
         );
-        refused(self.place(name), problem)
+        refused(self.position(name), problem)
     }
 
-    /// At which character a part of the text begins.
-    fn place(&self, part: &str) -> usize {
+    /// Returns the character position of the first occurrence of `part` in the query.
+    fn position(&self, part: &str) -> usize {
         self.text.find(part).map_or(1, |at| character(self.text, at))
     }
 }
 
-/// The word in `word~` or `word~2`, and how many letters may be others.
-fn like(phrase: &str) -> Option<(&str, u8)> {
+/// Splits `word~` or `word~2` into the word and the edit distance.
+fn fuzzy(phrase: &str) -> Option<(&str, u8)> {
     let (word, letters) = phrase.rsplit_once('~')?;
     let letters = if letters.is_empty() { 1 } else { letters.parse().ok()? };
     (!word.is_empty()).then_some((word, letters))
 }
 
-/// The words of a text with `*` and `?`, as they were when they were indexed.
+/// Folds and splits a wildcard pattern the same way as indexed values.
 fn wildcards(text: &str, kind: Kind) -> Vec<Word> {
     let mut normal = String::new();
     keyword().token_stream(text).process(&mut |token| normal.push_str(&token.text));
     let is_part = |letter: char| is_in_word(letter) || matches!(letter, '*' | '?');
     if kind.is_text() {
         let parts = normal.split(|letter| !is_part(letter)).filter(|part| !part.is_empty());
-        parts.map(|part| Word::Wild(part.to_owned())).collect()
+        parts.map(|part| Word::Wildcard(part.to_owned())).collect()
     } else {
-        vec![Word::Wild(normal)]
+        vec![Word::Wildcard(normal)]
     }
 }
 
-/// What finds documents with such a word in a field.
+/// Builds a query for documents whose `field` has a word that matches.
 fn matching(field: Field, word: &Word, at: usize) -> Result<Box<dyn Query>> {
     Ok(match word {
-        Word::Like(word, letters) => {
+        Word::Fuzzy(word, letters) => {
             Box::new(FuzzyTermQuery::new(Term::from_field_text(field, word), *letters, true))
         }
-        Word::Wild(word) | Word::Exact(word) => {
-            // With the flag `s` a dot is any letter, also the end of a line.
+        Word::Wildcard(word) | Word::Exact(word) => {
+            // With the flag `s`, a dot also matches a newline.
             let pattern = word.chars().fold("(?s)".to_owned(), |pattern, letter| match letter {
                 '*' => pattern + ".*",
                 '?' => pattern + ".",

@@ -1,4 +1,4 @@
-//! What can't be asked, declared or indexed is refused with a reason.
+//! Invalid queries, fields and documents are rejected with a reason.
 
 use kvs_search::SearchError;
 use serde_json::json;
@@ -6,7 +6,7 @@ use serde_json::json;
 use super::*;
 
 #[tokio::test]
-async fn queries_that_make_no_sense_say_where() {
+async fn syntax_errors_report_their_position() {
     let store = Shared::memory();
     let index = open(&store, Copies::in_memory()).await.unwrap();
     let one = Match {
@@ -33,20 +33,20 @@ async fn queries_that_make_no_sense_say_where() {
     let long = "wien ".repeat(1_000);
     for (query, place, reason) in [
         ("home_taem:wien", 1, "home_team: text"),
-        ("wien AND", 6, "nothing behind AND"),
+        ("wien AND", 6, "nothing after AND"),
         ("(wien", 6, "expected ')'"),
-        ("köln AND", 6, "nothing behind AND"),
+        ("köln AND", 6, "nothing after AND"),
         ("(köln", 6, "expected ')'"),
-        ("wien home_score:many", 6, "home_score has whole numbers"),
+        ("wien home_score:many", 6, "home_score can only be compared with 64-bit integers"),
         ("OR wien", 1, "nothing before OR"),
-        ("wien ||", 6, "nothing behind ||"),
+        ("wien ||", 6, "nothing after ||"),
         ("wien <5", 6, "no field before <"),
         ("wien /linz", 6, "needs quotation marks"),
         ("wien)", 5, "need quotation marks"),
         ("10:30", 1, "in quotation marks"),
-        ("wien OR linz home_score:many", 14, "whole numbers"),
+        ("wien OR linz home_score:many", 14, "64-bit integers"),
         (&deep, 65, "64 parentheses"),
-        (&negated, 257, "64 times NOT"),
+        (&negated, 257, "64 NOT operators"),
         (&long, 1, "5000 bytes"),
     ] {
         match index.search(query).await {
@@ -98,7 +98,7 @@ async fn fields_and_documents_are_checked() {
     assert_eq!(index.len().await.unwrap(), 1);
     index.put([("whole", &json!({ "rating": 5.0 }))]).await.unwrap();
     assert_eq!(index.search("rating:5").await.unwrap().total, 1);
-    // What is put in several steps may be there in part.
+    // A put of several batches can be applied partially.
     let large = json!({ "more": "x".repeat(7 << 20) });
     let documents = [("1", &large), ("2", &large), ("3", &json!({ "rating": "many" }))];
     let error = index.put(documents).await.unwrap_err();

@@ -1,11 +1,11 @@
-//! Indexes as their users see them, over real matches.
+//! Tests of the public API, on real football matches.
 
 #![cfg(test)]
 
-mod asking;
 mod bad_input;
 mod matches;
-mod whole;
+mod queries;
+mod replace_and_verify;
 mod writers;
 
 use std::ops::Deref;
@@ -34,7 +34,7 @@ impl Match {
     }
 }
 
-/// 6,508 matches.
+/// Loads the 6,508 demo matches.
 fn matches() -> Vec<Match> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../kvs-server/data/football.json");
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
@@ -45,7 +45,7 @@ fn fields() -> Fields {
     fields.keyword("date").integer("home_score").integer("away_score")
 }
 
-/// A store, and its entities with the locks that all who use them share.
+/// A store, with the entity locks that all its users share.
 #[derive(Clone)]
 struct Shared {
     store: Store,
@@ -62,7 +62,7 @@ impl Shared {
         Self::new(Store::memory())
     }
 
-    fn folder(path: &Path) -> Self {
+    fn dir(path: &Path) -> Self {
         let engine = kvs_core::engine::fs::Fs::open(path).unwrap();
         Self::new(Store::new(engine, kvs_core::Durability::Os, kvs_core::env::Env::system()))
     }
@@ -81,15 +81,15 @@ fn files(store: &Shared, name: &str) -> Files {
     Files::new(store.entities.clone(), chunks, Indexes::directory(name), store.env().clone())
 }
 
-/// The index of matches in a store, as a process sees it that has its copies there.
+/// Opens the index of matches as a process that keeps its local copies in `copies`.
 async fn open(store: &Shared, copies: Copies) -> Result<Index<Match>> {
     let indexes = Indexes::new(copies, store.env().clone());
     indexes.open("matches", files(store, "matches"), Some(&fields())).await
 }
 
-/// All files in a folder and those in it.
-fn all_files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+/// Lists all files in a directory, recursively.
+fn all_files(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let inner = |path: PathBuf| if path.is_dir() { all_files(&path) } else { vec![path] };
     entries.flat_map(inner).collect()
 }

@@ -1,8 +1,8 @@
-//! Queries against what a look at every match finds.
+//! Query results, checked against a brute-force scan.
 
 use super::*;
 
-/// Case and accents don't matter.
+/// Folds case and accents.
 pub(crate) fn plain(text: &str) -> String {
     let text = text.to_lowercase();
     let letters = text.chars().map(|letter| match letter {
@@ -27,15 +27,15 @@ fn words(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a word of one of the teams passes.
+/// Returns whether any word of either team's name satisfies `is`.
 pub(crate) fn any_word(one: &Match, is: impl Fn(&str) -> bool) -> bool {
     [&one.home_team, &one.away_team].iter().any(|team| words(team).iter().any(|word| is(word)))
 }
 
-type Look = fn(&Match) -> bool;
+type Predicate = fn(&Match) -> bool;
 
-/// Queries, how many matches they find, and what they mean.
-const QUERIES: &[(&str, u64, Look)] = &[
+/// Each query, its number of hits (0 if unchecked), and the equivalent predicate.
+const QUERIES: &[(&str, u64, Predicate)] = &[
     ("köln", 102, |one| any_word(one, |word| word == "koln")),
     ("KOLN", 102, |one| any_word(one, |word| word == "koln")),
     ("manch*", 296, |one| any_word(one, |word| word.starts_with("manch"))),
@@ -60,15 +60,15 @@ const QUERIES: &[(&str, u64, Look)] = &[
 ];
 
 async fn check(index: &Index<Match>, matches: &[Match], place: &str) {
-    for (query, expected, look) in QUERIES {
+    for (query, expected, predicate) in QUERIES {
         let found = index.search(*query).limit(10_000).await.unwrap();
         let mut keys: Vec<String> = found.hits.iter().map(|hit| hit.key.clone()).collect();
-        let mut looked: Vec<String> =
-            matches.iter().filter(|one| look(one)).map(Match::key).collect();
+        let mut scanned: Vec<String> =
+            matches.iter().filter(|one| predicate(one)).map(Match::key).collect();
         keys.sort();
-        looked.sort();
-        assert_eq!(keys, looked, "{place}: {query}");
-        assert_eq!(found.total, looked.len() as u64, "{place}: {query}");
+        scanned.sort();
+        assert_eq!(keys, scanned, "{place}: {query}");
+        assert_eq!(found.total, scanned.len() as u64, "{place}: {query}");
         assert!(
             *expected == 0 || found.total == *expected,
             "{place}: {query} finds {}",
@@ -79,9 +79,9 @@ async fn check(index: &Index<Match>, matches: &[Match], place: &str) {
 }
 
 #[tokio::test]
-async fn queries_find_what_a_look_at_every_match_finds() {
-    let folder = tempfile::tempdir().unwrap();
-    let engine = kvs_core::engine::fs::Fs::open(folder.path()).unwrap();
+async fn queries_agree_with_a_brute_force_scan() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = kvs_core::engine::fs::Fs::open(dir.path()).unwrap();
     let store = Store::new(engine, kvs_core::Durability::Os, kvs_core::env::Env::system());
     let store = Shared::new(store);
     let matches = matches();
@@ -89,7 +89,7 @@ async fn queries_find_what_a_look_at_every_match_finds() {
     index.put(matches.iter().map(|one| (one.key(), one))).await.unwrap();
     check(&index, &matches, "the writer").await;
 
-    // Many small changes make many segments, and merges.
+    // Many small writes cause many segments, and merges.
     for part in matches.chunks(matches.len() / 12) {
         index.put(part.iter().map(|one| (one.key(), one))).await.unwrap();
     }
@@ -98,7 +98,7 @@ async fn queries_find_what_a_look_at_every_match_finds() {
     check(&elsewhere, &matches, "another process").await;
     drop(index);
     let again = open(&store, store.copies()).await.unwrap();
-    check(&again, &matches, "after a restart, with the copy that is there").await;
+    check(&again, &matches, "after a restart, with the existing local copy").await;
 }
 
 #[tokio::test]

@@ -1,11 +1,11 @@
-//! Changes, by one process and by several.
+//! Writes from one process and from several.
 
 use kvs_search::SearchError;
 
 use super::*;
 
 #[tokio::test]
-async fn a_document_takes_the_place_of_the_one_with_its_key() {
+async fn a_put_replaces_the_document_with_the_same_key() {
     let store = Shared::memory();
     let index = open(&store, Copies::in_memory()).await.unwrap();
     let mut one = matches().remove(0);
@@ -18,7 +18,7 @@ async fn a_document_takes_the_place_of_the_one_with_its_key() {
     assert_eq!((index.len().await.unwrap(), index.search("juventus").await.unwrap().total), (1, 1));
 }
 
-/// Each takes the index from the other, again and again.
+/// The processes repeatedly take the index over from each other.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_processes_write_to_one_index() {
     let store = Shared::memory();
@@ -60,18 +60,18 @@ async fn an_index_that_was_removed_is_gone() {
     }
 }
 
-/// Whoever searches an index has a copy, also of one that another process removes.
+/// Every process that searches has a local copy, which must be deleted when another process drops the index.
 #[tokio::test]
-async fn no_copy_stays_of_an_index_that_others_have_removed() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = Shared::folder(folder.path());
+async fn local_copies_of_dropped_indexes_are_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Shared::dir(dir.path());
     let (fields, one) = (fields(), matches().remove(0));
     let here = || Indexes::new(store.copies(), store.env().clone());
     let (searching, writing) = (here(), Indexes::new(Copies::in_memory(), store.env().clone()));
     for name in ["old", "older", "kept"] {
         let made = writing.open::<Match>(name, files(&store, name), Some(&fields)).await.unwrap();
         made.put([("final", &one)]).await.unwrap();
-        // One of them was searched before a restart.
+        // This index was searched before a restart.
         let indexes = if name == "older" { here() } else { searching.clone() };
         let index = indexes.open::<Match>(name, files(&store, name), None).await.unwrap();
         assert_eq!(index.search("austria").await.unwrap().total, 1);
@@ -79,7 +79,7 @@ async fn no_copy_stays_of_an_index_that_others_have_removed() {
     for name in ["old", "older"] {
         assert!(writing.remove(name, &files(&store, name)).await.unwrap());
     }
-    let copied = || all_files(&folder.path().join("copies"));
+    let copied = || all_files(&dir.path().join("copies"));
     let documents =
         || copied().iter().filter(|path| path.extension() == Some("store".as_ref())).count();
     assert_eq!(documents(), 3);

@@ -1,4 +1,4 @@
-//! RediSearch's grammar, as its dialect 2 has it.
+//! A parser for RediSearch's query dialect 2.
 //!
 //! ```text
 //! any      = all { "|" all }
@@ -8,8 +8,8 @@
 //! value    = "{" tag { "|" tag } "}" | "[" number number "]" | one
 //! ```
 //!
-//! Whatever else there is in a word belongs to it, as in `M'gladbach` or `ada@example.com`: it is taken apart as it was
-//! when it was indexed.
+//! Any other punctuation is part of the word, as in `M'gladbach` or `ada@example.com`. The word is then tokenized the
+//! same way as indexed text.
 
 use tantivy::query::Occur;
 use tantivy::query_grammar::{UserInputAst, UserInputLeaf};
@@ -20,29 +20,29 @@ use crate::error::{Result, SearchError};
 use crate::hashes::{Attribute, AttributeKind, HashSchema};
 use crate::query::{QUERY_DEPTH_MAX, character, refused};
 
-/// Most words of a query, each counted for each attribute in which it is looked for.
+/// The maximum number of words in a query, counted once per searched attribute.
 const WORDS_MAX: usize = 20_000;
-/// What ends a word.
+/// The characters that end a word.
 const ENDS_WORD: &[char] = &['(', ')', '|', '"', '{', '}', '[', ']'];
 
-/// Reads one query.
+/// A recursive descent parser for one query.
 pub(super) struct Parser<'a> {
     query: &'a HashQuery,
     schema: &'a HashSchema,
-    /// Where it is, in bytes.
+    /// The current byte offset.
     at: usize,
     depth: usize,
     words: usize,
 }
 
-/// The attributes in which words are looked for.
+/// The attributes to search.
 type Within<'a> = Vec<&'a Attribute>;
 
-/// One of several things that have to match.
+/// One clause of a conjunction.
 struct Item {
     occur: Occur,
     tree: UserInputAst,
-    /// Whether it is left out if there is anything else.
+    /// Whether the clause is dropped if there are others.
     is_stop_word: bool,
 }
 
@@ -51,8 +51,8 @@ impl<'a> Parser<'a> {
         Ok(Self { query, schema, at: 0, depth: 0, words: 0 })
     }
 
-    /// All of the text.
-    pub(super) fn whole(&mut self) -> Result<UserInputAst> {
+    /// Parses the whole query.
+    pub(super) fn parse_query(&mut self) -> Result<UserInputAst> {
         let within = match self.query.attributes.as_slice() {
             [] => {
                 let texts = self.schema.attributes().iter();
@@ -67,7 +67,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A range as options have it.
+    /// Parses a range that was given as an option instead of in the query.
     pub(super) fn range(&self, name: &str, first: &str, last: &str) -> Result<UserInputAst> {
         let attribute = self.numeric(self.attribute(name)?)?;
         Ok(leaves::range(attribute, self.end(first)?, self.end(last)?))
@@ -81,8 +81,8 @@ impl<'a> Parser<'a> {
         self.rest().chars().next()
     }
 
-    /// Goes on behind `token`, if that is next.
-    fn takes(&mut self, token: &str) -> bool {
+    /// Consumes `token` if it comes next.
+    fn eat(&mut self, token: &str) -> bool {
         let is_next = self.rest().starts_with(token);
         self.at += if is_next { token.len() } else { 0 };
         is_next
@@ -90,7 +90,7 @@ impl<'a> Parser<'a> {
 
     fn expect(&mut self, token: &str) -> Result<()> {
         self.skip_space();
-        if self.takes(token) { Ok(()) } else { Err(self.refused(format!("{token} is missing"))) }
+        if self.eat(token) { Ok(()) } else { Err(self.refused(format!("{token} is missing"))) }
     }
 
     fn skip_space(&mut self) {
@@ -98,7 +98,8 @@ impl<'a> Parser<'a> {
         self.at += rest.len() - rest.trim_start().len();
     }
 
-    /// Everything up to where `ends`, without backslashes, and the places in it of letters that had none.
+    /// Consumes input until `ends` matches. Returns the unescaped text, and the offsets of the characters that were not
+    /// escaped.
     fn take_until(&mut self, ends: impl Fn(&str) -> bool) -> (String, Vec<usize>) {
         let (mut taken, mut plain) = (String::new(), Vec::new());
         while let Some(letter) = self.peek() {
@@ -124,7 +125,7 @@ impl<'a> Parser<'a> {
 
     fn any(&mut self, within: &Within<'a>) -> Result<UserInputAst> {
         let mut found = vec![self.all(within)?];
-        while self.takes("|") {
+        while self.eat("|") {
             found.push(self.all(within)?);
         }
         Ok(leaves::any(found))
@@ -142,7 +143,7 @@ impl<'a> Parser<'a> {
         if items.iter().any(|item: &Item| !item.is_stop_word) {
             items.retain(|item| !item.is_stop_word);
         }
-        // What may match doesn't have to, also if nothing else does.
+        // Optional and negated clauses restrict or rank all documents if no clause is required.
         if !items.is_empty() && items.iter().all(|item| item.occur != Occur::Must) {
             let (occur, tree) = (Occur::Must, UserInputLeaf::All.into());
             items.push(Item { occur, tree, is_stop_word: false });
@@ -162,7 +163,7 @@ impl<'a> Parser<'a> {
             self.at += 1;
             is_negated ^= sign == '-';
             is_optional |= sign == '~';
-            // By itself it is punctuation.
+            // A lone sign is punctuation.
             if self.peek().is_none_or(|next| next.is_whitespace() || matches!(next, ')' | '|')) {
                 return Ok(None);
             }
@@ -178,7 +179,7 @@ impl<'a> Parser<'a> {
         Ok(Some(Item { occur, tree, is_stop_word: is_stop_word && occur == Occur::Must }))
     }
 
-    /// What is behind `=>`, if there is one.
+    /// Parses the optional `=>{…}` suffix.
     fn weighted(&mut self, tree: UserInputAst) -> Result<UserInputAst> {
         if !self.rest().trim_start().starts_with("=>") {
             return Ok(tree);
@@ -189,15 +190,15 @@ impl<'a> Parser<'a> {
             return Err(self.refused("vectors are not supported"));
         }
         self.expect("{")?;
-        let (said, _) = self.take_until(|rest| rest.starts_with('}'));
+        let (text, _) = self.take_until(|rest| rest.starts_with('}'));
         let mut last = None;
-        for option in said.split(';').map(str::trim).filter(|option| !option.is_empty()) {
+        for option in text.split(';').map(str::trim).filter(|option| !option.is_empty()) {
             let (name, value) = option.split_once(':').unwrap_or((option, ""));
             let value = self.parameter(value.trim().to_owned())?;
             let weight = value.parse::<f64>().ok().filter(|weight| *weight >= 0.0);
             match (name.trim(), weight) {
                 ("$weight", Some(weight)) => last = Some(weight),
-                ("$weight", None) => return Err(self.refused("$weight is no number")),
+                ("$weight", None) => return Err(self.refused("$weight is not a number")),
                 (name, _) => return Err(self.refused(format!("{name} is not supported"))),
             }
         }
@@ -205,7 +206,7 @@ impl<'a> Parser<'a> {
         Ok(leaves::weighted(tree, last.unwrap_or(1.0)))
     }
 
-    /// One thing, and whether it is a stop word.
+    /// Parses one operand, and returns whether it is a stop word.
     fn one(&mut self, within: &Within<'a>) -> Result<(UserInputAst, bool)> {
         let rest = self.rest();
         if rest.starts_with(['(', '@']) {
@@ -213,7 +214,7 @@ impl<'a> Parser<'a> {
             if self.depth > QUERY_DEPTH_MAX {
                 return Err(self.refused(format!("more than {QUERY_DEPTH_MAX} parentheses")));
             }
-            let tree = match self.takes("(") {
+            let tree = match self.eat("(") {
                 true => {
                     let tree = self.any(within)?;
                     self.expect(")")?;
@@ -243,7 +244,7 @@ impl<'a> Parser<'a> {
         Ok((self.within(within, &word, is_phrase)?, is_stop_word))
     }
 
-    /// A word in any of these attributes.
+    /// Builds a query for `word` in any of the attributes.
     fn within(
         &mut self,
         within: &Within<'a>,
@@ -261,7 +262,8 @@ impl<'a> Parser<'a> {
                 Ok(leaves::range(attribute, end, end))
             }
             (AttributeKind::Numeric, _) => {
-                Err(self.refused(format!("{} has numbers and no words", attribute.name())))
+                Err(self
+                    .refused(format!("{} is NUMERIC, so patterns don't apply", attribute.name())))
             }
             (AttributeKind::Tag { .. }, Word::Affix { text, .. }) if text.contains(WILDCARDS) => {
                 Err(self.refused("a part of a tag can't contain *, ? or ~"))
@@ -282,8 +284,8 @@ impl<'a> Parser<'a> {
     fn word(&mut self) -> Result<Word> {
         let rest = self.rest();
         if let Some(quote) = opening_quote(rest.strip_prefix('*').unwrap_or(rest)) {
-            let (any_before, text) = (self.takes("*"), self.quoted(quote)?);
-            return Ok(match (any_before, self.takes("*")) {
+            let (any_before, text) = (self.eat("*"), self.quoted(quote)?);
+            return Ok(match (any_before, self.eat("*")) {
                 (false, false) => Word::Exact(self.parameter(text)?),
                 (any_before, any_after) => Word::Affix { any_before, text, any_after },
             });
@@ -293,7 +295,7 @@ impl<'a> Parser<'a> {
         {
             self.at += 1;
             let pattern = self.quoted(quote)?;
-            return Ok(Word::Wild(self.parameter(pattern)?));
+            return Ok(Word::Wildcard(self.parameter(pattern)?));
         }
         let letters = rest.len() - rest.trim_start_matches('%').len();
         let like = rest.get(letters..).and_then(|rest| rest.split('%').next());
@@ -301,7 +303,7 @@ impl<'a> Parser<'a> {
             self.at += letters;
             let (word, _) = self.take_until(|rest| rest.starts_with('%'));
             self.expect(&"%".repeat(letters))?;
-            return Ok(Word::Like(self.parameter(word)?, letters));
+            return Ok(Word::Fuzzy(self.parameter(word)?, letters));
         }
         let ends = |rest: &str| {
             rest.starts_with(char::is_whitespace)
@@ -332,7 +334,7 @@ impl<'a> Parser<'a> {
         match (dollar, stars.is_empty()) {
             (Some(0), true) => Ok(Word::Exact(self.parameter(word)?)),
             (_, true) => Ok(Word::Exact(word)),
-            (None, false) => Ok(Word::Wild(word)),
+            (None, false) => Ok(Word::Wildcard(word)),
             (Some(at), false) if at == start => {
                 let text = self.parameter(word.get(start..end).unwrap_or_default().to_owned())?;
                 Ok(Word::Affix { any_before, text, any_after })
@@ -343,7 +345,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// What the text stands for, if it is the name of a parameter.
+    /// Substitutes the parameter's value if `text` is `$name`.
     fn parameter(&self, text: String) -> Result<String> {
         match text.strip_prefix('$') {
             Some(name) if !self.query.parameters.is_empty() => {
@@ -359,7 +361,10 @@ impl<'a> Parser<'a> {
         let name = name.strip_prefix('@').unwrap_or(name);
         all.iter().find(|attribute| attribute.name() == name).ok_or_else(|| {
             let all: Vec<_> = all.iter().map(Attribute::name).collect();
-            self.refused(format!("there is no attribute {name:?}; there are {}", all.join(", ")))
+            self.refused(format!(
+                "there is no attribute {name:?}; the attributes are {}",
+                all.join(", ")
+            ))
         })
     }
 
@@ -370,7 +375,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// What is behind `@`.
+    /// Parses an `@attribute` clause.
     fn attributes(&mut self) -> Result<UserInputAst> {
         let (start, mut within) = (self.at, Vec::new());
         self.at += 1;
@@ -382,18 +387,18 @@ impl<'a> Parser<'a> {
             let behind = std::mem::replace(&mut self.at, start);
             within.push(self.attribute(&name)?);
             self.at = behind;
-            if !self.takes("|") {
+            if !self.eat("|") {
                 break;
             }
         }
         self.skip_space();
-        if self.takes(":") {
+        if self.eat(":") {
             self.skip_space();
             return self.value(&within);
         }
         let operators = ["==", "!=", ">=", "<=", ">", "<"];
-        let Some(operator) = operators.into_iter().find(|operator| self.takes(operator)) else {
-            return Err(self.refused("a colon is missing behind the attribute"));
+        let Some(operator) = operators.into_iter().find(|operator| self.eat(operator)) else {
+            return Err(self.refused("a colon is missing after the attribute"));
         };
         self.skip_space();
         let (number, _) = self.take_until(|rest| {
@@ -413,40 +418,40 @@ impl<'a> Parser<'a> {
         Ok(if operator == "!=" { range.unary(Occur::MustNot) } else { range })
     }
 
-    /// What is wanted in some attributes.
+    /// Parses the value after `@attribute:`.
     fn value(&mut self, within: &Within<'a>) -> Result<UserInputAst> {
-        if self.takes("[") {
-            let (said, _) = self.take_until(|rest| rest.starts_with(']'));
-            let ends: Vec<_> = said.split([' ', ',']).filter(|end| !end.is_empty()).collect();
+        if self.eat("[") {
+            let (text, _) = self.take_until(|rest| rest.starts_with(']'));
+            let ends: Vec<_> = text.split([' ', ',']).filter(|end| !end.is_empty()).collect();
             let (first, last) = match ends.as_slice() {
                 [one] => (*one, *one),
                 [first, last] => (*first, *last),
-                _ => return Err(self.refused("a range has two numbers, as in [5 8]")),
+                _ => return Err(self.refused("a range needs two numbers, as in [5 8]")),
             };
             let (first, last) = (self.end(first)?, self.end(last)?);
             self.expect("]")?;
             let found = within.iter().map(|it| Ok(leaves::range(self.numeric(it)?, first, last)));
             return Ok(leaves::any(found.collect::<Result<_>>()?));
         }
-        if self.takes("{") {
+        if self.eat("{") {
             let texts = within.iter().find(|it| !matches!(it.kind, AttributeKind::Tag { .. }));
             if let Some(text) = texts {
-                let problem = format!("{} is no TAG: braces are for tags", text.name());
+                let problem = format!("{} is not a TAG: braces are only for tags", text.name());
                 return Err(self.refused(problem));
             }
             let mut found = vec![self.tag(within)?];
-            while self.takes("|") {
+            while self.eat("|") {
                 found.push(self.tag(within)?);
             }
             self.expect("}")?;
             return Ok(leaves::any(found));
         }
-        let is_negated = self.takes("-");
+        let is_negated = self.eat("-");
         let (tree, _) = self.one(within)?;
         Ok(if is_negated { tree.unary(Occur::MustNot) } else { tree })
     }
 
-    /// One of the tags between braces.
+    /// Parses one tag inside braces.
     fn tag(&mut self, within: &Within<'a>) -> Result<UserInputAst> {
         self.skip_space();
         let rest = self.rest();
@@ -462,7 +467,7 @@ impl<'a> Parser<'a> {
         self.within(within, &word, true)
     }
 
-    /// An end of a range: `5`, `(5`, `-inf`, or a parameter.
+    /// Parses a range bound: `5`, `(5`, `-inf` or a parameter.
     fn end(&self, text: &str) -> Result<End> {
         let (text, is_excluded) = match text.strip_prefix('(') {
             Some(text) => (text, true),
@@ -474,7 +479,7 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// A number, infinity, or a parameter, each with an optional sign.
+    /// Parses a number, infinity or a parameter, each with an optional sign.
     fn number(&self, text: &str) -> Result<f64> {
         let (sign, text) = match text.split_at_checked(1) {
             Some(("-", name)) if name.starts_with('$') => (-1.0, name),
@@ -483,14 +488,14 @@ impl<'a> Parser<'a> {
         };
         let text = self.parameter(text.to_owned())?;
         match text.parse::<f64>() {
-            Ok(number) if number.is_nan() => Err(self.refused("it is compared with no number")),
+            Ok(number) if number.is_nan() => Err(self.refused("NaN is not a valid bound")),
             Ok(number) => Ok(sign * number),
-            Err(_) => Err(self.refused(format!("{text:?} is no number"))),
+            Err(_) => Err(self.refused(format!("{text:?} is not a number"))),
         }
     }
 }
 
-/// The quotation mark that `text` starts with, if any.
+/// Returns the quotation mark that `text` starts with, if any.
 ///
 /// An apostrophe counts only if the next one ends a word, so that `'t Hooft M'gladbach` remains three words.
 fn opening_quote(text: &str) -> Option<&'static str> {

@@ -1,4 +1,4 @@
-//! What is looked for in the fields of an index of hashes.
+//! Builds the syntax tree nodes of a query on hashes.
 
 use tantivy::query_grammar::{
     Delimiter, UserInputAst, UserInputBound, UserInputLeaf, UserInputLiteral,
@@ -7,23 +7,23 @@ use tantivy::query_grammar::{
 use crate::fields::KEY;
 use crate::hashes::{Attribute, AttributeKind};
 
-/// The characters that have a meaning in a pattern.
+/// The characters that are special in a pattern.
 pub(super) const WILDCARDS: [char; 3] = ['*', '?', '~'];
 
-/// A word, or several next to each other.
+/// A word or phrase.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Word {
-    /// As it is.
+    /// A literal.
     Exact(String),
-    /// In which `*` stands for any letters and `?` for one.
-    Wild(String),
+    /// A wildcard pattern: `*` matches any characters, and `?` matches one.
+    Wildcard(String),
     /// A prefix, suffix or infix, taken literally.
     Affix { any_before: bool, text: String, any_after: bool },
-    /// In which so many letters may be others.
-    Like(String, usize),
+    /// A fuzzy term, with its maximum edit distance.
+    Fuzzy(String, usize),
 }
 
-/// One end of a range.
+/// A range bound.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum End {
     Open,
@@ -31,12 +31,12 @@ pub(super) enum End {
     Excluded(f64),
 }
 
-/// Something that nothing has.
+/// Returns a node that matches no document.
 pub(super) fn nothing() -> UserInputAst {
     UserInputLeaf::Set { field: Some(KEY.to_owned()), elements: Vec::new() }.into()
 }
 
-/// One of these.
+/// Returns the disjunction of the nodes.
 pub(super) fn any(mut of: Vec<UserInputAst>) -> UserInputAst {
     match of.len() {
         0 => nothing(),
@@ -45,7 +45,7 @@ pub(super) fn any(mut of: Vec<UserInputAst>) -> UserInputAst {
     }
 }
 
-/// A word in a text or among tags.
+/// Returns a node that searches a text or tag attribute for `word`.
 pub(super) fn word(attribute: &Attribute, word: &Word, is_verbatim: bool) -> UserInputAst {
     let name = attribute.name().to_owned();
     let found = match word {
@@ -56,14 +56,14 @@ pub(super) fn word(attribute: &Attribute, word: &Word, is_verbatim: bool) -> Use
             let as_it_is = literal(name, phrase.clone(), Delimiter::DoubleQuotes);
             any([as_it_is].into_iter().chain(in_stems).collect())
         }
-        Word::Wild(pattern) => literal(name, pattern.clone(), Delimiter::None),
+        Word::Wildcard(pattern) => literal(name, pattern.clone(), Delimiter::None),
         Word::Affix { any_before, text, any_after } => {
             let star = |is_there: &bool| if *is_there { "*" } else { "" };
-            // In a text they are punctuation, which separates words.
+            // In text, these characters are punctuation that separates words.
             let text = text.replace(WILDCARDS, " ");
             literal(name, [star(any_before), &text, star(any_after)].concat(), Delimiter::None)
         }
-        Word::Like(word, letters) => literal(name, format!("{word}~{letters}"), Delimiter::None),
+        Word::Fuzzy(word, letters) => literal(name, format!("{word}~{letters}"), Delimiter::None),
     };
     match attribute.kind {
         AttributeKind::Text { weight, .. } => weighted(found, weight),
@@ -71,12 +71,12 @@ pub(super) fn word(attribute: &Attribute, word: &Word, is_verbatim: bool) -> Use
     }
 }
 
-/// The same, but it counts so many times as much.
+/// Multiplies a node's score by `weight`.
 pub(super) fn weighted(found: UserInputAst, weight: f64) -> UserInputAst {
     if weight == 1.0 { found } else { UserInputAst::Boost(Box::new(found), weight.into()) }
 }
 
-/// A number in a range.
+/// Returns a node for a numeric range.
 pub(super) fn range(attribute: &Attribute, first: End, last: End) -> UserInputAst {
     let field = attribute.name().to_owned();
     // Indexed numbers are finite.
@@ -98,7 +98,7 @@ pub(super) fn range(attribute: &Attribute, first: End, last: End) -> UserInputAs
     UserInputLeaf::Range { field: Some(field), lower: bound(first), upper: bound(last) }.into()
 }
 
-/// Of the two zeros one is indexed.
+/// Formats a bound, normalizing -0.0 as the indexer does.
 fn written(number: f64) -> String {
     (number + 0.0).to_string()
 }

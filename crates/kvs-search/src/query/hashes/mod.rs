@@ -1,6 +1,6 @@
-//! Queries of hashes, as RediSearch has them: read into the same tree as all others.
+//! RediSearch-style queries on hashes, parsed into the same syntax tree as native queries.
 //!
-//! Punctuation is no error here, and neither are stop words, also within tags.
+//! Punctuation and stop words are never errors here, even inside tags.
 
 mod grammar;
 mod leaves;
@@ -11,80 +11,80 @@ use tantivy::Searcher;
 use tantivy::query::{EmptyQuery, Occur};
 use tantivy::query_grammar::{UserInputAst, UserInputLeaf};
 
-use super::tree::Reading;
-use super::{Asked, refused};
+use super::tree::QueryBuilder;
+use super::{ParsedQuery, refused};
 use crate::error::{Result, SearchError};
 use crate::fields::{Fields, KEY};
 use crate::hashes::HashSchema;
 use grammar::Parser;
 
-/// Longest query of hashes, in bytes.
+/// The maximum length of a query on hashes, in bytes.
 pub const HASH_QUERY_BYTES_MAX: usize = 64 << 10;
 
-/// What is asked of an index of hashes.
+/// A query on an index of hashes.
 ///
-/// | query | finds hashes |
+/// | query | matches hashes that have |
 /// |---|---|
-/// | `austria wien` | with both words, or others with their stems, in any of the texts |
-/// | `köln \| mainz`, `köln -mainz` | with one of them; with one and without the other |
-/// | `köln ~mainz` | with the first one; those that have the other, too, come first |
-/// | `"austria wien"`, `'austria wien'` | with these words next to each other |
-/// | `sal*`, `*burg`, `*zbu*`, `w'm?ller'` | with words that begin, end or look like that |
-/// | `%salzbrug%`, `%%salzbrug%%` | with words in which one letter, or two, are others, missing or too many |
-/// | `@home:köln`, `@home\|away:(köln \| mainz)` | with this in some attributes |
-/// | `@division:{serie a \| la liga}` | with one of these tags |
-/// | `@score:[5 +inf]`, `@score:[(5 8]`, `@score>5` | with a number in a range; `(` leaves out the number itself |
-/// | `(köln \| mainz)=>{$weight: 2}` | as said, and it counts twice as much |
-/// | `$p`, `$p*`, `@score:[-$p $p]` | by the value of the [parameter](Self::parameters) `p` |
-/// | `*` | all |
+/// | `austria wien` | both words, or words with the same stems, in any text attribute |
+/// | `köln \| mainz`, `köln -mainz` | either word; the first word but not the second |
+/// | `köln ~mainz` | the first word; hashes that also have the second rank higher |
+/// | `"austria wien"`, `'austria wien'` | this phrase |
+/// | `sal*`, `*burg`, `*zbu*`, `w'm?ller'` | a word that matches the wildcard pattern |
+/// | `%salzbrug%`, `%%salzbrug%%` | a word within one or two edits |
+/// | `@home:köln`, `@home\|away:(köln \| mainz)` | the value in the named attributes |
+/// | `@division:{serie a \| la liga}` | one of these tags |
+/// | `@score:[5 +inf]`, `@score:[(5 8]`, `@score>5` | a number in the range; `(` excludes the bound |
+/// | `(köln \| mainz)=>{$weight: 2}` | either word, with twice the score |
+/// | `$p`, `$p*`, `@score:[-$p $p]` | the value of the [parameter](Self::parameters) `p` |
+/// | `*` | anything: all hashes match |
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct HashQuery {
-    /// The query.
+    /// The query string.
     pub text: String,
-    /// What `$name` stands for in it.
+    /// The values of the `$name` parameters.
     pub parameters: BTreeMap<String, String>,
-    /// Whether only the words themselves are looked for, and not others with their stems.
+    /// Whether to disable stemming.
     pub is_verbatim: bool,
-    /// Whether stop words have to be there, too.
+    /// Whether stop words must match too.
     pub wants_stop_words: bool,
-    /// The attributes in which words are looked for that name none; all texts if there are none here.
+    /// The attributes searched by terms that name none. If empty, all text attributes are searched.
     pub attributes: Vec<String>,
-    /// Ranges that numbers have to be in: attribute, first, last, each as in `[5 (8]`.
+    /// Numeric filters, as attribute, minimum and maximum. Bounds are written as in `[5 (8]`.
     pub ranges: Vec<(String, String, String)>,
-    /// The names of the hashes that may be found; any unless it is said.
+    /// If set, only hashes with these names can match.
     pub names: Option<Vec<String>>,
-    /// The attribute by which they are sorted; the best come first unless it is said.
+    /// The attribute to sort by. By default the best matches come first.
     pub sort: Option<String>,
-    /// Whether the highest come first then.
+    /// Whether to sort in descending order.
     pub is_descending: bool,
-    /// How many hashes are wanted.
+    /// The maximum number of hits.
     pub limit: usize,
-    /// How many are left out before them.
+    /// The number of hits to skip.
     pub offset: usize,
 }
 
 impl HashQuery {
-    /// A query of at most 10 hashes.
+    /// Creates a query with a limit of 10 hits.
     pub fn new(text: impl Into<String>) -> Self {
         Self { text: text.into(), limit: 10, ..Self::default() }
     }
 }
 
-/// What a query asks of an index of hashes.
+/// Parses a query on an index of hashes.
 pub(crate) fn read_hashes(
     query: &HashQuery,
     schema: &HashSchema,
     fields: &Fields,
     searcher: &Searcher,
-) -> Result<Asked> {
+) -> Result<ParsedQuery> {
     if query.text.len() > HASH_QUERY_BYTES_MAX {
         let length = query.text.len();
         let problem = format!("it has {length} bytes, the limit is {HASH_QUERY_BYTES_MAX}");
         return Err(refused(1, problem));
     }
     let mut parser = Parser::new(query, schema)?;
-    let mut all = vec![(Some(Occur::Must), parser.whole()?)];
+    let mut all = vec![(Some(Occur::Must), parser.parse_query()?)];
     for (name, first, last) in &query.ranges {
         all.push((Some(Occur::Must), parser.range(name, first, last)?));
     }
@@ -92,12 +92,12 @@ pub(crate) fn read_hashes(
         let (field, elements) = (Some(KEY.to_owned()), names.clone());
         all.push((Some(Occur::Must), UserInputLeaf::Set { field, elements }.into()));
     }
-    let mut reading = Reading::new(&query.text, fields, searcher);
-    let found = reading.query(UserInputAst::Clause(all), true)?;
-    Ok(Asked { query: found.unwrap_or_else(|| Box::new(EmptyQuery)), wanted: reading.wanted })
+    let mut builder = QueryBuilder::new(&query.text, fields, searcher);
+    let found = builder.query(UserInputAst::Clause(all), true)?;
+    Ok(ParsedQuery { query: found.unwrap_or_else(|| Box::new(EmptyQuery)), wanted: builder.wanted })
 }
 
-/// The index's field by which hashes are sorted.
+/// Returns the internal field for sorting by the attribute `name`.
 pub(crate) fn order_of(name: &str, schema: &HashSchema) -> Result<String> {
     let refused = |problem| SearchError::Field { name: name.to_owned(), problem };
     let name = name.strip_prefix('@').unwrap_or(name);
@@ -105,5 +105,5 @@ pub(crate) fn order_of(name: &str, schema: &HashSchema) -> Result<String> {
     let attribute = found.ok_or_else(|| refused("there is no such attribute".to_owned()))?;
     attribute
         .order()
-        .ok_or_else(|| refused("a text is sorted by only if it is SORTABLE".to_owned()))
+        .ok_or_else(|| refused("sorting by a TEXT attribute requires SORTABLE".to_owned()))
 }

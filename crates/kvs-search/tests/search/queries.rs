@@ -1,4 +1,4 @@
-//! Order, counts, highlights and inexact words, against a look at every match.
+//! Sorting, facet counts, highlights and fuzzy terms, checked against a brute-force scan.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::matches::{any_word, plain};
 use super::*;
 
-/// All matches, in several segments.
+/// Indexes all matches, in several segments.
 async fn indexed() -> (Vec<Match>, Index<Match>) {
     let store = Shared::memory();
     let (mut matches, index) = (matches(), open(&store, Copies::in_memory()).await.unwrap());
-    // A segment in which nobody has scored.
+    // The first segment has no document with a score.
     matches.sort_by_key(|one| one.home_score.is_some());
     let (unplayed, played) = matches.split_at(4);
     for part in [unplayed].into_iter().chain(played.chunks(2_000)) {
@@ -75,12 +75,14 @@ async fn numbers_may_have_a_fraction() {
         let keys: String = found.hits.into_iter().map(|hit| hit.key).collect();
         assert_eq!(keys, expected, "{query}");
     }
-    for (query, problem) in [("rating:high", "with something else"), ("rating:8*", "no words")] {
+    for (query, problem) in
+        [("rating:high", "only be compared with numbers"), ("rating:8*", "is a numeric field")]
+    {
         let error = index.search(query).await.unwrap_err().to_string();
         assert!(error.contains(problem), "{error}");
     }
     let refused = index.put([("7", json!({ "rating": "88" }))]).await.unwrap_err().to_string();
-    assert!(refused.contains("is no number"), "{refused}");
+    assert!(refused.contains("is not a number"), "{refused}");
 }
 
 #[tokio::test]
@@ -104,7 +106,7 @@ async fn keywords_are_counted() {
 }
 
 #[tokio::test]
-async fn words_may_be_like_others() {
+async fn fuzzy_terms_match_similar_words() {
     let (matches, index) = indexed().await;
     for (query, word, letters) in [
         ("salzbrug~", "salzbrug", 1),
@@ -112,14 +114,14 @@ async fn words_may_be_like_others() {
         ("LÜVERPOL~2", "luverpol", 2),
         ("home_team:salzburk~1 OR away_team:salzburk~1", "salzburk", 1),
     ] {
-        let looked = matches
+        let scanned = matches
             .iter()
             .filter(|one| any_word(one, |found| strsim::osa_distance(word, found) <= letters));
-        let mut looked: Vec<_> = looked.map(Match::key).collect();
+        let mut scanned: Vec<_> = scanned.map(Match::key).collect();
         let mut found = keys(index.search(query).limit(10_000).await.unwrap());
-        looked.sort();
+        scanned.sort();
         found.sort();
-        assert!(!looked.is_empty() && looked == found, "{query} finds {}", found.len());
+        assert!(!scanned.is_empty() && scanned == found, "{query} finds {}", found.len());
     }
     assert_eq!(index.search("division:bundeslgia~").await.unwrap().total, {
         matches.iter().filter(|one| plain(&one.division) == "bundesliga").count() as u64
@@ -127,7 +129,7 @@ async fn words_may_be_like_others() {
 }
 
 #[tokio::test]
-async fn words_are_shown_where_they_are() {
+async fn query_words_are_highlighted() {
     let store = Shared::memory();
     let indexes = Indexes::new(Copies::in_memory(), store.env().clone());
     let fields = Fields::new().text("title").text_in("report", Language::English).keyword("team");
@@ -154,7 +156,7 @@ async fn words_are_shown_where_they_are() {
             "{query}"
         );
     }
-    // The stems of words find others of the same stem.
+    // Stemming matches other forms of a word.
     let found = index.search("scored goal OR chance").highlight().await.unwrap();
     assert_eq!(found.total, 0);
     let found = index.search("goal chance").highlight().await.unwrap();
@@ -189,7 +191,7 @@ async fn words_are_found_however_their_accents_are_written() {
         let found = index.search(query).highlight().await.unwrap();
         let keys: Vec<_> = found.hits.iter().map(|hit| hit.key.as_str()).collect();
         assert_eq!(keys, [city], "{query}");
-        // Keywords are not shown.
+        // Keyword fields are not highlighted.
         for part in found.hits[0].highlights.values() {
             assert_eq!(part.marked("[", "]"), format!("FK [{city}] 1"), "{query}");
         }
@@ -198,7 +200,7 @@ async fn words_are_found_however_their_accents_are_written() {
 }
 
 #[tokio::test]
-async fn all_has_to_match_that_no_operator_joins() {
+async fn adjacent_terms_must_all_match() {
     let (matches, index) = indexed().await;
     let has = |one: &Match, wanted: &str| any_word(one, |word| word == wanted);
     type Is<'a> = &'a dyn Fn(&Match) -> bool;
@@ -237,7 +239,7 @@ async fn all_has_to_match_that_no_operator_joins() {
 }
 
 #[tokio::test]
-async fn what_only_excludes_finds_the_rest() {
+async fn a_purely_negative_query_matches_all_other_documents() {
     let (matches, index) = indexed().await;
     let in_cologne = |one: &&Match| any_word(one, |word| word == "koln");
     let others = (matches.len() - matches.iter().filter(in_cologne).count()) as u64;
@@ -249,7 +251,7 @@ async fn what_only_excludes_finds_the_rest() {
 }
 
 #[tokio::test]
-async fn several_ranges_may_be_left_out_together() {
+async fn a_group_of_ranges_can_be_negated() {
     let (matches, index) = indexed().await;
     for (home, away) in (0..4).flat_map(|home| (0..4).map(move |away| (home, away))) {
         let is_left_out = |one: &&Match| {
@@ -265,15 +267,15 @@ async fn several_ranges_may_be_left_out_together() {
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_refused() {
+async fn invalid_searches_are_rejected() {
     let (_, index) = indexed().await;
     for (search, reason) in [
         (
             index.search("*").sort("home_team"),
-            "only these can be sorted by: away_score, date, division",
+            "only these fields can be sorted by: away_score, date, division",
         ),
-        (index.search("*").sort("none"), "only these can be sorted by"),
-        (index.search("*").count("home_score"), "only these can be counted: date, division"),
+        (index.search("*").sort("none"), "only these fields can be sorted by"),
+        (index.search("*").count("home_score"), "only these fields can be counted: date, division"),
     ] {
         match search.await {
             Err(SearchError::Field { problem, .. }) => {
@@ -285,8 +287,8 @@ async fn what_makes_no_sense_is_refused() {
     let long = format!("{}~", "x".repeat(65));
     let many: String = (0..200).map(|n| format!("a{n}* ")).collect();
     for (query, reason) in [
-        ("wien~3", "at most 2 letters"),
-        ("home_score:2~", "whole numbers and no words"),
+        ("wien~3", "edit distance can be at most 2"),
+        ("home_score:2~", "is an integer field"),
         (&long, "at most 64 letters"),
         (&many, "too many words with"),
         ("*a?????????????????", "too many * and ?"),

@@ -1,4 +1,4 @@
-//! Stores on whose directories something happens, for tests.
+//! Test support: a shared store that can pause or crash a process at any directory command.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -14,32 +14,32 @@ use serde_json::Value;
 use crate::local::locked;
 use crate::{Fields, Index, Indexes};
 
-/// What happens instead of a command on the directory, or before it.
-pub(crate) enum Event {
-    /// Somebody else does this, while who gave the command stands still.
-    Meanwhile(BoxFuture<'static, ()>),
-    /// Whether the command still `happens`, nobody hears of it, nor of any other.
+/// A fault injected at a directory command.
+pub(crate) enum Fault {
+    /// Pauses the caller before the command, and runs this future.
+    Pause(BoxFuture<'static, ()>),
+    /// Fails this command and all later ones. `happens` says whether this one is still applied.
     Crash { happens: bool },
 }
 
-/// Directories one of whose commands meets an event.
-pub(crate) struct Scene {
+/// One process's access to the directories, with an optional injected fault.
+pub(crate) struct Process {
     entities: Arc<LocalEntities>,
     commands: AtomicUsize,
-    /// Which command it is, counted from 1.
-    event: Mutex<Option<(usize, Event)>>,
+    /// The fault, and the 1-based number of the command that triggers it.
+    fault: Mutex<Option<(usize, Fault)>>,
     is_over: AtomicBool,
 }
 
-impl Scene {
-    /// How many commands there were.
+impl Process {
+    /// Returns the number of commands so far.
     pub(crate) fn commands(&self) -> usize {
         self.commands.load(Ordering::SeqCst)
     }
 
-    /// Has the `at`-th command from now on meet an event.
-    pub(crate) fn meets(&self, at: usize, event: Event) {
-        *locked(&self.event) = Some((self.commands() + at, event));
+    /// Injects a fault at the `at`-th command from now.
+    pub(crate) fn inject(&self, at: usize, fault: Fault) {
+        *locked(&self.fault) = Some((self.commands() + at, fault));
     }
 
     async fn pass(
@@ -58,12 +58,12 @@ impl Scene {
 
 fn crashed(command: &DirectoryCommand) -> FileError {
     let outcome = if command.is_query() { Outcome::NotApplied } else { Outcome::Unknown };
-    let (operation, reason) = ("a command", "nobody answers".to_owned());
+    let (operation, reason) = ("a command", "no response".to_owned());
     DbaError::Ring { operation, reason, outcome, is_retryable: true }.into()
 }
 
 #[async_trait::async_trait]
-impl Directories for Scene {
+impl Directories for Process {
     async fn run(
         &self,
         name: Arc<[u8]>,
@@ -73,10 +73,10 @@ impl Directories for Scene {
             return Err(crashed(&command));
         }
         let number = 1 + self.commands.fetch_add(1, Ordering::SeqCst);
-        let event = locked(&self.event).take_if(|(at, _)| *at == number);
-        match event {
-            Some((_, Event::Meanwhile(others))) => others.await,
-            Some((_, Event::Crash { happens })) => {
+        let fault = locked(&self.fault).take_if(|(at, _)| *at == number);
+        match fault {
+            Some((_, Fault::Pause(others))) => others.await,
+            Some((_, Fault::Crash { happens })) => {
                 self.is_over.store(true, Ordering::SeqCst);
                 let error = crashed(&command);
                 if happens {
@@ -90,20 +90,20 @@ impl Directories for Scene {
     }
 }
 
-/// A store that several processes use.
+/// A store that several simulated processes share.
 #[derive(Clone)]
-pub(crate) struct World {
+pub(crate) struct TestStore {
     store: Store,
     entities: Arc<LocalEntities>,
     pub(crate) env: Env,
 }
 
-impl World {
+impl TestStore {
     pub(crate) fn new() -> Self {
         Self::of(Store::memory())
     }
 
-    /// One whose time stands still until it is moved.
+    /// Creates a store with a manual clock.
     pub(crate) fn with_clock() -> (Self, Arc<ManualClock>) {
         let (env, clock) = Env::manual(0, 7);
         (Self::of(Store::new(Memory::default(), Durability::Os, env)), clock)
@@ -114,31 +114,31 @@ impl World {
         Self { entities, env: store.env().clone(), store }
     }
 
-    /// The directories as one process sees them.
-    pub(crate) fn scene(&self) -> Arc<Scene> {
-        Arc::new(Scene {
+    /// Returns the directory access of a new process.
+    pub(crate) fn process(&self) -> Arc<Process> {
+        Arc::new(Process {
             entities: self.entities.clone(),
             commands: AtomicUsize::new(0),
-            event: Mutex::new(None),
+            fault: Mutex::new(None),
             is_over: AtomicBool::new(false),
         })
     }
 
-    /// The files of an index in these directories.
-    pub(crate) fn files(&self, scene: &Arc<Scene>) -> Files {
+    /// Returns the files of the test index, as `process` sees them.
+    pub(crate) fn files(&self, process: &Arc<Process>) -> Files {
         let chunks = Arc::new(self.store.rows(RowKind::Chunk));
-        let files = Files::over(scene.clone(), chunks, "search/test", self.env.clone());
+        let files = Files::over(process.clone(), chunks, "search/test", self.env.clone());
         files.chunk_bytes(1_024).unwrap()
     }
 
-    /// The indexes of another process.
+    /// Returns the index registry of a new process.
     pub(crate) fn indexes(&self) -> Indexes {
         Indexes::new(Copies::in_memory(), self.env.clone())
     }
 
-    /// The index of names and goals as another process sees it.
-    pub(crate) async fn index(&self, scene: &Arc<Scene>) -> Index<Value> {
+    /// Opens the test index, with the fields `name` and `goals`, in a new registry.
+    pub(crate) async fn index(&self, process: &Arc<Process>) -> Index<Value> {
         let fields = Fields::new().text("name").integer("goals");
-        self.indexes().open("test", self.files(scene), Some(&fields)).await.unwrap()
+        self.indexes().open("test", self.files(process), Some(&fields)).await.unwrap()
     }
 }

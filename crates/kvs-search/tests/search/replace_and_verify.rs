@@ -1,4 +1,4 @@
-//! What is done with an index as a whole.
+//! Replacing and verifying an index.
 
 use kvs_core::stream;
 use kvs_search::SearchError;
@@ -6,7 +6,7 @@ use kvs_search::SearchError;
 use super::*;
 
 #[tokio::test]
-async fn an_index_is_replaced_at_once() {
+async fn an_index_is_replaced_atomically() {
     let store = Shared::memory();
     let (matches, index) = (matches(), open(&store, Copies::in_memory()).await.unwrap());
     index.put(matches[..3_000].iter().map(|one| (one.key(), one))).await.unwrap();
@@ -24,7 +24,7 @@ async fn an_index_is_replaced_at_once() {
     let again = open(&store, Copies::in_memory()).await;
     assert!(matches!(again, Err(SearchError::OtherFields { .. })));
 
-    // Who had the index before goes on with it as it is.
+    // A handle opened before the replacement keeps working.
     elsewhere.delete([matches[2_000].key()]).await.unwrap();
     assert_eq!(elsewhere.len().await.unwrap(), matches.len() as u64 - 2_001);
 }
@@ -40,7 +40,7 @@ async fn a_replacement_undoes_no_change_that_it_has_not_seen() {
     assert!(matches!(next.publish().await, Err(SearchError::Changed)));
     assert_eq!(elsewhere.len().await.unwrap(), 2);
 
-    // One without documents is one, too.
+    // A replacement can be empty.
     drop(index.replacement(&fields()).await.unwrap());
     index.replacement(&fields()).await.unwrap().publish().await.unwrap();
     assert!(index.is_empty().await.unwrap());
@@ -49,20 +49,20 @@ async fn a_replacement_undoes_no_change_that_it_has_not_seen() {
 }
 
 #[tokio::test]
-async fn what_differs_from_what_was_written_is_found() {
-    let folder = tempfile::tempdir().unwrap();
-    let store = Shared::folder(folder.path());
+async fn verification_detects_corruption() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Shared::dir(dir.path());
     let (matches, index) = (matches(), open(&store, store.copies()).await.unwrap());
     index.put(matches.iter().map(|one| (one.key(), one))).await.unwrap();
     let verified = index.verify().await.unwrap();
     assert_eq!((verified.documents, verified.mended), (6_508, vec![]));
 
-    // A bit of the copy.
-    let copy = all_files(&folder.path().join("copies")).into_iter();
+    // Flip a bit in the local copy.
+    let copy = all_files(&dir.path().join("copies")).into_iter();
     let path = copy.into_iter().find(|path| path.extension() == Some("idx".as_ref())).unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
     bytes[100] ^= 1;
-    // tantivy reads the old file until it is replaced.
+    // tantivy keeps reading the old file until the index is reloaded.
     std::fs::remove_file(&path).unwrap();
     std::fs::write(&path, &bytes).unwrap();
     let mended = index.verify().await.unwrap().mended;
@@ -70,7 +70,7 @@ async fn what_differs_from_what_was_written_is_found() {
     assert!(index.verify().await.unwrap().mended.is_empty());
     assert_eq!(index.search("köln").await.unwrap().total, 102);
 
-    // A bit of what is stored.
+    // Flip a bit in the stored index.
     let chunks = store.rows(RowKind::Chunk);
     let mut groups = kvs_core::Iterate::keys(&chunks, b"");
     let mut largest = (kvs_core::Key::new("none", []), Vec::new());

@@ -1,41 +1,43 @@
-//! Words that a query wants, to find them again in the documents.
+//! The terms of a query, which the highlighter looks for in documents.
 
 use tantivy::schema::Field;
 
-/// A word that a query looks for in a field.
+/// A query term in one field.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Wanted {
+pub(crate) struct QueryTerm {
     pub(crate) field: Field,
     pub(crate) word: Word,
 }
 
-/// What words of a document are looked for, all as they are indexed.
+/// A pattern for indexed (folded) words.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Word {
-    /// This one.
+    /// Exactly this word.
     Exact(String),
-    /// Those like this one, in which `*` stands for any letters and `?` for one.
-    Wild(String),
-    /// Those in which at most so many letters are others, missing, too many, or have changed places.
-    Like(String, u8),
+    /// A wildcard pattern: `*` matches any characters, and `?` matches one.
+    Wildcard(String),
+    /// Any word within this many edits (substitution, insertion, deletion or transposition).
+    Fuzzy(String, u8),
 }
 
 impl Word {
-    /// Whether a document's word is one of them.
+    /// Returns whether a document's word matches.
     pub(crate) fn is(&self, found: &str) -> bool {
         match self {
             Self::Exact(word) => word == found,
-            Self::Wild(pattern) => {
+            Self::Wildcard(pattern) => {
                 let (pattern, found): (Vec<char>, Vec<char>) =
                     (pattern.chars().collect(), found.chars().collect());
                 is_wild(&pattern, &found)
             }
-            Self::Like(word, letters) => strsim::osa_distance(word, found) <= usize::from(*letters),
+            Self::Fuzzy(word, letters) => {
+                strsim::osa_distance(word, found) <= usize::from(*letters)
+            }
         }
     }
 }
 
-/// Goes back only to the last `*`, so it takes no more steps than the two lengths have as a product.
+/// Matches a wildcard pattern. Backtracks only to the last `*`, so it takes O(pattern × word) steps.
 fn is_wild(pattern: &[char], found: &[char]) -> bool {
     let (mut at, mut next, mut star) = (0, 0, None);
     while next < found.len() {
@@ -65,8 +67,8 @@ mod tests {
 
     #[test]
     fn words_are_recognised() {
-        let wild = |pattern: &str| Word::Wild(pattern.to_owned());
-        let like = |word: &str, letters| Word::Like(word.to_owned(), letters);
+        let wild = |pattern: &str| Word::Wildcard(pattern.to_owned());
+        let like = |word: &str, letters| Word::Fuzzy(word.to_owned(), letters);
         for (word, found, is_it) in [
             (Word::Exact("koln".to_owned()), "koln", true),
             (Word::Exact("koln".to_owned()), "kolner", false),

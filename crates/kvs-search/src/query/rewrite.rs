@@ -1,47 +1,46 @@
-//! From a query as people type it to one that tantivy's parser reads as it is meant.
+//! Rewrites a user's query so that tantivy's parser reads it as intended.
 //!
-//! - Words without an operator between them all have to match, and operators bind closer: `köln OR mainz wien` means
-//!   `(köln OR mainz) wien`. tantivy's parser would look for `wien` alone there. So it gets parentheses around what
-//!   operators join.
-//! - Operators of other search engines are written as its own.
-//! - What looks like a sign and is a part of a word gets a backslash: the apostrophe of `'s-Hertogenbosch`, and the colons
-//!   of `http://` and `10:30`. So do the ends of ranges, which have no quotation marks there.
+//! - Adjacent terms must all match, and explicit operators bind tighter: `köln OR mainz wien` means `(köln OR mainz)
+//!   wien`. tantivy's parser would require only `wien`, so parentheses are added.
+//! - Operator aliases from other search engines are translated.
+//! - Punctuation that is part of a word is escaped: the apostrophe in `'s-Hertogenbosch`, and the colons in `http://`
+//!   and `10:30`. Quoted range bounds are unquoted and escaped.
 
 use super::{character, refused};
 use crate::error::Result;
 
-/// A query for tantivy's parser.
-pub(super) struct Joined {
+/// A rewritten query.
+pub(super) struct Rewritten {
     pub(super) text: String,
-    /// For each byte of it the one in the query as it was typed.
-    places: Vec<usize>,
+    /// For each byte of `text`, its offset in the original query.
+    offsets: Vec<usize>,
 }
 
-impl Joined {
-    /// The byte of the query as it was typed that has become this one.
-    pub(super) fn typed(&self, at: usize) -> usize {
-        self.places.get(at).copied().unwrap_or(at)
+impl Rewritten {
+    /// Maps an offset in the rewritten query to the original query.
+    pub(super) fn original(&self, at: usize) -> usize {
+        self.offsets.get(at).copied().unwrap_or(at)
     }
 }
 
-/// Operators as they are typed, and as the parser knows them.
+/// Each accepted operator, with tantivy's spelling.
 const OPERATORS: [(&str, &str); 5] =
     [("AND", "AND"), ("&&", "AND"), ("OR", "OR"), ("||", "OR"), ("|", "OR")];
 
-/// Writes a query for the parser. Parentheses and ranges without an end are left to it, since it says so.
+/// Rewrites `text`. Leaves unclosed parentheses and ranges for tantivy's parser to report.
 ///
 /// # Errors
-/// An operator with nothing before or behind it, a phrase without an end, and signs that mean nothing where they are.
-pub(super) fn joined(text: &str) -> Result<Joined> {
-    let (read, places) = (String::new(), Vec::new());
-    let mut scanner = Scanner { text, at: 0, read, places, refused: None };
-    let is_whole = scanner.group(false).is_some() && scanner.at == text.len();
+/// Fails on an operator without an operand, an unclosed phrase, or misplaced punctuation.
+pub(super) fn rewrite(text: &str) -> Result<Rewritten> {
+    let (read, offsets) = (String::new(), Vec::new());
+    let mut scanner = Scanner { text, at: 0, read, offsets, refused: None };
+    let is_complete = scanner.group(false).is_some() && scanner.at == text.len();
     if let Some((at, problem)) = scanner.refused {
         return Err(refused(character(text, at), problem));
     }
-    Ok(match is_whole {
-        true => Joined { text: scanner.read, places: scanner.places },
-        false => Joined { text: text.to_owned(), places: Vec::new() },
+    Ok(match is_complete {
+        true => Rewritten { text: scanner.read, offsets: scanner.offsets },
+        false => Rewritten { text: text.to_owned(), offsets: Vec::new() },
     })
 }
 
@@ -49,12 +48,12 @@ struct Scanner<'a> {
     text: &'a str,
     at: usize,
     read: String,
-    places: Vec<usize>,
-    /// What makes no sense, and where it is.
+    offsets: Vec<usize>,
+    /// The offset and message of a syntax error.
     refused: Option<(usize, String)>,
 }
 
-/// Something that has to match: where it begins and ends, and whether it has operators.
+/// The span of a required clause, and whether it contains explicit operators.
 struct Part {
     start: usize,
     end: usize,
@@ -72,7 +71,7 @@ impl<'a> Scanner<'a> {
 
     fn write(&mut self, letter: char) {
         self.read.push(letter);
-        self.places.resize(self.read.len(), self.at);
+        self.offsets.resize(self.read.len(), self.at);
     }
 
     fn copy(&mut self) -> Option<()> {
@@ -88,24 +87,26 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Ends the reading: what is at this place makes no sense.
+    /// Records a syntax error at the offset `at`, and stops the scan.
     fn refuse(&mut self, at: usize, problem: String) -> Option<()> {
         self.refused = Some((at, problem));
         None
     }
 
-    /// The operator that comes next. Those that are words have an end.
+    /// Returns the next operator, if any. `AND` and `OR` must be whole words.
     fn operator(&self) -> Option<(&'static str, &'static str)> {
         let ends = |next: char| next.is_whitespace() || matches!(next, '(' | ')');
-        OPERATORS.into_iter().find(|(typed, _)| {
-            self.rest().strip_prefix(typed).is_some_and(|rest| {
-                !typed.starts_with(char::is_alphabetic) || rest.is_empty() || rest.starts_with(ends)
+        OPERATORS.into_iter().find(|(original, _)| {
+            self.rest().strip_prefix(original).is_some_and(|rest| {
+                !original.starts_with(char::is_alphabetic)
+                    || rest.is_empty()
+                    || rest.starts_with(ends)
             })
         })
     }
 
-    /// Up to the parenthesis that closes it, or to the end. `None` if something in it has no end. It may be what is looked
-    /// for in one field.
+    /// Scans up to the closing parenthesis or the end of the query. Returns `None` if something is unclosed or invalid.
+    /// `has_field` says whether the group is the value of a field.
     fn group(&mut self, has_field: bool) -> Option<()> {
         let (mut parts, mut last) = (Vec::<Part>::new(), None);
         loop {
@@ -113,14 +114,14 @@ impl<'a> Scanner<'a> {
             if self.peek().is_none_or(|next| next == ')') {
                 break;
             }
-            if let Some((typed, known)) = self.operator() {
+            if let Some((original, known)) = self.operator() {
                 if parts.is_empty() || last.is_some() {
-                    return self.refuse(self.at, format!("there is nothing before {typed}"));
+                    return self.refuse(self.at, format!("there is nothing before {original}"));
                 }
-                last = Some((self.at, typed));
-                let between = if self.read.ends_with(char::is_whitespace) { "" } else { " " };
-                [between, known, " "].concat().chars().for_each(|letter| self.write(letter));
-                let behind = self.rest().get(typed.len()..).unwrap_or_default();
+                last = Some((self.at, original));
+                let range_or_list = if self.read.ends_with(char::is_whitespace) { "" } else { " " };
+                [range_or_list, known, " "].concat().chars().for_each(|letter| self.write(letter));
+                let behind = self.rest().get(original.len()..).unwrap_or_default();
                 self.at = self.text.len() - behind.trim_start().len();
                 continue;
             }
@@ -132,14 +133,14 @@ impl<'a> Scanner<'a> {
                 None => parts.push(Part { start, end, is_joined: false }),
             }
         }
-        if let Some((at, typed)) = last {
-            return self.refuse(at, format!("there is nothing behind {typed}"));
+        if let Some((at, original)) = last {
+            return self.refuse(at, format!("there is nothing after {original}"));
         }
         if parts.len() > 1 {
             for Part { start, end, .. } in parts.iter().rev().filter(|part| part.is_joined) {
                 for (at, parenthesis) in [(*end, ')'), (*start, '(')] {
                     self.read.insert(at, parenthesis);
-                    self.places.insert(at, self.places.get(at).copied().unwrap_or(self.at));
+                    self.offsets.insert(at, self.offsets.get(at).copied().unwrap_or(self.at));
                 }
             }
         }
@@ -147,8 +148,8 @@ impl<'a> Scanner<'a> {
     }
 
     fn operand(&mut self, start: usize, has_field: bool) -> Option<()> {
-        // Whether a value or a name begins here, and whether there was a name.
-        let (mut begins, mut is_named) = (true, false);
+        // Whether a value or field name starts here, and whether a field name was seen.
+        let (mut starts_value, mut is_named) = (true, false);
         while let Some(letter) = self.peek() {
             match letter {
                 ')' => break,
@@ -157,41 +158,42 @@ impl<'a> Scanner<'a> {
                     self.write('-');
                     self.at += letter.len_utf8();
                 }
-                '(' if begins => {
+                '(' if starts_value => {
                     self.copy()?;
                     self.group(has_field || is_named)?;
                     if self.peek()? != ')' {
                         return None;
                     }
                     self.copy()?;
-                    begins = false;
+                    starts_value = false;
                 }
-                '"' | '\'' if begins => {
+                '"' | '\'' if starts_value => {
                     self.quoted(self.is_compared())?;
-                    begins = false;
+                    starts_value = false;
                 }
-                '/' if begins => {
-                    let problem = "what begins with / needs quotation marks; patterns have * and ?";
+                '/' if starts_value => {
+                    let problem =
+                        "a word that starts with / needs quotation marks; use * and ? for patterns";
                     return self.refuse(self.at, problem.to_owned());
                 }
-                '<' | '>' | '[' | '{' if begins && !is_named && !has_field => {
+                '<' | '>' | '[' | '{' if starts_value && !is_named && !has_field => {
                     let problem = format!(
-                        "there is no field before {letter} to compare; a part of a word needs quotation marks"
+                        "there is no field before {letter} to compare; if it is part of a word, use quotation marks"
                     );
                     return self.refuse(self.at, problem);
                 }
-                '[' | '{' if begins => {
-                    self.between()?;
-                    begins = false;
+                '[' | '{' if starts_value => {
+                    self.range_or_list()?;
+                    starts_value = false;
                 }
                 '\\' => {
                     self.copy()?;
                     self.copy()?;
-                    begins = false;
+                    starts_value = false;
                 }
                 ':' => {
-                    begins = !is_named && !self.rest().starts_with("://");
-                    if !begins {
+                    starts_value = !is_named && !self.rest().starts_with("://");
+                    if !starts_value {
                         self.write('\\');
                     }
                     self.copy()?;
@@ -202,35 +204,36 @@ impl<'a> Scanner<'a> {
                         break;
                     }
                     self.spaces();
-                    begins = true;
+                    starts_value = true;
                 }
                 letter => {
                     self.copy()?;
-                    begins = begins && matches!(letter, '-' | '+') || self.is_compared();
+                    starts_value =
+                        starts_value && matches!(letter, '-' | '+') || self.is_compared();
                 }
             }
         }
         Some(())
     }
 
-    /// Whether an operator without spaces ends a word here. The value of a field may have a single `|` in it.
+    /// Returns whether an operator without spaces ends the word here. A field's value may contain a single `|`.
     fn is_between(&self, is_named: bool) -> bool {
         let rest = self.rest();
         rest.starts_with("||") || rest.starts_with("&&") || rest.starts_with('|') && !is_named
     }
 
-    /// Whether an exclamation mark stands before what is not wanted, and not behind a word.
+    /// Returns whether the `!` at the cursor negates an operand, as opposed to being punctuation.
     fn is_negation(&self) -> bool {
         let next = self.rest().chars().nth(1);
         next.is_some_and(|next| next.is_alphanumeric() || matches!(next, '(' | '"' | '\'' | '*'))
     }
 
-    /// Whether a comparison was read last.
+    /// Returns whether the last token was a comparison operator.
     fn is_compared(&self) -> bool {
         ["<", ">", "<=", ">="].iter().any(|sign| self.read.ends_with(sign))
     }
 
-    /// Whether the value of what was read last may stand behind a space, as in `NOT köln` or `division: IN [bundesliga]`.
+    /// Returns whether the operand continues after a space, as in `NOT köln` or `division: IN [bundesliga]`.
     fn wants_more(&self, start: usize) -> bool {
         let last = self.read.get(start..).unwrap_or_default();
         let word = last.rsplit([' ', ':']).next();
@@ -241,26 +244,27 @@ impl<'a> Scanner<'a> {
             || word == Some("IN") && self.rest().trim_start().starts_with('[')
     }
 
-    /// A phrase; as the end of a range without its quotation marks.
-    fn quoted(&mut self, is_end: bool) -> Option<()> {
+    /// Scans a phrase. If it is a range bound, drops the quotation marks.
+    fn quoted(&mut self, is_bound: bool) -> Option<()> {
         let (start, mark) = (self.at, self.peek()?);
         if mark == '\'' && !self.is_quotation() {
             self.write('\\');
             return self.copy();
         }
-        let skip_or_copy = |this: &mut Self| match is_end {
+        let skip_or_copy = |this: &mut Self| match is_bound {
             true => this.at += mark.len_utf8(),
             false => drop(this.copy()),
         };
         skip_or_copy(self);
         loop {
             match self.peek() {
-                None => return self.refuse(start, format!("a second {mark} is missing")),
+                None => return self.refuse(start, format!("the closing {mark} is missing")),
                 Some(letter) if letter == mark => break,
                 Some('\\') => self.copy()?,
-                // What would end it.
+                // Escape characters that would end the bound.
                 Some(letter)
-                    if is_end && (letter.is_whitespace() || matches!(letter, ']' | '}' | ')')) =>
+                    if is_bound
+                        && (letter.is_whitespace() || matches!(letter, ']' | '}' | ')')) =>
                 {
                     self.write('\\')
                 }
@@ -272,7 +276,7 @@ impl<'a> Scanner<'a> {
         Some(())
     }
 
-    /// Whether there is another `'` at the end of a word. Otherwise the one that comes next is an apostrophe.
+    /// Returns whether the `'` at the cursor has a closing one at the end of a word. Otherwise it is an apostrophe.
     fn is_quotation(&self) -> bool {
         let mut letters = self.rest().chars().skip(1);
         while let Some(letter) = letters.next() {
@@ -285,15 +289,15 @@ impl<'a> Scanner<'a> {
         false
     }
 
-    /// A range, or a list behind `IN`.
-    fn between(&mut self) -> Option<()> {
+    /// Scans a range, or the list after `IN`.
+    fn range_or_list(&mut self) -> Option<()> {
         let is_range = !self.read.trim_end().ends_with("IN");
-        let mut begins = true;
+        let mut starts_value = true;
         self.copy()?;
         loop {
             let letter = self.peek()?;
             match letter {
-                '"' | '\'' if begins => self.quoted(is_range)?,
+                '"' | '\'' if starts_value => self.quoted(is_range)?,
                 '\\' => {
                     self.copy()?;
                     self.copy()?;
@@ -303,7 +307,7 @@ impl<'a> Scanner<'a> {
             if matches!(letter, ']' | '}') {
                 return Some(());
             }
-            begins = letter.is_whitespace();
+            starts_value = letter.is_whitespace();
         }
     }
 }
@@ -314,7 +318,7 @@ mod tests {
 
     #[test]
     fn a_query_is_written_for_the_parser() {
-        for (typed, expected) in [
+        for (original, expected) in [
             ("köln mainz", "köln mainz"),
             ("köln OR mainz", "köln OR mainz"),
             ("köln OR mainz wien", "(köln OR mainz) wien"),
@@ -339,25 +343,28 @@ mod tests {
             ("n: IN ['t 'a b']", "n: IN [\\'t 'a b']"),
             ("n:10:30 http://x.de:80/a", "n:10\\:30 http\\://x.de\\:80/a"),
             ("n:(>5 OR [1 TO 2])", "n:(>5 OR [1 TO 2])"),
-            // Nobody knows where these end.
+            // Unbalanced parentheses are left for tantivy to report.
             ("a OR (b c", "a OR (b c"),
             ("a OR b) c", "a OR b) c"),
         ] {
-            let Joined { text, places } = joined(typed).unwrap();
-            assert_eq!(text, expected, "{typed}");
-            assert!(places.is_sorted() && places.iter().all(|at| *at <= typed.len()), "{typed}");
+            let Rewritten { text, offsets } = rewrite(original).unwrap();
+            assert_eq!(text, expected, "{original}");
+            assert!(
+                offsets.is_sorted() && offsets.iter().all(|at| *at <= original.len()),
+                "{original}"
+            );
         }
         for (query, reason) in [
             ("OR a", "character 1: there is nothing before OR"),
             ("b (AND a)", "character 4: there is nothing before AND"),
             ("ö || | a", "character 6: there is nothing before |"),
-            ("ö (a &&) b", "character 6: there is nothing behind &&"),
-            ("a OR \"b c", "character 6: a second \" is missing"),
+            ("ö (a &&) b", "character 6: there is nothing after &&"),
+            ("a OR \"b c", "character 6: the closing \" is missing"),
             ("a -<5", "character 4: there is no field before <"),
             ("a [1 TO 2]", "character 3: there is no field before ["),
-            ("n:/a.*/", "character 3: what begins with /"),
+            ("n:/a.*/", "character 3: a word that starts with /"),
         ] {
-            let error = joined(query).err().unwrap().to_string();
+            let error = rewrite(query).err().unwrap().to_string();
             assert!(error.contains(reason), "{query}: {error}");
         }
     }

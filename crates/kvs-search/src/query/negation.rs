@@ -1,15 +1,15 @@
-//! Groups of words and ranges that a query leaves out.
+//! Works around an underflow in tantivy when a group of terms and ranges is negated.
 //!
-//! tantivy asks what is left out about one document after the other, and may begin before the first one that is. An
-//! intersection passes that on to its ranges, which are at that first one already, and they count below zero. So a group
-//! that is left out is asked in the usual way: to go on to a document, and never back.
+//! tantivy probes an excluded query with `seek_danger`, possibly for a document before its first match. An intersection
+//! forwards the probe to its range scorers, which are already at that match and underflow. This wrapper makes the probe
+//! a plain forward-only `seek`.
 
 use std::sync::Arc;
 
 use tantivy::query::{EnableScoring, Explanation, Query, Scorer, Weight};
 use tantivy::{DocId, DocSet, Score, SegmentReader, Term};
 
-/// What finds the documents that are left out.
+/// A wrapper for a negated group.
 #[derive(Clone, Debug)]
 pub(super) struct Excluded(pub(super) Arc<dyn Query>);
 
@@ -37,7 +37,7 @@ impl Weight for ExcludedWeight {
     }
 }
 
-/// `seek_danger` is left as it is for those who don't say otherwise, which is the point.
+/// Deliberately keeps the default `seek_danger`, which calls `seek`.
 impl DocSet for ExcludedScorer {
     fn advance(&mut self) -> DocId {
         self.0.advance()

@@ -1,4 +1,4 @@
-//! How many documents have which keyword.
+//! Facet counts: how many matching documents have each keyword.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -12,32 +12,35 @@ use tantivy::{DocAddress, DocId, DocSet, Score, SegmentOrdinal, SegmentReader, T
 use crate::analysis::keyword;
 use crate::document::member;
 use crate::error::Result;
-use crate::find::document;
+use crate::execute::document;
 use crate::search::COUNTS_MAX;
-use crate::shared::Loaded;
+use crate::shared::Snapshot;
 
-/// Counts the keywords of these fields. All are counted, so the numbers are exact.
+/// A collector that counts the keywords of the given fields exactly, without sampling.
 pub(crate) struct Counts(pub(crate) Vec<String>);
 
-/// For each field its keywords, without case and accents.
+/// The count of each folded keyword, per field.
 pub(crate) type Found = Vec<HashMap<String, u64>>;
 
 impl Collector for Counts {
     type Fruit = Found;
-    type Child = InSegment;
+    type Child = SegmentCounts;
 
     fn for_segment(
         &self,
         _: SegmentOrdinal,
         segment: &SegmentReader,
-    ) -> tantivy::Result<InSegment> {
+    ) -> tantivy::Result<SegmentCounts> {
         let columns = self.0.iter().map(|field| {
             let column = segment.fast_fields().str(field)?;
             let counts =
                 vec![0; column.as_ref().map_or(0, |column| column.dictionary().num_terms())];
             Ok((column, counts))
         });
-        Ok(InSegment { columns: columns.collect::<tantivy::Result<_>>()?, of_document: Vec::new() })
+        Ok(SegmentCounts {
+            columns: columns.collect::<tantivy::Result<_>>()?,
+            of_document: Vec::new(),
+        })
     }
 
     fn requires_scoring(&self) -> bool {
@@ -57,13 +60,13 @@ impl Collector for Counts {
     }
 }
 
-/// The counts of a segment, by the place of the keyword in its dictionary.
-pub(crate) struct InSegment {
+/// The counts of one segment, indexed by term ordinal.
+pub(crate) struct SegmentCounts {
     columns: Vec<(Option<StrColumn>, Vec<u64>)>,
     of_document: Vec<u64>,
 }
 
-impl SegmentCollector for InSegment {
+impl SegmentCollector for SegmentCounts {
     type Fruit = tantivy::Result<Found>;
 
     fn collect(&mut self, document: DocId, _: Score) {
@@ -71,11 +74,12 @@ impl SegmentCollector for InSegment {
             let Some(column) = column else { continue };
             self.of_document.clear();
             self.of_document.extend(column.ords().values_for_doc(document));
-            // A document counts once, however often it has the keyword.
+            // A document counts once, even if it repeats the keyword.
             self.of_document.sort_unstable();
             self.of_document.dedup();
-            for place in &self.of_document {
-                let count = usize::try_from(*place).ok().and_then(|place| counts.get_mut(place));
+            for ordinal in &self.of_document {
+                let count =
+                    usize::try_from(*ordinal).ok().and_then(|ordinal| counts.get_mut(ordinal));
                 count.into_iter().for_each(|count| *count += 1);
             }
         }
@@ -85,10 +89,10 @@ impl SegmentCollector for InSegment {
         let keywords = self.columns.into_iter().map(|(column, counts)| {
             let mut found = HashMap::new();
             let Some(column) = column else { return Ok(found) };
-            let (places, counts): (Vec<u64>, Vec<u64>) =
+            let (ordinals, counts): (Vec<u64>, Vec<u64>) =
                 (0..).zip(counts).filter(|(_, count)| *count > 0).unzip();
             let mut counts = counts.into_iter();
-            column.dictionary().sorted_ords_to_term_cb(&places, |keyword| {
+            column.dictionary().sorted_ords_to_term_cb(&ordinals, |keyword| {
                 let keyword = String::from_utf8_lossy(keyword).into_owned();
                 found.insert(keyword, counts.next().unwrap_or_default());
             })?;
@@ -98,7 +102,7 @@ impl SegmentCollector for InSegment {
     }
 }
 
-/// The most frequent ones, and equally frequent ones in order.
+/// Returns the most frequent keywords, with ties in alphabetical order.
 pub(crate) fn most(found: HashMap<String, u64>) -> Vec<(String, u64)> {
     let mut all: Vec<_> = found.into_iter().collect();
     all.sort_unstable_by(|(one, ones), (other, others)| {
@@ -108,23 +112,23 @@ pub(crate) fn most(found: HashMap<String, u64>) -> Vec<(String, u64)> {
     all
 }
 
-/// The same keywords as a document has them, with case and accents.
+/// Replaces each folded keyword with its original spelling, taken from a document that has it.
 pub(crate) fn as_written(
-    loaded: &Loaded,
+    snapshot: &Snapshot,
     field: &str,
     found: Vec<(String, u64)>,
 ) -> Result<Vec<(String, u64)>> {
     let written = found.into_iter().map(|(keyword, count)| {
-        let written = written(loaded, field, &keyword)?;
+        let written = written(snapshot, field, &keyword)?;
         Ok((written.unwrap_or(keyword), count))
     });
     written.collect()
 }
 
-fn written(loaded: &Loaded, name: &str, keyword: &str) -> Result<Option<String>> {
-    let field = loaded.searcher.schema().get_field(name)?;
+fn written(snapshot: &Snapshot, name: &str, keyword: &str) -> Result<Option<String>> {
+    let field = snapshot.searcher.schema().get_field(name)?;
     let term = Term::from_field_text(field, keyword);
-    for (ordinal, segment) in (0..).zip(loaded.searcher.segment_readers()) {
+    for (ordinal, segment) in (0..).zip(snapshot.searcher.segment_readers()) {
         let index = segment.inverted_index(field)?;
         let Some(mut having) = index
             .read_postings(&term, IndexRecordOption::Basic)
@@ -134,9 +138,9 @@ fn written(loaded: &Loaded, name: &str, keyword: &str) -> Result<Option<String>>
         };
         while having.doc() != TERMINATED {
             if !segment.is_deleted(having.doc()) {
-                let (_, record) = document(loaded, DocAddress::new(ordinal, having.doc()))?;
+                let (_, record) = document(snapshot, DocAddress::new(ordinal, having.doc()))?;
                 let object: Json = serde_json::from_str(&record).unwrap_or_default();
-                return Ok(member(&object, name).and_then(|value| among(value, keyword)));
+                return Ok(member(&object, name).and_then(|value| find_spelling(value, keyword)));
             }
             having.advance();
         }
@@ -144,10 +148,10 @@ fn written(loaded: &Loaded, name: &str, keyword: &str) -> Result<Option<String>>
     Ok(None)
 }
 
-/// The text among these that is this keyword.
-fn among(value: &Json, wanted: &str) -> Option<String> {
+/// Returns the string in `value` that folds to the keyword `wanted`.
+fn find_spelling(value: &Json, wanted: &str) -> Option<String> {
     match value {
-        Json::Array(items) => items.iter().find_map(|item| among(item, wanted)),
+        Json::Array(items) => items.iter().find_map(|item| find_spelling(item, wanted)),
         Json::String(text) => {
             let mut is_it = false;
             keyword().token_stream(text).process(&mut |token| is_it = token.text == wanted);

@@ -1,4 +1,4 @@
-//! The first documents of several segments.
+//! A k-way merge of each segment's top documents.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -8,17 +8,17 @@ use tantivy::collector::{Collector, SegmentCollector};
 use tantivy::schema::Schema;
 use tantivy::{DocAddress, SegmentOrdinal, SegmentReader};
 
-/// Merges what `each` finds in single segments, by `order`, up to `limit` documents.
+/// Merges the per-segment results of `each` by `order`, up to `limit` documents.
 ///
-/// tantivy compares all of them with each other. Where documents are alike that reads the keys of all, while of those in
-/// order only the first ones of each segment have to be looked at.
-pub(crate) struct First<C, O> {
+/// tantivy's own merge compares all candidates, which loads every key when scores tie. A k-way merge looks only at the
+/// head of each segment's sorted list.
+pub(crate) struct TopK<C, O> {
     pub(crate) each: C,
     pub(crate) order: O,
     pub(crate) limit: usize,
 }
 
-impl<K, C, O> Collector for First<C, O>
+impl<K, C, O> Collector for TopK<C, O>
 where
     K: Send + 'static,
     C: Collector<Fruit = Vec<(K, DocAddress)>>,

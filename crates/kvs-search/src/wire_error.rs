@@ -1,14 +1,14 @@
-//! Errors as they are told to others who waited for the same work, here or on another node.
+//! A cloneable, serializable form of [`SearchError`], for callers that share a commit and for other nodes.
 
 use kvs_core::Outcome;
 use serde::{Deserialize, Serialize};
 
 use crate::error::SearchError;
 
-/// An error as it travels. New ones come at the end.
+/// A wire format: add new variants only at the end.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Told {
-    /// Any that has no other form.
+pub(crate) enum WireError {
+    /// Any error without a variant of its own.
     Other {
         problem: String,
         is_unknown: bool,
@@ -34,7 +34,7 @@ pub(crate) enum Told {
     },
 }
 
-impl From<&SearchError> for Told {
+impl From<&SearchError> for WireError {
     fn from(error: &SearchError) -> Self {
         match error {
             SearchError::NoIndex => Self::NoIndex,
@@ -60,18 +60,18 @@ impl From<&SearchError> for Told {
     }
 }
 
-impl From<Told> for SearchError {
-    fn from(told: Told) -> Self {
-        match told {
-            Told::NoIndex => Self::NoIndex,
-            Told::Field { name, problem } => Self::Field { name, problem },
-            Told::Document { key, problem } => Self::Document { key, problem },
-            Told::Query { at, problem } => {
+impl From<WireError> for SearchError {
+    fn from(wire: WireError) -> Self {
+        match wire {
+            WireError::NoIndex => Self::NoIndex,
+            WireError::Field { name, problem } => Self::Field { name, problem },
+            WireError::Document { key, problem } => Self::Document { key, problem },
+            WireError::Query { at, problem } => {
                 Self::Query { at: usize::try_from(at).unwrap_or(usize::MAX), problem }
             }
-            Told::Overtaken => Self::Overtaken,
-            Told::Damaged { file, stored } => Self::Damaged { file, stored },
-            Told::Other { problem, is_unknown, is_retryable } => {
+            WireError::Overtaken => Self::Overtaken,
+            WireError::Damaged { file, stored } => Self::Damaged { file, stored },
+            WireError::Other { problem, is_unknown, is_retryable } => {
                 let outcome = if is_unknown { Outcome::Unknown } else { Outcome::NotApplied };
                 Self::Elsewhere { problem, outcome, is_retryable }
             }

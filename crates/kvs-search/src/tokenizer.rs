@@ -1,31 +1,31 @@
-//! The words of texts, and their base form: one for all ways in which a word is written.
+//! The word tokenizer, and case and accent folding.
 
 use icu_normalizer::properties::CanonicalCombiningClassMapBorrowed;
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 use tantivy::tokenizer::{Token, TokenFilter, TokenStream, Tokenizer};
 
-/// What kind of mark a character is; 0 if it is none.
+/// Each character's canonical combining class, which is 0 unless it is a combining mark.
 const MARKS: CanonicalCombiningClassMapBorrowed<'static> =
     CanonicalCombiningClassMapBorrowed::new();
 const NFKD: DecomposingNormalizerBorrowed<'static> = DecomposingNormalizerBorrowed::new_nfkd();
 const NFC: ComposingNormalizerBorrowed<'static> = ComposingNormalizerBorrowed::new_nfc();
 
-/// Whether a character belongs to a word: letters and digits do, and the marks on them.
+/// Returns whether a character is part of a word: a letter, a digit or a combining mark.
 pub(crate) fn is_in_word(letter: char) -> bool {
     letter.is_alphanumeric() || MARKS.get_u8(letter) != 0
 }
 
-/// Whether it is a mark that a word may be written without: an accent, or a vowel of Hebrew or Arabic. Those of other
-/// kinds make another letter, as in `が`.
+/// Returns whether a character is an optional mark: an accent, or a Hebrew or Arabic vowel. Other marks form a
+/// different letter, as in `が`.
 fn is_accent(letter: char) -> bool {
     matches!(MARKS.get_u8(letter), 1 | 10..=36 | 200..)
 }
 
-/// A word without case and accents.
+/// Folds the case and accents of a word.
 fn base_form(word: &str) -> String {
     let mut before = None;
     let letters = NFKD.normalize_iter(word.chars()).filter(|letter| {
-        // `й` is a letter of its own, by which the endings of Russian words are known.
+        // Keep `й`: it is a separate letter, and the Russian stemmer needs it to recognize endings.
         let is_short_i = matches!((before, *letter), (Some('и' | 'И'), '\u{306}'));
         before = Some(*letter);
         is_short_i || !is_accent(*letter)
@@ -35,27 +35,27 @@ fn base_form(word: &str) -> String {
     NFC.normalize_iter(letters).collect()
 }
 
-/// Takes the words out of texts.
+/// A tokenizer that splits text into words.
 #[derive(Clone, Default)]
 pub(crate) struct Words(Token);
 
-/// The words of one text.
-pub(crate) struct WordsOf<'a> {
+/// The token stream of one text.
+pub(crate) struct WordStream<'a> {
     text: &'a str,
     at: usize,
     word: &'a mut Token,
 }
 
 impl Tokenizer for Words {
-    type TokenStream<'a> = WordsOf<'a>;
+    type TokenStream<'a> = WordStream<'a>;
 
-    fn token_stream<'a>(&'a mut self, text: &'a str) -> WordsOf<'a> {
+    fn token_stream<'a>(&'a mut self, text: &'a str) -> WordStream<'a> {
         self.0.reset();
-        WordsOf { text, at: 0, word: &mut self.0 }
+        WordStream { text, at: 0, word: &mut self.0 }
     }
 }
 
-impl TokenStream for WordsOf<'_> {
+impl TokenStream for WordStream<'_> {
     fn advance(&mut self) -> bool {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let Some(start) = rest.find(char::is_alphanumeric) else { return false };
@@ -79,10 +79,10 @@ impl TokenStream for WordsOf<'_> {
     }
 }
 
-/// Brings words to their base form.
+/// A token filter that folds case and accents.
 pub(crate) struct ToBaseForm;
 
-/// Words that are brought to it.
+/// A tokenizer or token stream wrapped by [`ToBaseForm`].
 #[derive(Clone)]
 pub(crate) struct InBaseForm<T>(T);
 
