@@ -1,9 +1,9 @@
-//! Feeds: what happened, newest first.
+//! Feeds: append entries, and page through them newest first.
 //!
 //! ```sh
 //! cargo run -p kvs-store --example feeds
 //! ```
-#![expect(clippy::print_stdout, reason = "an example shows what it does")]
+#![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 use futures_util::{StreamExt, TryStreamExt};
 use kvs::{CallOptions, Eid, Kvs};
@@ -17,18 +17,18 @@ struct Post {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let folder = tempfile::tempdir()?;
-    let kvs = Kvs::open(folder.path()).await?;
+    let dir = tempfile::tempdir()?;
+    let kvs = Kvs::open(dir.path()).await?;
     let posts = kvs.feed::<Post>("match/7/posts");
 
-    // Many tasks may add at once; each entry gets the next number.
+    // Many tasks may add concurrently; each entry gets the next id.
     let add = |by: &str, text: &str| {
         let (posts, post) = (&posts, Post { by: by.to_owned(), text: text.to_owned() });
         async move { posts.add(&post).await }
     };
     tokio::try_join!(add("ann", "kick-off!"), add("bob", "what a save"), add("cid", "1:0"))?;
 
-    // Pages: two at a time, going on after the last one seen.
+    // Read pages of two entries. The third entry is the cursor for the next page.
     let mut from = None;
     loop {
         let page: Vec<_> = posts.all(from).take(3).try_collect().await?;
@@ -42,7 +42,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("  --- next page");
     }
 
-    // A command that may have to be repeated carries an id, and is applied once.
+    // A command with an id is applied only once, however often it is retried.
     let once = CallOptions::default().command(kvs.command_id());
     for _try in 0..3 {
         let feed = kvs.feed::<Post>("match/7/posts").with(once.clone());
@@ -50,7 +50,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("full time is entry {eid}");
     }
 
-    // Removing is quick and final; the number is not used again.
+    // Removal takes constant time, and the id is never reused.
     posts.remove(Eid(2)).await?;
     println!(
         "{} entries are left; {} rows were cleaned up",

@@ -1,9 +1,9 @@
-//! Files in directories: append, ranges, replace.
+//! Files in directories: append, read ranges, and replace.
 //!
 //! ```sh
 //! cargo run -p kvs-store --example files
 //! ```
-#![expect(clippy::print_stdout, reason = "an example shows what it does")]
+#![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 use futures_util::TryStreamExt;
 use kvs::Kvs;
@@ -11,16 +11,16 @@ use kvs::file::source;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let folder = tempfile::tempdir()?;
-    let kvs = Kvs::open(folder.path()).await?;
+    let dir = tempfile::tempdir()?;
+    let kvs = Kvs::open(dir.path()).await?;
     let replays = kvs.files("replays");
 
-    // From any reader, a chunk at a time: a file on disk, standard input, a buffer.
+    // Upload from any reader, one chunk at a time: a file on disk, standard input or a buffer.
     let video = vec![7; 3_000_000];
     replays.put("final.mp4", source::reader(std::io::Cursor::new(video))).await?;
     replays.append_bytes("final.mp4", b"the end").await?;
 
-    // A range costs the chunks that it touches.
+    // A range read fetches only the chunks that it covers.
     let size = replays.size("final.mp4").await?;
     let end: Vec<Vec<u8>> =
         replays.read_range("final.mp4", size - 7..).await?.try_collect().await?;

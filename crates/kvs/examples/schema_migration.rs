@@ -1,20 +1,20 @@
-//! A type whose shape changes: old values are migrated as they are read.
+//! Schema migration: old values are converted to the new type as they are read.
 //!
 //! ```sh
 //! cargo run -p kvs-store --example schema_migration
 //! ```
-#![expect(clippy::print_stdout, reason = "an example shows what it does")]
+#![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 use kvs::{Initial, Kvs, Schema, Versioned};
 use serde::{Deserialize, Serialize};
 
-/// What the first release stored.
+/// The type that the first release stored.
 #[derive(Debug, Serialize, Deserialize)]
 struct PlayerV1 {
     name: String,
 }
 
-/// What this release stores.
+/// The type that this release stores.
 #[derive(Debug, Serialize, Deserialize)]
 struct Player {
     name: String,
@@ -41,13 +41,13 @@ impl Schema for Player {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let folder = tempfile::tempdir()?;
-    let kvs = Kvs::open(folder.path()).await?;
+    let dir = tempfile::tempdir()?;
+    let kvs = Kvs::open(dir.path()).await?;
 
-    // The first release, before there was a history: a plain type is version 1.
+    // The first release has no schema versions yet. A plain type counts as version 1.
     kvs.put("player/ann", &PlayerV1 { name: "Ann".to_owned() }).await?;
 
-    // This release reads it, and writes its own version.
+    // This release reads the old value, and writes the new version.
     let Some(mut ann) = kvs.get::<Versioned<Player>>("player/ann").await? else {
         return Err("ann is not there".into());
     };
@@ -55,7 +55,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     ann.level += 1;
     kvs.put("player/ann", &ann).await?;
 
-    // The first release meets the newer version: a clear error instead of a wrong value.
+    // If the first release reads the newer version, it gets a clear error instead of a wrong value.
     match kvs.get::<PlayerV1>("player/ann").await {
         Ok(player) => println!("unexpected: {player:?}"),
         Err(error) => println!("the old release says: {error}"),

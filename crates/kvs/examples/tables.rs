@@ -1,14 +1,14 @@
-//! A table: records that are found by their fields, and whose type changes.
+//! A table: secondary indexes, and a schema migration.
 //!
 //! ```sh
 //! cargo run -p kvs-store --example tables
 //! ```
-#![expect(clippy::print_stdout, reason = "an example shows what it does")]
+#![expect(clippy::print_stdout, reason = "an example prints its results")]
 
 use kvs::{Indexes, Initial, Kvs, Schema, Versioned};
 use serde::{Deserialize, Serialize};
 
-/// What the first release stored.
+/// The type that the first release stored.
 #[derive(Debug, Serialize, Deserialize)]
 struct PlayerV1 {
     name: String,
@@ -16,7 +16,7 @@ struct PlayerV1 {
     rating: u8,
 }
 
-/// What this release stores.
+/// The type that this release stores.
 #[derive(Debug, Serialize, Deserialize)]
 struct Player {
     name: String,
@@ -46,8 +46,8 @@ impl Schema for Player {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let folder = tempfile::tempdir()?;
-    let kvs = Kvs::open(folder.path()).await?;
+    let dir = tempfile::tempdir()?;
+    let kvs = Kvs::open(dir.path()).await?;
 
     let players = kvs.table::<u32, PlayerV1>("players", &Indexes::new().unique(["name"])).await?;
     for (shirt, name, rating) in [(7, "Saka", 87), (41, "Rice", 88), (8, "Odegaard", 89)] {
@@ -55,10 +55,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         players.put(&shirt, &player).await?;
     }
 
-    // The next release has another index, and another type.
+    // The next release adds an index and changes the record type.
     let indexes = Indexes::new().unique(["name"]).on(["team", "rating"]);
     let players = kvs.table::<u32, Versioned<Player>>("players", &indexes).await?;
-    println!("the best two of Arsenal:");
+    println!("Arsenal's two best players:");
     let best = players.find(["team", "rating"]).equal("Arsenal").descending().limit(2);
     for row in best.await? {
         println!("{:>3} {:<9} {}", row.key, row.record.name, row.record.rating);

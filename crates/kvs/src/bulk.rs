@@ -1,22 +1,22 @@
-//! Many records at once.
+//! Bulk loading of records.
 
 use kvs_core::{DbaError, Key, RowKind, Value};
 
 use crate::error::Result;
 use crate::kvs::{Kvs, Mode};
 
-/// How many records are written in one step, and about how many bytes.
+/// The size of a batch, in records and approximate bytes.
 const RECORDS_AT_ONCE: usize = 1_000;
 const BYTES_AT_ONCE: usize = 4 << 20;
-/// How many puts are under way on a cluster.
+/// The number of concurrent puts on a cluster.
 #[cfg(any(feature = "cluster", feature = "client"))]
 const PUTS_AT_ONCE: usize = 64;
 
 type Records = Vec<(Key, Vec<u8>)>;
 
 impl Kvs {
-    /// Sets many records, as many as there are: the way to load a store. An embedded store takes a thousand of
-    /// them in one step; on a cluster many are under way at once.
+    /// Sets any number of records. This is the fastest way to load a store: an embedded store writes them in batches of
+    /// 1,000, and a cluster runs many puts concurrently.
     ///
     /// ```
     /// # use kvs::Kvs;
@@ -29,30 +29,30 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// Those of [`put`](Self::put). If some records are set by then it is a
-    /// [`Halfway`](DbaError::Halfway), and all of them may be put again.
+    /// Same as [`put`](Self::put). If some records were already written, the error is [`Halfway`](DbaError::Halfway),
+    /// and it is safe to put all of them again.
     pub async fn put_all<'a, K: Into<Key>, T: Value>(
         &self,
         records: impl IntoIterator<Item = (K, &'a T)>,
     ) -> Result<()> {
-        let mut is_begun = false;
-        let (mut waiting, mut bytes) = (Records::new(), 0);
+        let mut any_written = false;
+        let (mut batch, mut bytes) = (Records::new(), 0);
         for (key, value) in records {
-            let value = value.to_bytes().map_err(|error| stopped(error, is_begun))?;
-            let is_full = waiting.len() >= RECORDS_AT_ONCE || bytes + value.len() > BYTES_AT_ONCE;
-            if is_full && !waiting.is_empty() {
-                let some = std::mem::take(&mut waiting);
-                self.put_some(some).await.map_err(|error| stopped(error, is_begun))?;
-                (is_begun, bytes) = (true, 0);
+            let value = value.to_bytes().map_err(|error| halfway(error, any_written))?;
+            let is_full = batch.len() >= RECORDS_AT_ONCE || bytes + value.len() > BYTES_AT_ONCE;
+            if is_full && !batch.is_empty() {
+                let full = std::mem::take(&mut batch);
+                self.put_batch(full).await.map_err(|error| halfway(error, any_written))?;
+                (any_written, bytes) = (true, 0);
             }
             bytes += value.len();
-            waiting.push((key.into(), value));
+            batch.push((key.into(), value));
         }
-        Ok(self.put_some(waiting).await.map_err(|error| stopped(error, is_begun))?)
+        Ok(self.put_batch(batch).await.map_err(|error| halfway(error, any_written))?)
     }
 
-    async fn put_some(&self, mut records: Records) -> Result<(), DbaError> {
-        // One alone may be as large as any.
+    async fn put_batch(&self, mut records: Records) -> Result<(), DbaError> {
+        // A single record may exceed the batch size, so it is written with a plain put.
         if records.len() == 1
             && let Some((key, value)) = records.pop()
         {
@@ -69,8 +69,8 @@ impl Kvs {
                         async move { rows.put(&key, value).await }
                     });
                     let put = futures_util::future::try_join_all(puts.collect::<Vec<_>>()).await;
-                    // Others than the one that failed may be set.
-                    put.map_err(|error| stopped(error, true))?;
+                    // The other concurrent puts may have succeeded.
+                    put.map_err(|error| halfway(error, true))?;
                 }
                 Ok(())
             }
@@ -78,11 +78,11 @@ impl Kvs {
     }
 }
 
-/// Says whether anything was done before.
-fn stopped(error: DbaError, is_begun: bool) -> DbaError {
+/// Wraps `error` in [`DbaError::Halfway`] if some records were written.
+fn halfway(error: DbaError, any_written: bool) -> DbaError {
     match error {
         error @ DbaError::Halfway { .. } => error,
-        error if is_begun => {
+        error if any_written => {
             DbaError::Halfway { operation: "putting many records", source: Box::new(error) }
         }
         error => error,

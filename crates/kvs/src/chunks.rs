@@ -1,4 +1,4 @@
-//! Chunks of files on a ring.
+//! Stores file chunks among the records of a ring.
 
 use std::sync::Arc;
 
@@ -7,22 +7,22 @@ use futures_util::TryStreamExt;
 use futures_util::future::ready;
 use kvs_core::{Batch, BoxStream, CallOptions, Dba, Key, Page, Result, Scan};
 
-/// What the partitions of chunks begin with on a ring, which tells rows apart by nothing else.
+/// The partition prefix of chunks. A ring has no row kinds, so only this prefix separates them from records.
 pub(crate) const PREFIX: &[u8] = b"\xffkvs/chunk/";
 
-/// The chunks of files among the records of a ring.
+/// A [`Dba`] that adds [`PREFIX`] to every partition.
 pub(crate) struct Chunks(pub(crate) Arc<dyn Dba>);
 
 fn partition(partition: &[u8]) -> Vec<u8> {
     [PREFIX, partition].concat()
 }
 
-/// The partition that this one of the ring has for chunks, if it is one of theirs.
+/// Strips the prefix from a ring partition, or returns `None` if the partition doesn't hold chunks.
 pub(crate) fn name(partition: &[u8]) -> Option<&[u8]> {
     partition.strip_prefix(PREFIX)
 }
 
-/// The keys of records among these, which are of all that is on a ring.
+/// Filters the keys of chunks out of a ring's keys.
 pub(crate) fn without(keys: BoxStream<'static, Key>) -> BoxStream<'static, Key> {
     Box::pin(keys.try_filter(|key| ready(name(key.partition()).is_none())))
 }

@@ -1,6 +1,6 @@
-//! A running cluster, from any program.
+//! A client for a running cluster (feature `client`).
 //!
-//! [`Kvs::connect`] gives the same handles as an embedded store, over the Redis ports of the cluster's nodes:
+//! [`Kvs::connect`] connects to the Redis ports of the nodes, and provides the same handles as an embedded store:
 //!
 //! ```no_run
 //! # async fn example() -> kvs::Result<()> {
@@ -9,9 +9,9 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Name several nodes: the next one is asked when one fails. A request is tried anew for 30 seconds, or until its
-//! deadline, and the last try may take some seconds more. Changes of feeds and the like are applied once all the same. A
-//! write of a record that may have been applied is not repeated; its error says that the outcome is unknown.
+//! List several nodes, so that the client can fail over. A request is retried for 30 seconds or until its deadline, and
+//! the last attempt may take a few seconds more. A retried write to an entity, such as a feed, is applied only once. A
+//! record write that may have been applied is not retried; its error reports an unknown outcome.
 
 use std::sync::Arc;
 
@@ -27,10 +27,10 @@ use crate::error::Result;
 use crate::kvs::Kvs;
 
 impl Kvs {
-    /// Connects to a running cluster, by the Redis ports of some of its nodes, as in `127.0.0.1:6380`.
+    /// Connects to a running cluster, given the Redis addresses of some of its nodes, such as `127.0.0.1:6380`.
     ///
     /// # Errors
-    /// None of the servers can be reached, or the password is wrong.
+    /// Fails if no server is reachable, or if the password is wrong.
     pub async fn connect(
         servers: impl IntoIterator<Item = impl AsRef<str>>,
         password: Option<&str>,
@@ -41,7 +41,7 @@ impl Kvs {
         Ok(Self::of_servers(Servers::connect(addresses, password, Env::system()).await?))
     }
 
-    /// The cluster of these servers.
+    /// Creates a store on an existing connection.
     pub fn of_servers(servers: Servers) -> Self {
         let servers = Arc::new(servers);
         let records = Arc::new(RemoteRecords::new(servers.clone()));

@@ -1,13 +1,13 @@
-//! A store on many nodes (feature `cluster`).
+//! A replicated store on several nodes (feature `cluster`).
 //!
-//! [`Kvs::cluster`] starts a node within this process. The API is that of an embedded store, and every
-//! node reaches all data:
+//! [`Kvs::cluster`] starts a node in this process. The API is the same as for an embedded store, and every node can
+//! access all data:
 //!
-//! - Each record is kept on N nodes, and takes writes while any W of them answer ([`kvs_rng`]).
-//! - Each feed, sorted set, leaderboard, register and directory of files has one node at a time as its
-//!   *owner*. The handles send their commands there ([`kvs_consistency`]).
+//! - Each record has N replicas, and accepts writes while any W of them respond ([`kvs_rng`]).
+//! - Each entity, such as a feed, leaderboard or table, has one node at a time as its *owner*. The handles send their
+//!   commands to that node ([`kvs_consistency`]).
 //!
-//! `docs/CONSISTENCY.md` says what a cluster promises, and `docs/OPERATIONS.md` how to run one.
+//! `docs/CONSISTENCY.md` describes a cluster's guarantees, and `docs/OPERATIONS.md` how to run one.
 //!
 //! ```
 //! use kvs::{ClusterConfig, Kvs};
@@ -25,10 +25,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 //!
-//! # Entities of your own
-//! An entity may also be something of your own that is best changed by one process at a time, such as a
-//! match that is being played. It has an owner among the nodes, where your handler runs. [`kvs_sharding`]
-//! says what that promises, and how such an entity keeps its state.
+//! # Custom entities
+//! You can define your own entities, for state that one process at a time should change, such as a match in progress.
+//! Your handler runs on the entity's owner. [`kvs_sharding`] describes the guarantees, and how such an entity persists
+//! its state.
 //!
 //! ```
 //! use kvs::cluster::sharding::{Call, stateless};
@@ -39,21 +39,21 @@
 //! # let dir = folder.path();
 //! let kvs = Kvs::cluster(ClusterConfig::new(dir, "127.0.0.1:0".parse()?)).await?;
 //! let shout = stateless(|_: Call, text: String| async move { text.to_uppercase() });
-//! // On every node, under a name of its own.
+//! // Start the region on every node, under a unique name.
 //! let matches = kvs.sharding().ok_or("not a cluster")?.start("matches", shout)?;
-//! // From any node: it runs at the owner of `match/7`.
+//! // Send from any node: the handler runs on the owner of `match/7`.
 //! assert_eq!(matches.send(b"match/7", "goal".to_owned()).await?, "GOAL");
 //! # kvs.shutdown().await;
 //! # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
 //! ```
 //!
-//! # Records that are written at the same time
-//! Two clients may put a record without having seen each other's value. The cluster keeps both values, as
-//! *siblings*. What a reader gets is your choice:
+//! # Concurrent writes to a record
+//! Two clients may write a record without seeing each other's value. The cluster keeps both values as *siblings*, and
+//! you choose what a reader gets:
 //!
 //! - By default the last write wins ([`LastWriteWins`]).
-//! - A function of yours merges the siblings ([`Merge`]).
-//! - [`Kvs::get_siblings`] gives all of them, and [`Kvs::put_with_token`] writes one value in their place.
+//! - A custom function can merge the siblings ([`Merge`]).
+//! - [`Kvs::get_siblings`] returns all of them, and [`Kvs::put_with_token`] replaces them with one value.
 //!
 //! ```
 //! use std::collections::BTreeSet;
@@ -68,20 +68,20 @@
 //! # let folder = tempfile::tempdir()?;
 //! # let dir = folder.path();
 //! let mut config = ClusterConfig::new(dir, "127.0.0.1:0".parse()?);
-//! // The same on all nodes. It gets all records that have siblings, as they are stored.
+//! // Use the same resolver on all nodes. It gets the encoded siblings of any record.
 //! config.node.resolver = Arc::new(Merge::new(|_key, carts| {
 //!     let carts = carts.iter().filter_map(|cart| Cart::from_bytes(cart).ok());
 //!     carts.flatten().collect::<Cart>().to_bytes().unwrap_or_default()
 //! }));
 //! let kvs = Kvs::cluster(config).await?;
 //!
-//! // Two clients find no cart, and make one.
+//! // Two clients both find no cart, and each creates one.
 //! let nothing = kvs.get_siblings::<Cart>("cart/ada").await?.token;
 //! kvs.put_with_token("cart/ada", &cart("milk"), &nothing).await?;
 //! kvs.put_with_token("cart/ada", &cart("eggs"), &nothing).await?;
 //! assert_eq!(kvs.get::<Cart>("cart/ada").await?.map(|cart| cart.len()), Some(2));
 //!
-//! // Settled by hand, and for good.
+//! // Resolve the siblings explicitly with a write.
 //! let found = kvs.get_siblings::<Cart>("cart/ada").await?;
 //! assert_eq!(found.values, [cart("milk"), cart("eggs")]);
 //! kvs.put_with_token("cart/ada", &cart("omelette"), &found.token).await?;
@@ -127,42 +127,42 @@ pub use kvs_rng::transport::secure::noise::KeyError;
 pub use kvs_rng::transport::secure::tls::{CertificateError, Certificates};
 pub use kvs_rng::version::{CausalToken, LastWriteWins, Merge, Resolved, Resolver, Sibling};
 
-/// How to take part in a cluster.
+/// The configuration of a cluster node.
 #[derive(Clone)]
 pub struct ClusterConfig {
-    /// The node's data folder.
+    /// The node's data directory.
     pub dir: PathBuf,
-    /// How the folder is opened.
+    /// The storage options.
     pub storage: Options,
-    /// The node itself: where it listens, whom it joins.
+    /// The node's settings, such as its address and the nodes to join.
     pub node: NodeConfig,
 }
 
 impl ClusterConfig {
-    /// A node in the folder `dir` that listens at `listen` for other nodes, and founds a cluster of
-    /// its own unless told whom to join.
+    /// Configures a node with its data in `dir` that listens for other nodes on `listen`. It bootstraps a new cluster
+    /// unless you set [`NodeConfig::join`].
     pub fn new(dir: impl Into<PathBuf>, listen: SocketAddr) -> Self {
         let node = NodeConfig::new(listen.to_string(), listen);
         Self { dir: dir.into(), storage: Options::new(), node }
     }
 }
 
-/// All values of a record; see [`Kvs::get_siblings`].
+/// The concurrent values of a record; see [`Kvs::get_siblings`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Siblings<T> {
-    /// The values, in the same order on every node: none if there is no such record, more than one if
-    /// they were written at the same time.
+    /// The values, in the same order on every node. Empty if the record doesn't exist, and more than one after
+    /// concurrent writes.
     pub values: Vec<T>,
-    /// What was seen: to be given back with the write that takes its place.
+    /// The causal context of this read. Pass it to the write that replaces these values.
     pub token: CausalToken,
 }
 
 impl Kvs {
-    /// Starts a node of a cluster, and gives it when it is a member: at once if it is one already or
-    /// founds one, else when the cluster has taken it in.
+    /// Starts a cluster node, and returns once it is a member. That is immediate unless the node joins a cluster for
+    /// the first time.
     ///
     /// # Errors
-    /// What [`Options::open`] and [`Node::start`] refuse.
+    /// Fails for the same reasons as [`Options::open`] and [`Node::start`].
     pub async fn cluster(config: ClusterConfig) -> Result<Self> {
         let ClusterConfig { dir, storage, node } = config;
         let store = kvs_core::env::blocking(move || open_store(&storage, &dir)).await?;
@@ -173,11 +173,11 @@ impl Kvs {
         Ok(Self::from_node(node, sharding, entities, store.copies(), env))
     }
 
-    /// All values of the record `key` that were written at the same time, and the token to write another
-    /// one in their place. Only on a cluster; an embedded store has one value of each record.
+    /// Returns all concurrent values of the record `key`, and a token for replacing them. Works only on a cluster node,
+    /// because an embedded store has one value per record.
     ///
     /// # Errors
-    /// As [`get`](Self::get).
+    /// Same as [`get`](Self::get).
     pub async fn get_siblings<T: Value>(&self, key: impl Into<Key>) -> Result<Siblings<T>> {
         let ring = self.ring("reading siblings")?;
         let read = ring.get_siblings(&key.into(), &CallOptions::default()).await?;
@@ -186,11 +186,11 @@ impl Kvs {
         Ok(Siblings { values, token: read.token })
     }
 
-    /// Sets the record `key` in place of all that was seen when `token` was given. What was written since
-    /// stays beside it.
+    /// Sets the record `key`, superseding the values that were read with `token`. Values written since then remain as
+    /// siblings.
     ///
     /// # Errors
-    /// As [`put`](Self::put); a token of another record is refused.
+    /// Same as [`put`](Self::put). Also refuses a token from another record.
     pub async fn put_with_token<T: Value>(
         &self,
         key: impl Into<Key>,
@@ -201,10 +201,10 @@ impl Kvs {
         Ok(ring.put_with_token(&key.into(), value, token, &CallOptions::default()).await?)
     }
 
-    /// Removes of the record `key` all that was seen when `token` was given. What was written since stays.
+    /// Deletes the values of the record `key` that were read with `token`. Values written since then remain.
     ///
     /// # Errors
-    /// As [`delete`](Self::delete); a token of another record is refused.
+    /// Same as [`delete`](Self::delete). Also refuses a token from another record.
     pub async fn delete_with_token(&self, key: impl Into<Key>, token: &CausalToken) -> Result<()> {
         let ring = self.ring("deleting with a token")?;
         Ok(ring.delete_with_token(&key.into(), token, &CallOptions::default()).await?)
@@ -217,7 +217,7 @@ impl Kvs {
     }
 }
 
-/// Opens the store of a node, even if it has lost writes: other nodes have them.
+/// Opens a node's store even if it has lost writes, because other replicas have them.
 fn open_store(storage: &Options, dir: &Path) -> Result<Store> {
     match storage.open_store(dir) {
         Err(Error::Dba(DbaError::LostWrites { .. })) => {
@@ -228,10 +228,10 @@ fn open_store(storage: &Options, dir: &Path) -> Result<Store> {
     }
 }
 
-/// The node in the folder `dir`, which must not run.
+/// Opens the data directory of a stopped node. Creates nothing.
 ///
 /// # Errors
-/// What [`StoppedNode::open`] refuses; a folder that can't be opened. Nothing is created.
+/// Fails if the directory can't be opened, or for the same reasons as [`StoppedNode::open`].
 pub async fn stopped_node(dir: impl Into<PathBuf>, storage: &Options) -> Result<StoppedNode> {
     let (dir, storage) = (dir.into(), storage.clone());
     if !Options::exists(&dir)? {
@@ -241,13 +241,13 @@ pub async fn stopped_node(dir: impl Into<PathBuf>, storage: &Options) -> Result<
     Ok(StoppedNode::open(&store).await?)
 }
 
-/// The entities of the cluster: this node takes its part in running them, and reaches all.
+/// Starts this node's region of entities, and returns an executor that routes commands to their owners.
 fn entities(node: &Node, sharding: &Sharding, env: &Env) -> Executor {
     let started = sharding.start(REGION, EntityHandler::new(node.entities(), env.clone()));
     #[expect(
         clippy::expect_used,
         reason = "the node's first region, with the default configuration"
     )]
-    let region = started.expect("a node has one region of entities");
+    let region = started.expect("the entity region is started only once");
     Executor::remote(Arc::new(NodeEntities::new(region, node.entities(), env.clone())))
 }

@@ -1,4 +1,4 @@
-//! What can go wrong, for all of the facade.
+//! The error type of this crate.
 
 use kvs_consistency::RegisterError;
 use kvs_core::file::FileError;
@@ -10,27 +10,27 @@ use thiserror::Error;
 use crate::archive::ArchiveError;
 use crate::options::Backend;
 
-/// An error of [`Kvs`](crate::Kvs) and its handles.
+/// An error from [`Kvs`](crate::Kvs) or one of its handles.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The store refused or failed.
+    /// The store refused the operation, or failed.
     #[error(transparent)]
     Dba(#[from] DbaError),
 
-    /// A leaderboard refused a score, or its store failed.
+    /// A leaderboard operation failed.
     #[error(transparent)]
     Leaderboard(#[from] LeaderboardError),
 
-    /// A table refused a record or a question, or its store failed.
+    /// A table operation failed.
     #[error(transparent)]
     Table(#[from] TableError),
 
-    /// A register refused to count, or its store failed.
+    /// A register operation failed.
     #[error(transparent)]
     Register(#[from] RegisterError),
 
-    /// A file operation was refused or failed.
+    /// A file operation failed.
     #[error(transparent)]
     File(#[from] FileError),
 
@@ -38,43 +38,44 @@ pub enum Error {
     #[error(transparent)]
     Archive(#[from] ArchiveError),
 
-    /// The address of a server can't be read. Nothing was asked.
+    /// A server address is invalid. No request was sent.
     #[cfg(feature = "client")]
     #[error(transparent)]
     Address(#[from] crate::client::AddressError),
 
-    /// A full-text index refused or failed.
+    /// An operation on a full-text index failed.
     #[cfg(feature = "search")]
     #[error(transparent)]
     Search(#[from] crate::search::SearchError),
 
-    /// No server of a cluster can be reached, or all refuse.
+    /// Every server was unreachable or refused the connection.
     #[cfg(feature = "client")]
     #[error(transparent)]
     Server(#[from] crate::client::ClientError),
 
-    /// A node of a cluster could not start.
+    /// A cluster node could not start.
     #[cfg(feature = "cluster")]
     #[error(transparent)]
     Node(#[from] crate::cluster::NodeError),
 
-    /// The data folder is that of a node of a cluster, and no embedded store. Nothing was done; final.
+    /// The data directory belongs to a cluster node, not to an embedded store. Nothing changed, and a retry fails the
+    /// same way.
     #[error(
-        "the data folder is that of a node of a cluster, not of an embedded store: start the node \
-         with it, or open another folder"
+        "the data directory belongs to a cluster node, not to an embedded store: start the node \
+         with it, or open another directory"
     )]
     NodeFolder,
 
-    /// The program was built without this backend. Nothing was done; final.
-    #[error("this program is built without the {backend} backend (cargo feature `{backend}`)")]
+    /// The backend was not compiled in. Nothing changed, and a retry fails the same way.
+    #[error("this binary was built without the {backend} backend (cargo feature `{backend}`)")]
     NoBackend {
-        /// The backend that was asked for.
+        /// The requested backend.
         backend: Backend,
     },
 }
 
 impl Error {
-    /// Whether anything may have changed.
+    /// Returns whether the failed call may have changed anything.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Dba(error) => error.outcome(),
@@ -95,7 +96,7 @@ impl Error {
         }
     }
 
-    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
     pub fn is_conflict(&self) -> bool {
         match self {
             Self::Dba(error) => error.is_conflict(),
@@ -107,7 +108,7 @@ impl Error {
         }
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether a retry may succeed.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Dba(error) => error.is_retryable(),
@@ -128,5 +129,5 @@ impl Error {
     }
 }
 
-/// The result of an operation of the facade.
+/// The result type of this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -1,4 +1,4 @@
-//! Removing all entities of a cluster, bucket by bucket.
+//! `FLUSHALL` on a cluster: deletes all entities, bucket by bucket.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,11 +12,11 @@ use crate::cluster::Node;
 use crate::error::Result;
 use crate::kvs::Kvs;
 
-/// Buckets that are flushed at once, and deletions of chunks that run at once.
+/// The number of concurrent bucket flushes, and of concurrent chunk deletions.
 const AT_ONCE: usize = 64;
-/// The chunks that one deletion takes.
+/// The number of chunks per deletion.
 const CHUNKS: usize = 64;
-/// How long a bucket is retried, which outlasts a failover, and the pause between tries.
+/// How long a bucket is retried, which outlasts a failover, and the pause between attempts.
 const RETRY_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -52,8 +52,8 @@ impl Kvs {
         options: &CallOptions,
         has_begun: &AtomicBool,
     ) -> Result<(), DbaError> {
-        // An upload notes its run in its directory before it writes a chunk, and commits only if the note is still there.
-        // So once all directories are gone, no file uses a chunk that was listed before.
+        // An upload registers itself in its directory before it writes a chunk, and commits only if that registration
+        // still exists. So once all directories are gone, no file uses a chunk that was listed before.
         let chunks: Vec<Key> = node.ring().keys(crate::chunks::PREFIX).try_collect().await?;
         let store = &*node.entities();
         let used = stream::try_unfold(0, move |from| async move {

@@ -121,7 +121,7 @@ impl Kvs {
         Self {
             #[cfg(feature = "search")]
             indexes: kvs_search::Indexes::new(kvs_core::Copies::in_memory(), env.clone())
-                .remote(Arc::new(crate::search::servers::OnServers::new(&servers)))
+                .remote(Arc::new(crate::search::servers::ForwardToServers::new(&servers)))
                 .source(Arc::new(crate::search::tables::Tables(entities.clone()))),
             mode: Mode::Client(servers),
             records,
@@ -140,7 +140,7 @@ impl Kvs {
     }
 
     /// Returns the sharding layer, where you start regions for custom entities, or `None` if this store is not a
-    /// cluster node. See [`cluster`](crate::cluster#entities-of-your-own).
+    /// cluster node. See [`cluster`](crate::cluster#custom-entities).
     #[cfg(feature = "cluster")]
     pub fn sharding(&self) -> Option<&kvs_sharding::Sharding> {
         match &self.mode {

@@ -1,4 +1,4 @@
-//! How to open a store.
+//! Options for opening a store.
 
 use std::fmt;
 use std::path::Path;
@@ -10,9 +10,9 @@ use kvs_core::{Durability, RowKind, Store};
 
 use crate::error::{Error, Result};
 
-/// What keeps the data of an embedded store.
+/// The storage engine of a store.
 ///
-/// Each is a cargo feature of the same name; a program has those it was built with.
+/// Each backend is enabled by the cargo feature of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Backend {
@@ -20,17 +20,17 @@ pub enum Backend {
     RocksDb,
     /// fjall, an LSM tree in pure Rust.
     Fjall,
-    /// LevelDB's format in pure Rust. Its authors don't endorse it for data you care about.
+    /// A pure-Rust LevelDB. Its authors don't recommend it for important data.
     LevelDb,
-    /// A file for each row, for small stores.
+    /// One file per row, for small stores.
     Fs,
 }
 
 impl Backend {
-    /// All backends, the one to prefer first.
+    /// All backends, in order of preference.
     pub const ALL: [Self; 4] = [Self::RocksDb, Self::Fjall, Self::LevelDb, Self::Fs];
 
-    /// The backend's name, which is also its cargo feature's.
+    /// Returns the backend's name, which is also the name of its cargo feature.
     pub fn name(self) -> &'static str {
         match self {
             Self::RocksDb => "rocksdb",
@@ -40,7 +40,7 @@ impl Backend {
         }
     }
 
-    /// Whether this program was built with it.
+    /// Returns whether this backend was compiled in.
     pub fn is_built_in(self) -> bool {
         match self {
             Self::RocksDb => cfg!(feature = "rocksdb"),
@@ -64,12 +64,12 @@ impl FromStr for Backend {
         let found = Self::ALL.into_iter().find(|backend| backend.name() == name);
         found.ok_or_else(|| {
             let names = Self::ALL.map(Self::name).join(", ");
-            format!("no backend {name:?}; there are {names}")
+            format!("unknown backend {name:?}; the backends are {names}")
         })
     }
 }
 
-/// How to open an embedded store.
+/// Options for opening a store on disk.
 ///
 /// ```no_run
 /// use kvs::{Backend, Durability, Kvs, Options};
@@ -106,65 +106,63 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The defaults: the folder's own backend (RocksDB for a new folder, if built in), a sync each
-    /// second, 256 MiB of cache, 64 MiB of write buffer.
+    /// Returns the defaults: the directory's existing backend (for a new directory, RocksDB if compiled in), a sync
+    /// every second, a 256 MiB cache and a 64 MiB write buffer.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Uses this backend; a folder that holds another's data is refused.
+    /// Sets the backend. Opening fails if the directory holds another backend's data.
     #[must_use]
     pub fn backend(self, backend: Backend) -> Self {
         Self { backend: Some(backend), ..self }
     }
 
-    /// When writes reach the disk for good.
+    /// Sets when writes are synced to disk.
     #[must_use]
     pub fn durability(self, durability: Durability) -> Self {
         Self { durability, ..self }
     }
 
-    /// Bytes of data kept in memory for reads (`rocksdb` and `fjall`).
+    /// Sets the size of the block cache (`rocksdb` and `fjall`).
     #[must_use]
     pub fn cache_bytes(self, cache_bytes: usize) -> Self {
         Self { cache_bytes, ..self }
     }
 
-    /// Most bytes of writes collected in memory before they are sorted to disk (`rocksdb` and `fjall`).
-    /// On a small file system less is used.
+    /// Sets the memory budget for memtables (`rocksdb` and `fjall`). Less is used on a small file system.
     #[must_use]
     pub fn write_buffer_bytes(self, write_buffer_bytes: usize) -> Self {
         Self { write_buffer_bytes, ..self }
     }
 
-    /// Has the engine count what it does, as hits of its cache, for
-    /// [`Store::engine_stats`](kvs_core::Store::engine_stats) (`rocksdb`). Costs each read and write a little.
+    /// Enables engine statistics, such as cache hits, for [`Store::engine_stats`](kvs_core::Store::engine_stats)
+    /// (`rocksdb`). They add a small cost to each read and write.
     #[must_use]
     pub fn counts(self, counts: bool) -> Self {
         Self { counts, ..self }
     }
 
-    /// Whether there is a store in the folder `dir`. Nothing is created.
+    /// Returns whether the directory `dir` holds a store. Creates nothing.
     ///
     /// # Errors
-    /// A folder that can't be read, or whose file `KVS` is damaged or of a newer release.
+    /// Fails if the directory can't be read, or if its `KVS` file is corrupt or from a newer release.
     pub fn exists(dir: impl AsRef<Path>) -> Result<bool> {
         Ok(Folder::engine_in(dir.as_ref())?.is_some())
     }
 
-    /// Opens the store in the folder `dir`, creating it if it isn't there.
+    /// Opens the store in the directory `dir`, creating it if needed.
     ///
     /// # Errors
-    /// A folder that is open elsewhere, that holds something else, or another backend's data, or
-    /// damaged data, or that of a node of a cluster, is refused with what was found; nothing in it is
-    /// changed.
+    /// Fails, without changing anything, if the directory is already open, or holds unrelated files, another backend's
+    /// data, corrupt data or a cluster node's data. The error says which.
     pub async fn open(&self, dir: impl AsRef<Path>) -> Result<crate::Kvs> {
         let (this, dir) = (self.clone(), dir.as_ref().to_owned());
         let store = kvs_core::env::blocking(move || this.open_store(&dir)).await?;
         if store.raw().holds(RowKind::Meta).await? {
             return Err(Error::NodeFolder);
         }
-        // Whoever let it be opened without them knows.
+        // If writes were lost, the operator has accepted that by now, so clear the marker.
         store.forget_loss()?;
         Ok(crate::Kvs::new(store))
     }
@@ -201,7 +199,7 @@ impl Options {
         }
     }
 
-    /// The backend of the data in `dir`, or else the first that is built in.
+    /// Returns the backend of the data in `dir`, or else the first one that was compiled in.
     fn backend_of(&self, dir: &Path) -> Result<Backend> {
         let found = Folder::engine_in(dir)?;
         match found.and_then(|name| name.parse().ok()) {

@@ -10,20 +10,20 @@ use crate::kvs::Kvs;
 impl Kvs {
     /// Runs `body` in a [`transaction`](Self::transaction) on `ids`, and commits it if `body` returns `Ok`.
     ///
-    /// After a [conflict](crate::Error::is_conflict) it backs off and runs `body` again in a new transaction, up to 100
-    /// times. So `body` should have no effects outside of the transaction.
+    /// After a [conflict](crate::Error::is_conflict), backs off and runs `body` again in a new transaction, up to 100
+    /// times. `body` should therefore have no side effects outside the transaction.
     ///
     /// ```
     /// # use kvs::Kvs;
     /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
     /// let kvs = Kvs::memory();
     /// kvs.increment("{final}/seats", 1).await?;
-    /// let sale = kvs.transact(["{final}/seats", "{final}/sales"], |step| async move {
-    ///     let seats = step.register::<i64>("{final}/seats");
+    /// let sale = kvs.transact(["{final}/seats", "{final}/sales"], |tx| async move {
+    ///     let seats = tx.register::<i64>("{final}/seats");
     ///     let is_available = seats.get().await? > Some(0);
     ///     if is_available {
     ///         seats.increment(-1).await?;
-    ///         step.feed::<String>("{final}/sales").add(&"ada".to_owned()).await?;
+    ///         tx.feed::<String>("{final}/sales").add(&"ada".to_owned()).await?;
     ///     }
     ///     Ok::<_, kvs::Error>(is_available)
     /// });
@@ -32,7 +32,8 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// The error of `body`, after which nothing is applied; any error of the store but a conflict; or the last conflict.
+    /// Returns the error of `body`, in which case nothing is applied; any store error other than a conflict; or the
+    /// last conflict.
     pub async fn transact<T, E, F>(
         &self,
         ids: impl IntoIterator<Item = impl Into<Vec<u8>>>,

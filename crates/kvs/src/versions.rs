@@ -1,4 +1,4 @@
-//! Which schema versions records have.
+//! Counts records by schema version.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use crate::error::Result;
 use crate::kvs::Kvs;
 
 impl Kvs {
-    /// How many of the records whose partition begins with `prefix` have each schema version; `None` stands for values
-    /// that don't say one. Reads all of them. Tables [know](crate::Table::versions) theirs.
+    /// Counts the records whose partition starts with `prefix` by schema version; `None` counts values without one.
+    /// Reads every such record. For tables, use [`Table::versions`](crate::Table::versions).
     ///
     /// ```
     /// use kvs::Kvs;
@@ -29,7 +29,7 @@ impl Kvs {
         let (mut versions, records) = (BTreeMap::new(), self.records());
         let mut keys = self.keys(prefix);
         while let Some(key) = stream::next(&mut keys).await.transpose()? {
-            // It may be gone by now.
+            // The record may have been deleted since its key was listed.
             if let Some(value) = records.get(&key).await? {
                 *versions.entry(Encoded(value).version()).or_default() += 1;
             }

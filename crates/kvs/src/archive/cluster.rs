@@ -1,4 +1,4 @@
-//! What is in a cluster, as the rows of an embedded store, and back.
+//! Converts between a cluster's data and the rows of an embedded store, which archives contain.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -22,22 +22,24 @@ use super::directories;
 use crate::chunks::{self, Chunks};
 use crate::kvs::{Kvs, Mode};
 
-/// How many names are asked for at a time.
+/// The number of names per listing request.
 const NAMES: u32 = 1_024;
-/// How many entities are read side by side, those of one page.
+/// The number of entities whose first page is read concurrently.
 const READ_AT_ONCE: usize = 16;
-/// How many records and entities are written side by side.
+/// The number of records and entities that are written concurrently.
 const WRITTEN_AT_ONCE: usize = 64;
-/// How many bytes of records are, beside one of any size: a slow disk has to take them before their replicas give up.
+/// The maximum bytes of records in flight, although a single record may be larger. A slow disk must be able to write
+/// them before the replicas time out.
 const BYTES_AT_ONCE: usize = 8 << 20;
 
-/// Rows, and the bucket that they are in.
-pub(super) type RowsOfBucket = (u32, Vec<StoredRow>);
-/// The clustering key and the value of an entity's row.
+/// A bucket's number, and some of its rows.
+pub(super) type BucketRows = (u32, Vec<StoredRow>);
+/// The clustering key and value of an entity's row.
 pub(super) type Row = (Vec<u8>, Vec<u8>);
 
 impl Kvs {
-    /// A page of all records of a cluster from `place` on, bucket by bucket; chunks of files are among them.
+    /// Returns one page of a cluster's records, starting at the cursor `place` and going bucket by bucket. File chunks
+    /// are included.
     pub async fn record_page(
         &self,
         place: RecordPlace,
@@ -55,9 +57,9 @@ impl Kvs {
         }
     }
 
-    /// Reads a cluster without a snapshot: first each entity at a point in time of its own, then the records. If writes
-    /// continue (`is_online`), the chunks of files are read with their directory instead of with the records.
-    pub(super) fn rows_of_cluster(&self, is_online: bool) -> BoxStream<'static, RowsOfBucket> {
+    /// Reads a cluster without a snapshot: first each entity, consistently but at its own time, then the records. If
+    /// writes continue (`is_online`), file chunks are read with their directory instead of with the records.
+    pub(super) fn rows_of_cluster(&self, is_online: bool) -> BoxStream<'static, BucketRows> {
         let this = self.clone();
         let records = stream::pages(RecordPlace::default(), move |place| {
             let this = this.clone();
@@ -73,7 +75,7 @@ impl Kvs {
         Box::pin(self.rows_of_entities(is_online).chain(records))
     }
 
-    fn rows_of_entities(&self, is_online: bool) -> BoxStream<'static, RowsOfBucket> {
+    fn rows_of_entities(&self, is_online: bool) -> BoxStream<'static, BucketRows> {
         let entities = self.entities().clone();
         let names: BoxStream<'static, (u32, EntityName)> =
             stream::pages(Place::default(), move |place| {
@@ -90,8 +92,8 @@ impl Kvs {
             // This holds the entity's lock, so it must continue while another entity is being written out.
             uncancelled(async move {
                 let first = pages.try_next().await?;
-                let is_whole = pages.try_next().await?.is_none();
-                Ok((bucket, found, first.filter(|_| is_whole)))
+                let is_single_page = pages.try_next().await?.is_none();
+                Ok((bucket, found, first.filter(|_| is_single_page)))
             })
         });
         let this = self.clone();
@@ -114,17 +116,17 @@ impl Kvs {
         Box::pin(rows.try_flatten())
     }
 
-    /// Puts rows of an embedded store into a cluster: records as new writes, entities in the place of those that have
-    /// their names. Gives how many rows.
+    /// Loads rows into a cluster, and returns their number. Records become new writes, and entities replace those with
+    /// the same names.
     pub(super) async fn load_into_cluster(
         &self,
         mut pages: BoxStream<'static, Vec<StoredRow>>,
     ) -> Result<u64> {
-        let (records, mut under_way, mut count) = (self.records(), UnderWay::default(), 0);
+        let (records, mut in_flight, mut count) = (self.records(), InFlight::default(), 0);
         let files: Arc<dyn Dba> = Arc::new(Chunks(records.clone()));
         let mut entity: Option<(Vec<u8>, EntityLoader)> = None;
-        // The next page may take a look at what is there.
-        while let Some(page) = under_way.beside(pages.try_next()).await? {
+        // Producing the next page may read entities that pending writes have locked.
+        while let Some(page) = in_flight.drive_while(pages.try_next()).await? {
             count += page.len() as u64;
             for row in page {
                 let (kind, key) = stored_key::decode(&row.key)?;
@@ -139,11 +141,11 @@ impl Kvs {
                         if entity.as_ref().is_none_or(|(name, _)| *name != key.partition()) {
                             let loader = self.entities().load(key.partition());
                             let before = entity.replace((key.partition().to_vec(), loader));
-                            finish(before, &mut under_way).await?;
+                            finish(before, &mut in_flight).await?;
                         }
                         if let Some((_, loader)) = &mut entity {
                             let add = loader.add(key.clustering().to_vec(), value);
-                            under_way.beside(add).await?;
+                            in_flight.drive_while(add).await?;
                         }
                         continue;
                     }
@@ -156,32 +158,32 @@ impl Kvs {
                 };
                 let bytes = value.len();
                 let put = async move { rows.put_with(&key, value, &options).await };
-                under_way.add(bytes, put).await?;
+                in_flight.add(bytes, put).await?;
             }
         }
-        finish(entity, &mut under_way).await?;
-        while under_way.ends_one().await? {}
+        finish(entity, &mut in_flight).await?;
+        while in_flight.finish_one().await? {}
         Ok(count)
     }
 }
 
-/// What is being written.
+/// The writes in flight.
 #[derive(Default)]
-struct UnderWay {
-    /// Each gives its bytes.
+struct InFlight {
+    /// Each future returns its size in bytes.
     writes: FuturesUnordered<BoxFuture<'static, Result<usize>>>,
     bytes: usize,
 }
 
-impl UnderWay {
-    /// Adds a write of so many bytes, as soon as there is room for it.
+impl InFlight {
+    /// Starts a write of `bytes` bytes, after waiting for capacity.
     async fn add(
         &mut self,
         bytes: usize,
         write: impl Future<Output = Result<()>> + Send + 'static,
     ) -> Result<()> {
         while self.writes.len() >= WRITTEN_AT_ONCE || self.bytes + bytes > BYTES_AT_ONCE {
-            if !self.ends_one().await? {
+            if !self.finish_one().await? {
                 break;
             }
         }
@@ -190,11 +192,11 @@ impl UnderWay {
         Ok(())
     }
 
-    /// Waits for something else while they go on: it may need what they hold.
-    async fn beside<T>(&mut self, other: impl Future<Output = Result<T>>) -> Result<T> {
+    /// Awaits `other` while polling the writes, because it may need locks that they hold.
+    async fn drive_while<T>(&mut self, other: impl Future<Output = Result<T>>) -> Result<T> {
         let mut other = pin!(other);
         while !self.writes.is_empty() {
-            match select(other.as_mut(), pin!(self.ends_one())).await {
+            match select(other.as_mut(), pin!(self.finish_one())).await {
                 Either::Left((done, _)) => return done,
                 Either::Right((ended, _)) => drop(ended?),
             }
@@ -202,22 +204,22 @@ impl UnderWay {
         other.await
     }
 
-    /// Waits until one of them ends; `false` if there is none.
-    async fn ends_one(&mut self) -> Result<bool> {
+    /// Waits for one write to finish. Returns `false` if there is none.
+    async fn finish_one(&mut self) -> Result<bool> {
         let ended = self.writes.try_next().await?;
         self.bytes -= ended.unwrap_or(0);
         Ok(ended.is_some())
     }
 }
 
-async fn finish(entity: Option<(Vec<u8>, EntityLoader)>, under_way: &mut UnderWay) -> Result<()> {
+async fn finish(entity: Option<(Vec<u8>, EntityLoader)>, in_flight: &mut InFlight) -> Result<()> {
     match entity {
-        Some((_, loader)) => under_way.add(0, async move { loader.finish().await }).await,
+        Some((_, loader)) => in_flight.add(0, async move { loader.finish().await }).await,
         None => Ok(()),
     }
 }
 
-/// A row of the entity `name`, as an embedded store has it.
+/// Encodes a row of the entity `name` as an embedded store does.
 pub(super) fn stored_entity(name: &[u8], (clustering, value): Row) -> StoredRow {
     StoredRow {
         key: stored_key::encode(RowKind::Entity, name, &clustering),
@@ -225,7 +227,7 @@ pub(super) fn stored_entity(name: &[u8], (clustering, value): Row) -> StoredRow 
     }
 }
 
-/// A record as an embedded store has it.
+/// Encodes a record as an embedded store does.
 fn stored_record(RecordRow { key, value, expires_at_ms }: RecordRow) -> StoredRow {
     StoredRow {
         key: archive_key(&key),
@@ -233,7 +235,7 @@ fn stored_record(RecordRow { key, value, expires_at_ms }: RecordRow) -> StoredRo
     }
 }
 
-/// The stored key of a ring's record in an embedded store, which keeps the chunks of files apart.
+/// Converts a ring key to an embedded store's key, which has a separate row kind for file chunks.
 pub(super) fn archive_key(key: &Key) -> Vec<u8> {
     let (kind, partition) = match chunks::name(key.partition()) {
         Some(partition) => (RowKind::Chunk, partition),
@@ -251,28 +253,28 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn writes_go_on_beside_what_waits_for_them() {
-        let (turns, mut under_way) = (Arc::new(Semaphore::new(1)), UnderWay::default());
+    async fn writes_progress_while_another_future_waits_for_them() {
+        let (lock, mut in_flight) = (Arc::new(Semaphore::new(1)), InFlight::default());
         for _ in 0..3 {
-            let turns = turns.clone();
+            let lock = lock.clone();
             let write = async move {
-                let _turn = turns.acquire().await;
+                let _guard = lock.acquire().await;
                 tokio::task::yield_now().await;
                 Ok(())
             };
-            under_way.add(0, write).await.unwrap();
+            in_flight.add(0, write).await.unwrap();
         }
-        // The next one has its turn now, and nobody polls it.
-        assert!(under_way.ends_one().await.unwrap());
-        let turn = async { Ok(turns.acquire().await.is_ok()) };
-        assert!(under_way.beside(turn).await.unwrap());
+        // The second write now holds the lock, and isn't being polled.
+        assert!(in_flight.finish_one().await.unwrap());
+        let acquire = async { Ok(lock.acquire().await.is_ok()) };
+        assert!(in_flight.drive_while(acquire).await.unwrap());
     }
 
     #[tokio::test]
     async fn a_bounded_number_of_bytes_is_written_at_once() {
         let now = Arc::new(AtomicUsize::new(0));
-        let mut under_way = UnderWay::default();
-        // The last one is larger than the bound, and goes alone.
+        let mut in_flight = InFlight::default();
+        // The last write exceeds the limit, so it runs alone.
         for bytes in [vec![1 << 20; 30], vec![2 * BYTES_AT_ONCE]].concat() {
             let now = now.clone();
             let write = async move {
@@ -282,9 +284,9 @@ mod tests {
                 now.fetch_sub(bytes, Ordering::SeqCst);
                 Ok(())
             };
-            under_way.add(bytes, write).await.unwrap();
+            in_flight.add(bytes, write).await.unwrap();
         }
-        while under_way.ends_one().await.unwrap() {}
-        assert_eq!((under_way.bytes, now.load(Ordering::SeqCst)), (0, 0));
+        while in_flight.finish_one().await.unwrap() {}
+        assert_eq!((in_flight.bytes, now.load(Ordering::SeqCst)), (0, 0));
     }
 }

@@ -1,4 +1,4 @@
-//! How much there is in a group of rows.
+//! Counts the records, entities and rows in a group.
 
 use std::fmt;
 
@@ -7,14 +7,14 @@ use kvs_core::format::stored_key;
 use kvs_core::{Result, RowKind, StoredRow};
 use serde::{Deserialize, Serialize};
 
-/// What rows make up.
+/// The contents of a group of rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Counts {
-    /// Records, and pieces of files.
+    /// Records and file chunks.
     pub(super) records: u64,
     pub(super) entities: u64,
-    /// Records, and rows of entities.
+    /// All rows, of both records and entities.
     pub(super) rows: u64,
 }
 
@@ -25,11 +25,11 @@ impl fmt::Display for Counts {
     }
 }
 
-/// Counts rows. Those of an entity come one after the other.
+/// Accumulates [`Counts`]. The rows of an entity must be consecutive.
 #[derive(Default)]
 pub(super) struct Counter {
     pub(super) counts: Counts,
-    /// The last entity.
+    /// The name of the last entity seen.
     last: Option<Vec<u8>>,
 }
 
@@ -37,7 +37,7 @@ impl Counter {
     /// Counts a row.
     ///
     /// # Errors
-    /// It is none that a store can take.
+    /// Fails if the row isn't a valid stored row.
     pub(super) fn add(&mut self, row: &StoredRow) -> Result<()> {
         let (kind, key) = stored_key::decode(&row.key)?;
         Envelope::decode(&row.value)?;

@@ -1,7 +1,7 @@
-//! Saves a directory with the chunks of its files, from a cluster that takes writes and has no snapshots.
+//! Saves a directory with its file chunks, from a cluster that accepts writes and has no snapshots.
 //!
-//! A file that is replaced or deleted loses its chunks, so they can't be read long after the directory. They are read
-//! right after it instead. If one is gone by then, the directory is read again, and then the chunks that are new.
+//! Replacing or deleting a file deletes its chunks, so they are read right after the directory. If a chunk is already
+//! gone, the directory is read again, followed by any new chunks.
 
 use std::collections::BTreeSet;
 
@@ -18,12 +18,12 @@ use super::cluster::{Row, stored_entity};
 use crate::chunks::Chunks;
 use crate::kvs::Kvs;
 
-/// How many chunks are read concurrently.
+/// The number of chunks that are read concurrently.
 const CHUNKS_AT_ONCE: usize = 8;
-/// How often a directory is read before the backup fails.
+/// The maximum number of reads of a directory before the backup fails.
 const READS_MAX: usize = 100;
 
-/// The chunks of the directory `name`, and then its rows. The rows are held in memory.
+/// Streams the chunks of the directory `name`, and then its rows. The rows are held in memory.
 pub(super) fn with_chunks(kvs: Kvs, name: Vec<u8>) -> BoxStream<'static, Vec<StoredRow>> {
     let directory = Directory {
         kvs,
@@ -53,14 +53,14 @@ struct Directory {
     kvs: Kvs,
     name: Vec<u8>,
     rows: Vec<Row>,
-    /// A chunk that `rows` name was missing.
+    /// Whether a chunk that `rows` refer to was missing.
     is_outdated: bool,
     reads: usize,
-    /// Chunks that are still to be read.
+    /// The chunks left to read.
     unread: Vec<Key>,
-    /// Chunks that were named so far. One that is missing and is still named afterwards was lost before the backup.
+    /// All chunks referred to so far. A missing chunk that is still referred to afterwards was lost before the backup.
     seen: BTreeSet<Key>,
-    /// Chunks that only earlier reads of the directory named. They may be in the archive.
+    /// Chunks that only earlier reads of the directory referred to. They may be in the archive.
     orphans: Orphans,
 }
 
@@ -80,7 +80,7 @@ impl Directory {
         self.rows.iter().for_each(|row| self.orphans.lose(borrowed(row)));
         self.rows = self.kvs.entities().rows_of(self.name.clone()).try_concat().await?;
         (self.reads, self.is_outdated) = (self.reads + 1, false);
-        if self.rows.first().is_some_and(|(_, header)| super::replaced::is_directory(header)) {
+        if self.rows.first().is_some_and(|(_, header)| super::orphans::is_directory(header)) {
             self.unread = chunk_keys(self.rows.iter().map(borrowed))?;
             self.unread.retain(|key| self.seen.insert(key.clone()));
         } else {
@@ -101,7 +101,7 @@ impl Directory {
         Ok(rows.collect())
     }
 
-    /// The directory's rows, with notes that make a cleanup remove the chunks that no file has.
+    /// Returns the directory's rows, plus garbage markers so that a cleanup deletes the orphaned chunks.
     fn finish(mut self) -> Result<Vec<StoredRow>> {
         self.rows.iter().for_each(|row| self.orphans.adopt(borrowed(row)));
         while let Some(note) = self.orphans.next_note()? {

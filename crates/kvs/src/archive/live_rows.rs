@@ -1,4 +1,4 @@
-//! Leaving out what has ended by the time it is loaded: it would take the place of what is there, and then be absent.
+//! Skips rows that have expired by the time they are loaded. Loading them would overwrite live data with nothing.
 
 use std::sync::Arc;
 
@@ -7,55 +7,54 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Result, RowKind, StoredRow, stream};
 
-/// The rows of an archive that are there for readers at this time. An entity that has ended is left out with all of its
-/// rows, and so are rows without an entity, as some are left behind.
-pub(super) fn living(
+/// Filters `pages` to their live rows. Drops all rows of an expired entity, and leftover rows that have no header.
+pub(super) fn live(
     pages: BoxStream<'static, Vec<StoredRow>>,
     clock: Arc<dyn Clock>,
 ) -> BoxStream<'static, Vec<StoredRow>> {
-    let rows = Living::new(clock);
+    let rows = LiveRows::new(clock);
     stream::pages((pages, rows), |(mut pages, mut rows)| {
         Box::pin(async move {
             let Some(page) = stream::next(&mut pages).await.transpose()? else {
                 return Ok((Vec::new(), None));
             };
-            let mut living = Vec::with_capacity(page.len());
+            let mut live = Vec::with_capacity(page.len());
             for row in page {
-                if rows.has(&row)? {
-                    living.push(row);
+                if rows.accepts(&row)? {
+                    live.push(row);
                 }
             }
-            Ok((vec![living], Some((pages, rows))))
+            Ok((vec![live], Some((pages, rows))))
         })
     })
 }
 
-/// Tells live rows from expired ones and from those without an entity.
-pub(super) struct Living {
+/// A filter that rejects expired rows, and entity rows without a live header.
+pub(super) struct LiveRows {
     clock: Arc<dyn Clock>,
-    /// The stored key of the last header, if its entity has not ended. It is what the keys of the other rows begin with.
+    /// The stored key of the last header, unless it has expired. It is the prefix of that entity's other keys.
     entity: Option<Vec<u8>>,
 }
 
-impl Living {
+impl LiveRows {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
         Self { clock, entity: None }
     }
 
-    /// Whether a row is live. The header of an entity must come before its other rows.
-    pub(super) fn has(&mut self, row: &StoredRow) -> Result<bool> {
-        let is_over = Envelope::decode(&row.value)?.is_expired(|| self.clock.now_ms());
+    /// Returns whether a row is live. An entity's header must come before its other rows.
+    pub(super) fn accepts(&mut self, row: &StoredRow) -> Result<bool> {
+        let is_expired = Envelope::decode(&row.value)?.is_expired(|| self.clock.now_ms());
         if RowKind::of(&row.key)? != RowKind::Entity {
-            return Ok(!is_over);
+            return Ok(!is_expired);
         }
         if is_header(&row.key) {
-            self.entity = (!is_over).then(|| row.key.clone());
+            self.entity = (!is_expired).then(|| row.key.clone());
         }
         Ok(self.entity.as_ref().is_some_and(|header| row.key.starts_with(header)))
     }
 }
 
-/// Whether the stored key of a row of an entity is that of its header.
+/// Returns whether an entity row's stored key is that of the header.
 pub(super) fn is_header(key: &[u8]) -> bool {
     stored_key::partition_length(key) == Some(key.len())
 }

@@ -1,15 +1,15 @@
-//! What an archive says of itself.
+//! The manifest, which describes the contents of an archive.
 
 use serde::{Deserialize, Serialize};
 
 use super::counts::Counts;
 
 pub(super) const NAME: &str = "manifest.json";
-/// The largest manifest that any archive may have, in bytes: some half a million parts.
+/// The manifest size that is always allowed, in bytes: enough for about half a million parts.
 const BYTES_MAX: u64 = 64 << 20;
-/// That of a large one may take one in so many of its bytes. A part takes 150 there, and some thousands itself, however
-/// well it is compressed.
-const BYTES_FOR_EACH: u64 = 16;
+/// A larger archive may have a manifest of up to 1/16 of its size. A part takes 150 bytes in the manifest, and
+/// thousands in the archive however well it compresses.
+const ARCHIVE_TO_MANIFEST_RATIO: u64 = 16;
 const FORMAT: &str = "kvs archive";
 const VERSION: u32 = 2;
 
@@ -22,17 +22,17 @@ pub(super) struct Manifest {
     pub(super) groups: Vec<Group>,
 }
 
-/// Rows that can be checked without the others: those of a bucket, or all of an embedded store.
+/// Rows that can be verified independently: one bucket, or a whole embedded store.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Group {
-    /// None in an embedded store, which has no buckets.
+    /// `None` for an embedded store, which has no buckets.
     pub(super) bucket: Option<u32>,
     pub(super) counts: Counts,
     pub(super) parts: Vec<Part>,
 }
 
-/// Some rows, in a file of their own.
+/// One file of rows in the zip archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Part {
@@ -52,19 +52,19 @@ struct ManifestV1 {
     parts: Vec<Part>,
 }
 
-/// The two fields that every version has, read first.
+/// The two fields that every version has, which are read first.
 #[derive(Deserialize)]
-struct Heading {
+struct VersionHeader {
     format: String,
     version: u32,
 }
 
-/// The most bytes that are read of the manifest of an archive of this length.
+/// Returns the maximum manifest size for an archive of this length.
 pub(super) fn bytes_max(archive_bytes: u64) -> u64 {
-    BYTES_MAX.max(archive_bytes / BYTES_FOR_EACH)
+    BYTES_MAX.max(archive_bytes / ARCHIVE_TO_MANIFEST_RATIO)
 }
 
-/// The name of the part with this number.
+/// Returns the file name of the part with this number.
 pub(super) fn part_name(number: usize) -> String {
     format!("rows/{number:08}")
 }
@@ -74,10 +74,10 @@ impl Manifest {
         Self { format: FORMAT.to_owned(), version: VERSION, groups }
     }
 
-    /// Reads a manifest of any version; an unknown one, or another format, is an error that names it.
+    /// Parses a manifest of any known version. The error names an unknown version or format.
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
         let wrong = |error: serde_json::Error| format!("its manifest can't be read: {error}");
-        let Heading { format, version } = serde_json::from_slice(json).map_err(wrong)?;
+        let VersionHeader { format, version } = serde_json::from_slice(json).map_err(wrong)?;
         if format != FORMAT {
             return Err(format!("its format is {format:?}, not {FORMAT:?}"));
         }
@@ -86,7 +86,7 @@ impl Manifest {
             VERSION => serde_json::from_slice::<Self>(json).map_err(wrong)?,
             _ => {
                 return Err(format!(
-                    "it has version {version}, and this release knows up to {VERSION}: load it with a newer one"
+                    "it has version {version}, but this release reads only up to version {VERSION}: load it with a newer release"
                 ));
             }
         };
@@ -94,21 +94,20 @@ impl Manifest {
         names.sort_unstable();
         if names.into_iter().enumerate().any(|(number, name)| name != part_name(number)) {
             return Err(
-                "its manifest names other files than those of an archive: another program wrote it"
-                    .to_owned(),
+                "its manifest lists unexpected file names: another program wrote it".to_owned()
             );
         }
         Ok(manifest)
     }
 
-    /// All parts, in the order in which they are loaded.
+    /// Returns all parts, in load order.
     pub(super) fn parts(&self) -> impl Iterator<Item = &Part> {
         self.groups.iter().flat_map(|group| &group.parts)
     }
 
-    /// Whether a group that says `said` may hold what was `found`. Version 1 says only how many rows there are.
-    pub(super) fn agrees(&self, said: Counts, found: Counts) -> bool {
-        said == found || self.version == 1 && said.rows == found.rows
+    /// Returns whether a group's `declared` counts match those `found`. Version 1 declares only the number of rows.
+    pub(super) fn agrees(&self, declared: Counts, found: Counts) -> bool {
+        declared == found || self.version == 1 && declared.rows == found.rows
     }
 }
 
@@ -120,7 +119,7 @@ impl From<ManifestV1> for Manifest {
 }
 
 impl Group {
-    /// What to call it.
+    /// Returns the group's name for error messages.
     pub(super) fn title(&self) -> String {
         self.bucket.map_or_else(|| "the store".to_owned(), |bucket| format!("bucket {bucket}"))
     }

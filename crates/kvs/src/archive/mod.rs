@@ -1,31 +1,31 @@
-//! A whole store in one zip file.
+//! Backup and restore: a whole store in one zip file.
 //!
 //! ```text
 //! archive.zip
 //! ├── rows/00000000     rows: key length u32, value length u32, key, value (big-endian)
 //! ├── rows/00000001     …
-//! ├── manifest.json     format, version, and for each bucket what it holds, and the checksums of its parts
+//! ├── manifest.json     format, version, and each bucket's row counts and part checksums
 //! └── zip comment       64 hex digits: BLAKE3 of every byte of the file before them
 //! ```
 //!
-//! An archive is a point-in-time copy; [`Kvs::save_online`] describes the one exception. It is checked in full before
-//! anything is loaded, and refused if it was truncated or altered. Rows are the stored rows of [`kvs_core::format`], which
-//! are the same for all backends, so an archive of one backend loads into any other. Saving and loading hold one part in
-//! memory at a time (4 MiB, plus one large row).
+//! An archive is a point-in-time copy; [`Kvs::save_online`] describes the one exception. It is verified in full before
+//! anything is loaded, and refused if it was truncated or altered. Rows use the encoding of [`kvs_core::format`], which
+//! is the same for all backends, so an archive from one backend loads into any other. Saving and loading hold one part
+//! in memory at a time (4 MiB, plus one large row).
 
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod cluster;
 mod counts;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod directories;
-mod living;
+mod live_rows;
 mod manifest;
-mod outlet;
+mod orphans;
+mod output;
 mod part;
 mod read;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod read_only;
-mod replaced;
 #[cfg(any(feature = "cluster", feature = "client"))]
 mod snapshot;
 #[cfg(test)]
@@ -44,7 +44,7 @@ use thiserror::Error;
 
 use crate::error::Result;
 use crate::kvs::{Kvs, Mode};
-use living::living;
+use live_rows::live;
 use write::ArchiveWriter;
 
 /// Why an archive could not be written or read.
@@ -54,49 +54,48 @@ pub enum ArchiveError {
     /// The file could not be read or written.
     #[error("archive {}: {source}", path.display())]
     Io {
-        /// The archive.
+        /// The archive's path.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The operating system's error.
         source: std::io::Error,
     },
-    /// The file is no archive, or was cut off or altered, or is of a newer release. Nothing was
-    /// loaded.
+    /// The file is not an archive, is truncated or altered, or is from a newer release. Nothing was loaded.
     #[error("archive {} is refused: {problem}; nothing was loaded", path.display())]
     Refused {
-        /// The archive.
+        /// The archive's path.
         path: PathBuf,
-        /// What is wrong with it.
+        /// Why the archive was refused.
         problem: String,
     },
-    /// Whoever had it saved has stopped that. A file that was there is as it was.
-    #[error("archive {} is not saved: it was stopped", path.display())]
+    /// The caller stopped the save. An existing file at the path is unchanged.
+    #[error("archive {} was not saved: the backup was stopped", path.display())]
     Stopped {
-        /// The archive.
+        /// The archive's path.
         path: PathBuf,
     },
 }
 
 impl ArchiveError {
-    /// Whether anything may have changed: never.
+    /// Returns [`Outcome::NotApplied`]: these errors never change the store.
     pub fn outcome(&self) -> Outcome {
         Outcome::NotApplied
     }
 }
 
-/// How far a save or load has come.
+/// The progress of a save or load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Rows done so far.
+    /// The number of rows processed so far.
     pub rows: u64,
-    /// Rows in all, where that is known.
+    /// The total number of rows, if known.
     pub total: Option<u64>,
 }
 
 impl Kvs {
     /// Saves a point-in-time copy of the whole store to the archive `path`, and returns the number of rows.
     ///
-    /// Writes continue. A cluster holds them for a few milliseconds (1.5 s at worst) while its nodes take engine
-    /// snapshots, and is then saved from these.
+    /// Writes continue. A cluster pauses them for a few milliseconds (1.5 s at worst) while its nodes take engine
+    /// snapshots, and the backup then reads those snapshots.
     ///
     /// A cluster can't take snapshots if its feature level is too low, or on the backends `fs` and `leveldb`. It then
     /// refuses writes until the save is done. [`save_online`](Self::save_online) avoids that.
@@ -110,8 +109,9 @@ impl Kvs {
         self.save_until(path, progress, pending()).await
     }
 
-    /// [`save`](Self::save), unless `stop` comes first. When this returns, a cluster has released its snapshots or
-    /// takes writes again. If the process exits earlier, the cluster does that by itself within half a minute.
+    /// Like [`save`](Self::save), but gives up when `stop` completes. By the time this returns, a cluster has released
+    /// its snapshots or resumed writes. If the process exits earlier, the cluster does that automatically within 30
+    /// seconds.
     ///
     /// ```
     /// # use kvs::Kvs;
@@ -126,21 +126,21 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// [`ArchiveError::Stopped`] if `stop` came first.
+    /// Fails with [`ArchiveError::Stopped`] if `stop` completed first.
     pub async fn save_until(
         &self,
         path: impl AsRef<Path>,
         progress: impl FnMut(Progress),
         stop: impl Future<Output = ()>,
     ) -> Result<u64> {
-        // On the heap, because the future is large and callers' futures contain it.
+        // Boxed, because the future is large and would otherwise be embedded in the caller's.
         Box::pin(self.save_to(path.as_ref(), false, progress, stop)).await
     }
 
     /// Like [`save`](Self::save), but never refuses writes.
     ///
     /// The two differ only on a cluster that can't take snapshots. There, each entity and each directory of files is
-    /// saved at a point in time of its own, and each record as it is when it is read.
+    /// internally consistent, but they and the records are all read at different times.
     pub async fn save_online(
         &self,
         path: impl AsRef<Path>,
@@ -161,11 +161,11 @@ impl Kvs {
         stop: impl Future<Output = ()>,
     ) -> Result<u64> {
         let mut stop = pin!(stop);
-        let writer = unless(stop.as_mut(), path, ArchiveWriter::create(path)).await?;
+        let writer = until_stopped(stop.as_mut(), path, ArchiveWriter::create(path)).await?;
         let written = match &self.mode {
             Mode::Embedded { store, .. } => {
                 let written = write_all(writer, store.save(), |rows| (None, rows), progress);
-                unless(stop, path, written).await
+                until_stopped(stop, path, written).await
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
             _ => Box::pin(self.write_cluster(writer, path, is_online, progress, stop)).await,
@@ -188,13 +188,13 @@ impl Kvs {
             Box::pin(write_all(writer, pages, |(bucket, rows)| (Some(bucket), rows), progress))
         };
         let taken = async { Ok(Box::pin(snapshot::ClusterSnapshot::take(self)).await?) };
-        if let Some(snapshot) = unless(stop.as_mut(), path, taken).await? {
-            let written = unless(stop, path, write(snapshot.rows())).await;
+        if let Some(snapshot) = until_stopped(stop.as_mut(), path, taken).await? {
+            let written = until_stopped(stop, path, write(snapshot.rows())).await;
             snapshot.release().await;
             return written;
         }
         if is_online {
-            return unless(stop, path, write(self.rows_of_cluster(true))).await;
+            return until_stopped(stop, path, write(self.rows_of_cluster(true))).await;
         }
         let (read_only, stopped) = read_only::ReadOnly::begin(self);
         let written = async {
@@ -203,18 +203,19 @@ impl Kvs {
             read_only.check().await?;
             Ok(writer)
         };
-        let written = unless(stop, path, Box::pin(written)).await;
+        let written = until_stopped(stop, path, Box::pin(written)).await;
         read_only.end().await;
         written
     }
 
-    /// Loads the archive `path` into the store, over what is there, and gives the number of rows.
+    /// Restores the archive `path` into the store, on top of the existing data, and returns the number of rows.
     ///
-    /// Loaded data takes priority: a record replaces the record of the same key, an entity the whole
-    /// entity of the same name; everything else stays. What has ended since it was saved is left out.
-    /// Chunks of files that only a replaced directory knew are removed in the end. The archive is checked
-    /// whole before the first row is written. Should a write fail after that, loading again mends it. No
-    /// command should run on the loaded entities meanwhile.
+    /// A loaded record replaces the record with the same key, and a loaded entity replaces the whole entity with the
+    /// same name. Everything else stays. Data that has expired since the backup is skipped, and the chunks of files in
+    /// replaced directories are deleted at the end.
+    ///
+    /// The archive is verified in full before the first row is written. If a write fails after that, load the archive
+    /// again. Don't run commands on the affected entities during the load.
     ///
     /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
     pub async fn load(
@@ -223,12 +224,13 @@ impl Kvs {
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<u64> {
         let pages = read::ArchiveReader::open(path.as_ref()).await?.pages(progress);
-        let pages = living(pages, self.env.clock.clone());
-        let (pages, noted) = replaced::with_orphans(pages, self.entities().clone());
+        let pages = live(pages, self.env.clock.clone());
+        let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
         let loaded = match &self.mode {
             Mode::Embedded { store, entities } => {
                 let _loading = entities.loading().await;
-                // Indexes of hashes miss what is loaded, so they begin anew: those that are there, and those that come.
+                // Loaded hashes bypass the change log. Delete its subscriptions, both the existing and the loaded ones,
+                // so that the indexes of hashes are rebuilt.
                 let (rows, followers) = (store.rows(RowKind::Entity), ledger::name(0));
                 let followers = Key::new(&*followers, ledger::FOLLOWERS);
                 rows.delete(&followers).await?;
@@ -244,18 +246,19 @@ impl Kvs {
                 loaded.map_err(halfway)?
             }
         };
-        let noted = std::mem::take(&mut *noted.lock().unwrap_or_else(PoisonError::into_inner));
-        for directory in noted.keys() {
-            // What it leaves goes with the next one.
+        let marker_counts =
+            std::mem::take(&mut *marker_counts.lock().unwrap_or_else(PoisonError::into_inner));
+        for directory in marker_counts.keys() {
+            // If this fails, the next cleanup deletes the chunks.
             let _ = Box::pin(self.files(directory.as_slice()).cleanup()).await;
         }
         #[cfg(feature = "search")]
         Box::pin(self.rebuild_indexes()).await?;
-        Ok(loaded - noted.values().sum::<u64>())
+        Ok(loaded - marker_counts.values().sum::<u64>())
     }
 }
 
-/// Writes all pages, of which `parts` gives the bucket, if there is one, and the rows.
+/// Writes all pages. `parts` splits a page into its bucket, if any, and its rows.
 async fn write_all<T>(
     mut writer: Box<ArchiveWriter>,
     mut pages: BoxStream<'static, T>,
@@ -271,8 +274,8 @@ async fn write_all<T>(
     Ok(writer)
 }
 
-/// What comes of saving to `path`, unless `stop` comes first.
-async fn unless<T>(
+/// Runs `saving` until it finishes or `stop` completes.
+async fn until_stopped<T>(
     mut stop: Pin<&mut impl Future<Output = ()>>,
     path: &Path,
     saving: impl Future<Output = Result<T>>,
@@ -285,15 +288,15 @@ async fn unless<T>(
     .await
 }
 
-/// Checks the archive `path` whole, as [`Kvs::load`] does before it loads.
+/// Verifies the archive `path` in full, as [`Kvs::load`] does before it loads.
 ///
 /// # Errors
-/// [`ArchiveError`]: it can't be read, or would be refused.
+/// Fails with an [`ArchiveError`] if the archive can't be read, or if a load would refuse it.
 pub async fn check(path: impl AsRef<Path>) -> Result<()> {
     read::ArchiveReader::open(path.as_ref()).await.map(drop)
 }
 
-/// An error in a stream that the store reads.
+/// Wraps an archive error for a stream that the store consumes.
 fn in_stream(error: ArchiveError) -> DbaError {
     DbaError::Io { what: "archive".to_owned(), source: std::io::Error::other(error) }
 }

@@ -1,4 +1,4 @@
-//! Directories of files that take the place of others: what only those knew is left to a cleanup.
+//! Marks the chunks of directories that a restore replaces as garbage, so that a cleanup deletes them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,28 +10,28 @@ use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
 use kvs_core::{BoxStream, Result, RowKind, RowRef, StoredRow, stream};
 
-use super::living::is_header;
+use super::live_rows::is_header;
 
-/// Notes of chunks in a page.
-const NOTES: usize = 1_000;
+/// The number of garbage markers per page.
+const MARKERS_PER_PAGE: usize = 1_000;
 
-/// How many notes were added to directories, by their names.
-pub(super) type Noted = Arc<Mutex<BTreeMap<Vec<u8>, u64>>>;
+/// The number of garbage markers added to each directory, by name.
+pub(super) type MarkerCounts = Arc<Mutex<BTreeMap<Vec<u8>, u64>>>;
 
-/// The same pages, on their way to where `entities` are, with notes in each directory of the chunks that only the one
-/// before it knew. So these are in memory for one directory at a time.
+/// Passes `pages` through, and appends to each directory a garbage marker for each chunk that only the existing
+/// directory in `entities` refers to. Keeps one directory's chunk list in memory at a time.
 pub(super) fn with_orphans(
     pages: BoxStream<'static, Vec<StoredRow>>,
     entities: Executor,
-) -> (BoxStream<'static, Vec<StoredRow>>, Noted) {
-    let noted = Noted::default();
+) -> (BoxStream<'static, Vec<StoredRow>>, MarkerCounts) {
+    let marker_counts = MarkerCounts::default();
     let incoming = Incoming {
         pages,
         entities,
         rest: Vec::new(),
         directory: None,
         orphaned: None,
-        noted: noted.clone(),
+        marker_counts: marker_counts.clone(),
     };
     let pages: BoxStream<'static, Vec<StoredRow>> =
         stream::pages(incoming, |mut incoming: Incoming| {
@@ -40,39 +40,39 @@ pub(super) fn with_orphans(
                 Ok(page.map_or_else(|| (Vec::new(), None), |page| (vec![page], Some(incoming))))
             })
         });
-    (pages, noted)
+    (pages, marker_counts)
 }
 
 struct Incoming {
     pages: BoxStream<'static, Vec<StoredRow>>,
     entities: Executor,
-    /// Rows that come behind a directory.
+    /// The rest of a page that was split at the end of a directory.
     rest: Vec<StoredRow>,
-    /// The directory whose rows come.
+    /// The directory whose rows are passing through.
     directory: Option<Directory>,
-    /// The one before, while its notes come.
+    /// The previous directory, while its markers are being emitted.
     orphaned: Option<Directory>,
-    noted: Noted,
+    marker_counts: MarkerCounts,
 }
 
 struct Directory {
-    /// The stored key of its header, with which those of its other rows begin.
+    /// The stored key of its header, which is the prefix of its other keys.
     header: Vec<u8>,
     orphans: Orphans,
 }
 
 impl Incoming {
-    /// The next page; `None` behind the last one.
+    /// Returns the next page, or `None` at the end.
     async fn next(&mut self) -> Result<Option<Vec<StoredRow>>> {
         if let Some(directory) = self.orphaned.take_if(|it| !it.orphans.is_empty()) {
-            return self.notes(directory).map(Some);
+            return self.markers(directory).map(Some);
         }
         let mut rows = std::mem::take(&mut self.rest);
         if rows.is_empty() {
             rows = match stream::next(&mut self.pages).await.transpose()? {
                 Some(page) => page,
                 None => match self.directory.take_if(|it| !it.orphans.is_empty()) {
-                    Some(directory) => return self.notes(directory).map(Some),
+                    Some(directory) => return self.markers(directory).map(Some),
                     None => return Ok(None),
                 },
             };
@@ -94,7 +94,7 @@ impl Incoming {
                 && is_header(&row.key)
                 && is_directory(value)
             {
-                let orphans = before(&self.entities, &row.key).await?;
+                let orphans = existing_chunks(&self.entities, &row.key).await?;
                 self.directory = Some(Directory { header: row.key.clone(), orphans });
             }
         }
@@ -102,26 +102,26 @@ impl Incoming {
         Ok(Some(rows))
     }
 
-    /// A page of notes; the directory comes again if there are more.
-    fn notes(&mut self, mut directory: Directory) -> Result<Vec<StoredRow>> {
-        let mut notes = Vec::new();
-        while notes.len() < NOTES
+    /// Returns a page of markers, and keeps the directory for the next call in case it has more.
+    fn markers(&mut self, mut directory: Directory) -> Result<Vec<StoredRow>> {
+        let mut markers = Vec::new();
+        while markers.len() < MARKERS_PER_PAGE
             && let Some((clustering, value)) = directory.orphans.next_note()?
         {
             let key = [directory.header.as_slice(), &clustering].concat();
-            notes.push(StoredRow { key, value: Envelope::new(&value).encode() });
+            markers.push(StoredRow { key, value: Envelope::new(&value).encode() });
         }
         let name = stored_key::decode(&directory.header)?.1.partition().to_vec();
-        let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
-        *noted.entry(name).or_default() += notes.len() as u64;
-        drop(noted);
+        let mut marker_counts = self.marker_counts.lock().unwrap_or_else(PoisonError::into_inner);
+        *marker_counts.entry(name).or_default() += markers.len() as u64;
+        drop(marker_counts);
         self.orphaned = Some(directory);
-        Ok(notes)
+        Ok(markers)
     }
 }
 
-/// What the directory knows that has this header's key, and is there.
-async fn before(entities: &Executor, header: &[u8]) -> Result<Orphans> {
+/// Returns the chunks of the existing directory with this header key, if there is one.
+async fn existing_chunks(entities: &Executor, header: &[u8]) -> Result<Orphans> {
     let mut orphans = Orphans::default();
     let mut pages = entities.rows_of(stored_key::decode(header)?.1.partition());
     let mut is_first = true;
@@ -138,7 +138,7 @@ async fn before(entities: &Executor, header: &[u8]) -> Result<Orphans> {
     Ok(orphans)
 }
 
-/// Whether the value of a header is that of a directory.
+/// Returns whether a header value is that of a directory.
 pub(super) fn is_directory(value: &[u8]) -> bool {
     header::read::<()>(value, b"", Files::TYPE).is_ok()
 }

@@ -1,27 +1,27 @@
-//! The file that an archive is written to.
+//! The output file of an archive.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
 
-/// A file that takes all that comes after its first error, and keeps nothing of it: the zip library finishes an
-/// archive that is given up as well, and would tell the standard error that it can't.
-pub(super) struct Outlet {
+/// A file that silently discards all writes after its first error. The zip library finishes an abandoned archive on
+/// drop, and would otherwise print the failure to stderr.
+pub(super) struct OutputFile {
     file: BufWriter<File>,
     has_failed: bool,
-    /// Where the next byte goes, and where the file ends: devices don't know.
+    /// The current offset and the length, tracked here because devices don't report them.
     position: u64,
     end: u64,
 }
 
-impl Outlet {
+impl OutputFile {
     pub(super) fn new(file: File) -> Self {
         Self { file: BufWriter::new(file), has_failed: false, position: 0, end: 0 }
     }
 
-    /// The file, if all is in it.
+    /// Flushes and returns the file, unless a write has failed.
     pub(super) fn into_file(self) -> io::Result<File> {
         if self.has_failed {
-            return Err(io::Error::other("it could not be written"));
+            return Err(io::Error::other("an earlier write failed"));
         }
         self.file.into_inner().map_err(io::Error::from)
     }
@@ -37,7 +37,7 @@ impl Outlet {
     }
 }
 
-impl Write for Outlet {
+impl Write for OutputFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.unless_failed(|file| file.write_all(bytes))?;
         self.position += bytes.len() as u64;
@@ -50,7 +50,7 @@ impl Write for Outlet {
     }
 }
 
-impl Seek for Outlet {
+impl Seek for OutputFile {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         let position = match to {
             SeekFrom::Start(position) => position,

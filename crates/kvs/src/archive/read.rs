@@ -1,4 +1,4 @@
-//! Reading an archive.
+//! Verifies and reads an archive.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -14,15 +14,15 @@ use super::write::{SEAL_LEN, checksum_before_seal};
 use super::{ArchiveError, Progress, in_stream, part};
 use crate::error::Result;
 
-/// How a zip file begins.
+/// The magic bytes of a zip file.
 const ZIP: &[u8] = b"PK\x03\x04";
 
-/// What deflated files grow by at most, as their format allows it.
+/// The maximum expansion ratio of the deflate format.
 pub(super) const GROWTH_MAX: u64 = 1032;
-/// How many damaged groups an error names.
+/// The maximum number of damaged groups that an error lists.
 const NAMED_MAX: usize = 10;
 
-/// An archive that was checked whole.
+/// A fully verified archive.
 pub(super) struct ArchiveReader {
     path: PathBuf,
     zip: ZipArchive<File>,
@@ -30,7 +30,7 @@ pub(super) struct ArchiveReader {
 }
 
 impl ArchiveReader {
-    /// Opens an archive and checks all of it.
+    /// Opens an archive and verifies all of it.
     pub(super) async fn open(path: &Path) -> Result<Self> {
         let path = path.to_owned();
         Ok(blocking(move || Self::check(path)).await?)
@@ -46,8 +46,8 @@ impl ArchiveReader {
         let length = file.metadata().map_err(io)?.len();
         let opened = Self::open_parts(file, length);
         if !is_sealed {
-            let whole = opened.map_or_else(|_| String::new(), |(zip, it)| what_is_whole(zip, &it));
-            return Err(damaged(format!("its checksum is wrong: it was altered{whole}")));
+            let intact = opened.map_or_else(|_| String::new(), |(zip, it)| damage_report(zip, &it));
+            return Err(damaged(format!("its checksum is wrong: it was altered{intact}")));
         }
         let (mut zip, manifest) = opened.map_err(refused)?;
         for group in &manifest.groups {
@@ -56,27 +56,26 @@ impl ArchiveReader {
         Ok(Self { path, zip, manifest })
     }
 
-    /// The files of an archive of so many bytes, and what it says of them.
+    /// Opens the zip file of `length` bytes, and checks its manifest.
     fn open_parts(file: File, length: u64) -> Result<(ZipArchive<File>, Manifest), String> {
         let zip = ZipArchive::new(file);
-        let mut zip = zip.map_err(|error| format!("it is no zip file: {error}"))?;
+        let mut zip = zip.map_err(|error| format!("it is not a zip file: {error}"))?;
         let json = read_file(&mut zip, manifest::NAME, manifest::bytes_max(length))?;
         let manifest = Manifest::parse(&json)?;
         if zip.len() != manifest.parts().count() + 1 {
             return Err(
-                "it has files that its manifest doesn't name: another program wrote it".to_owned()
+                "it has files that its manifest doesn't list: another program wrote it".to_owned()
             );
         }
         let sizes = manifest.parts().map(|part| part.bytes);
         if sizes.fold(0, u64::saturating_add) > length.saturating_mul(GROWTH_MAX) {
-            return Err(
-                "it can't hold as much as its manifest says: another program wrote it".to_owned()
-            );
+            return Err("it is too small for the sizes in its manifest: another program wrote it"
+                .to_owned());
         }
         Ok((zip, manifest))
     }
 
-    /// All rows, a part at a time.
+    /// Streams all rows, one part at a time.
     pub(super) fn pages(
         self,
         mut progress: impl FnMut(Progress) + Send + 'static,
@@ -103,7 +102,7 @@ impl ArchiveReader {
     fn part(mut self, part: &Part) -> Result<(Self, Vec<StoredRow>), ArchiveError> {
         match read_part(&mut self.zip, part) {
             Ok(rows) => Ok((self, rows)),
-            // It was whole when it was opened, and some of it is loaded.
+            // Not `Refused`: the archive was intact when opened, and part of it is already loaded.
             Err(problem) => {
                 Err(ArchiveError::Io { path: self.path, source: io::Error::other(problem) })
             }
@@ -111,12 +110,12 @@ impl ArchiveReader {
     }
 }
 
-/// The checksum that a file ends with, or why it can't be an archive.
+/// Returns the checksum at the end of the file, or the reason why it can't be an archive.
 fn seal(file: &mut File) -> io::Result<Result<[u8; SEAL_LEN], &'static str>> {
     let mut beginning = Vec::new();
     file.by_ref().take(ZIP.len() as u64).read_to_end(&mut beginning)?;
     if beginning != ZIP {
-        return Ok(Err("it is no zip file, as archives of kvs are"));
+        return Ok(Err("it is not a zip file"));
     }
     let mut seal = [0; SEAL_LEN];
     if file.metadata()?.len() >= SEAL_LEN as u64 {
@@ -124,12 +123,14 @@ fn seal(file: &mut File) -> io::Result<Result<[u8; SEAL_LEN], &'static str>> {
         file.read_exact(&mut seal)?;
     }
     if !seal.iter().all(u8::is_ascii_hexdigit) {
-        return Ok(Err("its end has no checksum: it was cut off, or another program wrote it"));
+        return Ok(Err(
+            "it doesn't end with a checksum: it was truncated, or another program wrote it",
+        ));
     }
     Ok(Ok(seal))
 }
 
-/// Whether a group is what the manifest says.
+/// Checks a group against the manifest.
 fn check_group(
     zip: &mut ZipArchive<File>,
     manifest: &Manifest,
@@ -141,17 +142,17 @@ fn check_group(
             counter.add(&row).map_err(|error| format!("{}: {error}", part.name))?;
         }
     }
-    let (said, found) = (group.counts, counter.counts);
-    if manifest.agrees(said, found) {
+    let (declared, found) = (group.counts, counter.counts);
+    if manifest.agrees(declared, found) {
         return Ok(());
     }
     let title = group.title();
-    Err(format!("{title} has {found}, and its manifest says {said}"))
+    Err(format!("{title} has {found}, but the manifest says {declared}"))
 }
 
-/// Which groups of an altered archive are damaged, to be said behind that.
-fn what_is_whole(mut zip: ZipArchive<File>, manifest: &Manifest) -> String {
-    let (whole, damaged): (Vec<_>, Vec<_>) =
+/// Lists the damaged groups of an altered archive, as a suffix for the error message.
+fn damage_report(mut zip: ZipArchive<File>, manifest: &Manifest) -> String {
+    let (intact, damaged): (Vec<_>, Vec<_>) =
         manifest.groups.iter().partition(|it| check_group(&mut zip, manifest, it).is_ok());
     if damaged.is_empty() {
         return String::new();
@@ -160,15 +161,15 @@ fn what_is_whole(mut zip: ZipArchive<File>, manifest: &Manifest) -> String {
     if damaged.len() > NAMED_MAX {
         names.push(format!("{} more", damaged.len() - NAMED_MAX));
     }
-    format!(" (damaged: {}; whole: {} others)", names.join(", "), whole.len())
+    format!(" (damaged: {}; intact: {} others)", names.join(", "), intact.len())
 }
 
-/// The rows of a part, checked against the manifest.
+/// Reads the rows of a part, and checks them against the manifest.
 fn read_part(zip: &mut ZipArchive<File>, part: &Part) -> Result<Vec<StoredRow>, String> {
     let bytes = read_file(zip, &part.name, part::BYTES_MAX)?;
     let checksum = blake3::hash(&bytes).to_hex();
     if bytes.len() as u64 != part.bytes || checksum.as_str() != part.blake3 {
-        return Err(format!("{} is not what its manifest says", part.name));
+        return Err(format!("{} doesn't match the manifest", part.name));
     }
     let rows = part::rows(&bytes).map_err(|problem| format!("{}: {problem}", part.name))?;
     if rows.len() as u64 != part.rows {

@@ -1,4 +1,4 @@
-//! Makes a cluster that has no snapshots refuse writes while it is saved.
+//! Blocks writes on a cluster that has no snapshots, for the duration of a backup.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,20 +11,20 @@ use tokio::time::timeout;
 
 use crate::kvs::{Kvs, Mode};
 
-/// How often the cluster is told that the save goes on. It takes writes again after 30 s of silence.
+/// The heartbeat interval. The cluster resumes writes after 30 s without a heartbeat.
 const PERIOD: Duration = Duration::from_secs(5);
-/// How much of a program's name is told.
+/// The maximum length of the process name that is reported to the cluster.
 const NAME_CHARS_MAX: usize = 40;
 
-/// As long as it lives, the cluster takes no writes.
+/// A guard that blocks writes on the cluster until it is dropped.
 pub(super) struct ReadOnly {
     kvs: Kvs,
     id: u64,
     _end: oneshot::Sender<()>,
-    keeping: JoinHandle<()>,
+    heartbeat: JoinHandle<()>,
 }
 
-/// What a cluster is told of its writes.
+/// A request to block writes, keep them blocked, or resume them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Writes {
     Stop,
@@ -33,63 +33,63 @@ enum Writes {
 }
 
 impl ReadOnly {
-    /// Begins to stop writing; what is given second says when that is done.
+    /// Starts blocking writes. The returned future completes once they are blocked.
     pub(super) fn begin(kvs: &Kvs) -> (Self, impl Future<Output = Result<()>> + Send + use<>) {
         let id = kvs.env.random.next_u64();
         let (stopping, stopped) = oneshot::channel();
         let (_end, mut ended) = oneshot::channel();
         let at = kvs.clone();
-        // A task of its own: it has writing go on also if nobody waits for the save any more.
-        let keeping = spawn(async move {
-            let stop = at.tell_writes(Writes::Stop, id).await;
+        // A separate task resumes writes even if the backup is cancelled.
+        let heartbeat = spawn(async move {
+            let stop = at.control_writes(Writes::Stop, id).await;
             let is_refused = stop.as_ref().is_err_and(|it| it.outcome() == Outcome::NotApplied);
             let _ = stopping.send(stop);
             if is_refused {
                 return;
             }
             while timeout(PERIOD, &mut ended).await.is_err() {
-                // What is wrong shows in the end.
-                let _ = at.tell_writes(Writes::Keep, id).await;
+                // A failed heartbeat is detected by the final `check`.
+                let _ = at.control_writes(Writes::Keep, id).await;
             }
-            let _ = at.tell_writes(Writes::Resume, id).await;
+            let _ = at.control_writes(Writes::Resume, id).await;
         });
         let stopped = async {
-            let ended = |_closed| Err(error("its task has ended", Outcome::Unknown, true));
+            let ended = |_closed| Err(error("the background task exited", Outcome::Unknown, true));
             stopped.await.unwrap_or_else(ended).map_err(|it| {
                 let reason = format!(
-                    "writing can't be stopped meanwhile: {it}; to let it go on, use `--online` or `Kvs::save_online`"
+                    "can't block writes for the backup: {it}; to back up while writes continue, use `--online` or `Kvs::save_online`"
                 );
                 error(reason, it.outcome(), it.is_retryable())
             })
         };
-        (Self { kvs: kvs.clone(), id, _end, keeping }, stopped)
+        (Self { kvs: kvs.clone(), id, _end, heartbeat }, stopped)
     }
 
-    /// Makes sure that nothing was written until now.
+    /// Confirms that writes have been blocked the whole time.
     ///
     /// # Errors
-    /// Something may have been.
+    /// Fails if the cluster may have accepted a write.
     pub(super) async fn check(&self) -> Result<()> {
-        self.kvs.tell_writes(Writes::Keep, self.id).await
+        self.kvs.control_writes(Writes::Keep, self.id).await
     }
 
-    /// Has writing go on, and waits for that.
+    /// Resumes writes, and waits until the cluster has been told.
     pub(super) async fn end(self) {
-        let Self { _end, keeping, .. } = self;
+        let Self { _end, heartbeat, .. } = self;
         drop(_end);
-        let _ = keeping.await;
+        let _ = heartbeat.await;
     }
 }
 
 impl Kvs {
-    /// Has the cluster stop writing, or go on.
-    async fn tell_writes(&self, writes: Writes, id: u64) -> Result<()> {
+    /// Sends a request to block or resume writes.
+    async fn control_writes(&self, writes: Writes, id: u64) -> Result<()> {
         match &self.mode {
             Mode::Embedded { .. } => Ok(()),
             #[cfg(feature = "cluster")]
             Mode::Cluster { node, .. } => {
                 let told = match writes {
-                    Writes::Stop => node.stop_writes(id, &who()).await,
+                    Writes::Stop => node.stop_writes(id, &process_description()).await,
                     Writes::Keep => node.keep_stopped(id).await,
                     Writes::Resume => node.resume_writes(id).await,
                 };
@@ -99,7 +99,9 @@ impl Kvs {
             Mode::Client(servers) => {
                 let id = id.to_string();
                 match writes {
-                    Writes::Stop => servers.ring_writes(&["STOP", &id, &who()]).await,
+                    Writes::Stop => {
+                        servers.ring_writes(&["STOP", &id, &process_description()]).await
+                    }
                     Writes::Keep => servers.ring_writes(&["KEEP", &id]).await,
                     Writes::Resume => servers.ring_writes(&["RESUME", &id]).await,
                 }
@@ -108,8 +110,8 @@ impl Kvs {
     }
 }
 
-/// This program, as it is shown to those who have to wait for it.
-fn who() -> String {
+/// Describes this process, for the error that blocked writers get.
+fn process_description() -> String {
     let program = std::env::current_exe().ok();
     let name = program.as_deref().and_then(Path::file_stem).unwrap_or_default().to_string_lossy();
     let name: String = name.chars().take(NAME_CHARS_MAX).collect();

@@ -10,11 +10,11 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::cluster::{RowsOfBucket, archive_key};
-use super::living::Living;
+use super::cluster::{BucketRows, archive_key};
+use super::live_rows::LiveRows;
 use crate::kvs::{Kvs, Mode};
 
-/// How often the cluster is told that the snapshot is still needed. It drops the snapshot after 30 s of silence.
+/// The heartbeat interval. The cluster drops the snapshot after 30 s without a heartbeat.
 const KEEP_PERIOD: Duration = Duration::from_secs(2);
 
 /// A snapshot of a cluster. The nodes keep it until this is dropped.
@@ -22,11 +22,11 @@ pub(super) struct ClusterSnapshot {
     kvs: Kvs,
     id: u64,
     _release: oneshot::Sender<()>,
-    keeper: JoinHandle<()>,
+    heartbeat: JoinHandle<()>,
 }
 
 impl ClusterSnapshot {
-    /// Takes one; `None` if the cluster can't.
+    /// Takes a snapshot, or returns `None` if the cluster doesn't support them.
     pub(super) async fn take(kvs: &Kvs) -> Result<Option<Self>> {
         let taken = match &kvs.mode {
             Mode::Embedded { .. } => None,
@@ -39,43 +39,43 @@ impl ClusterSnapshot {
         let (_release, mut released) = oneshot::channel();
         let cluster = kvs.clone();
         // A separate task releases the snapshot even if the save is cancelled.
-        let keeper = spawn(async move {
+        let heartbeat = spawn(async move {
             while timeout(KEEP_PERIOD, &mut released).await.is_err() {
-                tell(&cluster, id, true).await;
+                send_heartbeat(&cluster, id, true).await;
             }
-            tell(&cluster, id, false).await;
+            send_heartbeat(&cluster, id, false).await;
         });
-        Ok(Some(Self { kvs: kvs.clone(), id, _release, keeper }))
+        Ok(Some(Self { kvs: kvs.clone(), id, _release, heartbeat }))
     }
 
-    /// All rows that belong into an archive.
-    pub(super) fn rows(&self) -> BoxStream<'static, RowsOfBucket> {
+    /// Streams all rows that belong in an archive.
+    pub(super) fn rows(&self) -> BoxStream<'static, BucketRows> {
         let (kvs, id) = (self.kvs.clone(), self.id);
-        let start = (Vec::new(), Living::new(kvs.env.clock.clone()));
-        stream::pages(start, move |(cursor, mut living): (Vec<u8>, Living)| {
+        let start = (Vec::new(), LiveRows::new(kvs.env.clock.clone()));
+        stream::pages(start, move |(cursor, mut live): (Vec<u8>, LiveRows)| {
             let kvs = kvs.clone();
             Box::pin(async move {
                 let SnapshotPage { bucket, rows, next } = read(&kvs, id, &cursor).await?;
                 let mut saved = Vec::with_capacity(rows.len());
                 for row in rows {
-                    if living.has(&row)? {
+                    if live.accepts(&row)? {
                         saved.extend(archived(row)?);
                     }
                 }
-                Ok((vec![(bucket, saved)], next.map(|next| (next, living))))
+                Ok((vec![(bucket, saved)], next.map(|next| (next, live))))
             })
         })
     }
 
     /// Releases the snapshot, and waits until the nodes have been told.
     pub(super) async fn release(self) {
-        let Self { _release, keeper, .. } = self;
+        let Self { _release, heartbeat, .. } = self;
         drop(_release);
-        let _ = keeper.await;
+        let _ = heartbeat.await;
     }
 }
 
-/// A row as an archive has it; `None` for the stored result of a command, which no backup restores.
+/// Converts a row for the archive. Returns `None` for a stored command result, which backups don't include.
 fn archived(row: StoredRow) -> Result<Option<StoredRow>> {
     let (kind, key) = stored_key::decode(&row.key)?;
     if kind != RowKind::Entity {
@@ -95,9 +95,9 @@ async fn read(kvs: &Kvs, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
     }
 }
 
-/// Tells the cluster whether the snapshot is still needed. If the message is lost, the snapshot expires at worst, and
-/// then reading it fails.
-async fn tell(kvs: &Kvs, id: u64, is_needed: bool) {
+/// Tells the cluster whether the snapshot is still needed. If the message is lost, at worst the snapshot expires and
+/// reading it fails.
+async fn send_heartbeat(kvs: &Kvs, id: u64, is_needed: bool) {
     match &kvs.mode {
         Mode::Embedded { .. } => {}
         #[cfg(feature = "cluster")]
@@ -111,7 +111,7 @@ async fn tell(kvs: &Kvs, id: u64, is_needed: bool) {
     }
 }
 
-/// Retries a call of the local node for as long as a client would.
+/// Retries a call to the local node for as long as a client would.
 #[cfg(feature = "cluster")]
 async fn retried<T, F: Future<Output = Result<T>>>(call: impl Fn() -> F) -> Result<T> {
     use tokio::time::{Instant, sleep};

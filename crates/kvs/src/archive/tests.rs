@@ -1,4 +1,4 @@
-//! Archives that are sealed as they should be, and are wrong all the same, and what has ended in others.
+//! Tests of invalid archives that have a valid checksum, and of data that expires before it is loaded.
 
 use std::fs::File;
 use std::io::Write;
@@ -16,8 +16,8 @@ use super::write::{SEAL_LEN, file_options, seal};
 use super::{check, manifest, part, read};
 use crate::{Condition, Expiry, ExpiryCondition, Kvs};
 
-/// A part with one record, and a manifest that describes it.
-fn sound() -> (Vec<u8>, Value) {
+/// Returns a part with one record, and a manifest that describes it.
+fn valid_part() -> (Vec<u8>, Value) {
     let row = kvs_core::StoredRow {
         key: kvs_core::format::stored_key::encode(kvs_core::RowKind::Plain, b"a", b""),
         value: kvs_core::format::envelope::Envelope { expires_at_ms: None, payload: b"1" }.encode(),
@@ -31,10 +31,10 @@ fn sound() -> (Vec<u8>, Value) {
     (rows, json!({ "format": "kvs archive", "version": 2, "groups": groups }))
 }
 
-/// An archive of these files, with the right checksum at its end.
+/// Writes an archive of these files, with a valid checksum.
 fn archive(files: &[(&str, &[u8])]) -> (TempDir, PathBuf) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("made.zip");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("made.zip");
     let file = File::options().create_new(true).read(true).write(true).open(&path).unwrap();
     let mut zip = ZipWriter::new(file);
     for (name, bytes) in files {
@@ -43,21 +43,21 @@ fn archive(files: &[(&str, &[u8])]) -> (TempDir, PathBuf) {
     }
     zip.set_comment("0".repeat(SEAL_LEN)).unwrap();
     seal(&mut zip.finish().unwrap()).unwrap();
-    (folder, path)
+    (dir, path)
 }
 
-/// Checks an archive of a sound part and `manifest`, with some more files.
+/// Verifies an archive that has a valid part, `manifest` and the extra files `more`.
 async fn checked(manifest: &Value, more: &[(&str, &[u8])]) -> Result<(), String> {
-    let (rows, _) = sound();
+    let (rows, _) = valid_part();
     let manifest = manifest.to_string();
     let files = [("rows/00000000", rows.as_slice()), (manifest::NAME, manifest.as_bytes())];
-    let (_folder, path) = archive(&[&files, more].concat());
+    let (_dir, path) = archive(&[&files, more].concat());
     check(&path).await.map_err(|error| error.to_string())
 }
 
 #[tokio::test]
-async fn what_contradicts_itself_is_refused() {
-    let (_, manifest) = sound();
+async fn an_inconsistent_manifest_is_refused() {
+    let (_, manifest) = valid_part();
     checked(&manifest, &[]).await.unwrap();
     for (place, wrong, why) in [
         ("/version", json!(3), "version 3"),
@@ -66,12 +66,12 @@ async fn what_contradicts_itself_is_refused() {
         ("/groups/0/counts/entities", json!(1), "bucket 7 has 1 records"),
         ("/groups/0/counts/rows", json!(0), "bucket 7 has 1 records"),
         ("/groups/0/parts/0/rows", json!(2), "holds 1 rows, not 2"),
-        ("/groups/0/parts/0/bytes", json!(3), "not what its manifest says"),
-        ("/groups/0/parts/0/bytes", json!(u64::MAX), "can't hold as much"),
-        ("/groups/0/parts/0/blake3", json!("00"), "not what its manifest says"),
-        ("/groups/0/parts/0/name", json!("../../rows/00000000"), "names other files"),
-        ("/groups/0/parts/0/name", json!("manifest.json"), "names other files"),
-        ("/groups/0/parts", json!([]), "doesn't name"),
+        ("/groups/0/parts/0/bytes", json!(3), "doesn't match the manifest"),
+        ("/groups/0/parts/0/bytes", json!(u64::MAX), "too small for the sizes"),
+        ("/groups/0/parts/0/blake3", json!("00"), "doesn't match the manifest"),
+        ("/groups/0/parts/0/name", json!("../../rows/00000000"), "unexpected file names"),
+        ("/groups/0/parts/0/name", json!("manifest.json"), "unexpected file names"),
+        ("/groups/0/parts", json!([]), "doesn't list"),
     ] {
         let mut manifest = manifest.clone();
         *manifest.pointer_mut(place).unwrap() = wrong;
@@ -81,25 +81,25 @@ async fn what_contradicts_itself_is_refused() {
     let mut twice = manifest.clone();
     let group = twice["groups"][0].clone();
     twice["groups"].as_array_mut().unwrap().push(group);
-    assert!(checked(&twice, &[]).await.unwrap_err().contains("names other files"));
+    assert!(checked(&twice, &[]).await.unwrap_err().contains("unexpected file names"));
     let error = checked(&manifest, &[("../../climbs", b"out")]).await.unwrap_err();
-    assert!(error.contains("doesn't name"), "{error}");
+    assert!(error.contains("doesn't list"), "{error}");
 }
 
 #[tokio::test]
-async fn what_unfolds_without_end_is_refused() {
+async fn a_zip_bomb_is_refused() {
     let zeros = vec![0; usize::try_from(part::BYTES_MAX).unwrap() + 1];
-    let (_, mut manifest) = sound();
+    let (_, mut manifest) = valid_part();
     manifest["groups"][0]["parts"][0]["bytes"] = json!(1);
     let manifest = manifest.to_string();
     let files: [(&str, &[u8]); 2] =
         [("rows/00000000", &zeros), (manifest::NAME, manifest.as_bytes())];
-    let (_folder, path) = archive(&files);
+    let (_dir, path) = archive(&files);
     let error = check(&path).await.unwrap_err().to_string();
     assert!(error.contains("has more than"), "{error}");
 }
 
-/// However large the archive is, and however well its parts are compressed.
+/// The size limit must hold for any archive size and compression ratio.
 #[test]
 fn the_manifest_of_a_large_archive_is_read() {
     let (parts, smallest) = (1_u64 << 24, part::BYTES as u64 / read::GROWTH_MAX);
@@ -110,27 +110,27 @@ fn the_manifest_of_a_large_archive_is_read() {
     assert!(bytes > manifest::bytes_max(0) && bytes <= manifest::bytes_max(parts * smallest));
 }
 
-/// Whoever has only a damaged copy learns what of it is whole.
+/// A user with only a damaged copy learns which buckets are intact.
 #[tokio::test]
 async fn an_altered_archive_names_what_is_damaged() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a.zip");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.zip");
     let kvs = Kvs::memory();
     kvs.put("a", &1).await.unwrap();
     kvs.save(&path, drop).await.unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
-    // In the first part, behind the header of its file.
+    // Flip a bit in the first part, after its zip header.
     bytes[60] ^= 1;
     std::fs::write(&path, bytes).unwrap();
     let error = check(&path).await.unwrap_err().to_string();
-    assert!(error.contains("(damaged: the store; whole: 0 others)"), "{error}");
+    assert!(error.contains("(damaged: the store; intact: 0 others)"), "{error}");
 }
 
-/// What is there by then stays, and so does an entity where only rows of another one are left.
+/// Neither expired rows nor leftover rows without a header replace newer data.
 #[tokio::test]
-async fn what_has_ended_since_it_was_saved_replaces_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("a.zip");
+async fn expired_rows_replace_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.zip");
     let (env, clock) = Env::manual(1_000_000, 7);
     let kvs = Kvs::new(Store::new(Memory::default(), Durability::Os, env));
     let minute = Duration::from_secs(60);

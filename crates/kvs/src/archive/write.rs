@@ -1,4 +1,4 @@
-//! Writing an archive.
+//! Writes an archive.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,20 +13,20 @@ use zip::{CompressionMethod, ZipWriter};
 
 use super::counts::Counter;
 use super::manifest::{self, Group, Manifest, Part};
-use super::outlet::Outlet;
+use super::output::OutputFile;
 use super::{ArchiveError, part};
 use crate::error::Result;
 
-/// Length of the seal: a BLAKE3 checksum in hex.
+/// The length of the seal, which is a BLAKE3 checksum in hex.
 pub(super) const SEAL_LEN: usize = 64;
 
-/// An archive being written, under a name of its own until it is whole. It is large, and so handed on in a box: futures
-/// hold it.
+/// An archive being written, under a temporary name until it is complete. It is passed around boxed, because it is
+/// large and futures hold it.
 pub(super) struct ArchiveWriter {
     path: PathBuf,
     draft: Draft,
-    zip: ZipWriter<Outlet>,
-    /// The group that rows come of at present, by its bucket, and what of them is not in the file yet.
+    zip: ZipWriter<OutputFile>,
+    /// The bucket being written, and its buffered rows.
     bucket: Option<u32>,
     part: Vec<u8>,
     part_rows: u64,
@@ -46,7 +46,7 @@ impl ArchiveWriter {
             Ok(Box::new(Self {
                 path,
                 draft,
-                zip: ZipWriter::new(Outlet::new(file)),
+                zip: ZipWriter::new(OutputFile::new(file)),
                 bucket: None,
                 part: Vec::new(),
                 part_rows: 0,
@@ -58,8 +58,8 @@ impl ArchiveWriter {
         Ok(created.await?)
     }
 
-    /// Adds rows of a bucket, or of a store without buckets, and gives how many there are now. A bucket may come again,
-    /// but not an entity.
+    /// Adds rows of a bucket, or of a store without buckets, and returns the total so far. A bucket may appear again
+    /// later, but an entity's rows must be consecutive.
     pub(super) async fn add(
         mut self: Box<Self>,
         bucket: Option<u32>,
@@ -87,7 +87,7 @@ impl ArchiveWriter {
         added.await.map_err(|source| ArchiveError::Io { path, source }.into())
     }
 
-    /// Writes what is left, seals the archive, and gives it its name.
+    /// Writes the remaining rows and the manifest, seals the archive, and renames it into place.
     pub(super) async fn finish(mut self: Box<Self>) -> Result<u64> {
         let path = self.path.clone();
         let finished = blocking(move || {
@@ -132,14 +132,14 @@ pub(super) fn file_options() -> SimpleFileOptions {
     SimpleFileOptions::default().compression_method(CompressionMethod::Deflated)
 }
 
-/// Puts the checksum of all bytes before it into the comment, which ends the file.
+/// Writes the checksum of all preceding bytes into the zip comment at the end of the file.
 pub(super) fn seal(file: &mut File) -> io::Result<()> {
     let seal = checksum_before_seal(file)?;
     file.seek(SeekFrom::End(-(SEAL_LEN as i64)))?;
     file.write_all(seal.as_bytes())
 }
 
-/// The checksum of a file's bytes except those of the seal.
+/// Returns the checksum of the file, excluding the seal.
 pub(super) fn checksum_before_seal(file: &mut File) -> io::Result<String> {
     let length = file.metadata()?.len().saturating_sub(SEAL_LEN as u64);
     file.seek(SeekFrom::Start(0))?;

@@ -1,7 +1,7 @@
 //! Full-text indexes on a cluster: each node searches its own copy, and the owner of an index's directory writes.
 //!
-//! So the writer stays open there, and callers on all nodes share its commits. That only avoids quarrels: whoever
-//! writes, an index is replaced only by who knows the one before.
+//! The writer therefore stays open on one node, and callers on all nodes share its commits. This only avoids
+//! contention: any node can write safely, because the manifest is replaced by compare-and-swap.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -18,22 +18,22 @@ use super::names;
 use super::tables::Tables;
 use crate::error::Error;
 
-/// The region's name.
+/// The name of the sharding region.
 const REGION: &str = "indexes";
-/// How long a commit comes at least after the one before.
+/// The minimum interval between commits.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How often it is looked for copies of indexes that are gone.
+/// How often the local copies of dropped indexes are deleted.
 const CLEAN_EVERY: Duration = Duration::from_secs(3600);
-/// How long the owner may take to publish changes.
+/// The timeout for the owner to publish changes.
 const CHANGE_MAX: Duration = Duration::from_secs(60);
 
-/// The indexes of a node, and what is needed to write them.
+/// The indexes of a node, and the handles needed to write them.
 pub(crate) struct NodeIndexes {
     pub(crate) indexes: Indexes,
     entities: Executor,
     chunks: Arc<dyn Dba>,
     env: Env,
-    /// Removes copies of what is gone.
+    /// Deletes the local copies of dropped indexes.
     _cleaner: Background,
 }
 
@@ -48,16 +48,16 @@ impl NodeIndexes {
         Arc::new_cyclic(|this| {
             let tables = Arc::new(Tables(entities.clone()));
             let mut indexes = Indexes::new(copies, env.clone()).pause(PAUSE).source(tables);
-            // A node has one region of this name, with the default configuration.
+            // This can't fail: a node starts the region once, with the default configuration.
             if let Ok(region) = sharding.start(REGION, Owner(this.clone())) {
-                indexes = indexes.remote(Arc::new(AtOwner(region)));
+                indexes = indexes.remote(Arc::new(ForwardToOwner(region)));
             }
             let _cleaner = Background::run(Self::clean(this.clone()));
             Self { indexes, entities, chunks, env, _cleaner }
         })
     }
 
-    /// Removes the copies of indexes that other nodes have removed, as long as there is somebody to do it for.
+    /// Periodically deletes the local copies of indexes that other nodes dropped, until the store is closed.
     async fn clean(this: Weak<Self>) {
         loop {
             tokio::time::sleep(CLEAN_EVERY).await;
@@ -67,7 +67,7 @@ impl NodeIndexes {
                 Ok::<_, Error>(this.indexes.retain(&names).await?)
             };
             if let Err(error) = cleaned.await {
-                tracing::debug!(%error, "copies of indexes that are gone are removed later");
+                tracing::debug!(%error, "failed to delete local copies of dropped indexes; will retry");
             }
         }
     }
@@ -83,7 +83,7 @@ impl NodeIndexes {
     }
 }
 
-/// Does what other nodes ask of the owner. The node keeps it, so it must not keep the node.
+/// Handles the writes that other nodes forward to the owner. The reference is weak, to avoid a cycle with the node.
 struct Owner(Weak<NodeIndexes>);
 
 #[async_trait]
@@ -96,11 +96,11 @@ impl Handler for Owner {
 
     async fn handle(&self, (): &mut (), request: Request, call: &Call) -> Handled<Answer> {
         let (indexes, directory) = (self.0.clone(), call.entity().clone());
-        // The next one begins meanwhile, to share the commit.
+        // Let the next request start concurrently, so that they share a commit.
         Handled::Later(Box::pin(async move {
             match indexes.upgrade() {
                 Some(indexes) => Ok(indexes.answer(&directory, request).await),
-                None => Err(Failure::NotApplied { reason: "the node shuts down".to_owned() }),
+                None => Err(Failure::NotApplied { reason: "the node is shutting down".to_owned() }),
             }
         }))
     }
@@ -110,11 +110,11 @@ impl Handler for Owner {
     }
 }
 
-/// Has the owner make changes.
-struct AtOwner(Region<Request, Answer>);
+/// Forwards writes to the owner.
+struct ForwardToOwner(Region<Request, Answer>);
 
 #[async_trait]
-impl Remote for AtOwner {
+impl Remote for ForwardToOwner {
     async fn carry_out(
         &self,
         name: &str,
@@ -127,14 +127,14 @@ impl Remote for AtOwner {
         let options = options.deadline(CHANGE_MAX);
         match self.0.send_with(directory.as_bytes(), request.clone(), &options).await {
             Ok(answer) => Ok(Some(answer)),
-            // What is still under way there would come after what others put here meanwhile.
+            // Don't fall back: the request may still run on the owner later, and overwrite newer writes.
             Err(error)
                 if matches!(error.cause, Cause::Busy { .. })
                     || request.overwrites() && error.outcome() == Outcome::Unknown =>
             {
                 Err(DbaError::from(error).into())
             }
-            // The owner may be of an older release, or gone. This node can write as well.
+            // The owner may be down, or run an older release. Write locally instead.
             Err(_) => Ok(None),
         }
     }

@@ -1,6 +1,6 @@
-//! The hashes that full-text indexes follow.
+//! The change stream of hashes, for the full-text indexes that follow them.
 //!
-//! The ledger of each part of the store says which hashes have changed.
+//! Each part of the store (a bucket, on a cluster) has a change log, which lists its changed hashes as dirty keys.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,30 +17,32 @@ use kvs_search::{HashSchema, News, SearchError};
 
 use super::tables::other;
 
-/// The most hashes that are brought in together.
+/// The maximum number of hashes per batch.
 const HASHES_MAX: usize = 10_000;
-/// They have about so many bytes.
+/// The approximate maximum size of a batch.
 const BYTES_MAX: usize = 8 << 20;
-/// How many ledgers are asked at once: nodes under load, too, have to be done with theirs within the time of a request.
+/// The number of change logs queried at once. Even a loaded node must be able to answer its share within the request
+/// timeout.
 const LEDGERS_AT_ONCE: usize = 256;
 
 /// All hashes of a store.
 pub(super) struct Hashes<'a>(pub(super) &'a Executor);
 
-/// Marks, each with the name of its ledger.
-type Told = Vec<(Bytes, Mark)>;
+/// Dirty keys, each with the name of its change log.
+type DirtyKeys = Vec<(Bytes, Mark)>;
 
 impl Hashes<'_> {
     fn ledgers(&self) -> Result<Vec<Arc<[u8]>>, SearchError> {
         let ledgers = self.0.ledgers();
         if ledgers.is_empty() {
-            let (operation, on) = ("an index of hashes", "over a connection: make it at a node");
+            let (operation, on) =
+                ("an index of hashes", "over a client connection: create it on a node");
             return Err(DbaError::Unsupported { operation, on }.into());
         }
         Ok(ledgers)
     }
 
-    /// Asks many ledgers at once, and gives what each says. Those at one node share a request.
+    /// Sends commands to many change logs, and returns their replies. Commands for the same node share a request.
     async fn ask<A: Value>(
         &self,
         commands: Vec<(Arc<[u8]>, Command)>,
@@ -54,7 +56,7 @@ impl Hashes<'_> {
         Ok(answers)
     }
 
-    /// Has all hashes marked for an index, and each that changes from now on.
+    /// Subscribes an index: marks all existing hashes as dirty, and every hash that changes from now on.
     pub(super) async fn begin(
         &self,
         schema: &HashSchema,
@@ -63,7 +65,7 @@ impl Hashes<'_> {
     ) -> Result<(), SearchError> {
         let prefixes = schema.prefixes().iter().map(|prefix| Bytes(prefix.clone().into_bytes()));
         let follower = Follower { index: index.to_owned(), number, prefixes: prefixes.collect() };
-        // Each part of the store has a ledger.
+        // Each part of the store has its own change log and scan cursor.
         let places = (0..).map(|part| schema.finds_earlier().then(|| Place::part(part)));
         let mut left: Vec<_> = self.ledgers()?.into_iter().zip(places).collect();
         while !left.is_empty() {
@@ -78,7 +80,7 @@ impl Hashes<'_> {
         Ok(())
     }
 
-    /// Ends that, and deletes all marks that are nobody's.
+    /// Unsubscribes an index, and deletes the dirty keys that no index needs.
     pub(super) async fn end(&self, index: &str) -> Result<(), SearchError> {
         let mut left = self.ledgers()?;
         while !left.is_empty() {
@@ -91,7 +93,8 @@ impl Hashes<'_> {
         Ok(())
     }
 
-    /// Hashes that were changed, as they are; `None` if nobody follows all of them with this number.
+    /// Returns the current state of changed hashes, or `None` unless every change log has a subscriber with this
+    /// `number`.
     pub(super) async fn news(
         &self,
         schema: &HashSchema,
@@ -104,26 +107,26 @@ impl Hashes<'_> {
         if found.contains(&None) {
             return Ok(None);
         }
-        let (mut told, mut more) = (Told::new(), false);
+        let (mut dirty, mut more) = (DirtyKeys::new(), false);
         for (ledger, marks) in ledgers.into_iter().zip(found) {
             let Marks { marks, more: others } = marks.unwrap_or_default();
             more |= others;
-            told.extend(marks.into_iter().map(|mark| (Bytes(ledger.to_vec()), mark)));
+            dirty.extend(marks.into_iter().map(|mark| (Bytes(ledger.to_vec()), mark)));
         }
-        let records = self.read(schema, &told).await?;
-        more |= records.len() < told.len();
-        told.truncate(records.len());
+        let records = self.read(schema, &dirty).await?;
+        more |= records.len() < dirty.len();
+        dirty.truncate(records.len());
         let records = records.into_iter().flatten().collect();
-        Ok(Some(News { records, last: told.to_bytes()?, more, ..News::default() }))
+        Ok(Some(News { records, last: dirty.to_bytes()?, more, ..News::default() }))
     }
 
-    /// What the index is to know of hashes, of as many as have room; nothing of those whose names are no text.
+    /// Reads the dirty hashes as documents, up to the batch limits. A hash whose name isn't UTF-8 yields `None`.
     async fn read(
         &self,
         schema: &HashSchema,
-        told: &Told,
+        dirty: &DirtyKeys,
     ) -> Result<Vec<Option<(String, Option<String>)>>, SearchError> {
-        let names = told.iter().take(HASHES_MAX).map(|(_, mark)| Arc::from(&*mark.name.0));
+        let names = dirty.iter().take(HASHES_MAX).map(|(_, mark)| Arc::from(&*mark.name.0));
         let names: Vec<Arc<[u8]>> = names.collect();
         let ask = |command: HashCommand| {
             let commands = names.iter().map(|name| (name.clone(), Command::Hash(command.clone())));
@@ -137,8 +140,8 @@ impl Hashes<'_> {
         let (mut records, mut bytes) = (Vec::with_capacity(names.len()), 0);
         for name in &names {
             let Some((values, lifetime)) = answers.next().await else { break };
-            let lifetime = unless_other(lifetime, name)?.flatten();
-            let record = lifetime.zip(unless_other(values, name)?).map(|(lifetime, values)| {
+            let lifetime = skip_unindexable(lifetime, name)?.flatten();
+            let record = lifetime.zip(skip_unindexable(values, name)?).map(|(lifetime, values)| {
                 let values = values.into_iter().map(|value| value.map(|Bytes(value)| value));
                 schema.document(values.collect(), lifetime.end_ms)
             });
@@ -146,7 +149,7 @@ impl Hashes<'_> {
             let text = std::str::from_utf8(name).ok();
             if text.is_none() {
                 let name = name.escape_ascii();
-                tracing::warn!(%name, "a hash is left out of an index, as its name is no text");
+                tracing::warn!(%name, "skipped indexing a hash whose name is not UTF-8");
             }
             records.push(text.map(|name| (name.to_owned(), record)));
             if bytes > BYTES_MAX {
@@ -156,10 +159,10 @@ impl Hashes<'_> {
         Ok(records)
     }
 
-    /// Says that an index has these news.
-    pub(super) async fn seen(&self, number: u32, told: &[u8]) -> Result<(), SearchError> {
+    /// Clears the dirty keys that an index has applied.
+    pub(super) async fn seen(&self, number: u32, dirty: &[u8]) -> Result<(), SearchError> {
         let mut by_ledger = BTreeMap::<_, Vec<Mark>>::new();
-        for (Bytes(ledger), mark) in Told::from_bytes(told)? {
+        for (Bytes(ledger), mark) in DirtyKeys::from_bytes(dirty)? {
             by_ledger.entry(Arc::from(ledger)).or_default().push(mark);
         }
         let seen = by_ledger.into_iter().map(|(ledger, marks)| {
@@ -170,14 +173,14 @@ impl Hashes<'_> {
     }
 }
 
-/// What a hash answers; `None` if there is something else of that name by now, or if it is too large.
-fn unless_other<A>(answer: Result<A, Failure>, name: &[u8]) -> Result<Option<A>, SearchError> {
+/// Returns a hash's reply, or `None` if the name now belongs to another type or the hash is too large.
+fn skip_unindexable<A>(answer: Result<A, Failure>, name: &[u8]) -> Result<Option<A>, SearchError> {
     match answer {
         Ok(answer) => Ok(Some(answer)),
         Err(Failure::Dba(DbaError::WrongType { .. })) => Ok(None),
         Err(Failure::Dba(DbaError::Limit(error))) => {
             let name = name.escape_ascii();
-            tracing::warn!(%name, %error, "a hash is left out of an index");
+            tracing::warn!(%name, %error, "skipped a hash that can't be indexed");
             Ok(None)
         }
         Err(failure) => Err(other(failure)),

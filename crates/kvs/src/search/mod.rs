@@ -20,7 +20,7 @@
 //! # Ok::<(), kvs::Error>(()) }).unwrap();
 //! ```
 //!
-//! Answers are sorted, counted and shown as it is asked:
+//! A search can sort its hits, count facets and highlight matches:
 //!
 //! ```
 //! # use kvs::Kvs;
@@ -39,11 +39,12 @@
 //! # Ok::<(), kvs::Error>(()) }).unwrap();
 //! ```
 //!
-//! An index works in every form of a store. An embedded store and each node of a cluster search a copy of it, in the
-//! folder `copies` beside their data; what others have changed is found within a second. [`Kvs::index_of_table`] makes an
-//! index that follows a table. On a cluster all changes of an
-//! index go through one of its nodes, which publishes them once a second at most. Over a connection the nodes do
-//! everything.
+//! Indexes work in every kind of store. An embedded store and each cluster node search a local copy, kept in the
+//! `copies` subdirectory of the data directory, and see other nodes' writes within a second. On a cluster, all writes
+//! to an index go through one node, which commits at most once a second. On a client connection, the servers do all the
+//! work.
+//!
+//! [`Kvs::index_of_table`] creates an index that follows a table automatically.
 
 #[cfg(feature = "cluster")]
 pub(crate) mod cluster;
@@ -71,13 +72,13 @@ pub use kvs_search::{Answer, Request};
 use crate::error::Result;
 use crate::kvs::Kvs;
 
-/// The name of the full-text index that a directory of files holds, if it holds one.
+/// Returns the name of the full-text index that a directory of files would store.
 #[doc(hidden)]
 pub fn index_in(directory: &[u8]) -> Option<&str> {
     Indexes::name_of(std::str::from_utf8(directory).ok()?)
 }
 
-/// The names of all full-text indexes among these entities, in order.
+/// Lists the names of all full-text indexes, in order.
 async fn names(entities: &Executor, files: impl Fn(&str) -> Files) -> Result<Vec<String>> {
     let (mut directories, mut found) = (entities.names(Indexes::directory("")), Vec::new());
     while let Some(directory) = stream::next(&mut directories).await.transpose()? {
@@ -93,20 +94,20 @@ async fn names(entities: &Executor, files: impl Fn(&str) -> Files) -> Result<Vec
 }
 
 impl Kvs {
-    /// The full-text index `name` of documents of type `T`, by these fields; it is made if it isn't there.
+    /// Opens the full-text index `name` of documents of type `T`, creating it with `fields` if needed.
     ///
     /// # Errors
-    /// [`SearchError::OtherFields`] if the index has other fields.
+    /// Fails with [`SearchError::OtherFields`] if the index has different fields.
     pub async fn index<T>(&self, name: &str, fields: &Fields) -> Result<Index<T>> {
         let files = self.index_files(name);
         Ok(self.indexes.open(name, files, Some(fields)).await?)
     }
 
-    /// The full-text index `name` of the records of a table, by these fields; it is made if it isn't there, with all records
-    /// that the table has. From then on a search finds what was put into the table before it, on a cluster what was put
-    /// a second or two before. Documents have the keys of the records: `7`, or a text as it is.
+    /// Opens the full-text index `name`, which follows `table`. If the index doesn't exist, creates it and indexes all
+    /// existing records. A search then sees all earlier writes to the table; on a cluster it may lag by a second or
+    /// two. A document's key is the record's key as text, such as `7`.
     ///
-    /// A record that doesn't fit the fields, as with a text where an integer is declared, isn't found.
+    /// A record that doesn't fit the fields, such as one with a string in an integer field, is not indexed.
     ///
     /// ```
     /// use kvs::search::Fields;
@@ -128,8 +129,8 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// [`SearchError::OtherFields`] if the index has other fields, or follows something else; an error of the store if
-    /// there is no such table.
+    /// Fails with [`SearchError::OtherFields`] if the index has different fields or a different source, and with a
+    /// store error if the table doesn't exist.
     pub async fn index_of_table<T: Serialize + DeserializeOwned>(
         &self,
         name: &str,
@@ -138,16 +139,16 @@ impl Kvs {
     ) -> Result<Index<T>> {
         let files = self.index_files(name);
         let index = self.indexes.open_following(name, files, fields, table).await?;
-        // Whoever asks first brings in what there is.
+        // The first query indexes the existing records.
         index.len().await?;
         Ok(index)
     }
 
-    /// The full-text index `name` of the hashes that `schema` says; it is made if it isn't there, with all hashes that there
-    /// are. From then on [`search_hashes`](Index::search_hashes) finds hashes as they were before it, on a cluster as they
-    /// were a second or two before.
+    /// Opens the full-text index `name`, which follows the hashes that `schema` selects. If the index doesn't exist,
+    /// creates it and indexes the existing hashes. [`search_hashes`](Index::search_hashes) then sees all earlier
+    /// writes; on a cluster it may lag by a second or two.
     ///
-    /// A hash that doesn't fit the schema, as with a text where a number is declared, isn't found.
+    /// A hash that doesn't fit the schema, such as one with text in a numeric attribute, is not indexed.
     ///
     /// ```
     /// use kvs::search::{Attribute, HashQuery, HashSchema};
@@ -169,7 +170,8 @@ impl Kvs {
     /// ```
     ///
     /// # Errors
-    /// [`SearchError::OtherFields`] if the index is another one; over a connection an error of the store.
+    /// Fails with [`SearchError::OtherFields`] if the index has a different schema. Not supported on a client
+    /// connection.
     pub async fn index_of_hashes(
         &self,
         name: &str,
@@ -177,34 +179,34 @@ impl Kvs {
     ) -> Result<Index<serde_json::Value>> {
         let files = self.index_files(name);
         let index = self.indexes.open_hashes(name, files, schema).await?;
-        // Whoever asks first brings in what there is.
+        // The first query indexes the existing hashes.
         index.len().await?;
         Ok(index)
     }
 
-    /// The files of the index `name`. Unlike [`files`](Self::files), this handle can change them.
+    /// Returns the files of the index `name`. Unlike [`files`](Self::files), this handle can change them.
     #[doc(hidden)]
     pub fn index_files(&self, name: &str) -> Files {
         self.unprotected_files(Indexes::directory(name))
     }
 
-    /// Does what a client asks of the full-text index `name`, by [`search::Request`](Request).
+    /// Executes a client's [`Request`] on the full-text index `name`.
     #[doc(hidden)]
     pub async fn answer_search(&self, name: &str, request: Request) -> Answer {
         let files = self.index_files(name);
         self.indexes.carry_out(name, files, request).await
     }
 
-    /// The full-text index `name`, whatever its fields.
+    /// Opens the existing full-text index `name`, whatever its fields are.
     ///
     /// # Errors
-    /// [`SearchError::NoIndex`] if there is none.
+    /// Fails with [`SearchError::NoIndex`] if it doesn't exist.
     pub async fn existing_index<T>(&self, name: &str) -> Result<Index<T>> {
         let files = self.index_files(name);
         Ok(self.indexes.open(name, files, None).await?)
     }
 
-    /// The names of all full-text indexes, in order.
+    /// Returns the names of all full-text indexes, in order.
     ///
     /// ```
     /// use kvs::Kvs;
@@ -220,7 +222,7 @@ impl Kvs {
         names(self.entities(), |directory| self.unprotected_files(directory)).await
     }
 
-    /// Removes the full-text index `name`, and tells whether there was one.
+    /// Drops the full-text index `name`. Returns whether it existed.
     pub async fn remove_index(&self, name: &str) -> Result<bool> {
         // Only a node can detach an index from the hashes that it follows.
         #[cfg(feature = "client")]

@@ -1,4 +1,4 @@
-//! Full-text indexes of a running cluster: its nodes search and write.
+//! Full-text indexes over a client connection: the servers run all queries and writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,28 +8,28 @@ use kvs_client::Servers;
 use kvs_core::Value;
 use kvs_search::{Answer, Remote, Request, SearchError};
 
-/// How long a server may take to publish changes.
+/// The timeout for a server to publish changes.
 const CHANGE_MAX: Duration = Duration::from_secs(60);
 
-/// Has servers do what is asked.
-pub(crate) struct OnServers {
+/// Forwards index requests to the servers.
+pub(crate) struct ForwardToServers {
     queries: Arc<Servers>,
     changes: Servers,
 }
 
-impl OnServers {
+impl ForwardToServers {
     pub(crate) fn new(servers: &Arc<Servers>) -> Self {
         Self { queries: servers.clone(), changes: servers.answering_within(CHANGE_MAX) }
     }
 }
 
-/// Makes a server remove the index `name`; returns whether there was one.
+/// Asks a server to drop the index `name`. Returns whether it existed.
 pub(super) async fn remove(servers: &Servers, name: &str) -> kvs_core::Result<bool> {
     servers.answering_within(CHANGE_MAX).drop_index(name).await
 }
 
 #[async_trait]
-impl Remote for OnServers {
+impl Remote for ForwardToServers {
     async fn carry_out(
         &self,
         name: &str,

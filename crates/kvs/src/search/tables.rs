@@ -1,4 +1,4 @@
-//! What full-text indexes follow: tables, and [hashes](super::hashes).
+//! The [`Source`] that full-text indexes follow: tables and [hashes](super::hashes).
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::hashes::Hashes;
 pub(crate) struct Tables(pub(crate) Executor);
 
 impl Tables {
-    /// Deletes the marks that are nobody's.
+    /// Deletes the dirty keys that no index needs.
     async fn clean(&self, table: &str) -> Result<(), SearchError> {
         let table = self.0.existing_table::<Json, JsonRecord>(table);
         table.cleanup().await.map_err(|error| other(error.into()))?;
@@ -41,7 +41,7 @@ impl Source for Tables {
     async fn end(&self, table: &str, index: &str) -> Result<(), SearchError> {
         let index = index.to_owned();
         match self.ask::<bool>(table, TableCommand::Unfollow { index }).await {
-            // Somebody may have ended it before, and not come to the rest.
+            // Clean up even if already unsubscribed: an earlier call may have stopped halfway.
             Ok(_) => self.clean(table).await,
             Err(Failure::Table(TableError::NoTable { .. })) => Ok(()),
             Err(failure) => Err(other(failure)),
@@ -59,7 +59,7 @@ impl Source for Tables {
                 Err(Failure::Table(TableError::NoIndex { .. })) => return Ok(None),
                 Err(Failure::Table(TableError::NoTable { .. })) => {
                     let problem = format!(
-                        "the index follows the table {table:?}, which was removed; drop the index, or make such a table"
+                        "the index follows the table {table:?}, which was deleted; drop the index, or create the table again"
                     );
                     let outcome = Outcome::NotApplied;
                     return Err(SearchError::Elsewhere { problem, outcome, is_retryable: false });
@@ -96,7 +96,7 @@ impl Source for Tables {
         number: u32,
     ) -> Result<(), SearchError> {
         let hashes = Hashes(&self.0);
-        // What is left of one that came to nothing goes.
+        // Remove any subscription left by a failed creation.
         hashes.end(index).await?;
         hashes.begin(schema, index, number).await
     }
@@ -122,7 +122,7 @@ pub(super) fn other(failure: Failure) -> SearchError {
     DbaError::from(failure).into()
 }
 
-/// A record's key as that of a document: a text as it is, unless it could be taken for something else.
+/// Converts a record's key to a document key. A string stays as it is, unless it would parse as JSON.
 fn text(key: &TableKey) -> String {
     match key.decode() {
         Ok(Json::String(text)) if serde_json::from_str::<Json>(&text).is_err() => text,

@@ -19,7 +19,7 @@ async fn filled() -> Kvs {
     kvs
 }
 
-/// Everything in a store, as its own archive's rows would be.
+/// Returns the contents of a store, for comparison.
 async fn contents(kvs: &Kvs) -> (Vec<(u64, u64)>, Vec<(u64, u64)>, Vec<u8>, usize) {
     let entries = kvs.feed::<u64>("feed").all(None);
     let entries = entries.map_ok(|entry| (entry.eid.0, entry.value)).try_collect().await.unwrap();
@@ -34,7 +34,7 @@ async fn contents(kvs: &Kvs) -> (Vec<(u64, u64)>, Vec<(u64, u64)>, Vec<u8>, usiz
 fn ignore(_: Progress) {}
 
 #[tokio::test]
-async fn a_store_is_saved_and_loaded_whole() {
+async fn a_store_round_trips_through_an_archive() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("store.zip");
     let kvs = filled().await;
@@ -57,9 +57,9 @@ async fn a_store_is_saved_and_loaded_whole() {
     assert_eq!(files.len(), 1, "no draft is left: {files:?}");
 }
 
-/// An archive that was written once is read for ever, and the newest version written the same.
+/// Archives of every version must stay readable, and the current version must be written byte for byte.
 #[tokio::test]
-async fn the_format_is_held_still() {
+async fn the_archive_format_is_stable() {
     let folder = tempfile::tempdir().unwrap();
     let newest = include_bytes!("archive.v2.zip");
     for bytes in [include_bytes!("archive.v1.zip").as_slice(), newest] {
@@ -80,9 +80,9 @@ async fn the_format_is_held_still() {
     }
 }
 
-/// Also where one thread does everything: a writer that waited for the archive would wait for itself.
+/// Even on a single thread, where a writer that waited for the backup would deadlock.
 #[test]
-fn writers_go_on_while_a_store_is_saved() {
+fn writes_continue_while_a_store_is_saved() {
     let (done, result) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -146,9 +146,9 @@ async fn loaded_data_takes_priority_and_the_rest_stays() {
     assert_eq!(both.add(&"next".to_owned()).await.unwrap(), Eid(2));
 }
 
-/// Files that came after the archive leave nothing behind when their directory is replaced.
+/// Replacing a directory deletes the chunks of files that were added after the backup.
 #[tokio::test]
-async fn a_replaced_directory_takes_its_chunks_along() {
+async fn replacing_a_directory_deletes_its_chunks() {
     let folder = tempfile::tempdir().unwrap();
     let [path, now] = ["store.zip", "now.zip"].map(|name| folder.path().join(name));
     let kvs = Kvs::memory();
@@ -173,7 +173,7 @@ async fn a_replaced_directory_takes_its_chunks_along() {
     assert_eq!(kvs.files("others").size("stays").await.unwrap(), 8);
 }
 
-/// Loads into a store that has a record, and checks that it is refused and nothing changed.
+/// Checks that loading `path` is refused, and leaves the store unchanged.
 async fn assert_refused(path: &Path, why: &str) {
     let kvs = Kvs::memory();
     kvs.put("here", &1).await.unwrap();
@@ -212,7 +212,7 @@ async fn a_truncated_or_altered_archive_is_refused() {
 }
 
 #[tokio::test]
-async fn what_is_no_archive_is_refused() {
+async fn other_files_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     assert_refused(&folder.path().join("missing.zip"), "no such file").await;
     assert_refused(folder.path(), "a folder").await;
@@ -230,16 +230,16 @@ async fn a_file_that_cannot_be_written_leaves_nothing() {
     assert!(error.to_string().contains("store.zip"), "{error}");
 }
 
-/// From an embedded store into a cluster, and back.
+/// Restores an embedded store's archive into a cluster, and the cluster's archive back.
 #[tokio::test]
-async fn a_cluster_is_loaded_and_saved_whole() {
+async fn a_cluster_round_trips_through_an_archive() {
     let folder = tempfile::tempdir().unwrap();
     let (first, second) = (folder.path().join("first.zip"), folder.path().join("second.zip"));
     let kvs = filled().await;
     kvs.hash::<u64>("hash").put("goals", &7).await.unwrap();
     kvs.put_for("soon", &1_u64, Duration::from_secs(3_600)).await.unwrap();
     kvs.increment("visitors", 7).await.unwrap();
-    // More than one step takes.
+    // More than fits in one batch.
     let long = vec![[7_u8; 1_000].to_vec(); 9_000];
     for entries in long.chunks(3_000) {
         kvs.feed::<Vec<u8>>("long").add_all(entries).await.unwrap();
@@ -249,7 +249,7 @@ async fn a_cluster_is_loaded_and_saved_whole() {
     let any_port = "127.0.0.1:0".parse().unwrap();
     let config = kvs::ClusterConfig::new(folder.path().join("node"), any_port);
     let node = Kvs::cluster(config).await.unwrap();
-    // What is there is replaced, whatever it is; the rest stays.
+    // An entity with the same name is replaced, whatever its type. Other data stays.
     node.sorted::<u64>("feed").insert(&3).await.unwrap();
     node.feed::<Vec<u8>>("long").add_all(&long[..3_000]).await.unwrap();
     node.feed::<u64>("other").add(&5).await.unwrap();
@@ -265,7 +265,7 @@ async fn a_cluster_is_loaded_and_saved_whole() {
     }
     node.load(&first, ignore).await.unwrap();
     let saved = node.save(&second, ignore).await.unwrap();
-    // Nothing is left of files that came later.
+    // The chunks of files added after the backup must be deleted.
     node.files("files").put_bytes("later", &vec![9; 5_000_000]).await.unwrap();
     node.load(&first, ignore).await.unwrap();
     assert_eq!(node.save(&second, ignore).await.unwrap(), saved);
@@ -276,7 +276,7 @@ async fn a_cluster_is_loaded_and_saved_whole() {
     assert_eq!(contents(&copy).await, contents(&kvs).await);
     assert_eq!(copy.feed::<Vec<u8>>("long").len().await.unwrap(), 9_000);
     assert_eq!(copy.get("soon").await.unwrap(), Some(1_u64));
-    // It has kept its end.
+    // The record has kept its expiry time.
     let rows = copy.records().scan(b"soon", &kvs::Scan::all()).await.unwrap();
     assert_eq!(rows.len(), 1);
     let names: Vec<_> = copy.names("").map_ok(|found| found.kind).try_collect().await.unwrap();

@@ -22,7 +22,7 @@ async fn replace(kvs: &Kvs, name: &str, version: u8) {
     kvs.files("replays").cleanup().await.unwrap();
 }
 
-/// The version of a file, which must be complete.
+/// Returns the version of a file, and checks that it is complete.
 async fn version(kvs: &Kvs, name: &str) -> u8 {
     let content: Vec<u8> =
         kvs.files("replays").read(name).await.unwrap().try_concat().await.unwrap();
@@ -136,7 +136,7 @@ async fn indexes_agree_with_the_data_after_a_restore_into_the_same_cluster() {
         (hashes, of_table.search(team).await.unwrap().total)
     };
 
-    // One archive has the indexes, and one is older than they are.
+    // One archive contains the indexes, and the other predates them.
     for archive in [&second, &first] {
         put(1, "blue").await;
         put(2, "blue").await;

@@ -10,7 +10,7 @@ use kvs::{ClusterConfig, Condition, Expiry, ExpiryCondition, Kvs};
 use tempfile::{TempDir, tempdir};
 use tokio::time::{sleep, timeout};
 
-/// Enough for each node to own some.
+/// Enough keys for each node to own some.
 const KEYS: usize = 24;
 const HOUR: Expiry = Expiry::After(Duration::from_secs(3_600));
 const DAY_MS: i64 = 86_400_000;
@@ -41,7 +41,7 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
     timeout(Duration::from_secs(600), waiting).await.unwrap();
 }
 
-/// Three nodes that have compared their clocks, and the clock of the last one.
+/// Starts three nodes and waits until they have compared clocks. Also returns the last node's clock.
 async fn ring() -> (Vec<Kvs>, Arc<Skewed>, TempDir) {
     let (dir, clock) = (tempdir().unwrap(), Arc::<Skewed>::default());
     let mut nodes: Vec<Kvs> = Vec::new();
@@ -78,7 +78,7 @@ async fn a_wrong_clock_at_one_node_destroys_no_key() {
     for key in 0..KEYS {
         until(async || hash(key).put("new", &2).await.is_ok()).await;
     }
-    // By this one, a new key would expire yesterday.
+    // By this clock, a new key would expire yesterday.
     clock.offset_ms.store(-DAY_MS, Ordering::SeqCst);
     for key in 0..KEYS {
         until(async || register(key).set_until(&3, Condition::Always, HOUR).await.is_ok()).await;

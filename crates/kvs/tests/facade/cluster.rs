@@ -1,4 +1,4 @@
-//! Data of an embedded store and of a node are not mixed.
+//! The facade on a single-node cluster.
 
 use futures_util::future::try_join_all;
 use futures_util::{TryStreamExt, stream};
@@ -7,7 +7,7 @@ use kvs::{ClusterConfig, Error, Kvs, Options};
 use kvs_core::entity::{EntityStore, LocalEntities};
 
 #[tokio::test]
-async fn a_nodes_folder_and_an_embedded_one_are_told_apart() {
+async fn node_and_embedded_directories_are_not_interchangeable() {
     let folder = tempfile::tempdir().unwrap();
     let any_port = "127.0.0.1:0".parse().unwrap();
 
@@ -25,13 +25,13 @@ async fn a_nodes_folder_and_an_embedded_one_are_told_apart() {
     drop(kvs);
     let error = Kvs::cluster(ClusterConfig::new(&embedded, any_port)).await.err().unwrap();
     assert!(matches!(error, Error::Node(NodeError::Embedded)), "{error}");
-    // Nothing happened to it.
+    // The directory is unchanged.
     let kvs = self::opened(&embedded).await.unwrap();
     assert_eq!(kvs.get::<String>("greeting").await.unwrap().as_deref(), Some("hello"));
 }
 
 #[tokio::test]
-async fn a_cluster_is_loaded_by_many_at_once() {
+async fn bulk_writes_work_on_a_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
@@ -50,7 +50,7 @@ async fn a_cluster_is_loaded_by_many_at_once() {
     kvs.shutdown().await;
 }
 
-/// Opens a folder once those who had it before have let go of it.
+/// Opens a directory, waiting for the previous store to release its lock.
 async fn opened(dir: &std::path::Path) -> Result<Kvs, Error> {
     for _ in 0..600 {
         match Options::new().open(dir).await {
@@ -62,7 +62,7 @@ async fn opened(dir: &std::path::Path) -> Result<Kvs, Error> {
 }
 
 #[tokio::test]
-async fn the_content_of_files_is_no_record() {
+async fn file_chunks_are_not_listed_as_records() {
     let folder = tempfile::tempdir().unwrap();
     let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();

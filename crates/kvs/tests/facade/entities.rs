@@ -1,4 +1,4 @@
-//! Feeds, sorted sets, leaderboards and directories under many tasks.
+//! Feeds, sorted sets, leaderboards and directories under concurrent use.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use kvs::{CallOptions, CommandId, DbaError, Eid, Error, Kvs, Standing};
 const TASKS: u64 = 8;
 const EACH: u64 = 200;
 
-/// Runs `task` on as many tasks as there are, and gives all answers.
+/// Runs `task` on [`TASKS`] tasks, and returns all results.
 #[expect(clippy::disallowed_methods, reason = "tasks of an application, outside the seams")]
 async fn on_many_tasks<T, F>(task: impl Fn(u64) -> F) -> Vec<T>
 where
@@ -69,7 +69,7 @@ async fn a_leaderboard_loses_no_addition() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn of_many_inserts_of_one_element_one_is_the_first() {
+async fn exactly_one_concurrent_insert_is_new() {
     let kvs = Kvs::memory();
     let first = on_many_tasks(|_| {
         let set = kvs.sorted::<String>("s");
@@ -79,11 +79,11 @@ async fn of_many_inserts_of_one_element_one_is_the_first() {
 }
 
 #[tokio::test]
-async fn members_and_elements_are_named_by_what_stands_for_them() {
+async fn members_and_elements_accept_borrowed_forms() {
     let kvs = Kvs::memory();
     let cup = kvs.leaderboard::<String>("cup");
     let ann = "ann".to_owned();
-    // A reference to whatever becomes one to the type itself.
+    // Type inference still converts into the member type itself.
     cup.set(&"ann".into(), 3.0).await.unwrap();
     cup.add(&Arc::new(ann), 2.0).await.unwrap();
     let top: Vec<Standing<String>> = kvs.leaderboard("cup").top(1).await.unwrap();
@@ -207,7 +207,7 @@ async fn a_command_id_of_another_command_is_refused() {
     assert_eq!(feed().len().await.unwrap(), 1);
 }
 
-/// Its result would stay the newest one for years, and push out those of others.
+/// Its stored result would stay the newest for years, and evict other commands' results.
 #[tokio::test]
 async fn a_command_from_the_future_is_refused() {
     let far = Env::manual(u64::MAX >> 20, 1).0;

@@ -1,4 +1,4 @@
-//! Files on a cluster, one node of which dies.
+//! Files on a cluster in which one node dies.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -11,15 +11,15 @@ use kvs::{ClusterConfig, FileError, Files, Kvs};
 use kvs_rng::log::Owner;
 use tokio::time::{sleep, timeout};
 
-/// Longer than anything takes, also on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// A timeout that only a hang can reach, even on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(10);
 
 const DIRECTORY: &str = "logs";
 const FILE: &str = "match.log";
-/// Bytes of each append.
+/// The size of each append.
 const PIECE: usize = 8;
-/// How many appends of each writer are to succeed.
+/// The number of successful appends per writer.
 const PIECES: usize = 60;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -29,7 +29,7 @@ async fn files_are_written_and_read_while_the_owner_of_their_directory_dies() {
     let owns = |kvs: &Kvs| kvs.node().unwrap().owners().owner(DIRECTORY.as_bytes()) == Owner::Here;
     let owner = nodes.remove(nodes.iter().position(owns).unwrap());
     let [first, second, third] = [0, 1, 2].map(|node| nodes[node].files(DIRECTORY));
-    in_time(|| first.create(FILE)).await;
+    retry(|| first.create(FILE)).await;
 
     let (appended, ended) = (Cell::new(0), Cell::new(false));
     let writing = async {
@@ -46,32 +46,32 @@ async fn files_are_written_and_read_while_the_owner_of_their_directory_dies() {
     let reading = async {
         let mut before = Vec::new();
         while !ended.get() {
-            let now = in_time(|| read(&third, ..)).await;
+            let now = retry(|| read(&third, ..)).await;
             assert!(now.starts_with(&before) && now.len() % PIECE == 0, "half an append");
             before = now;
         }
     };
     let all = async { tokio::join!(writing, dying, reading).0 };
-    let acknowledged = timeout(PATIENCE, all).await.expect("the appends don't end");
+    let acknowledged = timeout(TIMEOUT, all).await.expect("the appends timed out");
 
-    let whole = in_time(|| read(&third, ..)).await;
+    let whole = retry(|| read(&third, ..)).await;
     let mut pieces: Vec<_> = whole.chunks(PIECE).collect();
     pieces.sort_unstable();
     assert!(pieces.is_sorted_by(|a, b| a < b), "an append is there twice");
     for (range, piece) in acknowledged {
-        let found = in_time(|| read(&third, range.clone())).await;
+        let found = retry(|| read(&third, range.clone())).await;
         assert_eq!(found, piece.as_bytes(), "{range:?}");
     }
 }
 
-/// Appends pieces that nobody else has, until enough are acknowledged; gives where they are.
+/// Appends unique pieces until enough are acknowledged, and returns their byte ranges.
 async fn append(files: &Files, writer: char, appended: &Cell<usize>) -> Vec<(Range<u64>, String)> {
     let mut acknowledged = Vec::new();
     for number in 0.. {
         let piece = format!("{writer}{number:07}");
         match files.append_bytes(FILE, piece.as_bytes()).await {
             Ok(range) => acknowledged.push((range, piece)),
-            // It may be there, so it isn't tried again.
+            // The append may have been applied, so it isn't retried.
             Err(FileError::Dba(_) | FileError::Upload(_)) => sleep(PAUSE).await,
             Err(error) => panic!("{error}"),
         }
@@ -87,8 +87,8 @@ async fn read(files: &Files, range: impl std::ops::RangeBounds<u64>) -> Result<V
     files.read_range(FILE, range).await?.try_concat().await
 }
 
-/// The result of what may fail while a node is followed by another.
-async fn in_time<T, F>(mut work: impl FnMut() -> F) -> T
+/// Retries `work`, which may fail during a failover.
+async fn retry<T, F>(mut work: impl FnMut() -> F) -> T
 where
     F: Future<Output = Result<T, FileError>>,
 {
@@ -101,10 +101,10 @@ where
             }
         }
     };
-    timeout(PATIENCE, insist).await.expect("it fails for ever")
+    timeout(TIMEOUT, insist).await.expect("the operation kept failing")
 }
 
-/// Nodes that see each other.
+/// Starts `count` nodes, and waits until they see each other.
 pub(crate) async fn cluster(folder: &Path, count: usize) -> Vec<Kvs> {
     let mut nodes: Vec<Kvs> = Vec::new();
     for node in 0..count {
@@ -129,6 +129,6 @@ pub(crate) async fn cluster(folder: &Path, count: usize) -> Vec<Kvs> {
             }
         }
     };
-    timeout(PATIENCE, all_up).await.expect("the nodes don't see each other");
+    timeout(TIMEOUT, all_up).await.expect("the nodes don't see each other");
     nodes
 }

@@ -17,8 +17,8 @@ enum Step {
     Delete(u8),
     Clear,
     Search,
-    /// A search whose caller goes away after it was polled so often.
-    Dies(u16),
+    /// A search that is cancelled after this many polls.
+    CancelledSearch(u16),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -27,7 +27,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (0..6_u8).prop_map(Step::Delete),
         1 => Just(Step::Clear),
         2 => Just(Step::Search),
-        4 => (0..2_000_u16).prop_map(Step::Dies),
+        4 => (0..2_000_u16).prop_map(Step::CancelledSearch),
     ]
 }
 
@@ -69,7 +69,7 @@ proptest! {
                         model.clear();
                     }
                     Step::Search => assert_eq!(found(&index).await, model),
-                    Step::Dies(polls) => {
+                    Step::CancelledSearch(polls) => {
                         let mut search = pin!(index.search("*").into_future());
                         for _ in 0..polls {
                             let polled = poll_fn(|context| Poll::Ready(search.as_mut().poll(context)));
@@ -86,7 +86,7 @@ proptest! {
 }
 
 #[tokio::test]
-async fn an_index_of_a_table_says_what_is_wrong() {
+async fn an_index_of_a_table_reports_misuse() {
     let kvs = Kvs::memory();
     let fields = Fields::new().text("name").integer("n");
     let refused = kvs.index_of_table::<Value>("i", &fields, "players").await.err().unwrap();
@@ -104,7 +104,7 @@ async fn an_index_of_a_table_says_what_is_wrong() {
     let replaced = index.replacement(&fields).await.err().unwrap();
     assert!(matches!(replaced, SearchError::Follows { .. }), "{replaced}");
 
-    // A record that doesn't fit keeps no other from being found, and takes the place of the one before.
+    // An invalid record doesn't affect others, and removes its previous version from the index.
     players.put_all(&[(1, json!({ "n": 1 })), (2, json!({ "n": 2 }))]).await.unwrap();
     assert_eq!(index.len().await.unwrap(), 2);
     players.put(&1, &json!({ "n": "one" })).await.unwrap();
@@ -116,7 +116,7 @@ async fn an_index_of_a_table_says_what_is_wrong() {
     assert!(gone.to_string().contains("drop the index"), "{gone}");
     assert!(kvs.remove_index("i").await.unwrap());
 
-    // Another one of the same name begins anew.
+    // A recreated table is indexed from scratch.
     let players = table(&kvs).await;
     players.put(&5, &json!({ "n": 5 })).await.unwrap();
     for _ in 0..2 {
@@ -126,14 +126,14 @@ async fn an_index_of_a_table_says_what_is_wrong() {
     }
 }
 
-/// How many rows there are of a table, with its header.
+/// Returns the number of rows of a table, including its header.
 async fn rows(kvs: &Kvs, name: &str) -> usize {
     let pages: Vec<_> = kvs.entities().rows_of(name).try_collect().await.unwrap();
     pages.iter().map(Vec::len).sum()
 }
 
 #[tokio::test]
-async fn an_index_follows_the_table_that_has_the_name() {
+async fn an_index_follows_a_table_by_name() {
     let kvs = Kvs::memory();
     let players = table(&kvs).await;
     players.put_all(&[(1, json!({ "n": 1 })), (2, json!({ "n": 2 }))]).await.unwrap();
@@ -141,7 +141,7 @@ async fn an_index_follows_the_table_that_has_the_name() {
     let index = kvs.index_of_table::<Value>("i", &fields, "players").await.unwrap();
     players.put(&3, &json!({ "n": 3 })).await.unwrap();
 
-    // Nobody would ever clear what is noted of a copy.
+    // No index would ever clear the dirty keys of a copy.
     let step = kvs.transaction(["players", "copy"]).await.unwrap();
     assert!(step.copy("players", "copy").await.unwrap());
     step.commit().await.unwrap();

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 const ENTRIES: u64 = 200;
 const ENTRY_BYTES: usize = 100_000;
 
-/// The bytes of all files but fjall's journal, which is preallocated.
+/// Returns the size of all files except fjall's journal, which is preallocated.
 fn disk_bytes(directory: &Path) -> u64 {
     let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let bytes = files.map(|file| match file.metadata() {

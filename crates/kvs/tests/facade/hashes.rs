@@ -21,17 +21,17 @@ enum Step {
     /// Removes the only field.
     Remove(u8),
     Clear(u8),
-    /// Ends it at once, or never.
+    /// Expires the hash immediately, or removes its TTL.
     Expire(u8, bool),
     Rename(u8, u8),
     Copy(u8, u8),
-    /// Puts something else in its place.
+    /// Replaces the hash with another type.
     Replace(u8),
-    /// Several in one step, which is committed or not.
-    Together([u8; 2], u8, bool),
+    /// Changes several hashes in a transaction, which is committed or dropped.
+    Transaction([u8; 2], u8, bool),
     Search,
-    /// A search whose caller goes away after it was polled so often.
-    Dies(u16),
+    /// A search that is cancelled after this many polls.
+    CancelledSearch(u16),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -45,9 +45,9 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (name.clone(), name.clone()).prop_map(|(from, to)| Step::Copy(from, to)),
         1 => name.clone().prop_map(Step::Replace),
         2 => ([name.clone(), name], n, any::<bool>())
-            .prop_map(|(names, n, commits)| Step::Together(names, n, commits)),
+            .prop_map(|(names, n, commits)| Step::Transaction(names, n, commits)),
         2 => Just(Step::Search),
-        4 => (0..2_000_u16).prop_map(Step::Dies),
+        4 => (0..2_000_u16).prop_map(Step::CancelledSearch),
     ]
 }
 
@@ -69,7 +69,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn a_search_finds_the_hashes_that_there_are(steps in prop::collection::vec(step(), 1..30)) {
+    fn a_search_finds_exactly_the_existing_hashes(steps in prop::collection::vec(step(), 1..30)) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         runtime.block_on(async {
             let kvs = Kvs::memory();
@@ -126,7 +126,7 @@ proptest! {
                         kvs.register::<u8>(named(name)).delete().await.unwrap();
                         model.remove(&name);
                     }
-                    Step::Together(names, n, commits) => {
+                    Step::Transaction(names, n, commits) => {
                         let step = kvs.transaction(names.map(named)).await.unwrap();
                         for name in names {
                             step.hash::<Raw>(named(name)).put("n", &text(n)).await.unwrap();
@@ -143,7 +143,7 @@ proptest! {
                             assert_eq!(found(&index, &format!("@n:[{n} {n}]")).await, expected);
                         }
                     }
-                    Step::Dies(polls) => {
+                    Step::CancelledSearch(polls) => {
                         let mut search = pin!(index.search_hashes(HashQuery::new("*")));
                         for _ in 0..polls {
                             let polled = poll_fn(|context| Poll::Ready(search.as_mut().poll(context)));
@@ -159,9 +159,9 @@ proptest! {
     }
 }
 
-/// Hashes are made all the while that an index is.
+/// Hashes are written concurrently with the creation of the index.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_index_misses_no_hash_that_is_made_meanwhile() {
+async fn an_index_misses_no_concurrently_created_hash() {
     let kvs = Kvs::memory();
     let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
     for round in 0..20 {
@@ -186,7 +186,7 @@ async fn an_index_misses_no_hash_that_is_made_meanwhile() {
 }
 
 #[tokio::test]
-async fn hashes_that_have_ended_leave_the_index() {
+async fn expired_hashes_leave_the_index() {
     let kvs = Kvs::memory();
     let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
     let index = kvs.index_of_hashes("i", &schema).await.unwrap();
@@ -205,7 +205,7 @@ async fn hashes_that_have_ended_leave_the_index() {
 }
 
 #[tokio::test]
-async fn an_index_has_what_was_loaded() {
+async fn an_index_includes_restored_hashes() {
     let folder = tempfile::tempdir().unwrap();
     let archive = folder.path().join("archive");
     let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
@@ -222,7 +222,7 @@ async fn an_index_has_what_was_loaded() {
     put(&kvs, "h:3", "1").await;
     let ours = kvs.index_of_hashes("ours", &schema).await.unwrap();
     kvs.load(&archive, |_| {}).await.unwrap();
-    // Nobody notes this one.
+    // This deletion is not in the change log.
     kvs.hash::<Raw>("h:3").clear().await.unwrap();
     let theirs = kvs.index_of_hashes("theirs", &schema).await.unwrap();
     for _ in 0..2 {
@@ -234,7 +234,7 @@ async fn an_index_has_what_was_loaded() {
 }
 
 #[tokio::test]
-async fn an_index_of_hashes_says_what_is_wrong() {
+async fn an_index_of_hashes_reports_misuse() {
     let kvs = Kvs::memory();
     let schema =
         HashSchema::new(["h:"]).with(Attribute::text("name")).with(Attribute::numeric("n"));
@@ -252,10 +252,10 @@ async fn an_index_of_hashes_says_what_is_wrong() {
     assert_eq!(found(&index, &weighted).await, [""; 0]);
     let weightless = HashSchema::new(["h:"]).with(Attribute::text("name").weight(f64::NAN));
     let refused = kvs.index_of_hashes("w", &weightless).await.err().unwrap().to_string();
-    assert!(refused.contains("its weight is NaN"), "{refused}");
+    assert!(refused.contains("non-negative number, not NaN"), "{refused}");
     assert_eq!(kvs.indexes().await.unwrap(), ["i"]);
 
-    // One that doesn't fit keeps no other from being found, and is found no longer itself.
+    // An invalid hash doesn't affect others, and removes its previous version from the index.
     for (name, n) in [("h:1", "1"), ("h:2", "2"), ("h:1", "one"), ("h:3", "3")] {
         kvs.hash::<Raw>(name).put("n", &Raw(n.as_bytes().to_vec())).await.unwrap();
         found(&index, "*").await;
@@ -267,9 +267,9 @@ async fn an_index_of_hashes_says_what_is_wrong() {
 }
 
 #[tokio::test]
-async fn names_that_are_no_text_keep_nobody_waiting() {
+async fn non_utf8_names_do_not_block_indexing() {
     let kvs = Kvs::memory();
-    // More than are told at a time, and before those that are text.
+    // More than one batch of names, all sorted before the UTF-8 ones.
     for n in 0..2_500_u16 {
         let name = [&b"\x01\xff"[..], &n.to_be_bytes()].concat();
         kvs.hash::<Raw>(name).put("n", &Raw(b"1".to_vec())).await.unwrap();
@@ -278,18 +278,18 @@ async fn names_that_are_no_text_keep_nobody_waiting() {
     let schema = HashSchema::new([""]).with(Attribute::numeric("n"));
     let index = kvs.index_of_hashes("i", &schema).await.unwrap();
     assert_eq!(found(&index, "*").await, ["h:1"]);
-    // Only who follows is left.
-    assert_eq!(noted(&kvs).await, 1);
+    // Only the subscription row is left.
+    assert_eq!(change_log_rows(&kvs).await, 1);
 }
 
-/// How many rows there are about hashes that have changed, and about who follows them.
-async fn noted(kvs: &Kvs) -> usize {
+/// Returns the number of rows in the change log: dirty keys and subscriptions.
+async fn change_log_rows(kvs: &Kvs) -> usize {
     let pages: Vec<_> = kvs.entities().rows_of(*b"\0ledger/\0\0\0\0").try_collect().await.unwrap();
     pages.iter().map(Vec::len).sum()
 }
 
 #[tokio::test]
-async fn nothing_is_noted_for_indexes_that_are_gone() {
+async fn dropped_indexes_leave_no_change_log_rows() {
     let folder = tempfile::tempdir().unwrap();
     let archive = folder.path().join("archive");
     let kvs = Kvs::memory();
@@ -300,14 +300,14 @@ async fn nothing_is_noted_for_indexes_that_are_gone() {
     let index = kvs.index_of_hashes("i", &schema).await.unwrap();
     kvs.save(&archive, |_| {}).await.unwrap();
     kvs.hash::<Raw>("h:3").put("n", &Raw(b"1".to_vec())).await.unwrap();
-    assert_eq!(noted(&kvs).await, 2);
-    // The index begins anew, with other notes.
+    assert_eq!(change_log_rows(&kvs).await, 2);
+    // The index is rebuilt with a new subscription.
     kvs.load(&archive, |_| {}).await.unwrap();
     assert_eq!(found(&index, "*").await, ["h:1", "h:2", "h:3"]);
     assert!(kvs.remove_index("i").await.unwrap());
-    assert_eq!(noted(&kvs).await, 0);
+    assert_eq!(change_log_rows(&kvs).await, 0);
 
-    // Who makes one may go away at any time.
+    // The creation of an index can be cancelled at any point.
     let (mut polls, mut is_done) = (0, false);
     while !is_done {
         polls += polls / 4 + 1;
@@ -322,9 +322,9 @@ async fn nothing_is_noted_for_indexes_that_are_gone() {
                 tokio::task::yield_now().await;
             }
         }
-        // Either there is an index that can be removed, or nothing.
+        // Either the index exists and can be dropped, or nothing is left.
         let is_made = !kvs.indexes().await.unwrap().is_empty();
         assert_eq!(is_made, kvs.remove_index("i").await.unwrap());
-        assert_eq!(noted(&kvs).await, 0, "after {polls} polls");
+        assert_eq!(change_log_rows(&kvs).await, 0, "after {polls} polls");
     }
 }

@@ -1,4 +1,4 @@
-//! The facade, as an application uses it.
+//! Tests of the facade's public API.
 
 #![cfg(test)]
 

@@ -41,7 +41,7 @@ async fn keys_are_listed_and_deleted_by_prefix() {
 }
 
 #[tokio::test]
-async fn what_has_ended_is_absent_and_counts_nowhere() {
+async fn expired_records_are_invisible() {
     let kvs = Kvs::memory();
     for n in 0..10 {
         let time = if n % 2 == 0 { Duration::ZERO } else { Duration::from_secs(3_600) };
@@ -61,7 +61,7 @@ async fn what_has_ended_is_absent_and_counts_nowhere() {
 #[tokio::test]
 async fn many_records_are_put_at_once() {
     let kvs = Kvs::memory();
-    // More than one step, and a value that fills one alone.
+    // More than one batch, and a value that fills a batch alone.
     let texts: Vec<_> = (0..2_500).map(|n| "x".repeat(n)).collect();
     let large = "x".repeat(limits::VALUE_BYTES_MAX - 6);
     let records = texts.iter().chain([&large]).map(|text| (text.len().to_string(), text));
@@ -81,7 +81,7 @@ async fn many_records_are_put_at_once() {
 }
 
 #[tokio::test]
-async fn what_is_over_a_limit_is_refused_and_changes_nothing() {
+async fn writes_over_a_limit_are_refused_and_change_nothing() {
     let kvs = Kvs::memory();
     kvs.put("k", &"small".to_owned()).await.unwrap();
     let long = "k".repeat(limits::PARTITION_BYTES_MAX + 1);

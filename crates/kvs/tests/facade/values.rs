@@ -1,4 +1,4 @@
-//! Whatever holds a value gives it back as it was, or refuses it and stays as it is.
+//! Every data type either round-trips a value, or refuses it and stays unchanged.
 
 use std::fmt::Debug;
 use std::slice;
@@ -26,13 +26,13 @@ struct Player {
 enum Status {
     Open,
     #[serde(skip)]
-    #[expect(dead_code, reason = "those after it are counted in two ways")]
+    #[expect(dead_code, reason = "shifts the indexes of the later variants")]
     Cached,
     Won,
     Lost,
 }
 
-/// Puts it into everything there is; gives the errors, or that all came back.
+/// Writes `value` to every data type. Returns the errors, and checks that accepted values read back.
 async fn put<T>(kvs: &Kvs, value: T) -> Vec<DbaError>
 where
     T: Ord + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -86,7 +86,7 @@ where
 }
 
 #[tokio::test]
-async fn values_that_would_not_come_back_are_refused() {
+async fn values_that_do_not_round_trip_are_refused() {
     refused(Event::Start).await;
     refused(Event::Goal { by: "Saka".to_owned() }).await;
     refused(Player { nick: None, name: "Ann".to_owned() }).await;
@@ -121,7 +121,7 @@ impl Schema for Tenths {
 }
 
 #[tokio::test]
-async fn a_type_with_a_history_comes_back_however_it_is_put() {
+async fn a_versioned_type_round_trips_however_it_is_put() {
     let kvs = Kvs::memory();
     kvs.put("old", &Points(30)).await.unwrap();
     kvs.put("plain", &Tenths(30)).await.unwrap();
