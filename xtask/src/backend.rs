@@ -1,4 +1,4 @@
-//! The engines that a demo or a cluster can run on here.
+//! The storage engines that the demo and a local cluster can use.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ pub(crate) enum Backend {
 }
 
 impl Backend {
-    /// Its name, as `kvs --backend` takes it.
+    /// Returns the name that `kvs --backend` accepts.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Rocksdb => "rocksdb",

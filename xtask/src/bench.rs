@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: builds the benchmarks and runs the suite asked for.
+//! `cargo xtask bench`: builds the benchmarks and runs one suite.
 
 use std::ffi::OsString;
 use std::process::Command;
@@ -9,54 +9,54 @@ use crate::cargo::{Metadata, Profile};
 use crate::setup;
 use crate::sh::{self, Result};
 
-/// What to measure.
+/// A benchmark suite.
 #[derive(Subcommand)]
 pub(crate) enum Suite {
-    /// The store in the application's own process, on each backend.
+    /// The embedded store on each backend, compared with the raw engine.
     Embedded {
-        /// `--json`, and whatever else `kvs-bench embedded` takes.
+        /// Arguments for `kvs-bench embedded`, such as `--json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// A cluster of three nodes, against etcd and Redis where they are installed.
+    /// Records on three nodes, compared with etcd and Redis if they are installed.
     Cluster {
-        /// `--json`, and whatever else `kvs-bench cluster` takes.
+        /// Arguments for `kvs-bench cluster`, such as `--json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// Feeds on a cluster of three nodes, against etcd and Redis where they are installed.
+    /// Feeds on three nodes, compared with etcd and Redis if they are installed.
     Entities {
-        /// `--json`, and whatever else `kvs-bench entities` takes.
+        /// Arguments for `kvs-bench entities`, such as `--json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// One server, against Redis where it is installed: commands one at a time, and in pipelines.
+    /// One server with and without pipelining, compared with Redis if it is installed.
     Server {
-        /// `--json`, and whatever else `kvs-bench server` takes.
+        /// Arguments for `kvs-bench server`, such as `--json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// One server with 1, 10 and 50 million keys, against Kvrocks where it is installed.
+    /// One server with 1, 10 and 50 million keys, compared with Kvrocks if it is installed.
     Scale {
-        /// `--keys`, `--values`, `--backend`, and whatever else `kvs-bench scale` takes.
+        /// Arguments for `kvs-bench scale`, such as `--keys`, `--values` and `--backend`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// A third node that joins two with data, against a copy of the same rows into bare RocksDB.
+    /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
     Move {
-        /// `--json`, and whatever else `kvs-bench move` takes.
+        /// Arguments for `kvs-bench move`, such as `--json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// Full-text indexes, against tantivy alone.
+    /// Full-text search, compared with plain tantivy.
     Search {
-        /// `--json`, and whatever else `kvs-bench search` takes.
+        /// Arguments for `kvs-bench search`, such as `--json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
-    /// How evenly the ring places buckets, and how much moves when it changes.
+    /// How evenly the ring places buckets, and how much data moves when nodes join or leave.
     RingPlacement {
-        /// `--json`, and whatever else `kvs-bench ring-placement` takes.
+        /// Arguments for `kvs-bench ring-placement`, such as `--json`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
@@ -76,7 +76,7 @@ pub(crate) fn run(suite: Suite) -> Result {
     };
     let metadata = Metadata::load()?;
     setup::ready(&metadata)?;
-    // The benchmark starts servers: `kvs` beside it.
+    // The benchmarks start servers from the `kvs` binary in the same directory.
     let packages = ["-p", "kvs-bench", "-p", "kvs-server", "--bin", "kvs"];
     let bench = metadata.build(Profile::Dist, "kvs-bench", &packages)?;
     sh::hand_over_to(Command::new(bench).arg(name).args(args))

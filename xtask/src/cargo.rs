@@ -1,4 +1,4 @@
-//! Cargo, and what it knows of the workspace.
+//! Runs cargo, and reads the workspace's metadata.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -11,17 +11,17 @@ use serde::Deserialize;
 use crate::setup::rocksdb;
 use crate::sh::{self, Error, Result};
 
-/// The cargo that runs us, about to be given `args`.
+/// Returns a command that runs the same cargo that started xtask, with `args`.
 ///
-/// `cargo run` describes xtask's own package in the environment. Build scripts that
-/// watch those variables would run again under us and once more under a plain
-/// `cargo`, so they are taken out; and so is what cargo reads from our own configuration.
+/// Removes the environment variables that describe xtask's own package. Otherwise, build scripts that watch them would
+/// rerun whenever you switch between xtask and plain cargo. Also removes the RocksDB path that came from the project's
+/// cargo configuration.
 pub(crate) fn cargo<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     for (name, _) in env::vars_os() {
         let name = name.to_string_lossy();
-        let of_our_package = ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_"];
-        if of_our_package.iter().any(|start| name.starts_with(start)) {
+        let package_variables = ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_"];
+        if package_variables.iter().any(|start| name.starts_with(start)) {
             command.env_remove(&*name);
         }
     }
@@ -32,14 +32,14 @@ pub(crate) fn cargo<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Comma
     command
 }
 
-/// How programs are built.
+/// A cargo build profile.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
-    /// Ready soonest: for the demo and for tests.
+    /// The fastest build, for the demo and tests.
     Dev,
-    /// Optimised: for whatever computes for long.
+    /// Optimized, for long computations.
     Release,
-    /// Optimised as a whole, like the programs that users install: for benchmarks.
+    /// With link-time optimization, like the installed binary. Used for benchmarks.
     Dist,
 }
 
@@ -52,8 +52,8 @@ impl Profile {
         }
     }
 
-    /// Its folder among the results.
-    fn folder(self) -> &'static str {
+    /// Returns the profile's subdirectory of the target directory.
+    fn dir(self) -> &'static str {
         match self {
             Self::Dev => "debug",
             Self::Release => "release",
@@ -62,7 +62,7 @@ impl Profile {
     }
 }
 
-/// The answer of `cargo metadata`, as far as the chores need it.
+/// The parts of `cargo metadata`'s output that xtask needs.
 #[derive(Deserialize)]
 pub(crate) struct Metadata {
     /// The members of the workspace.
@@ -85,12 +85,12 @@ pub(crate) struct Package {
 #[derive(Deserialize)]
 pub(crate) struct Dependency {
     pub(crate) name: String,
-    /// `dev`, `build`, or nothing for a normal dependency.
+    /// `dev`, `build`, or `None` for a normal dependency.
     pub(crate) kind: Option<String>,
     pub(crate) optional: bool,
 }
 
-/// One thing cargo builds from a crate.
+/// A build target of a crate.
 #[derive(Deserialize)]
 pub(crate) struct Target {
     name: String,
@@ -99,33 +99,33 @@ pub(crate) struct Target {
 }
 
 impl Metadata {
-    /// Asks cargo about the workspace.
+    /// Runs `cargo metadata`.
     pub(crate) fn load() -> Result<Self> {
         let json = sh::read(&mut cargo(["metadata", "--format-version", "1", "--no-deps"]))?;
         serde_json::from_str(&json)
-            .map_err(|e| Error::Message(format!("cargo metadata is not as expected: {e}")))
+            .map_err(|e| Error::Message(format!("unexpected output from cargo metadata: {e}")))
     }
 
-    /// Builds the program `name` and gives its path; `args` choose packages and features.
+    /// Builds the binary `name` and returns its path. `args` select packages and features.
     pub(crate) fn build(&self, profile: Profile, name: &str, args: &[&str]) -> Result<PathBuf> {
         sh::run(cargo(["build", "--profile", profile.name(), "--bin", name]).args(args))?;
         Ok(self.program(profile, name))
     }
 
-    /// Where cargo leaves the program `name`.
+    /// Returns the path of the binary `name`.
     pub(crate) fn program(&self, profile: Profile, name: &str) -> PathBuf {
         let program = format!("{name}{}", env::consts::EXE_SUFFIX);
-        self.target_directory.join(profile.folder()).join(program)
+        self.target_directory.join(profile.dir()).join(program)
     }
 
-    /// Where cargo leaves the examples that tests have built.
+    /// Returns the paths of the examples, which `cargo test` builds.
     pub(crate) fn examples(&self) -> impl Iterator<Item = PathBuf> {
         let targets = self.packages.iter().flat_map(|package| &package.targets);
         let examples = targets.filter(|target| target.kind.iter().any(|kind| kind == "example"));
         examples.map(|target| self.program(Profile::Dev, &format!("examples/{}", target.name)))
     }
 
-    /// A path as people name it: from the root of the workspace, with slashes.
+    /// Formats a path relative to the workspace root, with forward slashes.
     pub(crate) fn relative(&self, path: &Path) -> String {
         let path = path.strip_prefix(&self.workspace_root).unwrap_or(path);
         path.to_string_lossy().replace('\\', "/")

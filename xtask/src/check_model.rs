@@ -1,4 +1,4 @@
-//! `cargo xtask check-model`: builds the model and explores it.
+//! `cargo xtask check-model`: builds and runs the model checker.
 
 use std::ffi::OsString;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::cargo::{Metadata, Profile};
 use crate::sh::{self, Result};
 
-/// Builds `kvs-model` and runs it. It needs no storage library, so neither does this.
+/// Builds and runs `kvs-model`, which doesn't need RocksDB.
 pub(crate) fn run(args: Vec<OsString>) -> Result {
     let metadata = Metadata::load()?;
     let model = metadata.build(Profile::Release, "kvs-model", &["-p", "kvs-model"])?;

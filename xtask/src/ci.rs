@@ -1,4 +1,4 @@
-//! `cargo xtask ci`: all that a change must pass, the quickest to fail first.
+//! `cargo xtask ci`: all checks that a change must pass, the fastest first.
 
 use std::env;
 use std::time::Instant;
@@ -7,8 +7,7 @@ use crate::cargo::{Metadata, cargo};
 use crate::sh::{self, Error, Result};
 use crate::{setup, test, tidy};
 
-/// Runs the steps in order up to the first that fails. The tests come last, so that
-/// their result is the last thing on the screen.
+/// Runs the steps in order until one fails. The tests run last, so that their result stays on screen.
 pub(crate) fn run(no_test: bool) -> Result {
     let metadata = Metadata::load()?;
     env::set_current_dir(&metadata.workspace_root)
@@ -33,7 +32,7 @@ fn lints() -> Result {
     sh::run(cargo(what).args(["--", "-D", "warnings"]))
 }
 
-/// The library with the command line alone, as for the demo, and the server.
+/// Checks the pure-Rust builds: the library and CLI as the demo uses them, and the server.
 fn build_without_cpp() -> Result {
     let check = |packages: &[&str], features| {
         sh::run(cargo(["check", "--no-default-features", "--features", features]).args(packages))
@@ -47,7 +46,7 @@ fn documentation() -> Result {
     sh::run(cargo(what).env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-/// Advisories, licences and sources, by `cargo deny`, which not everybody has.
+/// Checks advisories, licences and sources with `cargo deny`, if it is installed.
 fn dependencies() -> Result {
     if sh::ask(&mut cargo(["deny", "--version"])).is_none() {
         eprintln!("skipped: cargo-deny is not installed (`cargo install --locked cargo-deny`)");
@@ -56,7 +55,10 @@ fn dependencies() -> Result {
     sh::run(&mut cargo(["deny", "check"]))
 }
 
-#[expect(clippy::disallowed_methods, reason = "the clock on the wall is what is asked for")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "xtask is never simulated, so it uses the real clock"
+)]
 fn step(name: &str, action: impl FnOnce() -> Result) -> Result {
     heading(name);
     let start = Instant::now();

@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: from a fresh checkout to a store at work, in one command.
+//! `cargo xtask demo`: builds and runs the demo from a fresh checkout.
 
 use std::ffi::{OsStr, OsString};
 use std::process::Command;
@@ -10,7 +10,7 @@ use crate::cargo::{Metadata, Profile};
 use crate::setup;
 use crate::sh::{self, Error, Result};
 
-/// Builds `kvs` with the backend asked for and runs its demo.
+/// Builds `kvs` with the requested backend and runs its demo.
 pub(crate) fn run(args: Vec<OsString>) -> Result {
     let (backend, args) = split(args)?;
     let metadata = Metadata::load()?;
@@ -32,19 +32,18 @@ pub(crate) fn run(args: Vec<OsString>) -> Result {
 }
 
 const NOTICE: &str = "\
-The demo runs on fjall, which is pure Rust and ready in about 4 minutes the first time.
+The demo runs on fjall, which is pure Rust. The first build takes about 4 minutes.
 With --backend rocksdb it runs on RocksDB.";
 
 fn parse(name: &OsStr) -> Result<Backend> {
     let known = name.to_str().and_then(|name| Backend::from_str(name, false).ok());
     known.ok_or_else(|| {
         let name = name.display();
-        Error::Message(format!("--backend {name}: the demo knows rocksdb and fjall"))
+        Error::Message(format!("--backend {name}: the demo supports rocksdb and fjall"))
     })
 }
 
-/// Takes the backend out of the arguments, wherever it stands, and leaves the rest
-/// as it is, but for a `--` that only separates them from ours.
+/// Extracts `--backend` from any position, and returns the other arguments without a separating `--`.
 fn split(args: Vec<OsString>) -> Result<(Option<Backend>, Vec<OsString>)> {
     let mut backend = None;
     let mut rest = Vec::new();

@@ -1,22 +1,21 @@
-//! The chores of the project, as `cargo xtask <command>`.
+//! Development tasks, run as `cargo xtask <command>`.
 //!
-//! | command | does |
+//! | command | purpose |
 //! |---|---|
-//! | `setup` | compiles RocksDB, once for this machine |
-//! | `demo` | builds and runs the demo, on RocksDB or without any C++ |
-//! | `cluster` | starts, breaks and ends a cluster on this machine |
-//! | `test` | runs every test of the workspace |
-//! | `tidy` | checks the rules of the code base that no compiler knows |
-//! | `sim` | runs whole clusters in one thread, under faults, from seeds |
-//! | `check-model` | explores the protocols of logs and records, state by state |
+//! | `setup` | compiles RocksDB, once per machine |
+//! | `demo` | builds and runs the demo, on RocksDB or without C++ |
+//! | `cluster` | starts a local cluster, injects faults and stops it |
+//! | `test` | runs all tests of the workspace |
+//! | `tidy` | checks the project rules that the compiler can't |
+//! | `sim` | runs deterministic cluster simulations with fault injection |
+//! | `check-model` | model-checks the replication protocols |
 //! | `bench` | builds and runs the benchmarks |
-//! | `ci` | all of the above that a change must pass |
+//! | `ci` | runs all checks that a change must pass |
 //!
-//! What a chore says about itself goes to standard error, as with cargo, so that
-//! standard output belongs to the program it runs: `cargo xtask demo --json` can
-//! be piped on.
+//! Like cargo, a task prints its own messages to stderr. Stdout belongs to the program that it runs, so you can pipe
+//! `cargo xtask demo --json`.
 
-#![expect(clippy::print_stdout, reason = "a program for the terminal prints")]
+#![expect(clippy::print_stdout, reason = "xtask is a command-line tool")]
 
 use std::env;
 use std::ffi::OsString;
@@ -38,76 +37,76 @@ mod sim;
 mod test;
 mod tidy;
 
-/// The chores of the project.
+/// Development tasks for kvs.
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Cli {
     #[command(subcommand)]
-    chore: Chore,
+    task: Task,
 }
 
 #[derive(Subcommand)]
-enum Chore {
-    /// Compile RocksDB, once for this machine, and install what that needs.
+enum Task {
+    /// Compile RocksDB (once per machine), and install the tools that it needs.
     Setup,
-    /// Run the demo: `--backend rocksdb|fjall`; all else goes to `kvs demo`.
+    /// Run the demo. Takes `--backend rocksdb|fjall`; other arguments go to `kvs demo`.
     ///
-    /// Flags of the demo: --team, --division, --season, --data-dir, --file, --json.
-    /// `--backend fjall` needs neither C++ nor libclang.
-    Demo(PassedOn),
-    /// Start, break and end a cluster on this machine.
+    /// The demo's flags are --team, --division, --season, --data-dir, --file and --json. `--backend fjall` needs
+    /// neither C++ nor libclang.
+    Demo(PassThrough),
+    /// Start a local cluster, inject faults, and stop it.
     ///
-    /// Real `kvs serve` processes on loopback, with data and logs in target/cluster.
+    /// Runs real `kvs serve` processes on loopback, with data and logs in target/cluster.
     Cluster {
         #[command(subcommand)]
         cluster: cluster::Cluster,
     },
-    /// Run every test; arguments go to `cargo test`. With `--thorough` also those that take long.
-    Test(PassedOn),
-    /// Check the rules of the code base that no compiler knows.
+    /// Run all tests; arguments go to `cargo test`. `--thorough` includes the slow tests.
+    Test(PassThrough),
+    /// Check the project rules that the compiler can't.
     Tidy {
-        /// Rewrite what is generated: the table of layers in docs/ARCHITECTURE.md.
+        /// Regenerate the generated tables in docs/ARCHITECTURE.md.
         #[arg(long)]
         write: bool,
     },
-    /// Run whole clusters in one thread, under faults: `--seeds 1..200`, or `--seed 42` for one again.
+    /// Run deterministic cluster simulations with faults: `--seeds 1..200`, or `--seed 42` to replay one.
     ///
-    /// Also: `--nodes 5` fixes their number, `--verbose` prints every operation.
-    Sim(PassedOn),
-    /// Explore the protocols of logs and records, state by state: `--without RULE` shows what a rule is for.
-    CheckModel(PassedOn),
+    /// `--nodes 5` fixes the number of nodes, and `--verbose` prints every operation.
+    Sim(PassThrough),
+    /// Model-check the replication protocols. `--without RULE` shows what breaks without a rule.
+    CheckModel(PassThrough),
     /// Run benchmarks.
     Bench {
         #[command(subcommand)]
         suite: bench::Suite,
     },
-    /// Run all that a change must pass, stopping at the first failure.
+    /// Run all checks that a change must pass, stopping at the first failure.
     Ci {
-        /// Leave out the last step, the tests.
+        /// Skip the last step, the tests.
         #[arg(long)]
         no_test: bool,
     },
 }
 
-/// Arguments that another program interprets.
+/// Arguments for another program.
 #[derive(clap::Args)]
-struct PassedOn {
-    /// Passed on as they are.
+struct PassThrough {
+    /// Passed through unchanged.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
     args: Vec<OsString>,
 }
 
 fn main() -> ExitCode {
-    let outcome = match Cli::parse_from(arguments()).chore {
-        Chore::Setup => setup::run(),
-        Chore::Demo(PassedOn { args }) => demo::run(args),
-        Chore::Cluster { cluster } => cluster::run(cluster),
-        Chore::Test(PassedOn { args }) => test::run(&args),
-        Chore::Tidy { write } => tidy::run(write),
-        Chore::Sim(PassedOn { args }) => sim::run(args),
-        Chore::CheckModel(PassedOn { args }) => check_model::run(args),
-        Chore::Bench { suite } => bench::run(suite),
-        Chore::Ci { no_test } => ci::run(no_test),
+    let outcome = match Cli::parse_from(arguments()).task {
+        Task::Setup => setup::run(),
+        Task::Demo(PassThrough { args }) => demo::run(args),
+        Task::Cluster { cluster } => cluster::run(cluster),
+        Task::Test(PassThrough { args }) => test::run(&args),
+        Task::Tidy { write } => tidy::run(write),
+        Task::Sim(PassThrough { args }) => sim::run(args),
+        Task::CheckModel(PassThrough { args }) => check_model::run(args),
+        Task::Bench { suite } => bench::run(suite),
+        Task::Ci { no_test } => ci::run(no_test),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -119,8 +118,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// Our arguments, with a `--` that follows the chore doubled: clap takes one for
-/// itself, and in `cargo xtask test -- --nocapture` it is meant for cargo.
+/// Returns the arguments, doubling a `--` right after the task name. clap consumes one, but in `cargo xtask test --
+/// --nocapture` it is meant for cargo.
 fn arguments() -> Vec<OsString> {
     let mut args: Vec<_> = env::args_os().collect();
     if args.get(2).is_some_and(|arg| arg == "--") {

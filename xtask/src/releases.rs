@@ -1,4 +1,4 @@
-//! The binaries of earlier releases, which tests upgrade a ring from.
+//! Builds the binaries of earlier releases, for upgrade tests.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -6,13 +6,13 @@ use std::process::Command;
 use crate::cargo::{Metadata, cargo};
 use crate::sh::{self, Result};
 
-/// The commit of each release, and the variable that tells tests where its binary is.
+/// The commit of each release, and the environment variable that passes its binary's path to the tests.
 pub(crate) const RELEASES: [(&str, &str); 2] =
     [("cb22eda", "KVS_FIRST_RELEASE"), ("cb0a297", "KVS_SECOND_RELEASE")];
 
-/// Builds a release from the repository's history, unless that was done before, and returns the path of its binary.
+/// Builds a release from git history if needed, and returns the path of its binary.
 pub(crate) fn ready(metadata: &Metadata, commit: &str) -> Result<PathBuf> {
-    // Inside the workspace, so that cargo finds the same RocksDB for it.
+    // Build inside the workspace, so that cargo finds the same precompiled RocksDB.
     let source = metadata.workspace_root.join("target/releases").join(commit);
     let binary = source.join("target/debug").join(format!("kvs{}", std::env::consts::EXE_SUFFIX));
     if binary.exists() {

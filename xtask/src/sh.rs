@@ -1,15 +1,15 @@
-//! Running other programs: each is announced before it runs and named when it fails.
+//! Runs other programs. Each command is printed before it runs, and named in its error.
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
-/// Why a chore ended early.
+/// Why a task failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Error {
-    /// What went wrong, for the person at the terminal.
+    /// An error message for the user.
     Message(String),
-    /// What went wrong has been said already: only the exit code is left to pass on.
+    /// A child process has already reported the error, so only its exit code is passed on.
     Exit(u8),
 }
 
@@ -21,7 +21,7 @@ impl From<String> for Error {
 
 pub(crate) type Result<T = ()> = std::result::Result<T, Error>;
 
-/// Announces and runs a command; its failure is ours.
+/// Prints and runs a command, and fails if the command does.
 pub(crate) fn run(command: &mut Command) -> Result {
     let status = announce_and_run(command)?;
     if status.success() {
@@ -30,44 +30,44 @@ pub(crate) fn run(command: &mut Command) -> Result {
     Err(Error::Message(format!("`{}` failed: {status}", shown(command))))
 }
 
-/// Announces and runs a program that explains itself; its exit code is ours.
+/// Prints and runs a command that reports its own errors, and passes on its exit code.
 pub(crate) fn hand_over_to(command: &mut Command) -> Result {
     let status = announce_and_run(command)?;
     match status.code() {
         Some(0) => Ok(()),
         Some(code) => Err(Error::Exit(u8::try_from(code).unwrap_or(1))),
-        None => Err(Error::Message(format!("`{}` was ended: {status}", shown(command)))),
+        None => Err(Error::Message(format!("`{}` was terminated: {status}", shown(command)))),
     }
 }
 
-/// Runs a command silently: what it printed, if it succeeded.
+/// Runs a command silently, and returns its output if it succeeded.
 pub(crate) fn ask(command: &mut Command) -> Option<String> {
     let output = command.stdin(Stdio::null()).output().ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim_end().to_owned())
 }
 
-/// Runs a command silently for what it prints; its failure is ours, in its own words.
+/// Runs a command silently and returns its output. On failure, the error includes its stderr.
 pub(crate) fn read(command: &mut Command) -> Result<String> {
-    let output = command.stdin(Stdio::null()).output().map_err(|e| unable(command, &e))?;
+    let output = command.stdin(Stdio::null()).output().map_err(|e| spawn_error(command, &e))?;
     if !output.status.success() {
         let why = String::from_utf8_lossy(&output.stderr);
         return Err(Error::Message(format!("`{}` failed: {}", shown(command), why.trim_end())));
     }
     String::from_utf8(output.stdout)
-        .map_err(|e| Error::Message(format!("`{}` printed no UTF-8: {e}", shown(command))))
+        .map_err(|e| Error::Message(format!("`{}` printed invalid UTF-8: {e}", shown(command))))
 }
 
 fn announce_and_run(command: &mut Command) -> Result<ExitStatus> {
     eprintln!("$ {}", shown(command));
-    command.status().map_err(|e| unable(command, &e))
+    command.status().map_err(|e| spawn_error(command, &e))
 }
 
-fn unable(command: &Command, error: &std::io::Error) -> Error {
+fn spawn_error(command: &Command, error: &std::io::Error) -> Error {
     Error::Message(format!("cannot run `{}`: {error}", shown(command)))
 }
 
-/// The command as one would type it: variables it sets, program, arguments.
+/// Formats a command as a shell line: environment variables, program and arguments.
 fn shown(command: &Command) -> String {
     let mut line = String::new();
     for (name, value) in command.get_envs() {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_what_failed_is_in_the_error() {
+    fn the_error_names_the_failed_command() {
         let failed = run(Command::new("false").arg("--now"));
         assert!(matches!(failed, Err(Error::Message(m)) if m.starts_with("`false --now` failed")));
 

@@ -1,4 +1,4 @@
-//! `cargo xtask sim`: builds the simulation and runs seeds of it.
+//! `cargo xtask sim`: builds and runs the deterministic simulator.
 
 use std::ffi::OsString;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::cargo::{Metadata, Profile};
 use crate::sh::{self, Result};
 
-/// Builds `kvs-sim` and runs it. It needs no storage library, so neither does this.
+/// Builds and runs `kvs-sim`, which doesn't need RocksDB.
 pub(crate) fn run(args: Vec<OsString>) -> Result {
     let metadata = Metadata::load()?;
     let sim = metadata.build(Profile::Release, "kvs-sim", &["-p", "kvs-sim"])?;

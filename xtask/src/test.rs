@@ -1,4 +1,4 @@
-//! `cargo xtask test`: every test of every crate, with every backend, and the examples.
+//! `cargo xtask test`: runs all tests of all crates with every backend, and then the examples.
 
 use std::env;
 use std::ffi::OsString;
@@ -9,12 +9,12 @@ use crate::releases::{self, RELEASES};
 use crate::setup::{self, libraries};
 use crate::sh::{self, Error, Result};
 
-/// Asks for the tests that are ignored otherwise, since they take long.
+/// The flag that includes the slow tests, which are otherwise ignored.
 const THOROUGH: &str = "--thorough";
-/// What property tests draw their cases from: the same each time, unless it is said otherwise.
+/// The seed variables of property tests. They default to a fixed seed, so that runs are reproducible.
 const SEEDS: [&str; 2] = ["PROPTEST_RNG_SEED", "BOLERO_RANDOM_SEED"];
 
-/// Runs `cargo test` over the workspace, and the examples that it has built, unless `args` choose tests.
+/// Runs `cargo test` on the workspace, and then the examples unless `args` select specific tests.
 pub(crate) fn run(args: &[OsString]) -> Result {
     let metadata = Metadata::load()?;
     setup::ready(&metadata)?;
@@ -24,16 +24,16 @@ pub(crate) fn run(args: &[OsString]) -> Result {
             test.env(seed, "1");
         }
     }
-    let left_out = match libraries::ready(&metadata) {
-        Ok(folder) => {
-            test.env(libraries::FOLDER, folder);
+    let skipped = match libraries::ready(&metadata) {
+        Ok(dir) => {
+            test.env(libraries::DIR_VARIABLE, dir);
             None
         }
         Err(Error::Message(why)) => Some(why),
         Err(Error::Exit(_)) => Some("see above".to_owned()),
     };
     let is_given = |word: &str| args.iter().any(|arg| arg == word);
-    // Only the tests of the server need them, and they take long to build.
+    // Earlier releases take long to build, and only the server's tests need them.
     if is_given(THOROUGH) && (is_given("kvs-server") || !is_given("-p")) {
         for (commit, variable) in RELEASES {
             test.env(variable, releases::ready(&metadata, commit)?);
@@ -45,13 +45,15 @@ pub(crate) fn run(args: &[OsString]) -> Result {
             sh::run(&mut Command::new(example))?;
         }
     }
-    if let Some(why) = left_out {
-        eprintln!("left out: the tests in tests/libraries, which could not be installed: {why}");
+    if let Some(why) = skipped {
+        eprintln!(
+            "skipped the tests in tests/libraries, because their dependencies could not be installed: {why}"
+        );
     }
     Ok(())
 }
 
-/// The arguments as `cargo test` takes them.
+/// Translates the arguments for `cargo test`.
 fn for_cargo(args: &[OsString]) -> Vec<OsString> {
     let mut given: Vec<_> = args.iter().filter(|arg| *arg != THOROUGH).cloned().collect();
     if given.len() < args.len() {

@@ -1,22 +1,21 @@
-//! `cargo xtask cluster`: a cluster on this machine, to play with and to break.
+//! `cargo xtask cluster`: a local cluster for experiments and fault injection.
 //!
-//! Each node is a real process, `kvs serve`, that listens on loopback. Everything it keeps is in one
-//! folder, `target/cluster` unless `--dir` says otherwise:
+//! Each node is a real `kvs serve` process that listens on loopback. All state is in one directory, `target/cluster` by
+//! default:
 //!
-//! | path | what |
+//! | path | contents |
 //! |---|---|
-//! | `cluster.json` | what `up` was asked for, so that it can be started again |
-//! | `n1` … | the data of each node |
-//! | `n1.log` … | what it says; each start adds to it |
-//! | `n1.pid` … | its process, while it runs |
+//! | `cluster.json` | the options of `up`, so that the cluster can be restarted |
+//! | `n1` … | each node's data directory |
+//! | `n1.log` … | each node's log, appended to on every start |
+//! | `n1.pid` … | each running node's process id |
 //!
-//! Node *i*, counted from 0, listens on three ports from `--base-port` P on: P + 3*i* for other nodes,
-//! P + 3*i* + 1 for the Redis protocol, P + 3*i* + 2 for HTTP. With P = 4343 the first node talks to
-//! others on the port that `kvs serve` uses by default, but its other two ports differ from the
-//! defaults (6380, 8343), to keep the ports of a cluster together.
+//! Node *i*, counted from 0, listens on three consecutive ports from the base port P: P + 3*i* for RPC, P + 3*i* + 1
+//! for the Redis protocol, and P + 3*i* + 2 for HTTP. With the default P = 4343, the first node has the default RPC
+//! port of `kvs serve`, but not its Redis and HTTP ports (6380 and 8343).
 //!
-//! - [`options`]: what can be asked for. [`plan`]: what a cluster consists of, on disk.
-//! - [`process`]: nodes as processes. [`ready`]: waiting for their answers. [`show`]: telling people.
+//! - [`options`] defines the command line, and [`plan`] the cluster's settings and files.
+//! - [`process`] starts and signals nodes, [`ready`] waits for them, and [`show`] prints their status.
 
 mod options;
 mod plan;
@@ -37,10 +36,10 @@ pub(crate) use options::Cluster;
 use options::UpOptions;
 use plan::{Node, Plan};
 
-/// How long nodes may take to end by themselves.
-const END_MAX: Duration = Duration::from_secs(10);
+/// How long nodes may take to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Does what was asked for.
+/// Runs a `cluster` subcommand.
 pub(crate) fn run(cluster: Cluster) -> Result {
     let metadata = Metadata::load()?;
     let dir = cluster.dir(&metadata)?;
@@ -58,12 +57,12 @@ pub(crate) fn run(cluster: Cluster) -> Result {
     }
 }
 
-/// Builds `kvs`, starts all nodes, and waits until all serve. If one doesn't, all are ended.
+/// Builds `kvs`, starts all nodes, and waits until they are ready. If one fails, stops them all.
 fn up(metadata: &Metadata, dir: &Path, options: &UpOptions) -> Result {
     let running = |plan: Plan| plan.nodes().find(|node| process::running(node).is_some());
     if let Some(node) = Plan::load(dir).ok().and_then(running) {
         return Err(Error::Message(format!(
-            "a cluster is running in {} ({}); `cargo xtask cluster down` ends it, `status` shows it",
+            "a cluster is already running in {} ({}); stop it with `cargo xtask cluster down`",
             dir.display(),
             node.name
         )));
@@ -74,7 +73,7 @@ fn up(metadata: &Metadata, dir: &Path, options: &UpOptions) -> Result {
     plan.save()?;
     let started = start_all(&program, &plan, options);
     if started.is_err() {
-        end_all(&plan);
+        stop_all(&plan);
     }
     started?;
     show::hints(&plan, &program);
@@ -83,11 +82,11 @@ fn up(metadata: &Metadata, dir: &Path, options: &UpOptions) -> Result {
 
 fn start_all(program: &Path, plan: &Plan, options: &UpOptions) -> Result {
     let patience = Duration::from_secs(options.patience);
-    let is_new = process::is_unfounded(plan);
+    let is_new = process::needs_bootstrap(plan);
     for (index, node) in plan.nodes().enumerate() {
         process::start(program, plan, &node)?;
         if index == 0 && is_new {
-            // The others need somebody to join.
+            // The other nodes need a running member to join.
             ready::wait(&node, "/healthz", patience)?;
         }
     }
@@ -98,7 +97,7 @@ fn start_all(program: &Path, plan: &Plan, options: &UpOptions) -> Result {
     Ok(())
 }
 
-/// Builds the program with the backend of a cluster.
+/// Builds `kvs` with the cluster's backend.
 fn build(metadata: &Metadata, backend: Backend) -> Result<PathBuf> {
     let without_cpp = ["-p", "kvs-server", "--no-default-features", "--features", "fjall,server"];
     let args = match backend {
@@ -111,39 +110,38 @@ fn build(metadata: &Metadata, backend: Backend) -> Result<PathBuf> {
     metadata.build(Profile::Release, "kvs", args)
 }
 
-/// Ends all nodes, and removes their data if that is asked for.
+/// Stops all nodes, and deletes their data if `wipe` is set.
 fn down(plan: &Plan, wipe: bool) -> Result {
-    let ended = end_all(plan);
-    eprintln!("{ended} of {} nodes were running; now none is", plan.settings.nodes);
+    let ended = stop_all(plan);
+    eprintln!("the cluster is down ({ended} of {} nodes were running)", plan.settings.nodes);
     if wipe {
         plan.wipe()?;
         eprintln!("removed the data in {}", plan.dir.display());
     } else {
         eprintln!(
-            "the data is kept: `cargo xtask cluster up` starts it again, `down --wipe` removes it"
+            "the data was kept: `cargo xtask cluster up` restarts the cluster, `down --wipe` deletes it"
         );
     }
     Ok(())
 }
 
-/// Ends the nodes that run: with SIGTERM, and those that are left after ten seconds with SIGKILL.
-/// Gives their number.
-fn end_all(plan: &Plan) -> usize {
+/// Stops the running nodes with SIGTERM, or SIGKILL after ten seconds. Returns how many were running.
+fn stop_all(plan: &Plan) -> usize {
     let running: Vec<_> =
         plan.nodes().filter_map(|node| Some((process::running(&node)?, node))).collect();
     for (id, _) in &running {
         process::signal(*id, "TERM");
-        // One that is stopped can't hear.
+        // A suspended process can't handle SIGTERM until it is resumed.
         process::signal(*id, "CONT");
     }
     let ended = |node: &Node| process::running(node).is_none();
     let all_ended = || running.iter().all(|(_, node)| ended(node));
-    if !ready::until(END_MAX, all_ended) {
+    if !ready::until(EXIT_TIMEOUT, all_ended) {
         for (id, node) in running.iter().filter(|(_, node)| !ended(node)) {
-            eprintln!("{} doesn't end; it is killed", node.name);
+            eprintln!("{} didn't exit; killing it", node.name);
             process::signal(*id, "KILL");
         }
-        ready::until(END_MAX, all_ended);
+        ready::until(EXIT_TIMEOUT, all_ended);
     }
     running.iter().for_each(|(_, node)| process::forget(node));
     running.len()
@@ -156,26 +154,29 @@ fn signal(plan: &Plan, number: u16, signal: &str) -> Result {
         return Err(Error::Message(format!("{} isn't running", node.name)));
     };
     process::signal(id, signal);
-    if signal == "KILL" && ready::until(END_MAX, || process::running(&node).is_none()) {
+    if signal == "KILL" && ready::until(EXIT_TIMEOUT, || process::running(&node).is_none()) {
         process::forget(&node);
     }
     eprintln!("{} (process {id}): SIG{signal}", node.name);
     Ok(())
 }
 
-/// Starts a node that doesn't run, and waits until it serves.
+/// Starts a stopped node, and waits until it is ready.
 fn start(metadata: &Metadata, plan: &Plan, number: u16) -> Result {
     let node = plan.node(number)?;
     if let Some(id) = process::running(&node) {
-        return Err(Error::Message(format!("{} is running (process {id})", node.name)));
+        return Err(Error::Message(format!("{} is already running (process {id})", node.name)));
     }
     let program = metadata.program(Profile::Release, "kvs");
     if sh::ask(Command::new(&program).arg("--version")).is_none() {
-        return Err(Error::Message(format!("{} isn't built: `up` does", program.display())));
+        return Err(Error::Message(format!(
+            "{} isn't built: run `cargo xtask cluster up`",
+            program.display()
+        )));
     }
     ready::check_ports(&node)?;
     process::start(&program, plan, &node)?;
-    ready::wait(&node, "/readyz", options::PATIENCE)?;
-    eprintln!("{} serves", node.name);
+    ready::wait(&node, "/readyz", options::READY_TIMEOUT)?;
+    eprintln!("{} is ready", node.name);
     Ok(())
 }

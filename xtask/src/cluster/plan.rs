@@ -1,4 +1,4 @@
-//! What a cluster consists of, and where that is on disk.
+//! The settings of a local cluster, and its files on disk.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -10,20 +10,20 @@ use super::options::UpOptions;
 use crate::backend::Backend;
 use crate::sh::{Error, Result};
 
-/// The file with the settings.
+/// The name of the settings file.
 const FILE: &str = "cluster.json";
-/// The first port, if nothing else is said.
+/// The default first port.
 const BASE_PORT: u16 = 4343;
-/// Ports of a node.
+/// The number of ports per node.
 const PORTS: u16 = 3;
 
-/// A cluster in a folder.
+/// A cluster's directory and settings.
 pub(super) struct Plan {
     pub(super) dir: PathBuf,
     pub(super) settings: Settings,
 }
 
-/// What `up` was asked for.
+/// The options that the cluster was created with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Settings {
@@ -34,22 +34,22 @@ pub(super) struct Settings {
     pub(super) args: Vec<String>,
 }
 
-/// One node.
+/// The paths and ports of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
-    /// As in `n1`.
+    /// The node's name, such as `n1`.
     pub(super) name: String,
-    /// Everything it keeps.
+    /// The data directory.
     pub(super) data: PathBuf,
-    /// What it says.
+    /// The log file.
     pub(super) log: PathBuf,
-    /// Its process, while it runs.
+    /// The pid file.
     pub(super) pid: PathBuf,
-    /// Where it talks to other nodes.
+    /// The port for other nodes.
     pub(super) rpc: u16,
-    /// Where it talks to Redis clients.
+    /// The port for Redis clients.
     pub(super) resp: u16,
-    /// Where it answers to HTTP.
+    /// The HTTP port.
     pub(super) http: u16,
 }
 
@@ -70,36 +70,39 @@ impl Settings {
         }
     }
 
-    /// A flag that asks for something else than these settings.
-    fn differing(&self, options: &UpOptions) -> Option<&'static str> {
+    /// Returns the first flag in `options` that conflicts with these settings.
+    fn conflicting_flag(&self, options: &UpOptions) -> Option<&'static str> {
         let same = |differs: bool, flag| differs.then_some(flag);
         same(options.nodes.is_some_and(|nodes| nodes != self.nodes), "--nodes")
             .or(same(options.quorum.as_ref().is_some_and(|it| *it != self.quorum), "--quorum"))
             .or(same(options.backend.is_some_and(|it| it != self.backend), "--backend"))
             .or(same(options.base_port.is_some_and(|it| it != self.base_port), "--base-port"))
-            .or(same(!options.args.is_empty() && options.args != self.args, "what follows --"))
+            .or(same(
+                !options.args.is_empty() && options.args != self.args,
+                "the arguments after --",
+            ))
     }
 }
 
 impl Plan {
-    /// The cluster that is in `dir`, or else a new one.
+    /// Returns the existing cluster in `dir`, or else a new one.
     ///
     /// # Errors
-    /// Options that don't fit the cluster that is there.
+    /// Fails if the options conflict with the existing cluster.
     pub(super) fn for_up(dir: &Path, options: &UpOptions) -> Result<Self> {
         let plan = |settings| Self { dir: dir.to_owned(), settings };
         let existing = read(dir)?.map(plan);
-        // Without data there is nothing that the options could contradict.
+        // Without data, the options can't conflict with anything.
         let Some(plan) = existing.filter(|plan| plan.nodes().any(|node| node.data.exists())) else {
             let plan = plan(Settings::new(options));
             plan.check_port_range()?;
             return Ok(plan);
         };
         let settings = &plan.settings;
-        if let Some(flag) = settings.differing(options) {
+        if let Some(flag) = settings.conflicting_flag(options) {
             return Err(Error::Message(format!(
-                "{flag}: {} holds another cluster ({} nodes, quorum {}, {}, ports from {}); \
-                 `cargo xtask cluster down --wipe` removes it, --dir names another folder",
+                "{flag}: {} holds a cluster with other settings ({} nodes, quorum {}, {}, ports from {}); \
+                 delete it with `cargo xtask cluster down --wipe`, or choose another directory with --dir",
                 dir.display(),
                 settings.nodes,
                 settings.quorum,
@@ -110,27 +113,27 @@ impl Plan {
         Ok(plan)
     }
 
-    /// The cluster that is in `dir`.
+    /// Loads the existing cluster in `dir`.
     pub(super) fn load(dir: &Path) -> Result<Self> {
         let none = || {
             let dir = dir.display();
             Error::Message(format!(
-                "there is no cluster in {dir}; `cargo xtask cluster up` makes one"
+                "there is no cluster in {dir}; `cargo xtask cluster up` creates one"
             ))
         };
         Ok(Self { dir: dir.to_owned(), settings: read(dir)?.ok_or_else(none)? })
     }
 
-    /// Notes what the cluster is, so that it can be started again.
+    /// Saves the settings, so that the cluster can be restarted.
     pub(super) fn save(&self) -> Result {
         let json = serde_json::to_string_pretty(&self.settings)
             .map_err(|e| Error::Message(format!("{FILE}: {e}")))?;
         let path = self.dir.join(FILE);
-        fs::create_dir_all(&self.dir).map_err(|e| unusable(&self.dir, &e))?;
-        fs::write(&path, json + "\n").map_err(|e| unusable(&path, &e))
+        fs::create_dir_all(&self.dir).map_err(|e| io_error(&self.dir, &e))?;
+        fs::write(&path, json + "\n").map_err(|e| io_error(&path, &e))
     }
 
-    /// All nodes.
+    /// Returns all nodes.
     pub(super) fn nodes(&self) -> impl Iterator<Item = Node> {
         (0..self.settings.nodes).map(|index| {
             let name = format!("n{}", index + 1);
@@ -147,23 +150,25 @@ impl Plan {
         })
     }
 
-    /// The node of this number, counted from 1.
+    /// Returns the node with this number, counted from 1.
     pub(super) fn node(&self, number: u16) -> Result<Node> {
         let nodes = self.settings.nodes;
         let node = number.checked_sub(1).and_then(|index| self.nodes().nth(index.into()));
-        node.ok_or_else(|| Error::Message(format!("node {number}: there are n1 to n{nodes}")))
+        node.ok_or_else(|| {
+            Error::Message(format!("node {number}: the nodes are numbered 1 to {nodes}"))
+        })
     }
 
-    /// Removes all that is of the cluster, and nothing else.
+    /// Deletes the cluster's files, and no others.
     pub(super) fn wipe(&self) -> Result {
         for node in self.nodes() {
-            gone(&node.data, fs::remove_dir_all(&node.data))?;
-            gone(&node.log, fs::remove_file(&node.log))?;
-            gone(&node.pid, fs::remove_file(&node.pid))?;
+            ignore_missing(&node.data, fs::remove_dir_all(&node.data))?;
+            ignore_missing(&node.log, fs::remove_file(&node.log))?;
+            ignore_missing(&node.pid, fs::remove_file(&node.pid))?;
         }
         let file = self.dir.join(FILE);
-        gone(&file, fs::remove_file(&file))?;
-        // It stays if there is something else in it.
+        ignore_missing(&file, fs::remove_file(&file))?;
+        // This fails, as intended, if the directory contains other files.
         let _ = fs::remove_dir(&self.dir);
         Ok(())
     }
@@ -186,18 +191,18 @@ fn read(dir: &Path) -> Result<Option<Settings>> {
             .map(Some)
             .map_err(|e| Error::Message(format!("{}: {e}", path.display()))),
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        Err(e) => Err(unusable(&path, &e)),
+        Err(e) => Err(io_error(&path, &e)),
     }
 }
 
-fn gone(path: &Path, removed: std::io::Result<()>) -> Result {
+fn ignore_missing(path: &Path, removed: std::io::Result<()>) -> Result {
     match removed {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(unusable(path, &e)),
+        Err(e) if e.kind() != ErrorKind::NotFound => Err(io_error(path, &e)),
         _ => Ok(()),
     }
 }
 
-fn unusable(path: &Path, error: &std::io::Error) -> Error {
+fn io_error(path: &Path, error: &std::io::Error) -> Error {
     Error::Message(format!("{}: {error}", path.display()))
 }
 
@@ -232,11 +237,11 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_is_there_is_started_as_it_was() {
+    fn an_existing_cluster_keeps_its_settings() {
         let settings = Settings::new(&options(Some(5), None));
-        assert_eq!(settings.differing(&options(None, None)), None);
-        assert_eq!(settings.differing(&options(Some(5), Some(4343))), None);
-        assert_eq!(settings.differing(&options(Some(4), None)), Some("--nodes"));
-        assert_eq!(settings.differing(&options(None, Some(1))), Some("--base-port"));
+        assert_eq!(settings.conflicting_flag(&options(None, None)), None);
+        assert_eq!(settings.conflicting_flag(&options(Some(5), Some(4343))), None);
+        assert_eq!(settings.conflicting_flag(&options(Some(4), None)), Some("--nodes"));
+        assert_eq!(settings.conflicting_flag(&options(None, Some(1))), Some("--base-port"));
     }
 }

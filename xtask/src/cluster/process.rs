@@ -1,4 +1,4 @@
-//! Nodes as processes, which outlive the chore that starts them.
+//! Manages the node processes, which outlive the xtask command that starts them.
 
 use std::env;
 use std::fs::{self, File};
@@ -10,16 +10,16 @@ use super::plan::{Node, Plan};
 use super::ready;
 use crate::sh::{self, Error, Result};
 
-/// How long a process may take until it can be seen.
-const SEEN_MAX: Duration = Duration::from_secs(5);
+/// How long to wait for a new process to become identifiable.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts a node.
 pub(super) fn start(program: &Path, plan: &Plan, node: &Node) -> Result {
     let log = File::options().create(true).append(true).open(&node.log);
-    let log = log.map_err(|e| unusable(&node.log, &e))?;
-    let err = log.try_clone().map_err(|e| unusable(&node.log, &e))?;
+    let log = log.map_err(|e| io_error(&node.log, &e))?;
+    let err = log.try_clone().map_err(|e| io_error(&node.log, &e))?;
     let mut command = Command::new(program);
-    // Settings come from here alone; what is logged may come from the person.
+    // Don't inherit `KVS_*` settings from the environment, except the log level.
     for (name, _) in env::vars_os() {
         if name.to_string_lossy().starts_with("KVS_") && name != "KVS_LOG" {
             command.env_remove(name);
@@ -33,63 +33,62 @@ pub(super) fn start(program: &Path, plan: &Plan, node: &Node) -> Result {
     }
     let settings = &plan.settings;
     command.args(["--backend", settings.backend.name(), "--quorum", &settings.quorum]);
-    for other in to_join(plan, node) {
+    for other in seeds(plan, node) {
         command.args(["--join", &format!("127.0.0.1:{}", other.rpc)]);
     }
     command.args(&settings.args).stdin(Stdio::null()).stdout(log).stderr(err);
-    // Ctrl-C is meant for us, not for them.
+    // Use a separate process group, so that Ctrl-C doesn't reach the node.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
-    let mut child = command.spawn().map_err(|e| unusable(program, &e))?;
+    let mut child = command.spawn().map_err(|e| io_error(program, &e))?;
     eprintln!("{}: process {}, {}", node.name, child.id(), node.log.display());
-    fs::write(&node.pid, format!("{}\n", child.id())).map_err(|e| unusable(&node.pid, &e))?;
-    // For a moment a new process has no words of its own to be known by.
-    let has_ended = |child: &mut Child| !matches!(child.try_wait(), Ok(None));
-    ready::until(SEEN_MAX, || running(node).is_some() || has_ended(&mut child));
+    fs::write(&node.pid, format!("{}\n", child.id())).map_err(|e| io_error(&node.pid, &e))?;
+    // The command line of a new process, by which `running` identifies it, is briefly unreadable.
+    let has_exited = |child: &mut Child| !matches!(child.try_wait(), Ok(None));
+    ready::until(START_TIMEOUT, || running(node).is_some() || has_exited(&mut child));
     Ok(())
 }
 
-/// Whether the cluster has yet to be founded, which its first node does: no other one has ever run.
-pub(super) fn is_unfounded(plan: &Plan) -> bool {
+/// Returns whether the first node still has to bootstrap the cluster, because no other node has ever run.
+pub(super) fn needs_bootstrap(plan: &Plan) -> bool {
     plan.nodes().skip(1).all(|node| !node.data.exists())
 }
 
-/// The nodes that another one joins: all others, so that it finds its way back also without its data,
-/// whoever else is down. Only the first one of a new cluster joins nobody, and founds it.
-fn to_join(plan: &Plan, node: &Node) -> impl Iterator<Item = Node> {
+/// Returns the seed nodes for `node`: all others, so that it can rejoin after losing its data whichever nodes are down.
+/// The first node of a new cluster has none, and bootstraps it.
+fn seeds(plan: &Plan, node: &Node) -> impl Iterator<Item = Node> {
     let is_first = plan.nodes().next().is_some_and(|first| first.name == node.name);
-    let founds = is_first && is_unfounded(plan);
-    plan.nodes().filter(move |other| !founds && other.name != node.name)
+    let bootstraps = is_first && needs_bootstrap(plan);
+    plan.nodes().filter(move |other| !bootstraps && other.name != node.name)
 }
 
-/// The process of a node, if it runs.
+/// Returns the node's process id, if it is running.
 ///
-/// A process that has got the number of one that ended is not taken for it: what runs must name the
-/// node's data folder.
+/// To guard against pid reuse, the process's command line must contain the node's data directory.
 pub(super) fn running(node: &Node) -> Option<u32> {
     let id: u32 = fs::read_to_string(&node.pid).ok()?.trim().parse().ok()?;
-    let folder = node.data.to_string_lossy();
-    // Empty for one that has ended and that nobody has looked after yet.
+    let dir = node.data.to_string_lossy();
+    // The command line of a zombie process is empty.
     let is_ours = match fs::read(format!("/proc/{id}/cmdline")) {
-        Ok(words) => String::from_utf8_lossy(&words).split('\0').any(|word| word == folder),
+        Ok(words) => String::from_utf8_lossy(&words).split('\0').any(|word| word == dir),
         Err(_) => sh::ask(Command::new("ps").args(["-o", "args=", "-p", &id.to_string()]))?
-            .contains(&*folder),
+            .contains(&*dir),
     };
     is_ours.then_some(id)
 }
 
-/// Sends a signal, as in `TERM`, to a process. One that has ended meanwhile is as good.
+/// Sends a signal, such as `TERM`, to a process. Does nothing if the process has exited.
 pub(super) fn signal(id: u32, signal: &str) {
     let _ = sh::ask(Command::new("kill").args([&format!("-{signal}"), &id.to_string()]));
 }
 
-/// Removes the note of a process that has ended.
+/// Deletes the pid file of a process that has exited.
 pub(super) fn forget(node: &Node) {
-    // One that stays does no harm: see `running`.
+    // A stale pid file is harmless: see `running`.
     let _ = fs::remove_file(&node.pid);
 }
 
-/// The end of what a node has said.
+/// Returns the last lines of a node's log.
 pub(super) fn tail(node: &Node) -> String {
     const LINES: usize = 20;
     let log = fs::read(&node.log).unwrap_or_default();
@@ -98,6 +97,6 @@ pub(super) fn tail(node: &Node) -> String {
     lines.get(lines.len().saturating_sub(LINES)..).unwrap_or_default().join("\n")
 }
 
-fn unusable(path: &Path, error: &std::io::Error) -> Error {
+fn io_error(path: &Path, error: &std::io::Error) -> Error {
     Error::Message(format!("{}: {error}", path.display()))
 }

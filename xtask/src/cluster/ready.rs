@@ -1,4 +1,4 @@
-//! Waiting for nodes.
+//! Waits for nodes to become ready.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -9,48 +9,51 @@ use super::plan::Node;
 use super::process;
 use crate::sh::{self, Error};
 
-/// How often something is looked at again.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long one answer may take.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// The most bytes of an answer that are read.
-const ANSWER_BYTES_MAX: u64 = 64 << 10;
+/// The timeout of one HTTP request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum size of an HTTP response.
+const RESPONSE_BYTES_MAX: u64 = 64 << 10;
 
-/// Waits until something holds, or time is up; tells whether it holds.
-#[expect(clippy::disallowed_methods, reason = "the clock on the wall is what is asked for")]
-pub(super) fn until(patience: Duration, mut holds: impl FnMut() -> bool) -> bool {
+/// Polls until `holds` returns true or the timeout passes. Returns whether it did.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "xtask is never simulated, so it uses the real clock"
+)]
+pub(super) fn until(timeout: Duration, mut holds: impl FnMut() -> bool) -> bool {
     let start = Instant::now();
     loop {
         if holds() {
             return true;
         }
-        if start.elapsed() >= patience {
+        if start.elapsed() >= timeout {
             return false;
         }
         sleep(PAUSE);
     }
 }
 
-/// Waits until a node answers 200 at `path`.
+/// Waits until a node responds to `path` with status 200.
 ///
 /// # Errors
-/// It has ended, or time is up: with its last answer and the end of its log.
-pub(super) fn wait(node: &Node, path: &str, patience: Duration) -> sh::Result {
-    let mut last = Err("nothing yet".to_owned());
+/// Fails if the node exits or the timeout passes. The error includes its last response and the end of its log.
+pub(super) fn wait(node: &Node, path: &str, timeout: Duration) -> sh::Result {
+    let mut last = Err("no response yet".to_owned());
     let mut is_running = true;
-    until(patience, || {
-        // Asked in this order, what a node says before it ends isn't missed.
+    until(timeout, || {
+        // Check the process first, so that a last response before it exits isn't missed.
         is_running = process::running(node).is_some();
         last = get(node.http, path);
         matches!(last, Ok((200, _))) || !is_running
     });
     let problem = match last {
         Ok((200, _)) => return Ok(()),
-        _ if !is_running => "has ended".to_owned(),
+        _ if !is_running => "exited".to_owned(),
         Ok((status, body)) => {
-            format!("isn't ready after {} s: {status} {}", patience.as_secs(), body.trim_end())
+            format!("isn't ready after {} s: {status} {}", timeout.as_secs(), body.trim_end())
         }
-        Err(error) => format!("doesn't answer after {} s: {error}", patience.as_secs()),
+        Err(error) => format!("doesn't respond after {} s: {error}", timeout.as_secs()),
     };
     let log = node.log.display();
     Err(Error::Message(format!(
@@ -60,23 +63,23 @@ pub(super) fn wait(node: &Node, path: &str, patience: Duration) -> sh::Result {
     )))
 }
 
-/// The status and body of what a node answers at `path`.
+/// Sends an HTTP GET, and returns the status and body.
 pub(super) fn get(port: u16, path: &str) -> Result<(u16, String), String> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let exchange = || -> std::io::Result<String> {
-        let mut stream = TcpStream::connect_timeout(&address, ANSWER_MAX)?;
-        stream.set_read_timeout(Some(ANSWER_MAX))?;
-        stream.set_write_timeout(Some(ANSWER_MAX))?;
+        let mut stream = TcpStream::connect_timeout(&address, REQUEST_TIMEOUT)?;
+        stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
+        stream.set_write_timeout(Some(REQUEST_TIMEOUT))?;
         let request =
             format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes())?;
-        let mut answer = String::new();
-        stream.take(ANSWER_BYTES_MAX).read_to_string(&mut answer)?;
-        Ok(answer)
+        let mut response = String::new();
+        stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response)?;
+        Ok(response)
     };
-    let answer = exchange().map_err(|error| format!("{address}: {error}"))?;
+    let response = exchange().map_err(|error| format!("{address}: {error}"))?;
     let parsed = || {
-        let (head, body) = answer.split_once("\r\n\r\n")?;
+        let (head, body) = response.split_once("\r\n\r\n")?;
         let status = head.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok()?;
         Some((status, body.to_owned()))
     };
@@ -87,7 +90,7 @@ pub(super) fn get(port: u16, path: &str) -> Result<(u16, String), String> {
 pub(super) fn check_ports(node: &Node) -> sh::Result {
     let taken = |port: u16, error: std::io::Error| {
         let name = &node.name;
-        Error::Message(format!("{name}: 127.0.0.1:{port} is taken (--base-port): {error}"))
+        Error::Message(format!("{name}: 127.0.0.1:{port} is in use (see --base-port): {error}"))
     };
     for port in [node.rpc, node.resp, node.http] {
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| taken(port, error))?;
@@ -103,8 +106,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_read() {
-        for (answer, expected) in [
+    fn http_responses_are_parsed() {
+        for (response, expected) in [
             ("HTTP/1.1 200 OK\r\nA: b\r\n\r\nready\n", Ok((200, "ready\n".to_owned()))),
             ("HTTP/1.1 503 x\r\n\r\n{}", Ok((503, "{}".to_owned()))),
             ("-ERR\r\n", Err(())),
@@ -116,7 +119,7 @@ mod tests {
                 let (mut stream, _) = listener.accept().unwrap();
                 let mut request = [0; 4];
                 stream.read_exact(&mut request).unwrap();
-                stream.write_all(answer.as_bytes()).unwrap();
+                stream.write_all(response.as_bytes()).unwrap();
                 stream.shutdown(std::net::Shutdown::Write).unwrap();
                 let mut rest = Vec::new();
                 let _ = stream.read_to_end(&mut rest);

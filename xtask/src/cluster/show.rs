@@ -1,4 +1,4 @@
-//! Telling people about a cluster.
+//! Prints a cluster's status and usage hints.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
@@ -7,19 +7,19 @@ use std::path::Path;
 use super::plan::{Node, Plan};
 use super::{process, ready};
 
-/// Prints which nodes run and serve.
+/// Prints which nodes are running and ready.
 pub(super) fn status(plan: &Plan) {
     print(&table(plan));
 }
 
-/// Prints how to talk to a cluster, and what to do to it.
+/// Prints how to connect to the cluster, and how to inject faults.
 pub(super) fn hints(plan: &Plan, program: &Path) {
-    print(&talking(plan, program));
-    print(&breaking(plan));
+    print(&connection_hints(plan, program));
+    print(&fault_hints(plan));
 }
 
 fn print(text: &str) {
-    // Nobody is left to tell that nobody listens.
+    // Ignore a closed stdout.
     let _ = io::stdout().write_all(text.as_bytes());
 }
 
@@ -38,7 +38,7 @@ fn table(plan: &Plan) -> String {
     text
 }
 
-/// A node's process, and how it does.
+/// Returns a node's process id and state.
 fn state(node: &Node) -> (String, &'static str) {
     let Some(id) = process::running(node) else { return ("-".to_owned(), "down") };
     let state = match ready::get(node.http, "/readyz") {
@@ -49,11 +49,11 @@ fn state(node: &Node) -> (String, &'static str) {
     (id.to_string(), state)
 }
 
-fn talking(plan: &Plan, program: &Path) -> String {
+fn connection_hints(plan: &Plan, program: &Path) -> String {
     let (kvs, quorum) = (program.display(), &plan.settings.quorum);
     let connect = |node: &Node| format!("--connect {}", at(node.resp));
-    let mut text = format!("\nAll serve, quorum {quorum}:\n\n{}", table(plan));
-    text += "\nTalk to any of them:\n\n";
+    let mut text = format!("\nAll nodes are ready, with quorum {quorum}:\n\n{}", table(plan));
+    text += "\nConnect to any node:\n\n";
     for node in plan.nodes() {
         let _ = writeln!(text, "  redis-cli -p {}    # {}", node.resp, node.name);
     }
@@ -68,19 +68,19 @@ fn talking(plan: &Plan, program: &Path) -> String {
     text
 }
 
-fn breaking(plan: &Plan) -> String {
+fn fault_hints(plan: &Plan) -> String {
     let last = plan.settings.nodes;
-    // Where it is, unless that is where it is looked for.
+    // Include `--dir` unless it is the default.
     let is_elsewhere = !plan.dir.ends_with("target/cluster");
     let dir = if is_elsewhere { format!(" --dir {}", plan.dir.display()) } else { String::new() };
-    let mut text = "\nBreak it meanwhile, and end it:\n\n".to_owned();
+    let mut text = "\nInject faults, or shut it down:\n\n".to_owned();
     for (what, effect) in [
-        (format!("kill {last}"), "a crash: SIGKILL"),
-        (format!("start {last}"), "back again"),
-        (format!("stop {last}"), "it hangs: SIGSTOP"),
-        (format!("cont {last}"), "it goes on"),
-        ("status".to_owned(), "who runs, who serves"),
-        ("down".to_owned(), "ends it; --wipe removes the data"),
+        (format!("kill {last}"), "crash the node (SIGKILL)"),
+        (format!("start {last}"), "restart it"),
+        (format!("stop {last}"), "suspend it (SIGSTOP)"),
+        (format!("cont {last}"), "resume it"),
+        ("status".to_owned(), "show each node's state"),
+        ("down".to_owned(), "shut down; --wipe deletes the data"),
     ] {
         let _ = writeln!(text, "  cargo xtask cluster {what}{dir}    # {effect}");
     }

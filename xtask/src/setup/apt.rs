@@ -1,20 +1,20 @@
-//! Installing packages on Debian and its like, without ever asking for a password.
+//! Installs packages on Debian-based systems, without ever prompting for a password.
 
 use std::process::Command;
 
 use crate::sh::{self, Result};
 
-/// Another installation may be under way: it is given five minutes to end.
+/// Waits up to five minutes for a concurrent installation to finish.
 const WAIT_FOR_OTHERS: &str = "DPkg::Lock::Timeout=300";
 
-/// `apt-get`, callable with the rights it needs.
+/// A way to run `apt-get` as root.
 pub(crate) struct Apt {
-    /// What stands in front of the command.
+    /// The command prefix, such as `sudo`.
     prefix: &'static [&'static str],
 }
 
 impl Apt {
-    /// `None` where there is no `apt-get`, or no right to use it.
+    /// Returns `None` if `apt-get` is missing, or can't be run as root.
     pub(crate) fn find() -> Option<Self> {
         sh::ask(Command::new("apt-get").arg("--version"))?;
         if sh::ask(Command::new("id").arg("-u"))? == "0" {
@@ -26,7 +26,7 @@ impl Apt {
 
     /// Installs packages by name.
     pub(crate) fn install(&self, packages: &[&str]) -> Result {
-        // An old list may do as well as a new one, and if not the installation says so.
+        // An outdated package list may still work. If it doesn't, the installation reports that.
         if let Err(sh::Error::Message(why)) = sh::run(&mut self.command(&["update"])) {
             eprintln!("warning: {why}");
         }

@@ -1,6 +1,6 @@
-//! The libraries of other languages that `tests/libraries` tests a server with, and the browser for `tests/console`.
+//! Installs the Python and Node.js client libraries for `tests/libraries`, and the browser for `tests/console`.
 //!
-//! A Python environment holds all of them, and Node.js too: a machine needs nothing but Python.
+//! Everything, including Node.js, goes into one Python virtual environment, so the machine needs only Python.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,19 +11,19 @@ use super::apt::Apt;
 use crate::cargo::Metadata;
 use crate::sh::{self, Error, Result};
 
-/// Tells the tests where the libraries are.
-pub(crate) const FOLDER: &str = "TEST_LIBRARIES";
+/// The environment variable that tells the tests where the libraries are.
+pub(crate) const DIR_VARIABLE: &str = "TEST_LIBRARIES";
 
-/// What is to be installed, each in one version.
+/// The files that pin the libraries' versions.
 const LISTS: [&str; 3] = ["requirements.txt", "package.json", "package-lock.json"];
 
-/// Installs them unless they are there, and gives their folder.
+/// Installs the libraries if needed, and returns their directory.
 pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
-    let folder = metadata.target_directory.join("libraries");
-    let failed = |e: io::Error| Error::Message(format!("{}: {e}", folder.display()));
-    // Another command may be about to do the same.
-    fs::create_dir_all(&folder).map_err(failed)?;
-    let lock = File::create(folder.with_added_extension("lock")).map_err(failed)?;
+    let dir = metadata.target_directory.join("libraries");
+    let failed = |e: io::Error| Error::Message(format!("{}: {e}", dir.display()));
+    // Lock out concurrent installations.
+    fs::create_dir_all(&dir).map_err(failed)?;
+    let lock = File::create(dir.with_added_extension("lock")).map_err(failed)?;
     lock.lock().map_err(failed)?;
 
     let lists = metadata.workspace_root.join("tests/libraries");
@@ -31,17 +31,17 @@ pub(crate) fn ready(metadata: &Metadata) -> Result<PathBuf> {
     for list in LISTS {
         wanted += &fs::read_to_string(lists.join(list)).map_err(failed)?;
     }
-    let installed = folder.join("installed");
+    let installed = dir.join("installed");
     if fs::read_to_string(&installed).is_ok_and(|installed| installed == wanted) {
-        return Ok(folder);
+        return Ok(dir);
     }
-    install(&lists, &folder)?;
+    install(&lists, &dir)?;
     browser();
     fs::write(installed, wanted).map_err(failed)?;
-    Ok(folder)
+    Ok(dir)
 }
 
-/// The version of the Python that makes environments, which is installed if that is possible.
+/// Returns the version of Python, after installing `python3-venv` if that is needed and possible.
 fn python() -> Result<String> {
     let version = "import ensurepip, sys; print(sys.version)";
     let ask = || sh::ask(Command::new("python3").args(["-c", version]));
@@ -54,25 +54,25 @@ fn python() -> Result<String> {
     ask().ok_or_else(|| Error::Message("missing: python3-venv".to_owned()))
 }
 
-/// Installs Chromium, which clicks through the console, if that is possible. Without it that test is left out.
+/// Installs Chromium for the console test, if possible. Without it that test is skipped.
 fn browser() {
     let is_there = || sh::ask(Command::new("chromium").arg("--version")).is_some();
     if let Some(apt) = Apt::find().filter(|_| !is_there()) {
-        // What is wrong was told.
+        // apt has already printed any error.
         let _ = apt.install(&["chromium"]);
     }
 }
 
-fn install(lists: &Path, folder: &Path) -> Result {
-    sh::run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(folder))?;
-    let program = |name| Command::new(folder.join("bin").join(name));
-    // Node.js would take an hour to compile.
+fn install(lists: &Path, dir: &Path) -> Result {
+    sh::run(Command::new("python3").args(["-m", "venv", "--clear"]).arg(dir))?;
+    let program = |name| Command::new(dir.join("bin").join(name));
+    // Use only prebuilt wheels: Node.js would take an hour to compile.
     let pip = ["install", "--quiet", "--no-deps", "--only-binary", ":all:", "--requirement"];
     sh::run(program("pip").args(pip).arg(lists.join("requirements.txt")))?;
     for list in ["package.json", "package-lock.json"] {
-        let copied = fs::copy(lists.join(list), folder.join(list));
+        let copied = fs::copy(lists.join(list), dir.join(list));
         copied.map_err(|e| Error::Message(format!("{list} can't be copied: {e}")))?;
     }
     let npm = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefix"];
-    sh::run(program("npm").args(npm).arg(folder))
+    sh::run(program("npm").args(npm).arg(dir))
 }

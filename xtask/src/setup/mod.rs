@@ -1,8 +1,7 @@
-//! `cargo xtask setup`: RocksDB, compiled once for this machine, and what that needs, found or
-//! installed.
+//! `cargo xtask setup`: compiles RocksDB once per machine, and finds or installs the tools that it needs.
 //!
-//! RocksDB is C++, and its Rust bindings are generated at build time through libclang. Nothing else
-//! in the workspace needs either.
+//! RocksDB needs a C++ compiler, and libclang to generate its Rust bindings. Nothing else in the workspace needs
+//! either.
 
 use std::path::PathBuf;
 
@@ -15,7 +14,7 @@ mod libclang;
 pub(crate) mod libraries;
 pub(crate) mod rocksdb;
 
-const BY_HAND: &str = "\
+const MANUAL_INSTALL: &str = "\
 RocksDB needs libclang (with its headers) and a C++20 compiler. Install them with
 
     Debian, Ubuntu   apt-get install libclang-dev g++
@@ -23,10 +22,10 @@ RocksDB needs libclang (with its headers) and a C++20 compiler. Install them wit
     Arch             pacman -S clang gcc
     macOS            xcode-select --install
 
-A libclang elsewhere is found through LIBCLANG_PATH, a compiler through CXX.
+To use other locations, set LIBCLANG_PATH and CXX.
 `cargo xtask demo` needs none of this.";
 
-/// Sets the machine up and says what was found.
+/// Sets up the machine, and prints what was found.
 pub(crate) fn run() -> Result {
     install_tools()?;
     let archive = rocksdb::ready(&Metadata::load()?)?;
@@ -36,26 +35,25 @@ pub(crate) fn run() -> Result {
             eprintln!("{tool}: {}", path.display());
         }
     }
-    if let Some(folder) = archive {
+    if let Some(dir) = archive {
         eprintln!("RocksDB is ready for all builds in this checkout. For builds elsewhere, set:\n");
         println!(
             "export {}={:?} {}=1",
             rocksdb::LIB_DIR,
-            folder.display().to_string(),
+            dir.display().to_string(),
             rocksdb::STATIC
         );
     }
     Ok(())
 }
 
-/// Sets the machine up for everything that needs RocksDB; quick and silent if it is.
+/// Makes sure that RocksDB can be linked. Fast and silent if it is already set up.
 pub(crate) fn ready(metadata: &Metadata) -> Result {
     install_tools()?;
     rocksdb::ready(metadata).map(drop)
 }
 
-/// Installs what is missing where that is possible without asking; quick and silent
-/// when nothing is missing.
+/// Installs missing tools if that needs no password. Fast and silent if nothing is missing.
 fn install_tools() -> Result {
     let missing = Tools::find().missing();
     if missing.is_empty() {
@@ -69,11 +67,13 @@ fn install_tools() -> Result {
     }
     match Tools::find().missing() {
         missing if missing.is_empty() => Ok(()),
-        missing => Err(Error::Message(format!("missing: {}\n\n{BY_HAND}", missing.join(", ")))),
+        missing => {
+            Err(Error::Message(format!("missing: {}\n\n{MANUAL_INSTALL}", missing.join(", "))))
+        }
     }
 }
 
-/// What was found on this machine.
+/// The tools found on this machine.
 struct Tools {
     libclang: Option<PathBuf>,
     cxx: Option<PathBuf>,
@@ -84,7 +84,7 @@ impl Tools {
         Self { libclang: libclang::find(), cxx: cxx::find() }
     }
 
-    /// What is missing, by the names of Debian's packages.
+    /// Returns the Debian package names of the missing tools.
     fn missing(&self) -> Vec<&'static str> {
         let tools = [("libclang-dev", &self.libclang), ("g++", &self.cxx)];
         tools.into_iter().filter(|(_, path)| path.is_none()).map(|(name, _)| name).collect()
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_missing_is_named() {
+    fn only_missing_tools_are_listed() {
         let there = || Some(PathBuf::from("there"));
         let cases = [
             (there(), there(), vec![]),

@@ -80,9 +80,9 @@ fn what_is_no_archive_is_refused_and_changes_nothing() {
     store.write("altered.zip", bytes);
     store.write("text.zip", "no archive");
     for (name, cause) in [
-        ("cut.zip", "its end has no checksum"),
+        ("cut.zip", "it doesn't end with a checksum"),
         ("altered.zip", "its checksum is wrong"),
-        ("text.zip", "it is no zip file"),
+        ("text.zip", "it is not a zip file"),
     ] {
         let error = format!("kvs: archive {name} is refused: {cause}");
         store.run(["dump", "load", name]).failed(1, &error);

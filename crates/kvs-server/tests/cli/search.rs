@@ -40,7 +40,7 @@ fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Ended) {
         ("14 found", "14\tdivision\tÖsterreichische Bundesliga")
     );
     run(&["search", "matches", "salzburg AND"])
-        .failed(1, "at character 10: there is nothing behind AND");
+        .failed(1, "at character 10: there is nothing after AND");
     run(&["search", "none", "salzburg"])
         .failed(3, "there is no index \"none\": `kvs index create`");
 }
@@ -126,8 +126,9 @@ fn on_a_server() {
     indexes_a_file(run, &players);
     counts_what_does_not_fit(run, &players);
     let (_, log) = node.stop("-TERM");
-    let left_out = log.lines().find(|line| line.contains("a record is left out")).expect(&log);
-    for part in [r#"index="found" table="transfers""#, "team: \"Arsenal\" is no whole number"] {
+    let left_out = log.lines().find(|line| line.contains("skipped a record")).expect(&log);
+    for part in [r#"index="found" table="transfers""#, "team: \"Arsenal\" is not a 64-bit integer"]
+    {
         assert!(left_out.contains(part), "{left_out}");
     }
 }
@@ -217,7 +218,7 @@ fn a_disk_that_fills_during_a_commit() {
         assert_eq!((&verified[0]["documents"], &verified[0]["mended"]), (&json!(1), &json!([])));
         kilobytes *= 2;
     }
-    let begins = "kvs: the copy of the index on this machine can't be used: ";
+    let begins = "kvs: can't access the local copy of the index: ";
     assert!(failures.len() > 1 && failures[0].starts_with(begins), "{failures:?}");
     let found = store.run(["search", "notes", "precious"]).done();
     assert_eq!(found.text().lines().next(), Some("1 found"));

@@ -1,9 +1,8 @@
-//! The sources of RocksDB, arranged so that they compile in a fraction of the time.
+//! Arranges RocksDB's sources as a unity build, which compiles in a fraction of the time.
 //!
-//! The crate `librocksdb-sys` brings some 340 source files and compiles each by itself. Most of
-//! that time goes into the same headers and templates, again and again. A copy of the crate gets
-//! another list of files, each of which includes many of the original ones; the flags for
-//! each system are left to the crate's own build script.
+//! `librocksdb-sys` compiles about 340 source files separately, and spends most of that time on the same headers and
+//! templates. This module copies the crate and replaces its source list with a few files that each include many of the
+//! originals. The crate's own build script still chooses the platform's flags.
 
 use std::fs;
 use std::io;
@@ -14,19 +13,19 @@ use serde::Deserialize;
 use crate::cargo::{Metadata, cargo};
 use crate::sh::{self, Error, Result};
 
-/// How many files are compiled. With fewer, two cores have to wait for each other at the end,
-/// and each compiler needs more than 2 GiB; with more, headers are read more often.
+/// The number of translation units. With fewer, one of two cores idles at the end and each compiler needs over 2 GiB.
+/// With more, the headers are parsed more often.
 const UNITS: usize = 12;
 
-/// Compiled in the place of the file of that name.
+/// Replaces RocksDB's file of the same name.
 pub(super) const CRC32C: &str = include_str!("crc32c.cc");
 
-/// The archive as [arranged](Source::arrange) sources leave it in their folder.
+/// The static library that the [arranged](Source::arrange) package produces.
 pub(super) const ARCHIVE: &str = "librocksdb.a";
 
-/// The crate that brings RocksDB, as this workspace uses it.
+/// The `librocksdb-sys` crate, with the features that this workspace enables.
 pub(super) struct Source {
-    folder: PathBuf,
+    dir: PathBuf,
     lock: PathBuf,
     pub(super) version: String,
     pub(super) features: Vec<String>,
@@ -58,7 +57,7 @@ struct Node {
 }
 
 impl Source {
-    /// Asks cargo, which fetches the sources if they aren't there yet.
+    /// Locates the crate with cargo, which downloads it if needed.
     pub(super) fn find(metadata: &Metadata) -> Result<Self> {
         let json = sh::read(&mut cargo(["metadata", "--format-version", "1", "--all-features"]))?;
         let unexpected = |what: &str| Error::Message(format!("cargo metadata: {what}"));
@@ -67,21 +66,21 @@ impl Source {
         let package = package.ok_or_else(|| unexpected("no librocksdb-sys"))?;
         let node = all.resolve.nodes.into_iter().find(|node| node.id == package.id);
         Ok(Self {
-            folder: package.manifest_path.parent().unwrap_or(Path::new("")).to_owned(),
+            dir: package.manifest_path.parent().unwrap_or(Path::new("")).to_owned(),
             lock: metadata.workspace_root.join("Cargo.lock"),
             version: package.version,
             features: node.map(|node| node.features).unwrap_or_default(),
         })
     }
 
-    /// Makes `folder` a package that leaves [`ARCHIVE`] in it when it is built, optimised by `level`.
-    pub(super) fn arrange(&self, folder: &Path, level: u8) -> io::Result<()> {
-        let copy = folder.join("librocksdb-sys");
-        copy_folder(&self.folder, &copy)?;
-        fs::copy(&self.lock, folder.join("Cargo.lock"))?;
-        fs::write(folder.join("Cargo.toml"), manifest(&self.features, level))?;
-        fs::write(folder.join("build.rs"), BUILD_SCRIPT)?;
-        fs::write(folder.join("lib.rs"), "")?;
+    /// Creates a package in `dir` whose build leaves [`ARCHIVE`] there, at optimization level `level`.
+    pub(super) fn arrange(&self, dir: &Path, level: u8) -> io::Result<()> {
+        let copy = dir.join("librocksdb-sys");
+        copy_dir(&self.dir, &copy)?;
+        fs::copy(&self.lock, dir.join("Cargo.lock"))?;
+        fs::write(dir.join("Cargo.toml"), manifest(&self.features, level))?;
+        fs::write(dir.join("build.rs"), BUILD_SCRIPT)?;
+        fs::write(dir.join("lib.rs"), "")?;
 
         let list = copy.join("rocksdb_lib_sources.txt");
         let units = units(&fs::read_to_string(&list)?);
@@ -94,7 +93,7 @@ impl Source {
     }
 }
 
-/// What the build script of `librocksdb-sys` tells the packages that depend on it.
+/// A build script that copies the library out of `librocksdb-sys`'s output directory.
 const BUILD_SCRIPT: &str = r#"fn main() {
     let out = std::path::PathBuf::from(std::env::var_os("DEP_ROCKSDB_OUT_DIR").unwrap());
     std::fs::copy(out.join("librocksdb.a"), "librocksdb.a").unwrap();
@@ -126,9 +125,9 @@ debug = false
     )
 }
 
-/// The files to compile, by their names below `rocksdb`, for the list of the original ones.
+/// Groups the original source list into translation units. Returns each unit's path below `rocksdb`, and its text.
 fn units(list: &str) -> Vec<(String, String)> {
-    // The crate compiles one of its own in the place of the first.
+    // The crate supplies its own `build_version.cc`, and [`CRC32C`] replaces the other file.
     let apart = ["util/build_version.cc", "util/crc32c.cc"];
     let files: Vec<_> = list.split_whitespace().filter(|file| !apart.contains(file)).collect();
     let chunks = files.chunks(files.len().div_ceil(UNITS).max(1));
@@ -139,13 +138,13 @@ fn units(list: &str) -> Vec<(String, String)> {
     units.chain([("units/crc32c.cc".to_owned(), CRC32C.to_owned())]).collect()
 }
 
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
-            copy_folder(&entry.path(), &target)?;
+            copy_dir(&entry.path(), &target)?;
         } else {
             fs::copy(entry.path(), target)?;
         }
