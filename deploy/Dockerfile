@@ -1,10 +1,10 @@
-# A node of kvs in a container, which doesn't run as root. From the root of a checkout:
+# A container image of a kvs node, which runs as a non-root user. From the root of a checkout:
 #
 #   docker build --file deploy/Dockerfile --tag kvs .
 #   docker run --volume kvs:/data --volume ./password:/password:ro --publish 127.0.0.1:8343:8343 kvs \
 #     serve --http-addr 0.0.0.0:8343 --password-file /password
 #
-# The storage engine is fjall. Another one is chosen with --build-arg FEATURES=…; RocksDB takes 40 minutes.
+# The storage engine is fjall. Choose another with --build-arg FEATURES=…; RocksDB takes 40 minutes to compile.
 
 FROM rust:1.95-slim-bookworm AS build
 ARG FEATURES=fjall,search,server

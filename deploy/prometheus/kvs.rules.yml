@@ -1,8 +1,8 @@
-# Alerts of a cluster of kvs, for Prometheus:
+# Prometheus alerting rules for a kvs cluster:
 #
 #   rule_files: [kvs.rules.yml]
 #
-# The job is called kvs. Each alert names the part of the manual that says what to do.
+# The scrape job must be named kvs. Each alert's `manual` annotation points to its runbook.
 groups:
   - name: kvs
     rules:
@@ -11,14 +11,14 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
           manual: docs/OPERATIONS.md#a-node-dies
       - alert: KvsNotReady
         expr: kvs_ready == 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not take its full part; /readyz says why"
+          summary: "{{ $labels.instance }} is not ready; /readyz says why"
           manual: docs/OPERATIONS.md#a-node-is-not-ready
       - alert: KvsRingNotEffective
         expr: 'max by (job) (kvs_ring_state{state="effective"}) == 0 unless on (job) kvs_ring_writes_blocked == 1'
@@ -31,21 +31,21 @@ groups:
         expr: max by (job) (kvs_ring_writes_blocked) == 1
         labels: { severity: critical }
         annotations:
-          summary: "A backup blocks all writes; kvs ring status says whose it is"
+          summary: "A backup is blocking all writes; kvs ring status shows which process started it"
           manual: docs/OPERATIONS.md#backups-without-snapshots
       - alert: KvsOutOfReach
         expr: max by (job) (kvs_ring_buckets_out_of_reach) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} buckets have too few replicas that are up"
+          summary: "{{ $value }} buckets have too few live replicas for a quorum"
           manual: docs/OPERATIONS.md#too-few-nodes-are-up
       - alert: KvsEntitiesUnserved
         expr: kvs_entity_buckets_unserved > 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} buckets of feeds, leaderboards and the like have no owner, seen from {{ $labels.instance }}"
+          summary: "{{ $value }} buckets have no owner for their entities, according to {{ $labels.instance }}"
           manual: docs/OPERATIONS.md#too-few-nodes-are-up
       - alert: KvsTooFewMembers
         expr: max by (job) (kvs_ring_replicas_missing) > 0
@@ -59,14 +59,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.name }} seems down to all nodes"
+          summary: "{{ $labels.name }} is considered down by all nodes"
           manual: docs/OPERATIONS.md#a-node-dies
       - alert: KvsCutOff
         expr: sum by (instance) (rate(kvs_peer_errors_total[5m])) > 0.1 and min by (instance) (kvs_ring_member_up) == 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Connections of {{ $labels.instance }} to other nodes keep breaking"
+          summary: "Connections from {{ $labels.instance }} to other nodes keep breaking"
           manual: docs/OPERATIONS.md#a-node-hangs-or-is-cut-off
       - alert: KvsLinkCut
         expr: kvs_peers_relayed > 0
@@ -93,66 +93,66 @@ groups:
         expr: increase(kvs_ring_hints_dropped_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} keeps no more hints for a member that is away"
+          summary: "{{ $labels.instance }} is dropping hints for a member that is down"
           manual: docs/OPERATIONS.md#a-node-dies
       - alert: KvsDiskFull
         expr: kvs_disk_free_bytes < kvs_disk_reserve_bytes
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} refuses writes: its disk is full"
+          summary: "{{ $labels.instance }} is refusing writes: its disk is full"
           manual: docs/OPERATIONS.md#a-disk-is-full
       - alert: KvsDiskFillsUp
         expr: predict_linear(kvs_disk_free_bytes[6h], 86400) < kvs_disk_reserve_bytes
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full within a day"
+          summary: "The disk of {{ $labels.instance }} will be full within a day"
           manual: docs/OPERATIONS.md#a-disk-is-full
       - alert: KvsEngineFails
         expr: increase(kvs_engine_background_errors_total[10m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "The storage engine of {{ $labels.instance }} can not write its tables"
+          summary: "The storage engine of {{ $labels.instance }} is failing to flush or compact"
           manual: docs/OPERATIONS.md#the-storage-engine-fails
       - alert: KvsStalled
         expr: rate(kvs_engine_stall_seconds_total[5m]) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} does not keep up with the writes"
+          summary: "Writes on {{ $labels.instance }} are stalling, because its disk can't keep up"
           manual: docs/OPERATIONS.md#commands-are-slow
       - alert: KvsSlow
         expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(kvs_redis_command_duration_seconds_bucket{command!="feed.watch"}[5m]))) > 0.5'
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "One command of a hundred takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
+          summary: "p99 command latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
           manual: docs/OPERATIONS.md#commands-are-slow
       - alert: KvsOverloaded
         expr: increase(kvs_redis_commands_shed_total[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} is overloaded and refuses commands"
+          summary: "{{ $labels.instance }} is overloaded and is shedding commands"
           manual: docs/OPERATIONS.md#a-node-is-overloaded
       - alert: KvsClientsRefused
         expr: 'increase(kvs_redis_connections_total{outcome="refused"}[5m]) > 0'
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} refuses clients: there are too many"
+          summary: "{{ $labels.instance }} is refusing connections: too many clients"
           manual: docs/OPERATIONS.md#too-many-clients-or-files
       - alert: KvsOpenFiles
         expr: kvs_process_open_files / kvs_process_open_files_limit > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has most of its files open"
+          summary: "{{ $labels.instance }} is using over 80% of its file descriptors"
           manual: docs/OPERATIONS.md#too-many-clients-or-files
       - alert: KvsMemory
         expr: kvs_machine_memory_available_bytes / kvs_machine_memory_size_bytes < 0.05
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The machine of {{ $labels.instance }} runs out of memory"
+          summary: "The host of {{ $labels.instance }} has less than 5% of its memory available"
           manual: docs/OPERATIONS.md#memory-runs-short
       - alert: KvsCertificateExpires
         expr: kvs_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -170,5 +170,5 @@ groups:
         expr: 'increase(kvs_search_documents_total{outcome="failed"}[10m]) > 0'
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} fails to index documents"
+          summary: "{{ $labels.instance }} is failing to index documents"
           manual: docs/OPERATIONS.md#documents-are-not-found

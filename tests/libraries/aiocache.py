@@ -1,4 +1,4 @@
-"""aiocache keeps results of coroutines."""
+"""aiocache caches the results of coroutines."""
 
 import asyncio
 import os

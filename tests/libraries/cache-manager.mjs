@@ -1,4 +1,4 @@
-// cache-manager keeps results for a while, through Keyv.
+// cache-manager caches results with a TTL, through Keyv.
 import assert from "node:assert/strict";
 import { createKeyv } from "@keyv/redis";
 import { createCache } from "cache-manager";

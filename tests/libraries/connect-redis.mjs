@@ -1,4 +1,4 @@
-// connect-redis keeps the sessions of express.
+// connect-redis stores Express sessions.
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { RedisStore } from "connect-redis";

@@ -1,4 +1,4 @@
-"""Django keeps its sessions and its cache."""
+"""Django stores its sessions and its cache."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Flask-Caching keeps answers of views and functions."""
+"""Flask-Caching caches the results of views and functions."""
 
 import os
 

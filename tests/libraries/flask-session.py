@@ -1,4 +1,4 @@
-"""Flask-Session keeps what Flask knows of its visitors."""
+"""Flask-Session stores Flask's sessions."""
 
 import os
 

@@ -1,4 +1,4 @@
-// Keyv keeps values, apart by namespace.
+// Keyv stores values in separate namespaces.
 import assert from "node:assert/strict";
 import KeyvRedis from "@keyv/redis";
 import Keyv from "keyv";

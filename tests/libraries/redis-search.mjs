@@ -1,4 +1,4 @@
-// node-redis finds hashes with its commands for RediSearch.
+// node-redis searches hashes with its RediSearch commands.
 import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 import { createClient } from "redis";
@@ -13,7 +13,7 @@ for (const RESP of [2, 3]) {
   await assert.rejects(client.ft.create(name, schema, options), { message: "Index already exists" });
   await client.hSet(prefix + "8", { name: "Martin Odegaard", team: "Arsenal", goals: "35" });
 
-  // On a cluster a hash is found a second or two later.
+  // On a cluster, a hash becomes searchable after a second or two.
   const sorted = { SORTBY: { BY: "goals", DIRECTION: "DESC" }, LIMIT: { from: 0, size: 5 } };
   let found;
   do {

@@ -1,4 +1,4 @@
-"""redis-py finds hashes with its commands for RediSearch."""
+"""redis-py searches hashes with its RediSearch commands."""
 
 import os
 import time
@@ -12,7 +12,7 @@ FIELDS = [TextField("name", weight=2.0), TagField("teams", as_name="team"), Nume
 
 
 def until(look):
-    """On a cluster a hash is found a second or two later."""
+    """On a cluster, a hash becomes searchable after a second or two."""
     end = time.monotonic() + 60
     while True:
         found = look()
@@ -22,7 +22,7 @@ def until(look):
 
 
 def read(found):
-    """What was found: how many, and each hash with its name. With RESP3 redis-py gives the reply as it is."""
+    """Returns the total, and each hit with its name. With RESP3, redis-py returns the raw reply."""
     if isinstance(found, dict):
         hashes = [(it["id"], it.get("extra_attributes")) for it in found["results"]]
         return found["total_results"], hashes
@@ -30,7 +30,7 @@ def read(found):
 
 
 for protocol in (2, 3):
-    # However busy the machine is.
+    # A long timeout, because the machine may be busy.
     options = {"protocol": protocol, "decode_responses": True, "socket_timeout": 60}
     client = redis.Redis.from_url(os.environ["REDIS_URL"], **options)
     prefix = f"py{protocol}:"
