@@ -1,17 +1,18 @@
-//! Benchmarks of `kvs` against loops written straight on what it is built on.
+//! Benchmarks of `kvs` against its raw storage engines and against other databases.
 //!
-//! A figure of one machine at one hour says little; what counts is the **ratio** to the bare library
-//! in the same run. Both sides do their rounds in turn, so that a busy machine slows both.
+//! Absolute rates depend on the machine and its load, so compare the **ratio** between the two sides of one run. The
+//! sides alternate rounds, so any disturbance slows both.
 //!
-//! `kvs-bench embedded` compares the embedded store with the bare engines, one table for each.
-//! `kvs-bench cluster` compares a cluster of three with etcd and Redis, where they are installed.
-//! `kvs-bench entities` compares feeds on a cluster of three with puts into etcd and streams of Redis.
-//! `kvs-bench server` compares one server with one of Redis, command by command.
-//! `kvs-bench scale` compares one server with Kvrocks at 1, 10 and 50 million keys.
-//! `kvs-bench move` has a third node join two that hold data, beside a bare copy of the same rows.
-//! `kvs-bench search` compares full-text indexes with tantivy alone.
-//! `kvs-bench ring-placement` shows how even a ring is and how much moves when it changes; these are
-//! computed, so any machine prints the same.
+//! | suite | measures | baseline |
+//! |---|---|---|
+//! | `embedded` | the embedded store | each raw engine |
+//! | `cluster` | records on three nodes | etcd and Redis, if installed |
+//! | `entities` | feeds on three nodes | etcd puts and Redis streams |
+//! | `server` | one server, command by command | Redis |
+//! | `scale` | one server with 1, 10 and 50 million keys | Kvrocks |
+//! | `move` | rebalancing to a third node | a raw copy of the same rows |
+//! | `search` | full-text indexes | plain tantivy |
+//! | `ring-placement` | the balance of a ring, and the data moved by a change | none: the results are computed |
 
 mod cluster;
 mod embedded;
@@ -39,36 +40,36 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// The embedded store against the bare engines.
+    /// The embedded store, compared with the raw engines.
     Embedded(embedded::Settings),
-    /// A cluster of three against etcd and Redis.
+    /// Records on three nodes, compared with etcd and Redis.
     Cluster(cluster::Settings),
-    /// Feeds on a cluster of three against etcd and Redis.
+    /// Feeds on three nodes, compared with etcd and Redis.
     Entities(cluster::entities::Settings),
-    /// One server against Redis: commands one at a time, and in pipelines.
+    /// One server with and without pipelining, compared with Redis.
     Server(cluster::server::Settings),
-    /// One server with millions of keys against Kvrocks.
+    /// One server with millions of keys, compared with Kvrocks.
     Scale(cluster::scale::Settings),
-    /// A third node joins two that hold data, against a copy into bare RocksDB.
+    /// Rebalancing to a third node, compared with a copy into raw RocksDB.
     Move(cluster::moving::Settings),
-    /// Full-text indexes against tantivy alone.
+    /// Full-text indexes, compared with plain tantivy.
     Search(search::Settings),
-    /// How evenly the ring places buckets, and how much moves when it changes.
+    /// How evenly the ring places buckets, and how much data moves when nodes join or leave.
     RingPlacement(placement::Settings),
-    /// Stores what clients send, and does nothing else; run by `server`.
+    /// A minimal server that only stores what clients send; started by `server`.
     #[command(hide = true)]
     BareServer {
-        /// Where it listens.
+        /// The listen address.
         address: SocketAddr,
-        /// Where its data is.
+        /// The data directory.
         folder: PathBuf,
     },
-    /// Loads keys and prints the process's peak memory in bytes; run by `embedded`.
+    /// Loads keys and prints the process's peak memory in bytes; started by `embedded`.
     #[command(hide = true)]
     Load {
-        /// What to load into.
+        /// The engine to load.
         engine: Engine,
-        /// How many keys.
+        /// The number of keys.
         keys: u64,
     },
 }
@@ -95,5 +96,5 @@ fn main() -> ExitCode {
     }
 }
 
-/// Any error: a benchmark that meets one is over.
+/// Any error aborts the benchmark.
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;

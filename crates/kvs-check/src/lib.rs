@@ -1,18 +1,16 @@
-//! Checks of recorded histories.
+//! Consistency checks for recorded client histories.
 //!
-//! Clients call an entity (a register, a counter, a feed), and note for each call when it was invoked,
-//! when it was answered, and with what. Such a [`history`] is **linearizable** if each call can be
-//! given a moment between its invocation and its answer, so that the calls, done one at a time in the
-//! order of these moments, give exactly these answers (Herlihy and Wing, *Linearizability: A
-//! Correctness Condition for Concurrent Objects*, TOPLAS 1990). Linearizability is local: a history is
-//! linearizable if that of each entity is. So entities are checked one by one.
+//! Clients call an entity (a register, a counter or a feed), and record each call's invocation time, response time and
+//! result. Such a [`history`] is **linearizable** if each call can be assigned an instant between its invocation and
+//! its response, so that executing the calls in that order gives the same results (Herlihy and Wing, *Linearizability:
+//! A Correctness Condition for Concurrent Objects*, TOPLAS 1990). Linearizability is a local property, so each entity
+//! is checked separately.
 //!
-//! - [`history`]: operations, and how each ended.
-//! - [`model`]: what an entity answers when called by one client at a time.
-//! - [`search`]: looks for an order. [`verdict`]: what it found.
-//! - [`record`]: histories of many entities as lines of JSON, and [`check`] of them.
-//! - [`session`]: the weaker promise of reads at any replica: a client never goes back, and all see
-//!   one order.
+//! - [`history`]: operations and their outcomes.
+//! - [`model`]: the sequential specification of each entity.
+//! - [`search`]: the search for a valid order. [`verdict`] is its result.
+//! - [`record`]: histories of many entities as JSON Lines, which [`check`] verifies.
+//! - [`session`]: the weaker guarantee for reads from any replica: reads are monotonic, and all clients see one order.
 //!
 //! ```
 //! use kvs_check::history::{Operation, Outcome};
@@ -27,10 +25,10 @@
 //!     outcome: Outcome::Ok(answer),
 //! };
 //! let add = Command::Add { by: 1 };
-//! // Two calls at once may be answered in either order.
+//! // Concurrent calls may take effect in either order.
 //! let history = [call(1, 0, 10, add, 2), call(2, 5, 15, add, 1)];
 //! assert!(linearizable(Counter::default(), &history, Limits::default()).holds());
-//! // But not the same answer twice: one of the two was lost.
+//! // But two equal results mean that one increment was lost.
 //! let history = [call(1, 0, 10, add, 1), call(2, 5, 15, add, 1)];
 //! assert!(linearizable(Counter::default(), &history, Limits::default()).is_violated());
 //! ```

@@ -1,14 +1,13 @@
-//! The protocols of the ring, explored state by state.
+//! A model checker for the ring's replication protocols.
 //!
-//! A simulation tries some schedules. A model checker tries all of them, for a small number of nodes,
-//! commands and faults. It runs the product's own functions, and asks in each state whether something is wrong.
+//! A simulation samples schedules. A model checker tries all of them, for a small number of nodes, commands and faults.
+//! This one runs the production code, and checks the invariants in every state.
 //!
-//! - [`logs`]: the logs of entities. The model runs the very [`Core`](kvs_rng::log::core::Core) that nodes run, in
-//!   the [`World`](kvs_rng::log::core::world::World) that random schedules go through too.
-//! - [`records`]: one record, while its bucket moves from some replicas to others, and what was deleted is collected.
-//! - [`protocol`]: scenarios, and rules. Every rule has a scenario in which the checker finds a violation once that rule
-//!   alone is off.
-//! - [`explore`]: a scenario, as `stateright` wants it.
+//! - [`logs`]: the replicated logs of entities. The model runs the same [`Core`](kvs_rng::log::core::Core) as a node,
+//!   in the same [`World`](kvs_rng::log::core::world::World) as the randomized tests.
+//! - [`records`]: one record, during the rebalancing of its bucket and the garbage collection of its tombstones.
+//! - [`protocol`]: scenarios and rules. Each rule has a scenario in which disabling only that rule causes a violation.
+//! - [`explore`]: adapts a scenario to `stateright`.
 
 pub mod explore;
 pub mod logs;

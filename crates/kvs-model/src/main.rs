@@ -1,6 +1,6 @@
-//! Explores the protocols of the ring, and prints what was found.
+//! `kvs-model`: runs the model checker and prints its results.
 
-#![expect(clippy::print_stdout, reason = "a program for the terminal prints")]
+#![expect(clippy::print_stdout, reason = "this is a command-line tool")]
 
 use std::process::ExitCode;
 
@@ -10,19 +10,19 @@ use kvs_model::logs::LOGS;
 use kvs_model::protocol::{Protocol, Rule};
 use kvs_model::records::RECORDS;
 
-/// The protocols of the ring, explored state by state: the logs of entities, and records whose data moves.
+/// Model-checks the ring's protocols: entity logs, and records during rebalancing.
 #[derive(Parser)]
 struct Cli {
-    /// With this rule switched off: a violation is to be found.
+    /// Disable this rule, and expect a violation.
     #[arg(long, value_name = "RULE")]
     without: Option<String>,
-    /// Only this scenario.
+    /// Run only this scenario.
     #[arg(long, value_name = "NAME")]
     scenario: Option<String>,
     /// Stop after this many states.
     #[arg(long, default_value_t = 600_000)]
     states: usize,
-    /// Threads that explore.
+    /// The number of worker threads.
     #[arg(long, default_value_t = 2)]
     threads: usize,
 }
@@ -45,7 +45,7 @@ fn main() -> ExitCode {
     if is_fine { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Explores every scenario of a protocol under all rules, or the one that was asked for.
+/// Checks all scenarios of a protocol, or the selected one, with every rule enabled.
 fn all<S: Setting>(cli: &Cli, protocol: &Protocol<S>) -> bool {
     let mut is_fine = true;
     for scenario in protocol.scenarios {
@@ -62,7 +62,7 @@ fn all<S: Setting>(cli: &Cli, protocol: &Protocol<S>) -> bool {
     is_fine
 }
 
-/// Explores the rule's scenario without it; fails if nothing is found.
+/// Checks a scenario with `rule` disabled. Returns whether a violation was found.
 fn without<S: Setting>(cli: &Cli, protocol: &Protocol<S>, rule: &Rule<S>) -> bool {
     let chosen = cli.scenario.as_deref().unwrap_or(rule.scenario);
     let Some(mut setting) = protocol.setting(chosen) else {
@@ -76,16 +76,19 @@ fn without<S: Setting>(cli: &Cli, protocol: &Protocol<S>, rule: &Rule<S>) -> boo
 }
 
 fn unknown(what: &str, name: &str, known: impl Iterator<Item = &'static str>) -> bool {
-    eprintln!("error: no {what} {name}; there are: {}", known.collect::<Vec<_>>().join(", "));
+    eprintln!(
+        "error: unknown {what} {name}; choose from: {}",
+        known.collect::<Vec<_>>().join(", ")
+    );
     false
 }
 
 fn show(report: &Report) {
     let Some((property, steps)) = &report.violation else {
-        println!("                     nothing goes wrong");
+        println!("                     no violation");
         return;
     };
-    println!("                     does not hold: {property}");
+    println!("                     violated: {property}");
     for step in steps {
         println!("                       {step}");
     }

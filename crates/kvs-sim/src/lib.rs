@@ -1,46 +1,46 @@
-//! Whole clusters in one thread, from one seed.
+//! Deterministic simulation of whole clusters, on one thread and from one seed.
 //!
-//! A simulation runs three to seven real [nodes](kvs_rng::node) on [`turmoil`]: each with its own
-//! simulated [network](net), [clock] and [disk], in simulated time. Clients read and write few keys, and
-//! call few [entities], through all nodes while [faults](scenario::Fault) happen; then the faults end, and
-//! every node reads everything. Of every operation a [history] is kept, and of every
-//! [call](entities::Call), and [checks](check) say what must hold of it. Of records:
+//! A simulation runs three to seven real [nodes](kvs_rng::node) on [`turmoil`], each with a simulated [network](net),
+//! [clock] and [disk]. Clients use a few keys and [entities] through all nodes while [faults](scenario::Fault) are
+//! injected. Then the faults stop, and every node reads everything. The [history] of all operations and [entity
+//! calls](entities::Call) is [checked](check) against these properties.
 //!
-//! - every acknowledged write, or something newer, is read by every later read;
-//! - what was deleted stays deleted, and what was put for a time is gone once that is over;
-//! - a write that was answered *not applied* never shows;
-//! - a batch is there whole or not at all;
-//! - in the end all replicas of a key hold the same.
+//! For records:
 //!
-//! Of nodes: seconds after the last fault each serves every entity again, takes its full part by its own account
-//! ([`Node::ready`](kvs_rng::node::Node::ready)), and knows each other by the name it was started with last, for
-//! which the layout has to change.
+//! - every read sees all earlier acknowledged writes, or newer ones;
+//! - deleted records stay deleted, and expired records are absent;
+//! - a write that was reported as *not applied* is never visible;
+//! - a batch is atomic;
+//! - all replicas of a key eventually converge.
 //!
-//! Of entities:
+//! For nodes: within seconds of the last fault, each node serves every entity again and reports itself
+//! [ready](kvs_rng::node::Node::ready). It also knows every other node by its latest name, which requires a layout
+//! change.
 //!
-//! - the history of each is linearizable ([`kvs_check`]); a search that gives up fails the run;
-//! - a feed's entries are numbered 1, 2, 3, …, every acknowledged one is there once, none that was
-//!   refused is, and in the end all nodes show the same;
-//! - a command is applied once, however often it is sent, by whichever client through whichever node.
+//! For entities:
 //!
-//! A key with a TTL outlasts a compaction under a wrong clock. With one link cut, every node serves every key. A big
-//! bucket is served again even if its only majority needs a slow snapshot first.
+//! - each history is linearizable ([`kvs_check`]), and an inconclusive check fails the run;
+//! - a feed's entries are numbered 1, 2, 3, …; each acknowledged entry appears once, no refused entry appears, and all
+//!   nodes eventually agree;
+//! - a command is applied once, however often it is retried, by any client through any node.
 //!
-//! Of [backups](backup): nothing is written while one is made, and what is loaded of it is what was saved.
+//! A key with a TTL survives a compaction under a wrong clock. With one link cut, every node serves every key. A large
+//! bucket becomes available again even if its only majority first needs a slow snapshot transfer.
 //!
-//! A [rule](rules) of the protocol can be switched off, to show that one of these checks fails without it.
+//! For [backups](backup): nothing is written during a blocking backup, and a restore yields exactly what was saved.
 //!
-//! Faults stay within what is promised (`docs/CONSISTENCY.md`): of the nodes that may forget what they have
-//! acknowledged there is one at most.
+//! You can disable a protocol [rule](rules), to show that one of these checks fails without it.
 //!
-//! Everything random is [drawn](draw) from the seed, so a run that fails can be repeated, and fails
-//! again (FoundationDB made this way of testing known: Zhou et al., *FoundationDB: A Distributed
-//! Unbundled Transactional Key Value Store*, SIGMOD 2021).
+//! Faults stay within the failure model of `docs/CONSISTENCY.md`: at most one node loses writes that it has
+//! acknowledged.
+//!
+//! All randomness is [derived](draw) from the seed, so a failing run can be replayed exactly. FoundationDB made this
+//! technique known (Zhou et al., *FoundationDB: A Distributed Unbundled Transactional Key Value Store*, SIGMOD 2021).
 //!
 //! ```text
-//! cargo xtask sim --seeds 1..200      each seed another cluster, other faults
-//! cargo xtask sim --seed 42           one of them again
-//! cargo xtask sim --without RULE      something goes wrong
+//! cargo xtask sim --seeds 1..200      one cluster and fault schedule per seed
+//! cargo xtask sim --seed 42           replay one seed
+//! cargo xtask sim --without RULE      expect a violation
 //! ```
 
 mod alone;

@@ -1,6 +1,6 @@
-//! `kvs-sim`: runs simulations, and says which seeds fail.
+//! `kvs-sim`: runs simulations, and reports the seeds that fail.
 
-#![expect(clippy::print_stdout, reason = "a program for the terminal prints")]
+#![expect(clippy::print_stdout, reason = "this is a command-line tool")]
 
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
@@ -11,29 +11,29 @@ use kvs_sim::rules::Rule;
 use kvs_sim::scenario::NODES;
 use kvs_sim::{Run, Scenario, run};
 
-/// Runs whole clusters in one thread, each from one seed, and checks what clients saw.
+/// Simulates one cluster per seed, and checks the clients' histories.
 #[derive(Parser)]
 #[command(name = "kvs-sim")]
 struct Cli {
-    /// The seeds to run: `1..200` is 1 to 200.
+    /// The inclusive range of seeds to run, such as `1..200`.
     #[arg(long, value_parser = seeds, default_value = "1..20")]
     seeds: RangeInclusive<u64>,
-    /// One seed to run.
+    /// Run a single seed.
     #[arg(long, conflicts_with = "seeds")]
     seed: Option<u64>,
-    /// How many nodes each cluster has, instead of a number drawn from the seed; without a rule it is fixed.
+    /// The number of nodes. By default it depends on the seed, or on the rule given to --without.
     #[arg(long, value_parser = clap::value_parser!(u8).range(3..=7))]
     nodes: Option<u8>,
-    /// Without this rule: some seed is to fail, and it ends with the first that does.
+    /// Disable this rule, and expect a failure. Stops at the first seed that fails.
     #[arg(long, value_name = "RULE")]
     without: Option<Rule>,
-    /// Print every operation, and what the nodes log (`RUST_LOG` chooses).
+    /// Print every operation and the nodes' logs (filtered by `RUST_LOG`).
     #[arg(long)]
     verbose: bool,
 }
 
 fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
-    let wrong = || format!("{text:?} is no range of seeds such as 1..200");
+    let wrong = || format!("{text:?} is not a range of seeds, such as 1..200");
     let (first, last) = text.split_once("..").ok_or_else(wrong)?;
     let number = |text: &str| text.parse::<u64>().ok();
     match (number(first), number(last)) {
@@ -81,7 +81,7 @@ fn print_summary(run: &Run, wall_ms: u128) {
     let (counts, calls) = (run.counts, run.calls);
     println!(
         "seed {seed}: {nodes} nodes, quorum {quorum}, {}, leases of {} ms, {} faults; {} operations: {} done, {} not \
-         applied, {} unknown; {} calls of entities: {} done, {} not applied, {} unknown; {} s simulated in {wall_ms} ms; hash {:016x}",
+         applied, {} unknown; {} entity calls: {} done, {} not applied, {} unknown; {} s simulated in {wall_ms} ms; hash {:016x}",
         if *durable { "always synced" } else { "synced each second" },
         read_lease.as_millis(),
         faults.len(),
@@ -105,7 +105,7 @@ fn print_violations(run: &Run, cli: &Cli) {
         println!("  {violation}");
     }
     if let Some(key) = run.violations.first().and_then(|violation| violation.key.as_ref()) {
-        println!("  all that happened to {key}:");
+        println!("  history of {key}:");
         for operation in run.world.history.operations() {
             if operation.is_about(key) {
                 println!("  {operation}");
@@ -123,7 +123,7 @@ fn print_violations(run: &Run, cli: &Cli) {
     println!("  to replay: cargo xtask sim --seed {seed}{nodes}{without} --verbose");
 }
 
-/// How many violations of a run are printed.
+/// The maximum number of violations printed per run.
 const SHOWN: usize = 10;
 
 const _: () = assert!(*NODES.start() == 3 && *NODES.end() == 7, "the range of --nodes");
