@@ -35,8 +35,8 @@ fn ignore(_: Progress) {}
 
 #[tokio::test]
 async fn a_store_round_trips_through_an_archive() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("store.zip");
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("store.zip");
     let kvs = filled().await;
     let mut seen = 0;
     let saved = kvs.save(&path, |progress| seen = progress.rows).await.unwrap();
@@ -53,17 +53,17 @@ async fn a_store_round_trips_through_an_archive() {
     let last = seen.lock().unwrap().last().copied();
     assert_eq!(last, Some(Progress { rows: saved, total: Some(saved) }));
 
-    let files: Vec<_> = std::fs::read_dir(folder.path()).unwrap().collect();
-    assert_eq!(files.len(), 1, "no draft is left: {files:?}");
+    let files: Vec<_> = std::fs::read_dir(temp.path()).unwrap().collect();
+    assert_eq!(files.len(), 1, "no temporary file is left: {files:?}");
 }
 
 /// Archives of every version must stay readable, and the current version must be written byte for byte.
 #[tokio::test]
 async fn the_archive_format_is_stable() {
-    let folder = tempfile::tempdir().unwrap();
+    let temp = tempfile::tempdir().unwrap();
     let newest = include_bytes!("archive.v2.zip");
     for bytes in [include_bytes!("archive.v1.zip").as_slice(), newest] {
-        let path = folder.path().join("old.zip");
+        let path = temp.path().join("old.zip");
         std::fs::write(&path, bytes).unwrap();
         let kvs = Kvs::memory();
         kvs.load(&path, ignore).await.unwrap();
@@ -74,7 +74,7 @@ async fn the_archive_format_is_stable() {
         let rank = kvs.leaderboard::<String>("cup").rank(&"ann".to_owned()).await.unwrap();
         assert_eq!(rank, Some(1));
 
-        let again = folder.path().join("again.zip");
+        let again = temp.path().join("again.zip");
         kvs.save(&again, ignore).await.unwrap();
         assert_eq!(std::fs::read(again).unwrap(), newest);
     }
@@ -87,8 +87,8 @@ fn writes_continue_while_a_store_is_saved() {
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
-            let folder = tempfile::tempdir().unwrap();
-            let path = folder.path().join("store.zip");
+            let temp = tempfile::tempdir().unwrap();
+            let path = temp.path().join("store.zip");
             let kvs = filled().await;
             let mut written = 0_u64;
             let writing = async {
@@ -100,7 +100,7 @@ fn writes_continue_while_a_store_is_saved() {
             };
             tokio::select! {
                 saved = kvs.save(&path, ignore) => saved.unwrap(),
-                () = writing => unreachable!("it never ends"),
+                () = writing => unreachable!("the writer never finishes"),
             };
             let copy = Kvs::memory();
             copy.load(&path, ignore).await.unwrap();
@@ -114,16 +114,16 @@ fn writes_continue_while_a_store_is_saved() {
 
 #[tokio::test]
 async fn an_empty_store_is_saved_and_loaded() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("empty.zip");
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("empty.zip");
     assert_eq!(Kvs::memory().save(&path, ignore).await.unwrap(), 0);
     assert_eq!(Kvs::memory().load(&path, ignore).await.unwrap(), 0);
 }
 
 #[tokio::test]
 async fn loaded_data_takes_priority_and_the_rest_stays() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("store.zip");
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("store.zip");
     let kvs = Kvs::memory();
     kvs.put("both", &"archived".to_owned()).await.unwrap();
     kvs.feed::<String>("both").add(&"archived".to_owned()).await.unwrap();
@@ -149,8 +149,8 @@ async fn loaded_data_takes_priority_and_the_rest_stays() {
 /// Replacing a directory deletes the chunks of files that were added after the backup.
 #[tokio::test]
 async fn replacing_a_directory_deletes_its_chunks() {
-    let folder = tempfile::tempdir().unwrap();
-    let [path, now] = ["store.zip", "now.zip"].map(|name| folder.path().join(name));
+    let temp = tempfile::tempdir().unwrap();
+    let [path, now] = ["store.zip", "now.zip"].map(|name| temp.path().join(name));
     let kvs = Kvs::memory();
     let files = kvs.files("files");
     files.put_bytes("grows", &vec![1; 2_000_000]).await.unwrap();
@@ -166,7 +166,7 @@ async fn replacing_a_directory_deletes_its_chunks() {
         files.put_bytes(&format!("new/{n}"), b"new").await.unwrap();
     }
     assert_eq!(kvs.load(&path, ignore).await.unwrap(), saved);
-    assert_eq!(kvs.save(&now, ignore).await.unwrap(), saved, "something is left");
+    assert_eq!(kvs.save(&now, ignore).await.unwrap(), saved, "orphaned chunks remain");
     let content: Vec<Vec<u8>> = files.read("grows").await.unwrap().try_collect().await.unwrap();
     assert!(content.concat() == vec![1; 2_000_000]);
     assert_eq!(files.size("is replaced").await.unwrap(), 6);
@@ -186,8 +186,8 @@ async fn assert_refused(path: &Path, why: &str) {
 
 #[tokio::test]
 async fn a_truncated_or_altered_archive_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("store.zip");
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("store.zip");
     let kvs = Kvs::memory();
     for n in 0..20_u8 {
         kvs.feed::<u8>("feed").add(&n).await.unwrap();
@@ -213,18 +213,18 @@ async fn a_truncated_or_altered_archive_is_refused() {
 
 #[tokio::test]
 async fn other_files_are_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    assert_refused(&folder.path().join("missing.zip"), "no such file").await;
-    assert_refused(folder.path(), "a folder").await;
-    let path = folder.path().join("text.zip");
+    let temp = tempfile::tempdir().unwrap();
+    assert_refused(&temp.path().join("missing.zip"), "no such file").await;
+    assert_refused(temp.path(), "a folder").await;
+    let path = temp.path().join("text.zip");
     std::fs::write(&path, "not a zip file").unwrap();
     assert_refused(&path, "text").await;
 }
 
 #[tokio::test]
 async fn a_file_that_cannot_be_written_leaves_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("no/such/folder/store.zip");
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("no/such/folder/store.zip");
     let error = Kvs::memory().save(&path, ignore).await.unwrap_err();
     assert!(matches!(error, Error::Archive(ArchiveError::Io { .. })), "{error}");
     assert!(error.to_string().contains("store.zip"), "{error}");
@@ -233,8 +233,8 @@ async fn a_file_that_cannot_be_written_leaves_nothing() {
 /// Restores an embedded store's archive into a cluster, and the cluster's archive back.
 #[tokio::test]
 async fn a_cluster_round_trips_through_an_archive() {
-    let folder = tempfile::tempdir().unwrap();
-    let (first, second) = (folder.path().join("first.zip"), folder.path().join("second.zip"));
+    let temp = tempfile::tempdir().unwrap();
+    let (first, second) = (temp.path().join("first.zip"), temp.path().join("second.zip"));
     let kvs = filled().await;
     kvs.hash::<u64>("hash").put("goals", &7).await.unwrap();
     kvs.put_for("soon", &1_u64, Duration::from_secs(3_600)).await.unwrap();
@@ -247,7 +247,7 @@ async fn a_cluster_round_trips_through_an_archive() {
     kvs.save(&first, ignore).await.unwrap();
 
     let any_port = "127.0.0.1:0".parse().unwrap();
-    let config = kvs::ClusterConfig::new(folder.path().join("node"), any_port);
+    let config = kvs::ClusterConfig::new(temp.path().join("node"), any_port);
     let node = Kvs::cluster(config).await.unwrap();
     // An entity with the same name is replaced, whatever its type. Other data stays.
     node.sorted::<u64>("feed").insert(&3).await.unwrap();

@@ -8,10 +8,10 @@ use kvs_core::entity::{EntityStore, LocalEntities};
 
 #[tokio::test]
 async fn node_and_embedded_directories_are_not_interchangeable() {
-    let folder = tempfile::tempdir().unwrap();
+    let temp = tempfile::tempdir().unwrap();
     let any_port = "127.0.0.1:0".parse().unwrap();
 
-    let node = folder.path().join("node");
+    let node = temp.path().join("node");
     let kvs = Kvs::cluster(ClusterConfig::new(&node, any_port)).await.unwrap();
     kvs.put("greeting", &"hello".to_owned()).await.unwrap();
     kvs.shutdown().await;
@@ -19,7 +19,7 @@ async fn node_and_embedded_directories_are_not_interchangeable() {
     let opened = opened(&node).await;
     assert!(matches!(opened, Err(Error::NodeFolder)), "{:?}", opened.err());
 
-    let embedded = folder.path().join("embedded");
+    let embedded = temp.path().join("embedded");
     let kvs = Options::new().open(&embedded).await.unwrap();
     kvs.put("greeting", &"hello".to_owned()).await.unwrap();
     drop(kvs);
@@ -32,8 +32,8 @@ async fn node_and_embedded_directories_are_not_interchangeable() {
 
 #[tokio::test]
 async fn bulk_writes_work_on_a_cluster() {
-    let folder = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let temp = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(temp.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
     let numbers: Vec<u32> = (0..200).collect();
     kvs.put_all(numbers.iter().map(|n| (n.to_string(), n))).await.unwrap();
@@ -63,8 +63,8 @@ async fn opened(dir: &std::path::Path) -> Result<Kvs, Error> {
 
 #[tokio::test]
 async fn file_chunks_are_not_listed_as_records() {
-    let folder = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let temp = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(temp.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
     let files = kvs.files("replays");
     let content = Box::pin(stream::iter([Ok(vec![7; 3_000_000])]));
@@ -78,8 +78,8 @@ async fn file_chunks_are_not_listed_as_records() {
 
 #[tokio::test]
 async fn data_types_refuse_to_write_to_a_bare_ring() {
-    let folder = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let temp = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(temp.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
     let ring = kvs.records();
 

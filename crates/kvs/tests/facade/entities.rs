@@ -11,7 +11,7 @@ const TASKS: u64 = 8;
 const EACH: u64 = 200;
 
 /// Runs `task` on [`TASKS`] tasks, and returns all results.
-#[expect(clippy::disallowed_methods, reason = "tasks of an application, outside the seams")]
+#[expect(clippy::disallowed_methods, reason = "stands in for an application's own tasks")]
 async fn on_many_tasks<T, F>(task: impl Fn(u64) -> F) -> Vec<T>
 where
     T: Send + 'static,
@@ -43,7 +43,7 @@ async fn adds_from_many_tasks_are_applied_one_at_a_time() {
     for task in 0..TASKS {
         let own: Vec<u64> =
             entries.iter().rev().filter(|e| e.value.0 == task).map(|e| e.value.1).collect();
-        assert_eq!(own, (0..EACH).collect::<Vec<_>>(), "each task's adds are in its order");
+        assert_eq!(own, (0..EACH).collect::<Vec<_>>(), "each task's adds keep their order");
     }
 }
 

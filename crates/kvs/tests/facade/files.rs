@@ -24,8 +24,8 @@ const PIECES: usize = 60;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_are_written_and_read_while_the_owner_of_their_directory_dies() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut nodes = cluster(folder.path(), 4).await;
+    let temp = tempfile::tempdir().unwrap();
+    let mut nodes = cluster(temp.path(), 4).await;
     let owns = |kvs: &Kvs| kvs.node().unwrap().owners().owner(DIRECTORY.as_bytes()) == Owner::Here;
     let owner = nodes.remove(nodes.iter().position(owns).unwrap());
     let [first, second, third] = [0, 1, 2].map(|node| nodes[node].files(DIRECTORY));
@@ -47,7 +47,10 @@ async fn files_are_written_and_read_while_the_owner_of_their_directory_dies() {
         let mut before = Vec::new();
         while !ended.get() {
             let now = retry(|| read(&third, ..)).await;
-            assert!(now.starts_with(&before) && now.len() % PIECE == 0, "half an append");
+            assert!(
+                now.starts_with(&before) && now.len() % PIECE == 0,
+                "a partial append is visible"
+            );
             before = now;
         }
     };
@@ -57,7 +60,7 @@ async fn files_are_written_and_read_while_the_owner_of_their_directory_dies() {
     let whole = retry(|| read(&third, ..)).await;
     let mut pieces: Vec<_> = whole.chunks(PIECE).collect();
     pieces.sort_unstable();
-    assert!(pieces.is_sorted_by(|a, b| a < b), "an append is there twice");
+    assert!(pieces.is_sorted_by(|a, b| a < b), "an append was applied twice");
     for (range, piece) in acknowledged {
         let found = retry(|| read(&third, range.clone())).await;
         assert_eq!(found, piece.as_bytes(), "{range:?}");
@@ -105,10 +108,10 @@ where
 }
 
 /// Starts `count` nodes, and waits until they see each other.
-pub(crate) async fn cluster(folder: &Path, count: usize) -> Vec<Kvs> {
+pub(crate) async fn cluster(temp: &Path, count: usize) -> Vec<Kvs> {
     let mut nodes: Vec<Kvs> = Vec::new();
     for node in 0..count {
-        let dir = folder.join(node.to_string());
+        let dir = temp.join(node.to_string());
         let mut config = ClusterConfig::new(dir, "127.0.0.1:0".parse().unwrap());
         match nodes.first() {
             Some(founder) => {

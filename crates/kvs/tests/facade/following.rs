@@ -99,8 +99,8 @@ async fn an_index_of_a_table_reports_misuse() {
     kvs.index_of_table::<Value>("i", &fields, "players").await.unwrap();
     let other = kvs.index_of_table::<Value>("i", &fields, "others").await.err().unwrap();
     assert!(matches!(other, Error::Search(SearchError::OtherFields { .. })), "{other}");
-    let by_hand = index.put([("1", &json!({ "n": 1 }))]).await.unwrap_err();
-    assert!(matches!(by_hand, SearchError::Follows { .. }), "{by_hand}");
+    let direct_write = index.put([("1", &json!({ "n": 1 }))]).await.unwrap_err();
+    assert!(matches!(direct_write, SearchError::Follows { .. }), "{direct_write}");
     let replaced = index.replacement(&fields).await.err().unwrap();
     assert!(matches!(replaced, SearchError::Follows { .. }), "{replaced}");
 

@@ -206,8 +206,8 @@ async fn expired_hashes_leave_the_index() {
 
 #[tokio::test]
 async fn an_index_includes_restored_hashes() {
-    let folder = tempfile::tempdir().unwrap();
-    let archive = folder.path().join("archive");
+    let temp = tempfile::tempdir().unwrap();
+    let archive = temp.path().join("archive");
     let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
     let put = async |kvs: &Kvs, name: &str, n: &str| {
         kvs.hash::<Raw>(name).put("n", &Raw(n.as_bytes().to_vec())).await.unwrap();
@@ -245,8 +245,8 @@ async fn an_index_of_hashes_reports_misuse() {
     let other = schema.clone().with(Attribute::tag("t"));
     let other = kvs.index_of_hashes("i", &other).await.err().unwrap();
     assert!(matches!(other, Error::Search(SearchError::OtherFields { .. })), "{other}");
-    let by_hand = index.put([("1", &serde_json::json!({ "n": 1 }))]).await.unwrap_err();
-    assert!(matches!(by_hand, SearchError::FollowsHashes), "{by_hand}");
+    let direct_write = index.put([("1", &serde_json::json!({ "n": 1 }))]).await.unwrap_err();
+    assert!(matches!(direct_write, SearchError::FollowsHashes), "{direct_write}");
 
     let weighted = format!("*=>{{{}}}", "$weight:2;".repeat(6_000));
     assert_eq!(found(&index, &weighted).await, [""; 0]);
@@ -290,8 +290,8 @@ async fn change_log_rows(kvs: &Kvs) -> usize {
 
 #[tokio::test]
 async fn dropped_indexes_leave_no_change_log_rows() {
-    let folder = tempfile::tempdir().unwrap();
-    let archive = folder.path().join("archive");
+    let temp = tempfile::tempdir().unwrap();
+    let archive = temp.path().join("archive");
     let kvs = Kvs::memory();
     let schema = HashSchema::new(["h:"]).with(Attribute::numeric("n"));
     for name in ["h:1", "h:2"] {
