@@ -1,4 +1,4 @@
-//! A client: who it is, and what it has been granted.
+//! Per-connection state.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,30 +12,28 @@ use super::reply::{Protocol, Reply};
 use super::request::Limits;
 use super::server::Server;
 
-/// A client, as its commands see it.
+/// The state of one connection, as command handlers see it.
 pub(crate) struct Client {
-    /// The server it talks to.
     pub(crate) server: Arc<Server>,
-    /// What others may see of it.
+    /// The details that `CLIENT LIST` shows to other connections.
     pub(crate) info: Arc<ClientInfo>,
-    /// The reply to the command that is being executed, if that doesn't wait for the store.
+    /// The reply buffer of synchronous handlers.
     pub(crate) reply: Reply,
-    /// Whether it may use the store.
     pub(crate) authenticated: bool,
-    /// Whether its password only allows to read.
+    /// Whether the client authenticated with the read-only password.
     pub(crate) is_read_only: bool,
-    /// Whether it has just given a wrong password.
+    /// Set after a wrong password, so that the connection delays its reply.
     pub(crate) auth_failed: bool,
-    /// Whether the connection ends once the replies are sent.
+    /// Whether to close the connection once the pending replies are sent.
     pub(crate) closing: bool,
-    /// What it has queued since `MULTI`.
+    /// The commands queued since `MULTI`.
     pub(crate) transaction: Option<Queue>,
-    /// What has to be unchanged at the next `EXEC`.
+    /// The keys that must be unchanged at the next `EXEC`.
     pub(crate) watching: Watching,
-    /// Whether it selected a database that there isn't. Some clients ignore the refusal; what they mean for
-    /// one database must not get into the other.
+    /// Whether the last `SELECT` named a database that doesn't exist. Some clients ignore that error, and their data
+    /// must not end up in database 0.
     pub(crate) selected_invalid_db: bool,
-    /// What it has seen of entities, if that is all that its reads have to see.
+    /// The session that keeps local reads monotonic after `READONLY`. `None` means that reads are linearizable.
     pub(crate) session: Option<Session>,
 }
 
@@ -57,12 +55,12 @@ impl Client {
         }
     }
 
-    /// How large its requests may be.
+    /// Returns the request size limits, which are lower before authentication.
     pub(crate) fn limits(&self) -> &'static Limits {
         if self.authenticated { &Limits::FULL } else { &Limits::BEFORE_AUTH }
     }
 
-    /// Puts everything back to how it was at the start.
+    /// Restores the state of a new connection.
     pub(crate) fn reset(&mut self) {
         self.set_protocol(Protocol::Resp2);
         self.authenticated = !self.server.passwords.are_needed();
@@ -74,7 +72,7 @@ impl Client {
         self.session = None;
     }
 
-    /// What a command of it needs that waits for the store.
+    /// Returns the context for an asynchronous handler.
     pub(crate) fn call(&self) -> Call {
         Call {
             server: self.server.clone(),
@@ -85,30 +83,28 @@ impl Client {
         }
     }
 
-    /// Has replies written in this version from now on.
+    /// Sets the protocol version of later replies.
     pub(crate) fn set_protocol(&mut self, protocol: Protocol) {
         self.reply.protocol = protocol;
         self.info.activity().protocol = protocol;
     }
 }
 
-/// A command that waits for the store, while others of its client may go on: what it has of the client as that
-/// was when the command began, and a place of its own for the reply.
+/// The context of an asynchronous handler: a copy of the connection's state when the command started, and its own reply
+/// buffer. The connection's other commands can run concurrently.
 pub(crate) struct Call {
-    /// The server that the client talks to.
     pub(crate) server: Arc<Server>,
-    /// What the client has seen of entities, if that is all that its reads have to see.
+    /// See [`Client::session`].
     pub(crate) session: Option<Session>,
-    /// What the client has watched.
+    /// The connection's watched keys.
     pub(crate) watching: Watching,
-    /// The entities of the transaction that the command is a part of.
+    /// The executor of the enclosing transaction, if any.
     pub(crate) transaction: Option<Executor>,
-    /// The reply, as far as it is written.
     pub(crate) reply: Reply,
 }
 
 impl Call {
-    /// A call that is a part of a transaction on these entities, if there are any.
+    /// Creates a context without a connection, for a command that runs as part of `EXEC`.
     pub(crate) fn new(
         server: Arc<Server>,
         transaction: Option<Executor>,
@@ -118,12 +114,12 @@ impl Call {
         Self { server, session: None, watching, transaction, reply }
     }
 
-    /// Feeds, sorted sets, leaderboards and registers.
+    /// Returns the transaction's executor, or the store's outside a transaction.
     pub(crate) fn entities(&self) -> &Executor {
         self.transaction.as_ref().unwrap_or_else(|| self.server.kvs.entities())
     }
 
-    /// The options of a command on entities.
+    /// Returns the options for entity operations.
     pub(crate) fn options(&self) -> CallOptions {
         let options = CallOptions::default();
         match &self.session {
@@ -133,56 +129,54 @@ impl Call {
     }
 }
 
-/// What `CLIENT LIST` shows of a client.
+/// The details of a connection that `CLIENT LIST` shows.
 #[derive(Debug)]
 pub(crate) struct ClientInfo {
-    /// Its number, never used twice.
+    /// The client id, which is never reused.
     pub(crate) id: u64,
-    /// Where it is.
+    /// The remote address.
     pub(crate) from: SocketAddr,
-    at: SocketAddr,
-    since: Duration,
+    local_address: SocketAddr,
+    connected_at: Duration,
     activity: Mutex<Activity>,
 }
 
-/// The part of it that changes.
+/// The mutable part of [`ClientInfo`].
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
-    /// What it calls itself.
+    /// The name from `CLIENT SETNAME`.
     pub(crate) name: String,
-    /// The name of its library.
+    /// The library name from `CLIENT SETINFO`.
     pub(crate) library: String,
-    /// The version of its library.
     pub(crate) library_version: String,
-    /// The version of the protocol that it speaks.
     pub(crate) protocol: Protocol,
-    /// Its newest command.
+    /// The latest command.
     pub(crate) command: &'static str,
-    /// When that was, by the server's monotonic clock.
+    /// The start of the latest command, on the server's monotonic clock.
     pub(crate) active: Duration,
 }
 
 impl ClientInfo {
-    pub(crate) fn new(id: u64, from: SocketAddr, at: SocketAddr, now: Duration) -> Self {
+    pub(crate) fn new(id: u64, from: SocketAddr, local_address: SocketAddr, now: Duration) -> Self {
         let activity = Activity { active: now, command: "NULL", ..Activity::default() };
-        Self { id, from, at, since: now, activity: Mutex::new(activity) }
+        Self { id, from, local_address, connected_at: now, activity: Mutex::new(activity) }
     }
 
     pub(crate) fn activity(&self) -> MutexGuard<'_, Activity> {
         self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One line about it, as `CLIENT LIST` has it. `now` is the server's monotonic clock.
+    /// Formats the connection's line in `CLIENT LIST`. `now` is the server's monotonic time.
     pub(crate) fn line(&self, now: Duration) -> String {
         let activity = self.activity();
-        let (id, from, at) = (self.id, self.from, self.at);
-        let age = now.saturating_sub(self.since).as_secs();
+        let (id, from, local_address) = (self.id, self.from, self.local_address);
+        let age = now.saturating_sub(self.connected_at).as_secs();
         let idle = now.saturating_sub(activity.active).as_secs();
         let (name, command) = (&activity.name, activity.command.to_ascii_lowercase());
         let (library, version) = (&activity.library, &activity.library_version);
         let protocol = activity.protocol.number();
         format!(
-            "id={id} addr={from} laddr={at} name={name} age={age} idle={idle} flags=N db=0 \
+            "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags=N db=0 \
              cmd={command} user=default lib-name={library} lib-ver={version} resp={protocol}\n"
         )
     }

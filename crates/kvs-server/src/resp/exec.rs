@@ -1,10 +1,10 @@
-//! The commands of a transaction, executed by whoever owns their keys.
+//! Runs the commands of a transaction on the node that owns their keys.
 //!
-//! A client may be connected to any node. So that its transaction costs no round trip for each command, it travels
-//! whole, through a region of the cluster that all servers of this protocol take part in.
+//! A client may be connected to any node. To avoid a round trip per command, the whole transaction is forwarded as one
+//! [`Batch`], through a sharding region that every Redis server in the cluster joins.
 //!
-//! An application that is a node owns keys, and has no such server. A transaction on its keys runs here, and costs those
-//! round trips.
+//! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
+//! the client is connected to, with one round trip per command.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,29 +24,29 @@ use super::request::Request;
 use super::server::Server;
 use super::store::error_text;
 
-/// The name of the region.
+/// The name of the sharding region.
 const REGION: &str = "redis";
-/// Most bytes of all replies together.
+/// Maximum total size of a transaction's replies.
 const REPLIES_BYTES_MAX: usize = VALUE_BYTES_MAX;
 
-/// How long a node that executes no scripts isn't sent any. To find out takes a second.
-const WITHOUT: Duration = Duration::from_secs(60);
-/// The first pause before a transaction is begun anew.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// The longest one.
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// How long to remember that a node has no Redis server. Finding that out takes a second.
+const NO_SERVER_TTL: Duration = Duration::from_secs(60);
+/// The initial backoff before a transaction is retried.
+const BACKOFF_MIN: Duration = Duration::from_millis(1);
+/// The maximum backoff.
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
 
-/// Where scripts are sent, each to the first of its keys.
+/// Forwards each batch to the owner of its smallest key.
 pub(crate) struct ExecRouter {
     region: Region<Batch, Raw>,
-    /// The nodes that execute none, by id, and until when they aren't sent any.
-    without: Mutex<BTreeMap<[u8; 16], Instant>>,
+    /// The nodes without a Redis server, by id, with the time at which to try them again.
+    no_server: Mutex<BTreeMap<[u8; 16], Instant>>,
 }
 
-/// Commands that are executed in one step.
+/// The commands of one transaction.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Batch {
-    /// Whether replies are written in RESP3.
+    /// Whether to encode the replies in RESP3.
     pub(crate) is_resp3: bool,
     pub(crate) keys: Vec<Bytes>,
     pub(crate) unchanged: Vec<(Bytes, Watched)>,
@@ -55,98 +55,99 @@ pub(crate) struct Batch {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// The reply to a command that is done.
+    /// The encoded reply of a command that has already run on the client's node.
     Done(Bytes),
-    /// A request.
+    /// A request to execute.
     Next(Vec<Bytes>),
 }
 
-/// Executes a command in a transaction of its own, and gives its reply.
+/// Executes one command in its own transaction, and returns its reply.
 pub(crate) async fn single(call: &Call, request: Request) -> Vec<u8> {
     let keys = request.first().and_then(|name| find(name));
     let keys = keys.into_iter().flat_map(|command| command.keys(&request));
-    let script = Batch {
+    let batch = Batch {
         is_resp3: call.reply.protocol == Protocol::Resp3,
         keys: keys.cloned().map(Bytes).collect(),
         unchanged: Vec::new(),
         steps: vec![Step::Next(request.into_iter().map(Bytes).collect())],
     };
-    let mut reply = script.run(&call.server, &call.options()).await;
-    if reply.starts_with(ONE) {
-        reply.drain(..ONE.len());
+    let mut reply = batch.run(&call.server, &call.options()).await;
+    if reply.starts_with(SINGLE_REPLY_HEADER) {
+        reply.drain(..SINGLE_REPLY_HEADER.len());
     }
     reply
 }
 
-/// The head of the replies to one command.
-const ONE: &[u8] = b"*1\r\n";
+/// The array header that precedes the reply to a batch of one command.
+const SINGLE_REPLY_HEADER: &[u8] = b"*1\r\n";
 
 impl Server {
-    /// Executes the scripts that other nodes send, and sends them others.
+    /// Joins the region, so that this server can forward batches and receive them.
     pub(super) fn start_exec_router(self: &Arc<Self>) {
         let Some(sharding) = self.kvs.sharding() else { return };
         let server = Arc::downgrade(self);
-        let execute = stateless(move |sent: Sent, script: Batch| {
+        let execute = stateless(move |sent: Sent, batch: Batch| {
             let server = server.upgrade();
             async move {
                 let Some(server) = server else {
                     return Raw(b"-UNAVAILABLE not applied: the node is stopping\r\n".to_vec());
                 };
-                Raw(script.execute(&server, &sent.options()).await)
+                Raw(batch.execute(&server, &sent.options()).await)
             }
         });
         match sharding.start(REGION, execute) {
             Ok(region) => {
-                drop(self.exec_router.set(ExecRouter { region, without: Mutex::default() }))
+                drop(self.exec_router.set(ExecRouter { region, no_server: Mutex::default() }))
             }
-            // Another server of this node does it.
+            // Another server on this node has already joined the region.
             Err(error) => {
-                tracing::debug!(%error, "transactions of other nodes are not for this server")
+                tracing::debug!(%error, "this server will not receive forwarded transactions")
             }
         }
     }
 }
 
 impl ExecRouter {
-    /// Has the owner of the key `first` execute a script, and gives the reply.
+    /// Forwards a batch to the owner of the key `first`, and returns the reply.
     async fn send(
         &self,
         first: &[u8],
-        script: Batch,
+        batch: Batch,
         server: &Arc<Server>,
         options: &CallOptions,
     ) -> Vec<u8> {
-        let (owner, patience) = (self.region.other_owner(first), self.region.deadline(options));
-        if owner.is_some_and(|owner| self.executes_none(owner)) {
-            return script.execute_from_here(server, options, patience).await;
+        let (owner, retry_for) = (self.region.other_owner(first), self.region.deadline(options));
+        if owner.is_some_and(|owner| self.has_no_server(owner)) {
+            return batch.execute_on_remote_keys(server, options, retry_for).await;
         }
-        let refused = match self.region.send(first, script.clone()).await {
-            Ok(Raw(reply)) => match see(first, &reply, server, options).await {
+        let error = match self.region.send(first, batch.clone()).await {
+            Ok(Raw(reply)) => match advance_session(first, &reply, server, options).await {
                 Ok(()) => return reply,
                 Err(error) => ErrorReply::new(error_text(&error, Outcome::Unknown, true)),
             },
             Err(SendError { cause: Cause::UnknownRegion { .. }, .. }) => {
                 if let Some(owner) = owner {
-                    self.without().insert(owner, Instant::now() + WITHOUT);
+                    self.no_server().insert(owner, Instant::now() + NO_SERVER_TTL);
                 }
-                return script.execute_from_here(server, options, patience).await;
+                return batch.execute_on_remote_keys(server, options, retry_for).await;
             }
             Err(error) => DbaError::from(error).into(),
         };
-        finish_reply(server, &mut Reply::default(), Err(refused))
+        finish_reply(server, &mut Reply::default(), Err(error))
     }
 
-    fn executes_none(&self, node: [u8; 16]) -> bool {
-        self.without().get(&node).is_some_and(|end| *end > Instant::now())
+    fn has_no_server(&self, node: [u8; 16]) -> bool {
+        self.no_server().get(&node).is_some_and(|deadline| *deadline > Instant::now())
     }
 
-    fn without(&self) -> MutexGuard<'_, BTreeMap<[u8; 16], Instant>> {
-        self.without.lock().unwrap_or_else(PoisonError::into_inner)
+    fn no_server(&self) -> MutexGuard<'_, BTreeMap<[u8; 16], Instant>> {
+        self.no_server.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Has the session see what a script has read and written at the owner of its keys, as these are in one bucket.
-async fn see(
+/// Advances the session past the reads and writes of a forwarded batch. All its keys are in one bucket, so one
+/// linearizable read is enough.
+async fn advance_session(
     first: &[u8],
     reply: &[u8],
     server: &Server,
@@ -161,14 +162,14 @@ async fn see(
 }
 
 impl Batch {
-    /// Has the commands executed at once, here or by the owner of their keys, and gives the reply.
+    /// Executes the batch atomically, locally or on the owner of its keys, and returns the reply.
     pub(crate) async fn run(self, server: &Arc<Server>, options: &CallOptions) -> Vec<u8> {
-        let elsewhere = server.exec_router.get().zip(self.keys.iter().min());
-        match elsewhere.filter(|(scripts, Bytes(first))| !scripts.region.is_here(first)) {
+        let route = server.exec_router.get().zip(self.keys.iter().min());
+        match route.filter(|(router, Bytes(first))| !router.region.is_here(first)) {
             None => self.execute(server, options).await,
-            Some((scripts, Bytes(first))) => {
+            Some((router, Bytes(first))) => {
                 let first = first.clone();
-                scripts.send(&first, self, server, options).await
+                router.send(&first, self, server, options).await
             }
         }
     }
@@ -183,15 +184,15 @@ impl Batch {
         )
     }
 
-    /// Executes the commands from here on keys of another node. Such a transaction can conflict, and is retried for
-    /// up to `patience`.
-    async fn execute_from_here(
+    /// Executes the batch locally although another node owns its keys. Such a transaction can conflict, and is retried
+    /// for up to `retry_for`.
+    async fn execute_on_remote_keys(
         self,
         server: &Arc<Server>,
         options: &CallOptions,
-        patience: Duration,
+        retry_for: Duration,
     ) -> Vec<u8> {
-        let (end, mut pause) = (Instant::now() + patience, PAUSE_MIN);
+        let (deadline, mut backoff) = (Instant::now() + retry_for, BACKOFF_MIN);
         loop {
             let mut reply = self.reply();
             let committed = self.clone().write(server, options, &mut reply).await;
@@ -199,15 +200,15 @@ impl Batch {
                 && error.outcome() == Outcome::NotApplied
                 && error.is_retryable()
                 && !matches!(error, DbaError::WritesBlocked { .. })
-                && Instant::now() < end
+                && Instant::now() < deadline
             {
-                // It may also be that the owner takes no writes.
-                sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                // Back off, because the owner may be refusing all writes.
+                sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF_MAX);
                 continue;
             }
-            let answer = committed.and_then(|committed| committed.map_err(ErrorReply::from));
-            return finish_reply(server, &mut reply, answer);
+            let result = committed.and_then(|committed| committed.map_err(ErrorReply::from));
+            return finish_reply(server, &mut reply, result);
         }
     }
 
@@ -215,7 +216,7 @@ impl Batch {
         Reply::new(if self.is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 })
     }
 
-    /// Executes the commands, and writes their replies. Gives what came of it in the end.
+    /// Executes the commands and writes their replies. The inner result is that of the commit.
     async fn write(
         self,
         server: &Arc<Server>,
@@ -234,20 +235,21 @@ impl Batch {
                     reply.null_array();
                     return Ok(Ok(()));
                 }
-                begun => Some(begun.map_err(not_begun)?),
+                begun => Some(begun.map_err(begin_error)?),
             }
         };
         reply.array(self.steps.len());
         for step in self.steps {
             match step {
-                Step::Done(Bytes(answer)) => reply.append(&answer),
+                Step::Done(Bytes(result)) => reply.append(&result),
                 Step::Next(request) => {
-                    let request: Vec<_> = request.into_iter().map(|Bytes(word)| word).collect();
+                    let request: Vec<_> =
+                        request.into_iter().map(|Bytes(argument)| argument).collect();
                     let command = request.first().and_then(|name| find(name));
                     let Some(Handler::Async(handler)) = command.map(|command| command.handler)
                     else {
                         return Err(ErrorReply::new(
-                            "ERR another node has sent an unknown command",
+                            "ERR a forwarded transaction contains a command that this node does not support",
                         ));
                     };
                     let entities = transaction.as_deref().cloned();
@@ -257,7 +259,7 @@ impl Batch {
             }
             if reply.len() > REPLIES_BYTES_MAX {
                 return Err(ErrorReply::new(format!(
-                    "ERR the replies are more than {REPLIES_BYTES_MAX} bytes together; nothing was done"
+                    "ERR the transaction's replies exceed {REPLIES_BYTES_MAX} bytes; nothing was changed"
                 )));
             }
         }
@@ -268,12 +270,12 @@ impl Batch {
     }
 }
 
-/// The refusal for a transaction that can't be begun.
-fn not_begun(error: DbaError) -> ErrorReply {
+/// Converts the error of a transaction that could not start.
+fn begin_error(error: DbaError) -> ErrorReply {
     let failure = Failure::from(error);
     if failure.is_unknown_command() {
         return ErrorReply::new(
-            "UNAVAILABLE not applied: the owner of the keys has a release without transactions; upgrade all nodes first",
+            "UNAVAILABLE not applied: the node that owns the keys runs a release without transactions; upgrade all nodes first",
         );
     }
     DbaError::from(failure).into()

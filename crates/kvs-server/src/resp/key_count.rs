@@ -1,4 +1,4 @@
-//! How many keys there are, for those who ask every second.
+//! A cached key count for monitoring tools that poll `INFO`.
 //!
 //! Counting reads every key, so it runs in the background with pauses, and callers get the last result.
 
@@ -11,10 +11,10 @@ use kvs::entities::Executor;
 use kvs::env::{Background, Env};
 use kvs::{DbaError, Kvs};
 
-/// Nobody counts again for so many times as long as the last count took.
+/// The pause between counts, as a multiple of the last count's duration.
 const PAUSE: u32 = 50;
 
-/// The last count of keys.
+/// Counts keys in the background and caches the result.
 #[derive(Debug, Default)]
 pub(crate) struct KeyCounter {
     last: Arc<Mutex<Last>>,
@@ -44,14 +44,14 @@ impl Count {
 
 #[derive(Debug, Default)]
 struct Last {
-    /// `None` if they could not be counted.
+    /// `None` if the count failed or has not finished yet.
     count: Option<Count>,
-    /// When to count again, by the monotonic clock.
+    /// When to count again, on the monotonic clock.
     next: Duration,
 }
 
 impl KeyCounter {
-    /// How many keys there were at the last count. The next one begins in the background if it is time.
+    /// Returns the last count, and starts a new one in the background if it is due.
     pub(crate) fn count(&self, kvs: &Kvs, env: &Env) -> Option<Count> {
         let (begin, mut last) = (env.clock.monotonic(), locked(&self.last));
         if begin >= last.next {

@@ -1,4 +1,4 @@
-//! Taking clients in, and letting them go.
+//! Accepts connections and drains them at shutdown.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,25 +17,24 @@ use super::connection;
 use super::server::Server;
 use crate::frontend::shutdown::stopped;
 
-/// How long requests may take to finish when the server stops.
+/// How long requests may take to finish at shutdown.
 const DRAIN_MAX: Duration = Duration::from_secs(10);
-/// A client that is silent for so long is looked after.
+/// Idle time after which TCP keepalive probes start.
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
-/// How long to wait after an error of `accept`, such as too many open files.
+/// The pause after `accept` fails, for example because of too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A port that takes in clients. They are cut off when this is dropped without
-/// [`stop`](Self::stop).
+/// A running listener. Dropping it without calling [`stop`](Self::stop) aborts its connections.
 pub(crate) struct Listening {
     address: SocketAddr,
     server: Arc<Server>,
     task: JoinHandle<()>,
 }
 
-/// Takes in clients of `server` at `address`; port 0 means any free one.
+/// Starts serving at `address`. Port 0 picks a free port.
 ///
 /// # Errors
-/// The address can't be listened at.
+/// Fails if the address can't be bound.
 pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Result<Listening> {
     let listener = env::net::bind(address)?;
     let address = listener.local_addr()?;
@@ -45,16 +44,16 @@ pub(crate) async fn listen(address: SocketAddr, server: Arc<Server>) -> io::Resu
 }
 
 impl Listening {
-    /// Where it listens.
+    /// Returns the bound address.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Takes in nobody else, answers the requests that have arrived, and disconnects everybody.
-    /// Whoever isn't done after ten seconds is cut off; a write of theirs may be done or not.
+    /// Stops accepting, answers the requests already received, and closes all connections. Connections still busy after
+    /// ten seconds are aborted, and the outcome of their writes is unknown.
     pub(crate) async fn stop(mut self) {
         self.server.stop.send_replace(true);
-        // It ends by itself, or was cut off: nothing is left to do either way.
+        // The task has either finished or been aborted; neither needs handling.
         let _ = (&mut self.task).await;
     }
 }
@@ -68,26 +67,26 @@ impl Drop for Listening {
 async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>) {
     let mut stop = server.stop.subscribe();
     let mut clients = JoinSet::new();
-    let mut strangers = WaitingRoom::new(server.unauthenticated_max);
+    let mut unauthenticated = WaitingRoom::new(server.unauthenticated_max);
     let connections_stop = stop.clone();
     loop {
         tokio::select! {
             biased;
             () = stopped(&mut stop) => break,
 
-            Some(ended) = clients.join_next(), if !clients.is_empty() => {
-                if let Err(error) = ended {
-                    tracing::error!(%error, "a client's task failed");
+            Some(joined) = clients.join_next(), if !clients.is_empty() => {
+                if let Err(error) = joined {
+                    tracing::error!(%error, "a connection task failed");
                 }
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
-                    let place = server.passwords.are_needed().then(|| strangers.enter());
+                    let slot = server.passwords.are_needed().then(|| unauthenticated.enter());
                     let (server, stop) = (server.clone(), connections_stop.clone());
-                    clients.spawn(welcome(stream, from, address, server, place, stop));
+                    clients.spawn(serve_connection(stream, from, address, server, slot, stop));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a client can't be taken in");
+                    tracing::warn!(%error, "failed to accept a connection");
                     sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -96,37 +95,40 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
     drop(listener);
     let drained = timeout(DRAIN_MAX, async { while clients.join_next().await.is_some() {} }).await;
     if drained.is_err() {
-        tracing::warn!(clients = clients.len(), "clients are cut off");
+        tracing::warn!(
+            clients = clients.len(),
+            "aborting connections that did not finish before shutdown"
+        );
     }
 }
 
-async fn welcome(
+async fn serve_connection(
     mut stream: TcpStream,
     from: SocketAddr,
     address: SocketAddr,
     server: Arc<Server>,
-    place: Option<Place>,
+    slot: Option<Place>,
     stop: watch::Receiver<bool>,
 ) {
-    let Some((client, _registration)) = server.welcome(from, address) else {
-        // Whether it hears of it is its own affair.
+    let Some((client, _registration)) = server.register(from, address) else {
+        // Best effort: the connection is closed either way.
         let _ = stream.write_all(b"-ERR max number of clients reached\r\n").await;
         return;
     };
-    // Without this a reply may wait for the acknowledgement of the one before it.
+    // Otherwise Nagle's algorithm can delay a reply until the previous one is acknowledged.
     let nodelay = stream.set_nodelay(true);
-    // One whose machine is gone would keep its place for ever.
+    // Otherwise a client whose host has died would hold its connection slot forever.
     if let Err(error) =
         set_socket_keepalive(&stream, true).and_then(|()| set_tcp_keepidle(&stream, KEEP_ALIVE))
     {
-        tracing::debug!(%from, %error, "the system won't look whether a client is still there");
+        tracing::debug!(%from, %error, "failed to enable TCP keepalive");
     }
     let stream = client.server.tls.accept(stream);
     let served = match nodelay {
-        Ok(()) => connection::serve(stream, client, place, stop).await,
+        Ok(()) => connection::serve(stream, client, slot, stop).await,
         Err(error) => Err(error),
     };
     if let Err(error) = served {
-        tracing::debug!(%from, %error, "a connection ended");
+        tracing::debug!(%from, %error, "connection closed with an error");
     }
 }

@@ -1,42 +1,41 @@
-//! What requests and replies of all clients may hold of the server's memory.
+//! The memory budget for the requests and replies of all connections.
 //!
-//! Each connection has a little of its own, which is enough for most requests and replies: they never
-//! wait for anybody. What is larger needs a share of what all have in common. Requests that are read ahead
-//! ([`inbox`](super::inbox)) have memory of their own, so that clients which take no replies leave others
-//! theirs.
+//! Each connection has a small reserve, which is enough for most requests and replies, so those never wait. Anything
+//! larger takes a share of a common pool. Read-ahead requests ([`inbox`](super::inbox)) have a separate pool, so that
+//! clients that don't read their replies can't starve the others.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// What a connection may always hold, in bytes.
+/// Bytes that a connection may always hold.
 pub(crate) const RESERVED_BYTES: usize = 64 << 10;
-/// What all connections together may hold beyond that, in bytes.
+/// Size of the common pool.
 const COMMON_BYTES: usize = 512 << 20;
-/// The same for requests that are read ahead.
+/// Size of the read-ahead pool.
 pub(crate) const AHEAD_BYTES: usize = 256 << 20;
 
-/// What a client is told if its reply has no room.
+/// The error that replaces a reply for which there is no memory.
 const NO_MEMORY: &[u8] =
-    b"-UNKNOWN it may have been applied: there is no memory for the answer, as others that wait to be \
-    taken hold it\r\n";
+    b"-UNKNOWN it may have been applied: not enough memory for the reply; other replies are still waiting \
+    to be read\r\n";
 
-/// A reply, or if it has no room the error for that. One that is no longer than the error is kept.
-pub(crate) fn reply_or_oom(reply: Vec<u8>, has_room: bool) -> Vec<u8> {
-    if has_room || reply.len() <= NO_MEMORY.len() { reply } else { NO_MEMORY.to_vec() }
+/// Returns `reply` if it fits the budget or is no longer than the out-of-memory error, and that error otherwise.
+pub(crate) fn reply_or_oom(reply: Vec<u8>, fits: bool) -> Vec<u8> {
+    if fits || reply.len() <= NO_MEMORY.len() { reply } else { NO_MEMORY.to_vec() }
 }
 
-/// The memory that all connections share: a permit for each byte.
+/// The shared pools, with one semaphore permit per byte.
 #[derive(Debug)]
 pub(crate) struct Memory {
-    /// For requests and replies.
+    /// The pool for requests and replies.
     pub(crate) common: Arc<Semaphore>,
-    /// For requests that are read ahead.
+    /// The pool for read-ahead requests.
     pub(crate) ahead: Arc<Semaphore>,
 }
 
 impl Memory {
-    /// So much for requests and replies, and for requests that are read ahead.
+    /// Creates pools of these sizes in bytes.
     pub(crate) fn new(common: usize, ahead: usize) -> Self {
         Self { common: Arc::new(Semaphore::new(common)), ahead: Arc::new(Semaphore::new(ahead)) }
     }
@@ -48,20 +47,20 @@ impl Default for Memory {
     }
 }
 
-/// A connection's share of the common memory, which it gives back when this is dropped.
+/// A connection's share of a pool, released on drop.
 #[derive(Debug)]
 pub(crate) struct Share {
     common: Arc<Semaphore>,
-    held: Option<OwnedSemaphorePermit>,
+    permits: Option<OwnedSemaphorePermit>,
 }
 
 impl Share {
-    /// No share yet of `common`, which has a permit for each byte.
+    /// Creates an empty share of the pool `common`.
     pub(crate) fn new(common: Arc<Semaphore>) -> Self {
-        Self { common, held: None }
+        Self { common, permits: None }
     }
 
-    /// Waits until this connection may hold so many bytes. What it holds already it keeps.
+    /// Waits until the share covers `bytes`. Keeps its current permits while it waits.
     pub(crate) async fn grow(&mut self, bytes: usize) {
         let more = self.missing(bytes);
         if more > 0 {
@@ -70,7 +69,7 @@ impl Share {
         }
     }
 
-    /// Whether this connection may hold so many bytes, at once.
+    /// Grows the share to cover `bytes` without waiting. Returns whether that succeeded.
     pub(crate) fn try_grow(&mut self, bytes: usize) -> bool {
         let more = self.missing(bytes);
         if more > 0 {
@@ -82,24 +81,25 @@ impl Share {
         true
     }
 
-    /// Gives back what is held beyond so many bytes.
+    /// Releases the permits that aren't needed to cover `bytes`.
     pub(crate) fn shrink(&mut self, bytes: usize) {
-        if let Some(held) = &mut self.held {
+        if let Some(permits) = &mut self.permits {
             let needed = bytes.saturating_sub(RESERVED_BYTES);
-            drop(held.split(held.num_permits().saturating_sub(needed)));
+            drop(permits.split(permits.num_permits().saturating_sub(needed)));
         }
     }
 
     fn missing(&self, bytes: usize) -> u32 {
-        let held = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        // Neither a request nor replies have as many bytes as this can't count.
-        u32::try_from(bytes.saturating_sub(RESERVED_BYTES).saturating_sub(held)).unwrap_or(u32::MAX)
+        let permits = self.permits.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        // Requests and replies are far smaller than `u32::MAX` bytes.
+        u32::try_from(bytes.saturating_sub(RESERVED_BYTES).saturating_sub(permits))
+            .unwrap_or(u32::MAX)
     }
 
     fn add(&mut self, permit: Option<OwnedSemaphorePermit>) {
-        match (&mut self.held, permit) {
-            (Some(held), Some(permit)) => held.merge(permit),
-            (held @ None, permit) => *held = permit,
+        match (&mut self.permits, permit) {
+            (Some(permits), Some(permit)) => permits.merge(permit),
+            (permits @ None, permit) => *permits = permit,
             (Some(_), None) => {}
         }
     }

@@ -1,36 +1,35 @@
-//! The Redis protocol: records for every language's Redis client, and for `redis-cli`.
+//! The Redis protocol (RESP2 and RESP3) server.
 //!
-//! - [`request`]: requests from bytes. [`reply`]: replies to bytes.
-//! - [`commands`]: what can be asked for, one table with everything that is known of a command.
-//! - [`store`]: what they need of a store.
-//! - [`connection`]: one client, from the first byte to the last. [`inbox`]: what it has sent.
-//!   [`pipeline`]: its commands that are under way. [`client`]: who it is.
-//!   [`server`]: what clients share; [`memory`]: and how much of that; [`key_count`]: how many keys it has.
-//!   [`listener`]: taking them in and letting them go.
-//! - [`admission`]: limits on the commands that run at once.
-//! - [`exec`]: the commands of a transaction, at the owner of their keys.
+//! - [`listener`] accepts connections, and [`connection`] serves one of them. [`inbox`] buffers its input, [`request`]
+//!   parses that, [`pipeline`] runs its commands concurrently, and [`reply`] encodes the replies.
+//! - [`commands`] has the command tables and handlers.
+//! - [`store`] defines the record interface that handlers use, and maps storage errors to error replies.
+//! - [`client`] holds per-connection state, and [`server`] the state that connections share. [`key_count`] counts keys
+//!   for `INFO`.
+//! - [`memory`] limits buffered requests and replies, and [`admission`] limits the commands in flight.
+//! - [`exec`] runs a transaction on the node that owns its keys.
 //!
 //! # Errors
-//! The first word of an error reply tells what a client may do about it:
+//! The prefix of an error reply tells the client whether to retry:
 //!
-//! | word | meaning |
+//! | prefix | meaning |
 //! |---|---|
-//! | `ERR` | refused, and would be again; nothing changed |
-//! | `UNAVAILABLE` | can't be done now; nothing changed, it is safe to ask again |
-//! | `UNKNOWN` | a write failed midway: it may have been applied, or may still be. Read to find out |
-//! | `WRONGTYPE` | refused, as in Redis: the name is that of something else |
-//! | `CROSSSLOT`, `EXECABORT` | a transaction that was refused, as in Redis |
+//! | `ERR` | rejected, and a retry would be too; nothing changed |
+//! | `UNAVAILABLE` | a temporary failure; nothing changed, so a retry is safe |
+//! | `PARTIAL` | a multi-key command changed some keys and was rejected for others |
+//! | `UNKNOWN` | a write may have been applied, or may be applied later; read the key to find out |
+//! | `WRONGTYPE` | as in Redis: the key holds another type |
+//! | `CROSSSLOT`, `EXECABORT` | as in Redis: the transaction was rejected |
 //! | `NOAUTH`, `WRONGPASS`, `NOPERM`, `NOPROTO` | as in Redis |
 //!
-//! # What differs from Redis
-//! Strings are entities by default: commands on one key have one order, `INCR` and `SET … NX` mean what
-//! they mean in Redis, and a majority of the key's replicas has to be there. With `redis_strings = ring`
-//! they are records on a store that takes writes in any order, and what needs an order is refused by
-//! name. `RING.*` always speak to the ring. `MSET` and `DEL` are not atomic across their keys. Commands of a
-//! pipeline on one key are executed in order; those on others go on side by side.
+//! # Differences from Redis
+//! By default, strings are entities: the commands on one key are linearizable, and need a majority of the key's
+//! replicas. With `redis_strings = ring`, strings are leaderless records, and commands that need a total order (such as
+//! `INCR` and `SET … NX`) are rejected. `RING.*` commands always use records. `MSET` and `DEL` are not atomic across
+//! keys. Pipelined commands run in order if they share a key, and concurrently otherwise.
 //!
-//! Values of strings and records are bytes, as they come. Feeds, sorted sets and leaderboards hold texts,
-//! as those of the command line do.
+//! Strings and records are binary-safe. Feed entries, sorted set elements and leaderboard members are UTF-8, as in the
+//! CLI.
 
 mod admission;
 mod client;

@@ -1,8 +1,7 @@
-//! The commands of a client that are under way.
+//! The commands that one connection has in flight.
 //!
-//! Commands begin in the order in which they were sent, and go on side by side: they share round trips and writes
-//! to disk. One that is about the same [`Keys`] as another waits until that is done. The replies come out in
-//! order.
+//! Commands start in the order in which they were sent and run concurrently, so they share round trips and disk writes.
+//! A command waits for earlier commands with overlapping [`Keys`]. Replies are returned in request order.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -16,25 +15,26 @@ use super::commands::{Command, ReplyFuture, Timer};
 use super::memory::{Memory, RESERVED_BYTES, Share, reply_or_oom};
 use super::request::Request;
 
-/// Most commands of one client that are under way.
+/// Maximum number of commands in flight per connection.
 pub(crate) const COMMANDS_MAX: usize = 32;
-/// What all of them may count for together, by their requests, and by their replies if these are as long as
-/// those before. A single one may be larger.
+/// Maximum total size of the requests in flight, and of their replies as predicted from recent ones. A single command
+/// may exceed it.
 const BYTES_MAX: usize = RESERVED_BYTES;
 
-/// What a command is about, and so which others it can't go on beside.
+/// The keys that a command uses, which decide the commands that it must wait for.
 #[derive(Debug)]
 pub(crate) enum Keys {
-    /// Everything: it has the connection for itself.
+    /// Conflicts with every other command.
     All,
-    /// A key, by its hash. Keys that share one only wait for each other.
+    /// The hash of a single key. A hash collision only causes an unnecessary wait.
     One(u64),
-    /// The same for any number of keys.
-    These(Vec<u64>),
+    /// The hashes of several keys.
+    Many(Vec<u64>),
 }
 
 impl Keys {
-    /// The keys that a request names for its command. One without keys is about the connection or the server.
+    /// Extracts a request's keys with its command's key specs. A command without keys affects the connection or the
+    /// server, so it conflicts with all others.
     pub(crate) fn of(command: Option<&Command>, request: &Request) -> Self {
         let keys = command.into_iter().flat_map(|command| command.keys(request));
         let mut hashes = keys.map(|key| xxh3_64(key));
@@ -42,7 +42,7 @@ impl Keys {
             (None, _) => Self::All,
             (Some(one), None) => Self::One(one),
             (Some(one), Some(other)) => {
-                Self::These([one, other].into_iter().chain(hashes).collect())
+                Self::Many([one, other].into_iter().chain(hashes).collect())
             }
         }
     }
@@ -51,11 +51,11 @@ impl Keys {
         match self {
             Self::All => &[],
             Self::One(hash) => slice::from_ref(hash),
-            Self::These(hashes) => hashes,
+            Self::Many(hashes) => hashes,
         }
     }
 
-    fn meet(&self, other: &Self) -> bool {
+    fn overlap(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::All, _) | (_, Self::All) => true,
             (Self::One(one), Self::One(other)) => one == other,
@@ -64,33 +64,33 @@ impl Keys {
     }
 }
 
-/// The commands of a client that are under way, and the replies that wait for those before.
+/// The commands in flight, and the finished replies that are queued behind them.
 pub(super) struct Pipeline {
-    /// In the order in which they were sent.
+    /// In request order.
     commands: VecDeque<InFlight>,
-    /// What their requests count for.
+    /// Total size of the requests in `commands`.
     request_bytes: usize,
-    /// How long replies have been lately.
+    /// A decaying maximum of recent reply sizes.
     reply_bytes: usize,
-    /// How long the replies are that wait.
+    /// Total size of the queued replies.
     waiting_bytes: usize,
-    /// What they hold of the server's memory.
+    /// The memory reserved for the queued replies.
     share: Share,
 }
 
 struct InFlight {
     keys: Keys,
     request_bytes: usize,
-    /// How many of those before it have to be done first.
+    /// The number of earlier commands that must finish first.
     waits_for: usize,
     timer: Timer,
-    /// `None` once the reply is there.
+    /// `None` once the command has finished.
     future: Option<ReplyFuture>,
     reply: Option<Vec<u8>>,
 }
 
 impl Pipeline {
-    /// An empty one, whose replies hold a share of the server's `memory`.
+    /// Creates an empty pipeline that charges its replies to `memory`.
     pub(super) fn new(memory: &Memory) -> Self {
         Self {
             commands: VecDeque::new(),
@@ -105,17 +105,17 @@ impl Pipeline {
         self.commands.is_empty()
     }
 
-    /// Whether a command may be added now; if not, once others are done.
+    /// Returns whether a command can be added now, or must wait for others to finish.
     pub(super) fn accepts(&self, keys: &Keys, request_bytes: usize) -> bool {
         let count = self.commands.len() + 1;
-        let has_room = count <= COMMANDS_MAX
+        let fits = count <= COMMANDS_MAX
             && self.request_bytes + request_bytes <= BYTES_MAX
             && self.reply_bytes * count <= BYTES_MAX;
-        self.is_empty() || (has_room && !matches!(keys, Keys::All))
+        self.is_empty() || (fits && !matches!(keys, Keys::All))
     }
 
-    /// Adds a command. It begins once [`advance`](Self::advance) is waited for, and those before it with the same
-    /// keys are done.
+    /// Adds a command. It starts when [`advance`](Self::advance) is polled and all earlier commands with the same keys
+    /// have finished.
     pub(super) fn add(
         &mut self,
         keys: Keys,
@@ -123,7 +123,8 @@ impl Pipeline {
         timer: Timer,
         future: ReplyFuture,
     ) {
-        let before = self.commands.iter().filter(|it| it.reply.is_none() && it.keys.meet(&keys));
+        let before =
+            self.commands.iter().filter(|other| other.reply.is_none() && other.keys.overlap(&keys));
         let waits_for = before.count();
         let future = Some(future);
         self.request_bytes += request_bytes;
@@ -137,12 +138,13 @@ impl Pipeline {
         });
     }
 
-    /// Waits until more commands are done; at once if none is under way.
+    /// Waits until at least one more command finishes. Returns immediately if none is running.
     pub(super) async fn advance(&mut self) {
         poll_fn(|context| self.poll(context)).await;
     }
 
-    /// Lets all commands go on that wait for no other. They are few, and mostly done together, so none has a waker of its own.
+    /// Polls every command that isn't waiting for another. They share one waker, because there are few and they usually
+    /// finish together.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let mut has_advanced = !self.is_running();
         let mut rest = self.commands.make_contiguous();
@@ -150,15 +152,16 @@ impl Pipeline {
             let Some(reply) = command.poll(context) else { continue };
             has_advanced = true;
             self.reply_bytes = reply.len().max(self.reply_bytes / 2);
-            let has_room = self.share.try_grow(self.waiting_bytes + reply.len());
-            self.waiting_bytes += command.reply.insert(reply_or_oom(reply, has_room)).len();
-            for later in
-                rest.iter_mut().filter(|it| it.waits_for > 0 && it.keys.meet(&command.keys))
+            let fits = self.share.try_grow(self.waiting_bytes + reply.len());
+            self.waiting_bytes += command.reply.insert(reply_or_oom(reply, fits)).len();
+            for later in rest
+                .iter_mut()
+                .filter(|other| other.waits_for > 0 && other.keys.overlap(&command.keys))
             {
                 later.waits_for -= 1;
             }
             if self.waiting_bytes > BYTES_MAX {
-                // Long replies can be sent before more are made.
+                // Let the connection send these large replies before more are produced.
                 break;
             }
         }
@@ -169,7 +172,7 @@ impl Pipeline {
         self.commands.iter().any(|command| command.future.is_some())
     }
 
-    /// Waits for something else while the commands go on.
+    /// Awaits `other` while the commands keep running.
     pub(super) async fn run_while<T>(&mut self, other: impl Future<Output = T>) -> T {
         let mut other = pin!(other);
         loop {
@@ -181,7 +184,7 @@ impl Pipeline {
         }
     }
 
-    /// The next reply, with what its request has counted for; `None` if its command isn't done.
+    /// Returns the size of the oldest request and its reply, or `None` if that command has not finished.
     pub(super) fn next_reply(&mut self) -> Option<(usize, Vec<u8>)> {
         let InFlight { request_bytes, reply, .. } =
             self.commands.pop_front_if(|first| first.reply.is_some())?;
@@ -194,7 +197,7 @@ impl Pipeline {
 }
 
 impl InFlight {
-    /// Lets the command go on, if it may; gives its reply if it is done by that.
+    /// Polls the command unless it is waiting for another, and returns its reply if it finishes.
     fn poll(&mut self, context: &mut Context<'_>) -> Option<Vec<u8>> {
         let future = self.future.as_mut().filter(|_| self.waits_for == 0)?;
         let Poll::Ready(reply) = future.as_mut().poll(context) else { return None };
@@ -211,15 +214,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn long_replies_have_the_next_commands_wait() {
+    async fn large_replies_delay_the_next_commands() {
         let mut pipeline = Pipeline::new(&Memory::default());
         let mut add = |key, length: usize| {
             let keys = Keys::One(key);
-            let takes = pipeline.accepts(&keys, 100);
-            if takes {
+            let accepted = pipeline.accepts(&keys, 100);
+            if accepted {
                 pipeline.add(keys, 100, Timer::start(None), Box::pin(ready(vec![0; length])));
             }
-            takes
+            accepted
         };
         assert!(add(1, BYTES_MAX) && add(2, 10));
         pipeline.advance().await;

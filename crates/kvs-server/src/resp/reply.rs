@@ -1,29 +1,29 @@
-//! Replies, in both versions of the protocol.
+//! Reply encoding for RESP2 and RESP3.
 //!
-//! RESP3 has types that RESP2 lacks; a client of RESP2 gets what Redis gives it in their place.
+//! RESP2 lacks some RESP3 types, and uses the same substitutes as Redis:
 //!
 //! | reply | RESP3 | RESP2 |
 //! |---|---|---|
-//! | null | `_` | `$-1`, a bulk string that isn't there; `*-1` in the place of an array |
-//! | map | `%2` | `*4`, keys and values in turn |
+//! | null | `_` | `$-1`, a null bulk string, or `*-1`, a null array |
+//! | map | `%2` | `*4`, an array of alternating keys and values |
 //! | set | `~2` | `*2`, an array |
-//! | number with a fraction | `,1.5` | `$3` `1.5`, a bulk string |
-//! | verbatim text | `=7` `txt:abc` | `$3` `abc`, a bulk string |
+//! | double | `,1.5` | `$3` `1.5`, a bulk string |
+//! | verbatim string | `=7` `txt:abc` | `$3` `abc`, a bulk string |
 
 use std::mem;
 
-/// The version of the protocol that replies are written in.
+/// The protocol version of a connection's replies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Protocol {
-    /// What every client begins with.
+    /// The version of a new connection.
     #[default]
     Resp2,
-    /// Asked for with `HELLO 3`.
+    /// Selected with `HELLO 3`.
     Resp3,
 }
 
 impl Protocol {
-    /// Its number, as `HELLO` has it.
+    /// Returns the version number that `HELLO` uses.
     pub(crate) fn number(self) -> i64 {
         match self {
             Self::Resp2 => 2,
@@ -32,45 +32,41 @@ impl Protocol {
     }
 }
 
-/// Room for what is around a text.
+/// Bytes to reserve for the framing around a string.
 const HEAD_BYTES: usize = 16;
 
-/// The reply to one command.
+/// A buffer for the encoded reply to one command.
 #[derive(Debug, Default)]
 pub(crate) struct Reply {
-    /// The version that it is written in.
     pub(crate) protocol: Protocol,
     bytes: Vec<u8>,
 }
 
 impl Reply {
-    /// An empty one.
     pub(crate) fn new(protocol: Protocol) -> Self {
         Self { protocol, bytes: Vec::new() }
     }
 
-    /// A short text such as `OK`.
+    /// Writes a simple string such as `OK`.
     pub(crate) fn simple(&mut self, text: &str) {
         self.line(b'+', text);
     }
 
-    /// An error: a code in capitals, and what is wrong. Nothing else of the reply is left.
+    /// Replaces the buffer's contents with an error: an uppercase prefix and a message.
     pub(crate) fn error(&mut self, text: &str) {
         self.bytes.clear();
         self.line(b'-', text);
     }
 
-    /// A whole number.
     pub(crate) fn integer(&mut self, number: i64) {
         self.head(b':', number);
     }
 
-    /// A whole number without a sign. Nothing here counts beyond what an integer holds.
+    /// Writes an unsigned integer. No count in the store exceeds `i64::MAX`.
     pub(crate) fn count(&mut self, number: u64) {
         self.head(b':', number);
     }
 
-    /// A number with a fraction.
     #[cfg(any(feature = "search", test))]
     pub(crate) fn double(&mut self, number: f64) {
         match self.protocol {
@@ -79,7 +75,7 @@ impl Reply {
         }
     }
 
-    /// Any bytes.
+    /// Writes a bulk string.
     pub(crate) fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         self.bytes.reserve(bytes.len() + HEAD_BYTES);
@@ -88,7 +84,6 @@ impl Reply {
         self.end();
     }
 
-    /// Nothing.
     pub(crate) fn null(&mut self) {
         match self.protocol {
             Protocol::Resp2 => self.head(b'$', -1),
@@ -96,7 +91,7 @@ impl Reply {
         }
     }
 
-    /// Nothing where an array would be.
+    /// Writes a null in place of an array.
     pub(crate) fn null_array(&mut self) {
         match self.protocol {
             Protocol::Resp2 => self.head(b'*', -1),
@@ -104,12 +99,11 @@ impl Reply {
         }
     }
 
-    /// A whole reply as it is.
+    /// Appends a reply that is already encoded.
     pub(crate) fn append(&mut self, reply: &[u8]) {
         self.bytes.extend_from_slice(reply);
     }
 
-    /// Bytes, or nothing.
     pub(crate) fn bulk_or_null(&mut self, bytes: Option<impl AsRef<[u8]>>) {
         match bytes {
             Some(bytes) => self.bulk(bytes),
@@ -117,12 +111,12 @@ impl Reply {
         }
     }
 
-    /// The head of an array: `length` replies have to follow.
+    /// Writes an array header, which `length` elements must follow.
     pub(crate) fn array(&mut self, length: usize) {
         self.head(b'*', length);
     }
 
-    /// The head of a map: `length` keys, each with its value, have to follow.
+    /// Writes a map header, which `length` key-value pairs must follow.
     pub(crate) fn map(&mut self, length: usize) {
         match self.protocol {
             Protocol::Resp2 => self.head(b'*', length * 2),
@@ -130,7 +124,7 @@ impl Reply {
         }
     }
 
-    /// The head of a set: `length` replies have to follow.
+    /// Writes a set header, which `length` elements must follow.
     pub(crate) fn set(&mut self, length: usize) {
         match self.protocol {
             Protocol::Resp2 => self.head(b'*', length),
@@ -138,7 +132,7 @@ impl Reply {
         }
     }
 
-    /// Text for people.
+    /// Writes human-readable text.
     pub(crate) fn verbatim(&mut self, text: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text),
@@ -151,12 +145,12 @@ impl Reply {
         }
     }
 
-    /// How many bytes there are so far.
+    /// Returns the number of bytes written.
     pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Takes what was written, and is empty again.
+    /// Returns the encoded bytes and empties the buffer.
     pub(crate) fn take(&mut self) -> Vec<u8> {
         mem::take(&mut self.bytes)
     }
@@ -168,7 +162,7 @@ impl Reply {
         self.end();
     }
 
-    /// A line of text, in which line ends would end the reply.
+    /// Writes a single line. Line breaks in `text` would end the reply early, so they become spaces.
     fn line(&mut self, kind: u8, text: &str) {
         self.bytes.reserve(text.len() + HEAD_BYTES);
         self.bytes.push(kind);
@@ -187,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_are_written_as_each_version_has_them() {
+    fn replies_are_encoded_for_each_protocol_version() {
         type Write = fn(&mut Reply);
         let cases: [(Write, &str, &str); 12] = [
             (|r| r.simple("OK"), "+OK\r\n", "+OK\r\n"),

@@ -1,4 +1,4 @@
-//! What all clients of a server share.
+//! State that all connections share.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,66 +21,58 @@ use crate::frontend::RedisStrings;
 use crate::frontend::auth::Passwords;
 use crate::frontend::tls::Tls;
 
-/// Most clients at a time, and of the files that the process may have open they take a half at most. One
-/// more is told so and disconnected.
+/// Maximum number of connections. The limit is lowered to half of the process' open file limit if that is smaller.
 const CLIENTS_MAX: usize = 10_000;
 
-/// A store behind the Redis protocol.
+/// A store, served over the Redis protocol.
 pub(crate) struct Server {
-    /// The records.
     pub(crate) records: Arc<dyn Records>,
-    /// Feeds, sorted sets, leaderboards, registers.
     pub(crate) kvs: Kvs,
-    /// Where Redis' strings are kept.
+    /// Whether strings are stored as entities or as records.
     pub(crate) strings: RedisStrings,
-    /// The node, which tells about its ring.
+    /// The source of `RING.STATUS`.
     pub(crate) node: Arc<dyn Node>,
-    /// What clients have to give first, if anything.
     pub(crate) passwords: Passwords,
-    /// Whether what they say is encrypted.
     pub(crate) tls: Tls,
-    /// The time, for `TIME` and for ages.
+    /// The clock and the random number generator.
     pub(crate) env: Env,
-    /// Forty hex digits that are this process' own.
+    /// Forty random hex digits that identify this process in `INFO`.
     pub(crate) run_id: String,
-    /// What has happened so far.
     pub(crate) counters: Counters,
-    /// How many keys there are.
     pub(crate) keys: KeyCounter,
-    /// Behind which name `RANDOMKEY` looks next.
+    /// The key after which the next `RANDOMKEY` starts.
     pub(crate) random_after: Mutex<Vec<u8>>,
-    /// What clients may hold together.
+    /// The memory budget for buffered requests and replies.
     pub(crate) memory: Memory,
-    /// Limits the commands that run at once.
+    /// The admission control budgets.
     pub(crate) budgets: Budgets,
-    /// Most clients at a time that have not given the password. For one more the oldest is disconnected.
+    /// Maximum number of unauthenticated connections. Beyond it, the oldest one is closed.
     pub(crate) unauthenticated_max: usize,
-    /// Most clients at a time.
+    /// Maximum number of connections. Further ones get an error and are closed.
     pub(crate) clients_max: usize,
-    /// Where transactions go whose keys another node owns.
+    /// Forwards transactions to the nodes that own their keys. Unset without a cluster.
     pub(crate) exec_router: OnceLock<ExecRouter>,
-    /// Whether it stops, for what would go on for long.
+    /// Becomes `true` at shutdown, which interrupts blocking commands.
     pub(crate) stop: watch::Sender<bool>,
     started: Duration,
     clients: Mutex<BTreeMap<u64, Arc<ClientInfo>>>,
 }
 
-/// What has happened since the start.
+/// Totals since the server started.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
-    /// Connections, the refused ones among them.
+    /// Connections received, including rejected ones.
     pub(crate) connections: AtomicU64,
-    /// Connections that were one too many.
+    /// Connections rejected because of the connection limit.
     pub(crate) refused: AtomicU64,
-    /// Commands, the refused ones among them.
+    /// Commands received, including rejected ones.
     pub(crate) commands: AtomicU64,
     /// Error replies.
     pub(crate) errors: AtomicU64,
 }
 
 impl Server {
-    /// A server of the `records` and entities of `node`. Without a password everybody who can connect may do
-    /// everything.
+    /// Creates a server for the `records` and entities of `node`. Without a password, every connection has full access.
     pub(crate) fn new(
         records: Arc<dyn Records>,
         kvs: Kvs,
@@ -115,36 +107,35 @@ impl Server {
         }
     }
 
-    /// The same with encrypted connections.
+    /// Enables TLS.
     pub(crate) fn secured(self, tls: Tls) -> Self {
         Self { tls, ..self }
     }
 
-    /// The same for fewer clients.
+    /// Sets the connection limit.
     #[cfg(test)]
     pub(crate) fn clients_max(self, clients_max: usize) -> Self {
         Self { clients_max, ..self }
     }
 
-    /// The same with less memory for clients, in bytes.
+    /// Sets both memory budgets, in bytes.
     #[cfg(test)]
     pub(crate) fn memory(self, bytes: usize) -> Self {
         Self { memory: Memory::new(bytes, bytes), ..self }
     }
 
-    /// The same for fewer clients without a password.
+    /// Sets the limit on unauthenticated connections.
     #[cfg(test)]
     pub(crate) fn unauthenticated_max(self, unauthenticated_max: usize) -> Self {
         Self { unauthenticated_max, ..self }
     }
 
-    /// How long it has been up.
     pub(crate) fn uptime(&self) -> Duration {
         self.env.clock.monotonic().saturating_sub(self.started)
     }
 
-    /// Takes in a client; `None` if there are too many.
-    pub(crate) fn welcome(
+    /// Registers a new connection. Returns `None` if the connection limit is reached.
+    pub(crate) fn register(
         self: &Arc<Self>,
         from: SocketAddr,
         at: SocketAddr,
@@ -164,13 +155,13 @@ impl Server {
         Some((Client::new(self.clone(), info), registration))
     }
 
-    /// The clients, by id.
+    /// Locks the list of connected clients, which is keyed by id.
     pub(crate) fn clients(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<ClientInfo>>> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// A client's place in the list, which it leaves when this is dropped.
+/// A guard that removes a client from the list when dropped.
 pub(crate) struct Registration {
     server: Arc<Server>,
     id: u64,

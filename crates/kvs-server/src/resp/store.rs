@@ -1,4 +1,4 @@
-//! What the commands need of a store, and how its errors are told.
+//! The record interface that commands use, and the mapping of storage errors to error replies.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -6,21 +6,21 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, FutureExt};
 use kvs::{Dba, DbaError, Key, Outcome};
 
-/// Records: bytes by key.
+/// A store of byte values by key.
 ///
-/// A write is whole or not at all, and its error says which, or that it isn't known. A future that
-/// is dropped leaves it unknown.
+/// Each write is atomic. Its error says whether the write was not applied or its outcome is unknown. Dropping the
+/// future leaves the outcome unknown.
 pub(crate) trait Records: Send + Sync + 'static {
-    /// The record `key`; `None` if there is none.
+    /// Returns the record `key`, if it exists.
     fn get<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Option<Vec<u8>>, DbaError>>;
 
     /// Sets the record `key`.
     fn put<'a>(&'a self, key: &'a [u8], value: Vec<u8>) -> BoxFuture<'a, Result<(), DbaError>>;
 
-    /// Removes the record `key`, if it is there.
+    /// Deletes the record `key`, if it exists.
     fn delete<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<(), DbaError>>;
 
-    /// Whether there is a record `key`. Costs what reading it costs unless the store knows better.
+    /// Returns whether the record `key` exists. The default implementation reads the value.
     fn exists<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<bool, DbaError>> {
         async move { Ok(self.get(key).await?.is_some()) }.boxed()
     }
@@ -40,12 +40,12 @@ impl Records for Arc<dyn Dba> {
     }
 }
 
-/// A Redis key is a partition of its own.
+/// Maps a Redis key to a partition with a single row.
 fn row(key: &[u8]) -> Key {
     Key::new(key, [])
 }
 
-/// An error of the store as an error reply; see the table in [`super`].
+/// Formats a storage error as an error reply; [`super`] lists the prefixes.
 pub(crate) fn error_reply(error: &DbaError) -> String {
     if let DbaError::WrongType { .. } = error {
         return format!(
@@ -58,13 +58,13 @@ pub(crate) fn error_reply(error: &DbaError) -> String {
     error_text(error, error.outcome(), error.is_retryable())
 }
 
-/// An error as an error reply, by what it left behind.
+/// Formats an error with the prefix that matches its outcome.
 pub(crate) fn error_text(error: &dyn Display, outcome: Outcome, is_retryable: bool) -> String {
     match (outcome, is_retryable) {
         (Outcome::NotApplied, false) => format!("ERR {error}"),
         (Outcome::NotApplied, true) => format!("UNAVAILABLE not applied: {error}"),
         (Outcome::Unknown, _) => {
-            // Errors of the ring end with the same.
+            // Ring errors end with this phrase, which would repeat the prefix.
             let error =
                 error.to_string().replace("; it may have been applied, or may still be", "");
             format!("UNKNOWN it may have been applied: {error}")
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn error_replies_tell_whether_anything_changed() {
+    fn error_replies_say_whether_anything_changed() {
         let full = DbaError::DiskFull { path: "data".into(), free: 1, reserve: 2 };
         let failed = |outcome| DbaError::Engine {
             operation: "put",

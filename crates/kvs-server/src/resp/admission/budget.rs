@@ -19,9 +19,9 @@ const FAST: Duration = Duration::from_millis(100);
 pub(crate) struct Budget {
     bytes_max: usize,
     permits: Semaphore,
-    /// Only the first waiter asks for permits, so that it does so at the current size of the budget.
+    /// Only the first waiter requests permits, so that its request reflects the current size of the budget.
     queue: tokio::sync::Mutex<()>,
-    /// How often the budget is halved at present. Each byte then takes more permits.
+    /// How many times the budget is currently halved. Each halving doubles the permits that a byte takes.
     halvings: AtomicU32,
     halvings_max: u32,
     resized: Mutex<Instant>,
@@ -48,7 +48,7 @@ impl Budget {
         }
     }
 
-    /// Reserves `bytes`, or the whole budget if that is smaller. `None` if that takes longer than [`WAIT_MAX`].
+    /// Reserves `bytes`, or the whole budget if that is smaller. Returns `None` after waiting for [`WAIT_MAX`].
     pub(crate) async fn reserve(&self, bytes: usize) -> Option<Reservation<'_>> {
         let (permit, has_waited) = match self.permits.try_acquire_many(self.permits_for(bytes)) {
             Ok(permit) => (permit, false),

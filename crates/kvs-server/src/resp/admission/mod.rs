@@ -21,7 +21,7 @@ use kvs::limits::VALUE_BYTES_MAX;
 use tokio::time::timeout;
 
 use super::client::Client;
-use super::commands::{Command, ReplyFuture};
+use super::commands::{Command, Flag, ReplyFuture};
 use super::memory::RESERVED_BYTES;
 use super::request::Request;
 use super::server::Server;
@@ -126,10 +126,8 @@ impl Admission {
         }
         let written = match (command.filter(|_| client.authenticated), &client.transaction) {
             (Some(command), Some(queue)) if command.name == "EXEC" => Some(queue.bytes()),
-            (Some(command), None) if command.flags.contains(&"write") => Some(bytes),
-            (Some(command), None)
-                if command.is_about_data() && !command.flags.contains(&"blocking") =>
-            {
+            (Some(command), None) if command.has(Flag::Write) => Some(bytes),
+            (Some(command), None) if command.has(Flag::ReadOnly) && !command.is_blocking() => {
                 return self.begin_read(command, request);
             }
             _ => None,

@@ -1,8 +1,7 @@
 //! Feeds: `FEED.*`.
 //!
-//! Entries are texts, stored in the encoding of typed records, so that the command line and
-//! applications with a `Feed<String>` read and write the same. With `RAW` a value is that encoding
-//! itself, of whatever type.
+//! Entries are strings in the typed record encoding, so the CLI and a `Feed<String>` in Rust access the same data. With
+//! `RAW`, a value is passed in its stored encoding, whatever its type.
 
 use std::time::Duration;
 
@@ -11,6 +10,10 @@ use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{Eid, Entry, Feed, Raw, Value as _};
 use tokio::time::sleep;
 
+use super::key_spec::KeyFlag::*;
+use super::key_spec::key;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::util::args::{LIMIT_MAX, args, args_and_options, number, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
@@ -19,16 +22,16 @@ use crate::frontend::shutdown::stopped;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 
-/// How long `FEED.WATCH` waits at most: nobody notices before that a client has gone.
+/// The longest wait of `FEED.WATCH`, which bounds how long a disconnected client goes unnoticed.
 const WATCH_MAX: Duration = Duration::from_secs(60);
 
-/// Entries as they are stored.
+/// Returns a handle that passes entries in their stored encoding.
 fn feed(call: &Call, id: Vec<u8>) -> Feed<Raw> {
     call.entities().feed(id).with(call.options())
 }
 
 /// `FEED.ADD fid value [RAW]`
-pub(super) async fn add(call: &mut Call, request: Request) -> CommandResult {
+async fn add(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, value], mut options) = args_and_options(request, "feed.add")?;
     let raw = options.next_is("RAW");
     options.end()?;
@@ -40,7 +43,7 @@ pub(super) async fn add(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.ALL fid [FROM eid] [LIMIT n] [RAW]`
-pub(super) async fn all(call: &mut Call, request: Request) -> CommandResult {
+async fn all(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "feed.all")?;
     let (mut from, mut limit, mut raw) = (None, None, false);
     while !options.is_empty() {
@@ -65,7 +68,7 @@ pub(super) async fn all(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.WATCH fid eid [TIMEOUT milliseconds] [LIMIT n] [RAW]`
-pub(super) async fn watch(call: &mut Call, request: Request) -> CommandResult {
+async fn watch(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, eid], mut options) = args_and_options(request, "feed.watch")?;
     let (mut wait, mut limit, mut raw) = (None, None, false);
     while !options.is_empty() {
@@ -80,20 +83,20 @@ pub(super) async fn watch(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let (feed, eid, limit) = (feed(call, id), Eid(number(&eid)?), limit.unwrap_or(LIMIT_MAX));
-    // What is there is given, however short the time is.
+    // Entries that already exist are returned, however short the timeout is.
     let wait = match feed.prev(eid).await? {
         Some(_) => WATCH_MAX,
         None => wait.unwrap_or(WATCH_MAX).min(WATCH_MAX),
     };
-    let mut news = feed.watch(Some(eid));
+    let mut new_entries = feed.watch(Some(eid));
     let mut stop = call.server.stop.subscribe();
     let mut next = tokio::select! {
         biased;
-        first = news.try_next() => first?,
+        first = new_entries.try_next() => first?,
         () = sleep(wait) => None,
         () = stopped(&mut stop) => None,
     };
-    // More of them, as long as there are some at once, and room for the longest.
+    // Add the entries that are ready immediately, while the reply can still fit one of maximum size.
     let (mut entries, mut bytes) = (Vec::new(), 0);
     while entries.len() < limit
         && bytes <= VALUE_BYTES_MAX
@@ -101,14 +104,14 @@ pub(super) async fn watch(call: &mut Call, request: Request) -> CommandResult {
     {
         bytes += entry.value.0.len();
         entries.push(entry);
-        next = news.try_next().now_or_never().and_then(Result::ok).flatten();
+        next = new_entries.try_next().now_or_never().and_then(Result::ok).flatten();
     }
     call.reply.array(entries.len());
     entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, raw))
 }
 
 /// `FEED.GET fid eid [RAW]`
-pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
+async fn get(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, eid], mut options) = args_and_options(request, "feed.get")?;
     let raw = options.next_is("RAW");
     options.end()?;
@@ -119,7 +122,7 @@ pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.HEAD fid [RAW]`
-pub(super) async fn head(call: &mut Call, request: Request) -> CommandResult {
+async fn head(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "feed.head")?;
     let raw = options.next_is("RAW");
     options.end()?;
@@ -128,7 +131,7 @@ pub(super) async fn head(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.NEXT fid eid [RAW]`
-pub(super) async fn next(call: &mut Call, request: Request) -> CommandResult {
+async fn next(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, eid], mut options) = args_and_options(request, "feed.next")?;
     let raw = options.next_is("RAW");
     options.end()?;
@@ -137,7 +140,7 @@ pub(super) async fn next(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.PREV fid eid [RAW]`
-pub(super) async fn prev(call: &mut Call, request: Request) -> CommandResult {
+async fn prev(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, eid], mut options) = args_and_options(request, "feed.prev")?;
     let raw = options.next_is("RAW");
     options.end()?;
@@ -146,7 +149,7 @@ pub(super) async fn prev(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.LEN fid`
-pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
+async fn len(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "feed.len")?;
     let len = feed(call, id).len().await?;
     call.reply.count(len);
@@ -154,7 +157,7 @@ pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.REMOVE fid eid`
-pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
+async fn remove(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, eid] = args(request, "feed.remove")?;
     let removed = feed(call, id).remove(Eid(number(&eid)?)).await?;
     call.reply.integer(removed.into());
@@ -162,7 +165,7 @@ pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.REMOVEAFTER fid eid`
-pub(super) async fn remove_after(call: &mut Call, request: Request) -> CommandResult {
+async fn remove_after(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, eid] = args(request, "feed.removeafter")?;
     let removed = feed(call, id).remove_after(Eid(number(&eid)?)).await?;
     call.reply.count(removed);
@@ -170,7 +173,7 @@ pub(super) async fn remove_after(call: &mut Call, request: Request) -> CommandRe
 }
 
 /// `FEED.CLEAR fid`
-pub(super) async fn clear(call: &mut Call, request: Request) -> CommandResult {
+async fn clear(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "feed.clear")?;
     let removed = feed(call, id).clear().await?;
     call.reply.count(removed);
@@ -178,7 +181,7 @@ pub(super) async fn clear(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FEED.CLEANUP fid`
-pub(super) async fn cleanup(call: &mut Call, request: Request) -> CommandResult {
+async fn cleanup(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "feed.cleanup")?;
     let entries = feed(call, id).cleanup().await?;
     call.reply.count(entries);
@@ -190,7 +193,9 @@ fn value(Entry { value: Raw(bytes), eid }: Entry<Raw>, raw: bool) -> Result<Vec<
         return Ok(bytes);
     }
     let text = String::from_bytes(&bytes).map_err(|_other| {
-        ErrorReply::new(format!("ERR entry {eid} is no text; RAW gives it as it is stored"))
+        ErrorReply::new(format!(
+            "ERR entry {eid} is not a string; use RAW to read its stored encoding"
+        ))
     })?;
     Ok(text.into_bytes())
 }
@@ -213,3 +218,35 @@ fn reply_optional(reply: &mut Reply, entry: Option<Entry<Raw>>, raw: bool) -> Co
     }
     Ok(())
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "feed",
+    commands: &[
+        Command::new("FEED.ADD", -3, "fid value [RAW]", "Appends an entry and returns its id.",
+            &[Write, DenyOom], &[key(1, &[RW, Insert])], run!(add)),
+        Command::new("FEED.ALL", -2, "fid [FROM eid] [LIMIT n] [RAW]", "Returns entries, newest first.",
+            &[ReadOnly], &[key(1, &[RO, Access])], run!(all)),
+        Command::new("FEED.CLEANUP", 2, "fid", "Purges the leftover rows of removed entries.",
+            &[Write], &[key(1, &[RW, Delete])], run!(cleanup)),
+        Command::new("FEED.CLEAR", 2, "fid", "Removes all entries.",
+            &[Write], &[key(1, &[RW, Delete])], run!(clear)),
+        Command::new("FEED.GET", -3, "fid eid [RAW]", "Returns an entry.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(get)),
+        Command::new("FEED.HEAD", -2, "fid [RAW]", "Returns the newest entry.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(head)),
+        Command::new("FEED.LEN", 2, "fid", "Returns the number of entries.",
+            &[ReadOnly, Fast], &[key(1, &[RO])], run!(len)),
+        Command::new("FEED.NEXT", -3, "fid eid [RAW]", "Returns the next older entry.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(next)),
+        Command::new("FEED.PREV", -3, "fid eid [RAW]", "Returns the next newer entry.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(prev)),
+        Command::new("FEED.REMOVE", 3, "fid eid", "Removes an entry.",
+            &[Write], &[key(1, &[RW, Delete])], run!(remove)),
+        Command::new("FEED.REMOVEAFTER", 3, "fid eid", "Removes all entries older than an id.",
+            &[Write], &[key(1, &[RW, Delete])], run!(remove_after)),
+        Command::new("FEED.WATCH", -3, "fid eid [TIMEOUT milliseconds] [LIMIT n] [RAW]",
+            "Blocks until there are entries newer than an id, and returns them oldest first.",
+            &[ReadOnly, Blocking, NoMulti], &[key(1, &[RO, Access])], run!(watch)),
+    ],
+};

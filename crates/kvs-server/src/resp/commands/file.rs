@@ -1,11 +1,15 @@
 //! Files in directories: `FILE.*`.
 //!
-//! A request holds up to 16 MiB of a file. What is longer is appended piece by piece, and read in ranges.
+//! A request carries up to 16 MiB of a file. Larger files are appended in pieces and read in ranges.
 
 use futures_util::TryStreamExt;
 use kvs::Files;
 use kvs::file::{FileError, FileInfo, source};
 
+use super::key_spec::KeyFlag::*;
+use super::key_spec::key;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, number, text};
 use super::util::collect::{REPLY_BYTES_MAX, streamed};
 use super::{CommandResult, ErrorReply, Request};
@@ -28,7 +32,7 @@ fn files(call: &Call, directory: Vec<u8>) -> Files {
 }
 
 fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
-    text(word, "the name of a file")
+    text(word, "a file name")
 }
 
 fn count(reply: &mut Reply, bytes: u64) -> CommandResult {
@@ -37,7 +41,7 @@ fn count(reply: &mut Reply, bytes: u64) -> CommandResult {
 }
 
 /// `FILE.PUT directory file bytes`
-pub(super) async fn put(call: &mut Call, request: Request) -> CommandResult {
+async fn put(call: &mut Call, request: Request) -> CommandResult {
     let [_, directory, file, bytes] = args(request, "file.put")?;
     let files = files(call, directory);
     let size = files.put(&name(file)?, source::bytes(&bytes)).await?;
@@ -46,14 +50,14 @@ pub(super) async fn put(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FILE.APPEND directory file bytes`
-pub(super) async fn append(call: &mut Call, request: Request) -> CommandResult {
+async fn append(call: &mut Call, request: Request) -> CommandResult {
     let [_, directory, file, bytes] = args(request, "file.append")?;
     let added = files(call, directory).append(&name(file)?, source::bytes(&bytes)).await?;
     count(&mut call.reply, added.end)
 }
 
 /// `FILE.GET directory file [FROM byte] [LIMIT bytes]`
-pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
+async fn get(call: &mut Call, request: Request) -> CommandResult {
     let ([_, directory, file], mut options) = args_and_options(request, "file.get")?;
     let (mut from, mut limit) = (None, None);
     while !options.is_empty() {
@@ -77,7 +81,7 @@ pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
     let end = start.saturating_add(limit.unwrap_or(size)).min(size);
     if end - start > REPLY_BYTES_MAX as u64 {
         return Err(ErrorReply::new(format!(
-            "ERR an answer has no room for more than {REPLY_BYTES_MAX} bytes; ask for a part, with FROM and LIMIT"
+            "ERR the reply would exceed {REPLY_BYTES_MAX} bytes; use FROM and LIMIT to read a range"
         )));
     }
     let (mut pieces, mut bytes) = (file.read(start..end)?, Vec::new());
@@ -89,7 +93,7 @@ pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FILE.STAT directory file`
-pub(super) async fn stat(call: &mut Call, request: Request) -> CommandResult {
+async fn stat(call: &mut Call, request: Request) -> CommandResult {
     let [_, directory, file] = args(request, "file.stat")?;
     match files(call, directory).stat(&name(file)?).await {
         Err(FileError::NotFound { .. }) => call.reply.null(),
@@ -108,7 +112,7 @@ pub(super) async fn stat(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FILE.LIST directory [PREFIX prefix]`
-pub(super) async fn list(call: &mut Call, request: Request) -> CommandResult {
+async fn list(call: &mut Call, request: Request) -> CommandResult {
     let ([_, directory], mut options) = args_and_options(request, "file.list")?;
     let prefix = if options.next_is("PREFIX") { name(options.value()?)? } else { String::new() };
     options.end()?;
@@ -128,14 +132,14 @@ pub(super) async fn list(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `FILE.COPY directory file copy`
-pub(super) async fn copy(call: &mut Call, request: Request) -> CommandResult {
+async fn copy(call: &mut Call, request: Request) -> CommandResult {
     let [_, directory, file, copy] = args(request, "file.copy")?;
     let size = files(call, directory).copy(&name(file)?, &name(copy)?).await?;
     count(&mut call.reply, size)
 }
 
 /// `FILE.DEL directory file`
-pub(super) async fn delete(call: &mut Call, request: Request) -> CommandResult {
+async fn delete(call: &mut Call, request: Request) -> CommandResult {
     let [_, directory, file] = args(request, "file.del")?;
     let files = files(call, directory);
     let deleted = files.delete(&name(file)?).await?;
@@ -143,3 +147,26 @@ pub(super) async fn delete(call: &mut Call, request: Request) -> CommandResult {
     call.reply.integer(deleted.into());
     Ok(())
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "file",
+    commands: &[
+        Command::new("FILE.APPEND", 4, "directory file bytes", "Appends to a file and returns its new size.",
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Insert])], run!(append)),
+        Command::new("FILE.COPY", 4, "directory file copy", "Copies a file and returns its size.",
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Access, Insert])], run!(copy)),
+        Command::new("FILE.DEL", 3, "directory file", "Deletes a file.",
+            &[Write, NoMulti], &[key(1, &[RW, Delete])], run!(delete)),
+        Command::new("FILE.GET", -3, "directory file [FROM byte] [LIMIT bytes]",
+            "Returns the contents of a file, or a range of them.",
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(get)),
+        Command::new("FILE.LIST", -2, "directory [PREFIX prefix]",
+            "Returns the names and sizes of the files in a directory.",
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(list)),
+        Command::new("FILE.PUT", 4, "directory file bytes", "Creates or replaces a file and returns its size.",
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update])], run!(put)),
+        Command::new("FILE.STAT", 3, "directory file", "Returns a file's size, creation time and modification time.",
+            &[ReadOnly, Fast, NoMulti], &[key(1, &[RO])], run!(stat)),
+    ],
+};

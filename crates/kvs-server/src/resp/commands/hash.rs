@@ -1,8 +1,12 @@
-//! Redis' hashes: `HSET`, `HGET` and their kin.
+//! Hashes: `HSET`, `HGET` and the other `H*` commands.
 
 use kvs::{DbaError, Hash, Raw, RegisterError};
 use rust_decimal::Decimal;
 
+use super::key_spec::KeyFlag::*;
+use super::key_spec::key;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::string::modify;
 use super::util::args::{LIMIT_MAX, args, args_and_options};
 use super::util::collect::streamed;
@@ -12,16 +16,16 @@ use crate::resp::client::Call;
 use crate::resp::reply::Protocol;
 use crate::resp::request::decimal;
 
-/// Up to so many fields are given at once, as Redis does with a small hash.
-const TOGETHER: usize = 512;
+/// `HSCAN` returns up to this many fields even if `COUNT` is lower, as Redis does for a small hash.
+const SCAN_PAGE_MIN: usize = 512;
 
 pub(super) fn hash(call: &Call, key: Vec<u8>) -> Hash<Raw> {
     call.entities().hash(key).with(call.options())
 }
 
-/// Fields, each with its value.
-fn pairs(words: Vec<Vec<u8>>, command: &str) -> Result<Vec<(Vec<u8>, Raw)>, ErrorReply> {
-    let (pairs, rest) = words.as_chunks::<2>();
+/// Groups arguments into field-value pairs.
+fn pairs(arguments: Vec<Vec<u8>>, command: &str) -> Result<Vec<(Vec<u8>, Raw)>, ErrorReply> {
+    let (pairs, rest) = arguments.as_chunks::<2>();
     if !rest.is_empty() {
         return Err(ErrorReply::arity(command));
     }
@@ -29,7 +33,7 @@ fn pairs(words: Vec<Vec<u8>>, command: &str) -> Result<Vec<(Vec<u8>, Raw)>, Erro
 }
 
 /// `HSET key field value [field value …]`
-pub(super) async fn hset(call: &mut Call, mut request: Request) -> CommandResult {
+async fn hset(call: &mut Call, mut request: Request) -> CommandResult {
     let pairs = pairs(request.split_off(request.len().min(2)), "hset")?;
     let [_, key] = args(request, "hset")?;
     let added = hash(call, key).put_all(pairs).await?;
@@ -38,7 +42,7 @@ pub(super) async fn hset(call: &mut Call, mut request: Request) -> CommandResult
 }
 
 /// `HMSET key field value [field value …]`
-pub(super) async fn hmset(call: &mut Call, mut request: Request) -> CommandResult {
+async fn hmset(call: &mut Call, mut request: Request) -> CommandResult {
     let pairs = pairs(request.split_off(request.len().min(2)), "hmset")?;
     let [_, key] = args(request, "hmset")?;
     hash(call, key).put_all(pairs).await?;
@@ -47,7 +51,7 @@ pub(super) async fn hmset(call: &mut Call, mut request: Request) -> CommandResul
 }
 
 /// `HSETNX key field value`
-pub(super) async fn hsetnx(call: &mut Call, request: Request) -> CommandResult {
+async fn hsetnx(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field, value] = args(request, "hsetnx")?;
     let is_set = hash(call, key).compare_and_set(field, None, Some(&Raw(value))).await?;
     call.reply.integer(is_set.into());
@@ -55,7 +59,7 @@ pub(super) async fn hsetnx(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `HGET key field`
-pub(super) async fn hget(call: &mut Call, request: Request) -> CommandResult {
+async fn hget(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field] = args(request, "hget")?;
     let value = hash(call, key).get(field).await?;
     call.reply.bulk_or_null(value.map(|Raw(value)| value));
@@ -63,7 +67,7 @@ pub(super) async fn hget(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `HMGET key field [field …]`
-pub(super) async fn hmget(call: &mut Call, mut request: Request) -> CommandResult {
+async fn hmget(call: &mut Call, mut request: Request) -> CommandResult {
     let fields = request.split_off(request.len().min(2));
     let [_, key] = args(request, "hmget")?;
     let values = hash(call, key).get_all(fields).await?;
@@ -75,7 +79,7 @@ pub(super) async fn hmget(call: &mut Call, mut request: Request) -> CommandResul
 }
 
 /// `HGETALL key`
-pub(super) async fn hgetall(call: &mut Call, request: Request) -> CommandResult {
+async fn hgetall(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "hgetall")?;
     let all = all(call, key).await?;
     call.reply.map(all.len());
@@ -87,7 +91,7 @@ pub(super) async fn hgetall(call: &mut Call, request: Request) -> CommandResult 
 }
 
 /// `HVALS key`
-pub(super) async fn hvals(call: &mut Call, request: Request) -> CommandResult {
+async fn hvals(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "hvals")?;
     let all = all(call, key).await?;
     call.reply.array(all.len());
@@ -100,7 +104,7 @@ async fn all(call: &Call, key: Vec<u8>) -> Result<Vec<(Vec<u8>, Raw)>, ErrorRepl
 }
 
 /// `HKEYS key`
-pub(super) async fn hkeys(call: &mut Call, request: Request) -> CommandResult {
+async fn hkeys(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "hkeys")?;
     let fields = streamed(hash(call, key).fields(), "HSCAN", Vec::len).await?;
     call.reply.array(fields.len());
@@ -109,7 +113,7 @@ pub(super) async fn hkeys(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `HLEN key`
-pub(super) async fn hlen(call: &mut Call, request: Request) -> CommandResult {
+async fn hlen(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "hlen")?;
     let len = hash(call, key).len().await?;
     call.reply.count(len);
@@ -117,7 +121,7 @@ pub(super) async fn hlen(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `HEXISTS key field`
-pub(super) async fn hexists(call: &mut Call, request: Request) -> CommandResult {
+async fn hexists(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field] = args(request, "hexists")?;
     let exists = hash(call, key).contains(field).await?;
     call.reply.integer(exists.into());
@@ -125,7 +129,7 @@ pub(super) async fn hexists(call: &mut Call, request: Request) -> CommandResult 
 }
 
 /// `HSTRLEN key field`
-pub(super) async fn hstrlen(call: &mut Call, request: Request) -> CommandResult {
+async fn hstrlen(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field] = args(request, "hstrlen")?;
     let value = hash(call, key).get(field).await?;
     call.reply.count(value.map_or(0, |Raw(value)| value.len() as u64));
@@ -133,7 +137,7 @@ pub(super) async fn hstrlen(call: &mut Call, request: Request) -> CommandResult 
 }
 
 /// `HDEL key field [field …]`
-pub(super) async fn hdel(call: &mut Call, mut request: Request) -> CommandResult {
+async fn hdel(call: &mut Call, mut request: Request) -> CommandResult {
     let fields = request.split_off(request.len().min(2));
     let [_, key] = args(request, "hdel")?;
     let removed = hash(call, key).remove_all(fields).await?;
@@ -142,7 +146,7 @@ pub(super) async fn hdel(call: &mut Call, mut request: Request) -> CommandResult
 }
 
 /// `HINCRBY key field increment`
-pub(super) async fn hincrby(call: &mut Call, request: Request) -> CommandResult {
+async fn hincrby(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field, by] = args(request, "hincrby")?;
     let by = decimal(&by).ok_or_else(ErrorReply::integer)?;
     match hash(call, key).increment_decimal(field, by).await {
@@ -157,9 +161,9 @@ pub(super) async fn hincrby(call: &mut Call, request: Request) -> CommandResult 
 }
 
 /// `HINCRBYFLOAT key field increment`
-pub(super) async fn hincrbyfloat(call: &mut Call, request: Request) -> CommandResult {
+async fn hincrbyfloat(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field, by] = args(request, "hincrbyfloat")?;
-    let by = modify::number(&by, modify::NO_NUMBER)?;
+    let by = modify::number(&by, modify::NOT_A_FLOAT)?;
     let hash = hash(call, key);
     for _ in 0..modify::TRIES_MAX {
         let before = hash.get(&field).await?;
@@ -172,15 +176,15 @@ pub(super) async fn hincrbyfloat(call: &mut Call, request: Request) -> CommandRe
             return Ok(());
         }
     }
-    Err(modify::overtaken())
+    Err(modify::too_many_conflicts())
 }
 
-/// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`: a cursor is the place where the next fields begin.
-pub(super) async fn hscan(call: &mut Call, request: Request) -> CommandResult {
+/// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`. The cursor is the position of the next field.
+async fn hscan(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key, cursor], mut options) = args_and_options(request, "hscan")?;
     let from = std::str::from_utf8(&cursor).ok().and_then(|text| text.parse().ok());
     let from: u64 = from.ok_or_else(|| ErrorReply::new("ERR invalid cursor"))?;
-    let (mut pattern, mut count, mut with_values) = (b"*".to_vec(), TOGETHER, true);
+    let (mut pattern, mut count, mut with_values) = (b"*".to_vec(), SCAN_PAGE_MIN, true);
     while !options.is_empty() {
         if options.next_is("MATCH") {
             pattern = options.value()?;
@@ -194,7 +198,8 @@ pub(super) async fn hscan(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let (mut fields, next) = hash(call, key).page(from, count.clamp(TOGETHER, LIMIT_MAX)).await?;
+    let (mut fields, next) =
+        hash(call, key).page(from, count.clamp(SCAN_PAGE_MIN, LIMIT_MAX)).await?;
     fields.retain(|(field, _)| glob::matches(&pattern, field, false));
     call.reply.array(2);
     call.reply.bulk(next.unwrap_or_default().to_string());
@@ -208,12 +213,12 @@ pub(super) async fn hscan(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `HRANDFIELD key [count [WITHVALUES]]`: the fields behind a random place.
-pub(super) async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
+/// `HRANDFIELD key [count [WITHVALUES]]`. Returns consecutive fields from a random position.
+async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "hrandfield")?;
     let hash = hash(call, key);
     if options.is_empty() {
-        let field = some(call, &hash, 1).await?.pop();
+        let field = random_fields(call, &hash, 1).await?.pop();
         call.reply.bulk_or_null(field.map(|(field, _)| field));
         return Ok(());
     }
@@ -222,11 +227,12 @@ pub(super) async fn hrandfield(call: &mut Call, request: Request) -> CommandResu
     options.end()?;
     let wanted = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
     if wanted > LIMIT_MAX {
-        return Err(ErrorReply::new(format!("ERR {count} is more than the limit of {LIMIT_MAX}")));
+        return Err(ErrorReply::new(format!("ERR {count} exceeds the limit of {LIMIT_MAX}")));
     }
-    let mut fields = if wanted == 0 { Vec::new() } else { some(call, &hash, wanted).await? };
+    let mut fields =
+        if wanted == 0 { Vec::new() } else { random_fields(call, &hash, wanted).await? };
     if count < 0 && !fields.is_empty() {
-        // As many as are wanted, whatever there are.
+        // A negative count asks for exactly that many fields, with repeats.
         let random = &call.server.env.random;
         let any = |_| fields.get(random.next_u64() as usize % fields.len()).cloned();
         fields = (0..wanted).filter_map(any).collect();
@@ -245,8 +251,8 @@ pub(super) async fn hrandfield(call: &mut Call, request: Request) -> CommandResu
     Ok(())
 }
 
-/// The next fields behind a random place, each once.
-async fn some(
+/// Returns up to `wanted` distinct fields, starting at a random position and wrapping around.
+async fn random_fields(
     call: &Call,
     hash: &Hash<Raw>,
     wanted: usize,
@@ -260,3 +266,44 @@ async fn some(
     fields.truncate(wanted);
     Ok(fields)
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "hash",
+    commands: &[
+        Command::new("HDEL", -3, "key field…", "Deletes fields and returns how many existed.",
+            &[Write, Fast, Ordered], &[key(1, &[RW, Delete])], run!(hdel)),
+        Command::new("HEXISTS", 3, "key field", "Returns whether a field exists.",
+            &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(hexists)),
+        Command::new("HGET", 3, "key field", "Returns the value of a field.",
+            &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(hget)),
+        Command::new("HGETALL", 2, "key", "Returns all fields and values.",
+            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hgetall)),
+        Command::new("HINCRBY", 4, "key field increment", "Adds an integer to a field.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(hincrby)),
+        Command::new("HINCRBYFLOAT", 4, "key field increment", "Adds a decimal number to a field.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(hincrbyfloat)),
+        Command::new("HKEYS", 2, "key", "Returns all field names.",
+            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hkeys)),
+        Command::new("HLEN", 2, "key", "Returns the number of fields.",
+            &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(hlen)),
+        Command::new("HMGET", -3, "key field…", "Returns the values of several fields.",
+            &[ReadOnly, Fast, Ordered], &[key(1, &[RO, Access])], run!(hmget)),
+        Command::new("HMSET", -4, "key field value [field value…]", "Sets several fields atomically.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run!(hmset)),
+        Command::new("HRANDFIELD", -2, "key [count [WITHVALUES]]", "Returns random fields.",
+            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hrandfield)),
+        Command::new("HSCAN", -3, "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
+            "Returns a page of fields and the next cursor.",
+            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hscan)),
+        Command::new("HSET", -4, "key field value [field value…]",
+            "Sets fields atomically and returns how many are new.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Update])], run!(hset)),
+        Command::new("HSETNX", 4, "key field value", "Sets a field unless it exists.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Insert])], run!(hsetnx)),
+        Command::new("HSTRLEN", 3, "key field", "Returns the length of a field's value.",
+            &[ReadOnly, Fast, Ordered], &[key(1, &[RO])], run!(hstrlen)),
+        Command::new("HVALS", 2, "key", "Returns all values.",
+            &[ReadOnly, Ordered], &[key(1, &[RO, Access])], run!(hvals)),
+    ],
+};

@@ -1,39 +1,40 @@
-//! How long commands take: a histogram for each, made when it comes first.
+//! Command latency histograms, each registered when its command is first used.
 
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 use metrics::{Histogram, histogram};
 use tokio::time::Instant;
 
-use super::registry::{COMMANDS, Command};
+use super::{Command, registry};
 
-static DURATIONS: [OnceLock<Histogram>; COMMANDS.len()] =
-    [const { OnceLock::new() }; COMMANDS.len()];
+/// One histogram per command, in the order of [`registry::all`].
+static DURATIONS: LazyLock<Vec<OnceLock<Histogram>>> =
+    LazyLock::new(|| registry::all().iter().map(|_| OnceLock::new()).collect());
 
-/// A command that has begun.
+/// Measures the duration of one command.
 pub(crate) struct Timer {
     duration: Option<&'static Histogram>,
-    began: Instant,
+    started: Instant,
 }
 
 impl Timer {
-    /// Begins now. What is no command is not timed.
+    /// Starts the timer. Unknown commands are not recorded.
     pub(crate) fn start(command: Option<&'static Command>) -> Self {
-        let place = command.and_then(|command| COMMANDS.element_offset(command));
-        let duration = place.and_then(|place| DURATIONS.get(place)).zip(command);
+        let index = command.and_then(|command| registry::all().element_offset(command));
+        let duration = index.and_then(|index| DURATIONS.get(index)).zip(command);
         let duration = duration.map(|(duration, command)| {
             duration.get_or_init(|| {
                 let name = command.name.to_ascii_lowercase();
                 histogram!("kvs_redis_command_duration_seconds", "command" => name)
             })
         });
-        Self { duration, began: Instant::now() }
+        Self { duration, started: Instant::now() }
     }
 
-    /// The reply is there.
+    /// Records the time since the start.
     pub(crate) fn stop(&self) {
         if let Some(duration) = self.duration {
-            duration.record(self.began.elapsed());
+            duration.record(self.started.elapsed());
         }
     }
 }

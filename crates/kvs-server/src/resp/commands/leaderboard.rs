@@ -1,9 +1,13 @@
-//! Leaderboards whose members are texts: `LEADERBOARD.*`.
+//! Leaderboards with string members: `LEADERBOARD.*`.
 //!
-//! Scores are answered as texts, in the shortest form that reads back as the same number.
+//! Scores are returned as the shortest strings that parse back to the same numbers.
 
 use kvs::{Leaderboard, Standing};
 
+use super::key_spec::KeyFlag::*;
+use super::key_spec::key;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, limit, text};
 use super::{CommandResult, ErrorReply, Request};
 use crate::common::limits;
@@ -11,9 +15,9 @@ use crate::common::score;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 
-/// How many `LEADERBOARD.TOP` answers with unless it is said.
+/// The default `n` of `LEADERBOARD.TOP`.
 const TOP: usize = 10;
-/// How many above and below `LEADERBOARD.AROUND` answers with unless it is said.
+/// The default `n` of `LEADERBOARD.AROUND`.
 const AROUND: usize = 2;
 
 fn board(call: &Call, id: Vec<u8>) -> Leaderboard<String> {
@@ -21,7 +25,7 @@ fn board(call: &Call, id: Vec<u8>) -> Leaderboard<String> {
 }
 
 /// `LEADERBOARD.SET id member score`
-pub(super) async fn set(call: &mut Call, request: Request) -> CommandResult {
+async fn set(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, member, score] = args(request, "leaderboard.set")?;
     let (member, score) = (text(member, "a member")?, number(&score)?);
     let before = board(call, id).set(&member, score).await.map_err(limits::of_member(&member))?;
@@ -30,7 +34,7 @@ pub(super) async fn set(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `LEADERBOARD.ADD id member delta`
-pub(super) async fn add(call: &mut Call, request: Request) -> CommandResult {
+async fn add(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, member, delta] = args(request, "leaderboard.add")?;
     let (member, delta) = (text(member, "a member")?, number(&delta)?);
     let score = board(call, id).add(&member, delta).await.map_err(limits::of_member(&member))?;
@@ -39,7 +43,7 @@ pub(super) async fn add(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `LEADERBOARD.REMOVE id member`
-pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
+async fn remove(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, member] = args(request, "leaderboard.remove")?;
     let score = board(call, id).remove(&text(member, "a member")?).await?;
     call.reply.bulk_or_null(score.map(|score| score.to_string()));
@@ -47,18 +51,18 @@ pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `LEADERBOARD.CLEAR id`
-pub(super) async fn clear(call: &mut Call, request: Request) -> CommandResult {
+async fn clear(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "leaderboard.clear")?;
     let board = board(call, id);
     let removed = board.clear().await?;
-    // Frees the name. If it can't be done now, the next time does it.
+    // Frees the name. If this fails, a later cleanup does it.
     let _ = board.cleanup().await;
     call.reply.count(removed);
     Ok(())
 }
 
 /// `LEADERBOARD.SCORE id member`
-pub(super) async fn score(call: &mut Call, request: Request) -> CommandResult {
+async fn score(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, member] = args(request, "leaderboard.score")?;
     let score = board(call, id).score(&text(member, "a member")?).await?;
     call.reply.bulk_or_null(score.map(|score| score.to_string()));
@@ -66,7 +70,7 @@ pub(super) async fn score(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `LEADERBOARD.RANK id member`
-pub(super) async fn rank(call: &mut Call, request: Request) -> CommandResult {
+async fn rank(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, member] = args(request, "leaderboard.rank")?;
     match board(call, id).rank(&text(member, "a member")?).await? {
         Some(rank) => call.reply.count(rank),
@@ -76,7 +80,7 @@ pub(super) async fn rank(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `LEADERBOARD.LEN id`
-pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
+async fn len(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "leaderboard.len")?;
     let len = board(call, id).len().await?;
     call.reply.count(len);
@@ -84,7 +88,7 @@ pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `LEADERBOARD.TOP id [n]`
-pub(super) async fn top(call: &mut Call, request: Request) -> CommandResult {
+async fn top(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "leaderboard.top")?;
     let n = if options.is_empty() { TOP } else { limit(&options.value()?)? };
     options.end()?;
@@ -94,7 +98,7 @@ pub(super) async fn top(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `LEADERBOARD.AROUND id member [n]`
-pub(super) async fn around(call: &mut Call, request: Request) -> CommandResult {
+async fn around(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, member], mut options) = args_and_options(request, "leaderboard.around")?;
     let n = if options.is_empty() { AROUND } else { limit(&options.value()?)? };
     options.end()?;
@@ -103,7 +107,7 @@ pub(super) async fn around(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// Each as its rank, member and score.
+/// Writes each standing as its rank, member and score.
 fn reply_standings(reply: &mut Reply, standings: Vec<Standing<String>>) {
     reply.array(standings.len());
     for Standing { rank, member, score } in standings {
@@ -114,8 +118,33 @@ fn reply_standings(reply: &mut Reply, standings: Vec<Standing<String>>) {
     }
 }
 
-/// A score. That it is finite is for the leaderboard to see to.
+/// Parses a score. The leaderboard itself rejects scores that are not finite.
 fn number(word: &[u8]) -> Result<f64, ErrorReply> {
     let number = score::sent(&String::from_utf8_lossy(word));
     number.map_err(|problem| ErrorReply(format!("ERR {problem}")))
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "leaderboard",
+    commands: &[
+        Command::new("LEADERBOARD.ADD", 4, "id member delta", "Adds to a member's score and returns the new score.",
+            &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(add)),
+        Command::new("LEADERBOARD.AROUND", -3, "id member [n]", "Returns a member and its neighbours in the ranking.",
+            &[ReadOnly], &[key(1, &[RO, Access])], run!(around)),
+        Command::new("LEADERBOARD.CLEAR", 2, "id", "Removes all members.",
+            &[Write], &[key(1, &[RW, Delete])], run!(clear)),
+        Command::new("LEADERBOARD.LEN", 2, "id", "Returns the number of members.",
+            &[ReadOnly, Fast], &[key(1, &[RO])], run!(len)),
+        Command::new("LEADERBOARD.RANK", 3, "id member", "Returns a member's rank; 1 is the best.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(rank)),
+        Command::new("LEADERBOARD.REMOVE", 3, "id member", "Removes a member and returns its score.",
+            &[Write], &[key(1, &[RW, Access, Delete])], run!(remove)),
+        Command::new("LEADERBOARD.SCORE", 3, "id member", "Returns a member's score.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(score)),
+        Command::new("LEADERBOARD.SET", 4, "id member score", "Sets a member's score and returns the previous one.",
+            &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(set)),
+        Command::new("LEADERBOARD.TOP", -2, "id [n]", "Returns the highest-ranked members.",
+            &[ReadOnly], &[key(1, &[RO, Access])], run!(top)),
+    ],
+};

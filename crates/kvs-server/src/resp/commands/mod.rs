@@ -1,4 +1,8 @@
-//! The commands: one table, and a module for each group.
+//! Command dispatch, and the commands themselves.
+//!
+//! Each command group is a file that ends with its command table. [`spec`] defines a row of such a table, [`key_spec`]
+//! how a row locates its keys, and [`registry`] lists the tables. To add a group, write its file and add one line to
+//! that list.
 
 mod connection;
 mod entity;
@@ -7,20 +11,24 @@ mod file;
 #[cfg(feature = "search")]
 mod ft;
 mod hash;
+mod key_spec;
 mod keyspace;
 mod latency;
 mod leaderboard;
 mod ordering;
-mod read_only;
+
 mod registry;
 mod ring;
 #[cfg(feature = "search")]
 mod search;
 mod server;
 mod sorted_set;
+mod spec;
 mod string;
 mod syntax;
 mod table;
+#[cfg(test)]
+mod tests;
 mod transaction;
 mod util;
 
@@ -38,13 +46,14 @@ use super::store;
 use crate::frontend::RedisStrings;
 
 pub(crate) use latency::Timer;
-pub(crate) use registry::{Command, Handler, find};
+pub(crate) use registry::find;
+pub(crate) use spec::{Command, Flag, Handler};
 pub(crate) use transaction::{Queue, Watching};
 
-/// What a command comes to. It has written its whole reply then.
+/// The result of a handler. On success, the handler has written its complete reply.
 type CommandResult = Result<(), ErrorReply>;
 
-/// An error reply: its code and text. What the command has written is taken back.
+/// An error reply: a prefix and a message. It replaces anything that the handler has written.
 #[derive(Debug)]
 pub(crate) struct ErrorReply(String);
 
@@ -115,10 +124,10 @@ impl From<TableError> for ErrorReply {
     }
 }
 
-/// A reply to come, whatever comes of its command. The command begins when this is polled first.
+/// A future that yields a command's encoded reply, which may be an error. The command starts on the first poll.
 pub(crate) type ReplyFuture = BoxFuture<'static, Vec<u8>>;
 
-/// Begins a request for `command`, which is the one that it names. What doesn't wait for the store is done then.
+/// Starts a request. `command` is its table row, if there is one. A synchronous handler runs before this returns.
 pub(crate) fn begin(
     client: &mut Client,
     command: Option<&'static Command>,
@@ -132,18 +141,18 @@ pub(crate) fn begin(
         }
         Err(request) => request,
     };
-    let answer = match checked {
+    let result = match checked {
         Ok(Handler::Async(handler)) => return handler(client.call(), request),
         Ok(Handler::AsyncWithClient(handler)) => return handler(client, request),
         Ok(Handler::Sync(handler)) => handler(client, &request),
-        Err(refused) => Err(refused),
+        Err(error) => Err(error),
     };
-    Box::pin(ready(finish_reply(&client.server, &mut client.reply, answer)))
+    Box::pin(ready(finish_reply(&client.server, &mut client.reply, result)))
 }
 
-/// The reply as it is sent, once there is an answer.
-pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, answer: CommandResult) -> Vec<u8> {
-    if let Err(ErrorReply(text)) = answer {
+/// Returns the encoded reply of a finished handler, and counts errors.
+pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, result: CommandResult) -> Vec<u8> {
+    if let Err(ErrorReply(text)) = result {
         server.counters.errors.fetch_add(1, Ordering::Relaxed);
         metrics::counter!("kvs_redis_errors_total").increment(1);
         reply.error(&text);
@@ -151,91 +160,84 @@ pub(crate) fn finish_reply(server: &Server, reply: &mut Reply, answer: CommandRe
     reply.take()
 }
 
-/// The handler of a request, if it may be executed.
+/// Checks that the client may run the request, and returns its handler.
 fn check(
     client: &mut Client,
     command: Option<&'static Command>,
     request: &Request,
 ) -> Result<Handler, ErrorReply> {
-    if !client.authenticated && !command.is_some_and(Command::before_auth) {
+    if !client.authenticated && !command.is_some_and(|command| command.has(Flag::NoAuth)) {
         return Err(ErrorReply::new("NOAUTH Authentication required."));
     }
     let Some(command) = command else {
         return Err(unknown(client, request));
     };
-    if !command.takes(request.len()) {
+    if !command.accepts_arity(request.len()) {
         return Err(ErrorReply::arity(command.name));
     }
-    if client.is_read_only && !read_only::only_reads(command, request) {
-        return Err(ErrorReply::new("NOPERM this password may only read. Nothing was done"));
+    if client.is_read_only && !command.is_read_only(request) {
+        return Err(ErrorReply::new("NOPERM this password is read-only; nothing was changed"));
     }
-    if client.server.strings == RedisStrings::Ring
-        && let Some(name) = ordering::needs_order(command.name.as_bytes())
-    {
-        return Err(ordering::refused(name));
+    if client.server.strings == RedisStrings::Ring && command.has(Flag::Ordered) {
+        return Err(ordering::unavailable(command.name));
     }
-    if client.selected_invalid_db && command.is_about_data() {
+    if client.selected_invalid_db && command.accesses_data() {
         return Err(ErrorReply::new(
-            "ERR nothing was done: this connection selected a database that doesn't exist. There is only database 0: \
-             go on with SELECT 0 or RESET, and keep data apart by the beginnings of keys",
+            "ERR this connection selected a database that doesn't exist; nothing was changed. Only database 0 exists: \
+             send SELECT 0 or RESET, and use key prefixes to separate data",
         ));
     }
-    if command.changes_much() {
+    if command.has(Flag::Audited) {
         let arguments = request.iter().skip(1).take(LOGGED_ARGUMENTS_MAX);
         let arguments: Vec<_> = arguments.map(|argument| shown(argument)).collect();
         tracing::info!(from = %client.info.from, command = command.name, ?arguments, "asked to change something");
     }
     let now = client.server.env.clock.monotonic();
-    let mut about = client.info.activity();
-    about.command = command.name;
-    about.active = now;
+    let mut activity = client.info.activity();
+    activity.command = command.name;
+    activity.active = now;
     Ok(command.handler)
 }
 
-/// The error for a command that isn't in the table.
+/// Returns the error for a request that matches no command. An empty request stands for one that the inbox discarded.
 fn unknown(client: &mut Client, request: &[Vec<u8>]) -> ErrorReply {
     let Some((name, arguments)) = request.split_first() else {
         return ErrorReply::new(
-            "UNAVAILABLE not applied: too many requests wait for this client to take its replies; read them \
-             while you send, or send fewer requests at a time",
+            "UNAVAILABLE not applied: too many requests are buffered because this client is not reading its replies; \
+             read replies while sending, or use shorter pipelines",
         );
     };
-    if let Some(name) = ordering::needs_order(name) {
-        return match client.server.strings {
-            RedisStrings::Ring => ordering::refused(name),
-            RedisStrings::Entity => {
-                ErrorReply(format!("ERR {name} isn't supported. Nothing was done"))
-            }
-        };
+    if let Some(error) = ordering::unimplemented(name, client.server.strings) {
+        return error;
     }
-    // What a browser says when a web page has it talk to this port.
+    // This is an HTTP request, probably from a web page that makes a browser attack this port.
     if is(name, "POST") || is(name, "Host:") {
         client.closing = true;
     }
-    let mut shown_arguments = String::new();
+    let mut quoted = String::new();
     for argument in arguments {
-        if shown_arguments.len() >= SHOWN_BYTES_MAX {
+        if quoted.len() >= QUOTED_BYTES_MAX {
             break;
         }
-        shown_arguments.push_str(&format!("'{}' ", shown(argument)));
+        quoted.push_str(&format!("'{}' ", shown(argument)));
     }
     let name = shown(name);
-    ErrorReply(format!("ERR unknown command '{name}', with args beginning with: {shown_arguments}"))
+    ErrorReply(format!("ERR unknown command '{name}', with args beginning with: {quoted}"))
 }
 
-/// Arguments of an administrative command that are logged.
+/// Maximum number of arguments in an audit log line.
 const LOGGED_ARGUMENTS_MAX: usize = 8;
-/// How much of a request an error repeats.
-const SHOWN_BYTES_MAX: usize = 128;
+/// Maximum number of bytes of an argument that an error quotes.
+const QUOTED_BYTES_MAX: usize = 128;
 
-/// The beginning of an argument, fit for an error.
+/// Truncates an argument and replaces its control characters, so that an error or log line can quote it.
 fn shown(argument: &[u8]) -> String {
-    let beginning = argument.get(..SHOWN_BYTES_MAX).unwrap_or(argument);
-    let text = String::from_utf8_lossy(beginning);
+    let prefix = argument.get(..QUOTED_BYTES_MAX).unwrap_or(argument);
+    let text = String::from_utf8_lossy(prefix);
     text.replace(|c: char| c.is_control(), " ")
 }
 
-/// Whether an argument is this word, in any case.
+/// Compares an argument with a keyword, ignoring case.
 fn is(argument: &[u8], word: &str) -> bool {
     argument.eq_ignore_ascii_case(word.as_bytes())
 }

@@ -1,72 +1,29 @@
-//! What needs an order of writes, which records on a ring don't have.
+//! Errors for commands that need totally ordered writes, which leaderless records don't provide.
 
 use super::{ErrorReply, is};
+use crate::frontend::RedisStrings;
 
-/// Commands of Redis that read and write in one step, or keep things in order.
-const COMMANDS: [&str; 53] = [
-    "APPEND",
-    "BITFIELD",
-    "BITOP",
-    "COPY",
-    "DECR",
-    "DECRBY",
-    "FT.CREATE",
-    "GETDEL",
-    "GETEX",
-    "GETSET",
-    "HDEL",
-    "HEXISTS",
-    "HGET",
-    "HGETALL",
-    "HINCRBY",
-    "HINCRBYFLOAT",
-    "HKEYS",
-    "HLEN",
-    "HMGET",
-    "HMSET",
-    "HRANDFIELD",
-    "HSCAN",
-    "HSET",
-    "HSETNX",
-    "HSTRLEN",
-    "HVALS",
-    "INCR",
-    "INCRBY",
-    "INCRBYFLOAT",
-    "LINSERT",
-    "LMOVE",
-    "LPOP",
-    "LPUSH",
-    "LREM",
-    "LSET",
-    "LTRIM",
-    "MSETNX",
-    "RENAME",
-    "RENAMENX",
-    "RPOP",
-    "RPUSH",
-    "SADD",
-    "SETBIT",
-    "SETNX",
-    "SETRANGE",
-    "SPOP",
-    "SREM",
-    "XADD",
-    "ZADD",
-    "ZINCRBY",
-    "ZPOPMAX",
-    "ZPOPMIN",
+/// Redis commands that need ordered writes and are not implemented.
+const UNIMPLEMENTED: &[&str] = &[
+    "BITFIELD", "BITOP", "LINSERT", "LMOVE", "LPOP", "LPUSH", "LREM", "LSET", "LTRIM", "RPOP",
+    "RPUSH", "SADD", "SETBIT", "SPOP", "SREM", "XADD", "ZADD", "ZINCRBY", "ZPOPMAX", "ZPOPMIN",
     "ZREM",
 ];
 
-/// The name of the command, if it is one of these.
-pub(super) fn needs_order(name: &[u8]) -> Option<&'static str> {
-    COMMANDS.into_iter().find(|command| is(name, command))
+/// Returns the error for the command `name` if it is one of [`UNIMPLEMENTED`].
+pub(super) fn unimplemented(name: &[u8], strings: RedisStrings) -> Option<ErrorReply> {
+    let name = UNIMPLEMENTED.iter().find(|command| is(name, command))?;
+    Some(match strings {
+        RedisStrings::Ring => unavailable(name),
+        RedisStrings::Entity => {
+            ErrorReply(format!("ERR {name} is not supported; nothing was changed"))
+        }
+    })
 }
 
-/// The error for `what`, which is one of these.
-pub(super) fn refused(what: &str) -> ErrorReply {
+/// Returns the error for a command or option that `redis_strings = ring` rules out.
+pub(super) fn unavailable(what: &str) -> ErrorReply {
     ErrorReply(format!(
-        "ERR {what} needs an order of writes; records on the ring have none. Nothing was done"
+        "ERR {what} needs ordered writes, which --redis-strings ring does not provide; nothing was changed"
     ))
 }

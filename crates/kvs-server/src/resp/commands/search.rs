@@ -1,11 +1,13 @@
 //! Full-text indexes: `SEARCH.*`.
 //!
-//! Documents are JSON objects, given back as they were put.
+//! Documents are JSON objects, and are returned exactly as they were written.
 
 use kvs::Value as _;
 use kvs::search::{Found, Hit, Index, Request as Search, SearchError, Verified};
 use serde_json::value::RawValue;
 
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, text};
 use super::{CommandResult, ErrorReply, Request, shown};
 use crate::common::index_fields::{Kind, fields};
@@ -13,7 +15,7 @@ use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 use crate::resp::store;
 
-/// A document as it is.
+/// A document as unparsed JSON.
 type Document = Box<RawValue>;
 
 impl From<SearchError> for ErrorReply {
@@ -27,16 +29,16 @@ async fn index(call: &Call, name: Vec<u8>) -> Result<Index<Document>, ErrorReply
 }
 
 fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
-    text(word, "the name of an index")
+    text(word, "an index name")
 }
 
 /// `SEARCH.CREATE index [TEXT field] [KEYWORD field] [INTEGER field] [NUMBER field] … [TABLE table]`
-pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
+async fn create(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name], mut options) = args_and_options(request, "search.create")?;
-    let (mut said, mut table) = (Vec::new(), None);
+    let (mut declared, mut table) = (Vec::new(), None);
     while !options.is_empty() {
         if table.is_none() && options.next_is("TABLE") {
-            table = Some(text(options.value()?, "the name of a table")?);
+            table = Some(text(options.value()?, "a table name")?);
             continue;
         }
         let kinds = [
@@ -47,9 +49,9 @@ pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
         ];
         let kind = kinds.into_iter().find(|(word, _)| options.next_is(word));
         let (_, kind) = kind.ok_or_else(ErrorReply::syntax)?;
-        said.push((kind, text(options.value()?, "a field")?));
+        declared.push((kind, text(options.value()?, "a field")?));
     }
-    let fields = fields(said).map_err(|problem| ErrorReply::new(format!("ERR {problem}")))?;
+    let fields = fields(declared).map_err(|problem| ErrorReply::new(format!("ERR {problem}")))?;
     let (kvs, name) = (&call.server.kvs, self::name(name)?);
     match table {
         Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await?,
@@ -60,14 +62,16 @@ pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SEARCH.PUT index key document [key document…]`
-pub(super) async fn put(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, name], mut words) = args_and_options(request, "search.put")?;
+async fn put(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name], mut arguments) = args_and_options(request, "search.put")?;
     let mut documents = Vec::new();
-    while !words.is_empty() {
-        let (key, document) = (text(words.value()?, "a key")?, words.value()?);
+    while !arguments.is_empty() {
+        let (key, document) = (text(arguments.value()?, "a key")?, arguments.value()?);
         let document: Document = serde_json::from_slice(&document).map_err(|error| {
             let document = shown(&document);
-            ErrorReply::new(format!("ERR {document} is no JSON: {error}. Nothing was done"))
+            ErrorReply::new(format!(
+                "ERR {document} is not valid JSON: {error}; nothing was changed"
+            ))
         })?;
         documents.push((key, document));
     }
@@ -78,11 +82,11 @@ pub(super) async fn put(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SEARCH.DELETE index key…`
-pub(super) async fn delete(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, name], mut words) = args_and_options(request, "search.delete")?;
+async fn delete(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, name], mut arguments) = args_and_options(request, "search.delete")?;
     let mut keys = Vec::new();
-    while !words.is_empty() {
-        keys.push(text(words.value()?, "a key")?);
+    while !arguments.is_empty() {
+        keys.push(text(arguments.value()?, "a key")?);
     }
     index(call, name).await?.delete(keys).await?;
     call.reply.simple("OK");
@@ -90,7 +94,7 @@ pub(super) async fn delete(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SEARCH.QUERY index query [LIMIT n] [OFFSET n] [SORT field [DESC]] [COUNT field] [HIGHLIGHT]`
-pub(super) async fn query(call: &mut Call, request: Request) -> CommandResult {
+async fn query(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name, query], mut options) = args_and_options(request, "search.query")?;
     let mut search = index(call, name).await?.search(text(query, "a query")?);
     let (mut counts, mut highlights) = (false, false);
@@ -154,7 +158,7 @@ fn reply_hit(reply: &mut Reply, hit: &Hit<Document>, highlights: bool) {
 }
 
 /// `SEARCH.INFO index`
-pub(super) async fn info(call: &mut Call, request: Request) -> CommandResult {
+async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.info")?;
     let index = index(call, name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
@@ -167,7 +171,7 @@ pub(super) async fn info(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SEARCH.LIST`
-pub(super) async fn list(call: &mut Call, _: Request) -> CommandResult {
+async fn list(call: &mut Call, _: Request) -> CommandResult {
     let names = call.server.kvs.indexes().await?;
     call.reply.array(names.len());
     names.iter().for_each(|name| call.reply.bulk(name));
@@ -175,7 +179,7 @@ pub(super) async fn list(call: &mut Call, _: Request) -> CommandResult {
 }
 
 /// `SEARCH.VERIFY index`
-pub(super) async fn verify(call: &mut Call, request: Request) -> CommandResult {
+async fn verify(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.verify")?;
     let Verified { documents, files, bytes, mended, .. } =
         index(call, name).await?.verify().await?;
@@ -189,24 +193,58 @@ pub(super) async fn verify(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SEARCH.DROP index`
-pub(super) async fn drop(call: &mut Call, request: Request) -> CommandResult {
+async fn drop(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.drop")?;
     let existed = call.server.kvs.remove_index(&self::name(name)?).await?;
     call.reply.integer(existed.into());
     Ok(())
 }
 
-/// `SEARCH.EXEC index request`, as typed clients send it.
-pub(super) async fn exec(call: &mut Call, request: Request) -> CommandResult {
+/// `SEARCH.EXEC index request`: an encoded request from a typed client.
+async fn exec(call: &mut Call, request: Request) -> CommandResult {
     let [_, name, request] = args(request, "search.exec")?;
     let request = Search::from_bytes(&request)?;
-    let answer = call.server.kvs.answer_search(&self::name(name)?, request).await;
-    match answer.retryable() {
-        // Clients try that again, here or elsewhere.
+    let response = call.server.kvs.answer_search(&self::name(name)?, request).await;
+    match response.retryable() {
+        // An error reply makes the client retry, possibly on another node.
         Some(error) => Err(error.into()),
         None => {
-            call.reply.bulk(answer.to_bytes()?);
+            call.reply.bulk(response.to_bytes()?);
             Ok(())
         }
     }
 }
+
+/// Returns whether the encoded request of a `SEARCH.EXEC` request only reads.
+fn is_query(request: &Request) -> bool {
+    request
+        .get(2)
+        .is_some_and(|bytes| Search::from_bytes(bytes).is_ok_and(|search| search.is_query()))
+}
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "search",
+    commands: &[
+        Command::new("SEARCH.CREATE", -2, "index [TEXT field|KEYWORD field|INTEGER field|NUMBER field…] [TABLE table]",
+            "Creates a full-text index of JSON documents.",
+            &[Write, DenyOom, NoMulti], &[], run!(create)),
+        Command::new("SEARCH.DELETE", -3, "index key…", "Deletes documents from an index.",
+            &[Write, NoMulti], &[], run!(delete)),
+        Command::new("SEARCH.DROP", 2, "index", "Drops an index and its documents.",
+            &[Write, NoMulti], &[], run!(drop)),
+        Command::new("SEARCH.EXEC", 3, "index request", "Executes an encoded search request from a typed client.",
+            &[Write, DenyOom, NoMulti], &[], run!(exec)).read_only_if(is_query),
+        Command::new("SEARCH.INFO", 2, "index", "Returns an index's document count and fields.",
+            &[ReadOnly, NoMulti], &[], run!(info)),
+        Command::new("SEARCH.LIST", 1, "", "Returns the names of all indexes.",
+            &[ReadOnly, NoMulti], &[], run!(list)),
+        Command::new("SEARCH.PUT", -4, "index key document [key document…]", "Adds or replaces documents in an index.",
+            &[Write, DenyOom, NoMulti], &[], run!(put)),
+        Command::new("SEARCH.QUERY", -3, "index query [LIMIT n] [OFFSET n] [SORT field [DESC]] [COUNT field] [HIGHLIGHT]",
+            "Searches an index.",
+            &[ReadOnly, NoMulti], &[], run!(query)),
+        Command::new("SEARCH.VERIFY", 2, "index", "Verifies an index's files, and repairs this node's copy.",
+            &[ReadOnly, NoMulti], &[], run!(verify)),
+    ],
+};

@@ -1,9 +1,13 @@
-//! Sorted sets of texts: `SORTED.*`.
+//! Sorted sets of strings: `SORTED.*`.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
 use kvs::{Order, SortedSet};
 
+use super::key_spec::KeyFlag::*;
+use super::key_spec::key;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::util::args::{LIMIT_MAX, args, args_and_options, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
@@ -15,7 +19,7 @@ fn set(call: &Call, id: Vec<u8>) -> SortedSet<String> {
 }
 
 /// `SORTED.INSERT ns value`
-pub(super) async fn insert(call: &mut Call, request: Request) -> CommandResult {
+async fn insert(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, value] = args(request, "sorted.insert")?;
     let value = text(value, "an element")?;
     let inserted = set(call, id).insert(&value).await.map_err(limits::of_text(value.len()))?;
@@ -24,7 +28,7 @@ pub(super) async fn insert(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SORTED.REMOVE ns value`
-pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
+async fn remove(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, value] = args(request, "sorted.remove")?;
     let removed = set(call, id).remove(&text(value, "an element")?).await?;
     call.reply.integer(removed.into());
@@ -32,7 +36,7 @@ pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SORTED.LEN ns`
-pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
+async fn len(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "sorted.len")?;
     let len = set(call, id).len().await?;
     call.reply.count(len);
@@ -40,18 +44,18 @@ pub(super) async fn len(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SORTED.CLEAR ns`
-pub(super) async fn clear(call: &mut Call, request: Request) -> CommandResult {
+async fn clear(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "sorted.clear")?;
     let set = set(call, id);
     let removed = set.clear().await?;
-    // Frees the name. If it can't be done now, the next time does it.
+    // Frees the name. If this fails, a later cleanup does it.
     let _ = set.cleanup().await;
     call.reply.count(removed);
     Ok(())
 }
 
 /// `SORTED.FLATTEN ns [AFTER value] [LIMIT n] [DESC]`
-pub(super) async fn flatten(call: &mut Call, request: Request) -> CommandResult {
+async fn flatten(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "sorted.flatten")?;
     let (mut after, mut limit, mut descending) = (None, None, false);
     while !options.is_empty() {
@@ -86,3 +90,20 @@ pub(super) async fn flatten(call: &mut Call, request: Request) -> CommandResult 
     elements.into_iter().for_each(|element| call.reply.bulk(element));
     Ok(())
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "sorted",
+    commands: &[
+        Command::new("SORTED.CLEAR", 2, "ns", "Removes all elements.",
+            &[Write], &[key(1, &[RW, Delete])], run!(clear)),
+        Command::new("SORTED.FLATTEN", -2, "ns [AFTER value] [LIMIT n] [DESC]", "Returns elements in order.",
+            &[ReadOnly], &[key(1, &[RO, Access])], run!(flatten)),
+        Command::new("SORTED.INSERT", 3, "ns value", "Adds an element.",
+            &[Write, DenyOom], &[key(1, &[RW, Insert])], run!(insert)),
+        Command::new("SORTED.LEN", 2, "ns", "Returns the number of elements.",
+            &[ReadOnly, Fast], &[key(1, &[RO])], run!(len)),
+        Command::new("SORTED.REMOVE", 3, "ns value", "Removes an element.",
+            &[Write], &[key(1, &[RW, Delete])], run!(remove)),
+    ],
+};

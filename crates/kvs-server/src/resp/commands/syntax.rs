@@ -1,18 +1,18 @@
-//! What may follow a command's name, as people write it: `key value [NX|XX] [GET]`.
+//! Parses the syntax summaries in the command tables, such as `key value [NX|XX] [GET]`.
 //!
-//! Words in capitals stand for themselves, others for what is to be said. `[…]` may be left out, `|` is
-//! between alternatives, and what ends in `…` may repeat.
+//! Uppercase words are keywords, and other words are placeholders. `[…]` marks an optional part, `|` separates
+//! alternatives, and a trailing `…` marks a part that can repeat.
 
 use crate::resp::reply::Reply;
 
-/// Writes it as `COMMAND DOCS` has it: an array of arguments, which may consist of others.
+/// Writes the `arguments` array of `COMMAND DOCS`, whose elements can be nested.
 pub(super) fn document(syntax: &str, reply: &mut Reply) {
     let parts = if parts(syntax, '|').len() > 1 { vec![syntax] } else { parts(syntax, ' ') };
     reply.array(parts.len());
     parts.into_iter().for_each(|part| argument(part, reply));
 }
 
-/// The alternatives that a command begins with: its subcommands.
+/// Returns the top-level alternatives, which are a command's subcommands.
 pub(super) fn alternatives(syntax: &str) -> Vec<&str> {
     parts(optional(syntax).unwrap_or(syntax), '|')
 }
@@ -37,7 +37,7 @@ fn argument(part: &str, reply: &mut Reply) {
     let flags: Vec<_> = flags.into_iter().filter(|(is_set, _)| *is_set).collect();
     let is_token = kind == "pure-token";
     let fields = [true, true, is_token, !flags.is_empty(), !contained.is_empty()];
-    reply.map(fields.into_iter().filter(|is_there| *is_there).count());
+    reply.map(fields.into_iter().filter(|is_present| *is_present).count());
     for (name, value) in [("name", content), ("type", kind), ("token", content)] {
         if is_token || name != "token" {
             reply.bulk(name);
@@ -56,13 +56,13 @@ fn argument(part: &str, reply: &mut Reply) {
     }
 }
 
-/// What is in the brackets around `part`, if they are around all of it.
+/// Returns the contents of `part` if one pair of brackets encloses all of it.
 fn optional(part: &str) -> Option<&str> {
     let content = part.strip_prefix('[')?.strip_suffix(']')?;
     (parts(part, ' ').len() == 1).then_some(content)
 }
 
-/// What is between the separators that are in no brackets.
+/// Splits `text` at each `separator` outside brackets.
 fn parts(text: &str, separator: char) -> Vec<&str> {
     let mut depth = 0_usize;
     let outside = |character: char| {
@@ -79,9 +79,9 @@ fn parts(text: &str, separator: char) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::commands::registry::COMMANDS;
+    use crate::resp::commands::registry;
 
-    /// What is written, without the lengths of strings.
+    /// Returns the encoded arguments without the length lines of bulk strings.
     fn documented(syntax: &str) -> String {
         let mut reply = Reply::default();
         document(syntax, &mut reply);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_are_told_as_redis_tells_them() {
+    fn arguments_are_encoded_in_the_redis_format() {
         let cases = [
             ("", "*0"),
             ("key value", "*2 *4 name key type string *4 name value type string"),
@@ -115,10 +115,10 @@ mod tests {
     }
 
     #[test]
-    fn each_command_takes_what_its_syntax_says() {
-        // As in Redis these have a wider arity.
-        let wider = ["CONFIG", "MEMORY", "QUIT"];
-        for command in COMMANDS.iter().filter(|command| !wider.contains(&command.name)) {
+    fn the_arity_of_each_command_matches_its_syntax() {
+        // As in Redis, these have a looser arity than their syntax implies.
+        let looser = ["CONFIG", "MEMORY", "QUIT"];
+        for command in registry::all().iter().filter(|command| !looser.contains(&command.name)) {
             let parts = parts(command.syntax, ' ');
             let needed = parts.iter().filter(|part| optional(part).is_none()).count();
             let (least, more) = match alternatives(command.syntax).len() {

@@ -1,7 +1,7 @@
 //! Transactions: `MULTI`, `EXEC`, `DISCARD`, `WATCH`, `UNWATCH`.
 //!
-//! Commands are queued as they come. `EXEC` makes a [`Batch`] of them, which runs them one after another on a
-//! [`kvs::Transaction`] of all their keys: whatever a command does with entities, it does there.
+//! `EXEC` turns the queued commands into a [`Batch`], which runs them in order inside one [`kvs::Transaction`] over all
+//! their keys.
 
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -11,7 +11,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use kvs::entities::{Bytes, Unchanged};
 
 use super::connection::check_database;
-use super::{Command, CommandResult, ErrorReply, Handler, ReplyFuture, Request, finish_reply};
+use super::key_spec::KeyFlag::*;
+use super::key_spec::key;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, Handler};
+use super::{CommandResult, ErrorReply, ReplyFuture, Request, finish_reply, ordering};
 use crate::frontend::RedisStrings;
 use crate::resp::client::{Call, Client};
 use crate::resp::exec::{Batch, Step};
@@ -19,7 +23,7 @@ use crate::resp::memory::Share;
 use crate::resp::reply::Protocol;
 use crate::resp::request::{ARGUMENT_OVERHEAD_BYTES, Limits};
 
-/// What a client has watched. Commands that are under way share it.
+/// A connection's watched keys, shared with its commands in flight.
 pub(crate) type Watching = Arc<Mutex<Unchanged>>;
 
 /// The commands between `MULTI` and `EXEC`.
@@ -28,41 +32,37 @@ pub(crate) struct Queue {
     keys: BTreeSet<Vec<u8>>,
     bytes: usize,
     share: Share,
-    /// Whether one was refused, and so all of them are.
-    is_refused: bool,
+    /// Set when a command is rejected, which makes `EXEC` abort.
+    is_aborted: bool,
 }
 
 impl Queue {
-    /// The size of the queued requests.
+    /// Returns the total size of the queued requests.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Adds a command that may be executed.
+    /// Queues a command that has passed the arity and permission checks.
     fn add(&mut self, command: &Command, request: Request) -> CommandResult {
-        // Nobody can be alone with all keys, and nobody else could write what a command waits for. Chunks of files are
-        // records.
-        let is_about_all = command.is_about_data() && !command.has_keys();
-        let waits = command.flags.contains(&"blocking");
-        if ["file", "ring"].contains(&command.group) || is_about_all || waits {
+        if command.has(NoMulti) {
             let name = command.name;
-            return Err(ErrorReply(format!("ERR {name} can't be a part of a transaction")));
+            return Err(ErrorReply(format!("ERR {name} is not allowed in a transaction")));
         }
         if command.name == "SELECT" {
-            // What follows is meant for that database.
+            // Abort now, because the commands that follow are meant for that database.
             check_database(&request)?;
         }
         self.bytes +=
-            request.iter().map(|word| word.len() + ARGUMENT_OVERHEAD_BYTES).sum::<usize>();
-        let most = Limits::FULL.argument_bytes;
-        if self.bytes > most {
+            request.iter().map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES).sum::<usize>();
+        let limit = Limits::FULL.argument_bytes;
+        if self.bytes > limit {
             return Err(ErrorReply(format!(
-                "ERR a transaction has at most {most} bytes of requests"
+                "ERR a transaction's requests are limited to {limit} bytes"
             )));
         }
         if !self.share.try_grow(self.bytes) {
             return Err(ErrorReply::new(
-                "UNAVAILABLE not applied: there is no memory for this transaction, as other clients hold it",
+                "UNAVAILABLE not applied: not enough memory to queue this transaction; other clients are using it",
             ));
         }
         self.keys.extend(command.keys(&request).cloned());
@@ -71,8 +71,8 @@ impl Queue {
     }
 }
 
-/// Queues a request, if the client is in a transaction and its command is none that is about that. `Err` gives
-/// the request back.
+/// Queues the request if a transaction is open, and returns the result of queueing. Hands the request back as `Err` if
+/// the caller must handle it.
 pub(super) fn queue(
     client: &mut Client,
     command: Option<&'static Command>,
@@ -82,34 +82,30 @@ pub(super) fn queue(
     let Some(queue) = &mut client.transaction else { return Err(request) };
     if let (Some(Command { name: "EXEC", .. }), Err(ErrorReply(reason))) = (command, checked) {
         let reason = reason.trim_start_matches("ERR ");
-        let refused = format!("EXECABORT Transaction discarded because of: {reason}");
+        let error = format!("EXECABORT Transaction discarded because of: {reason}");
         (client.transaction, client.watching) = (None, Watching::default());
-        return Ok(Err(ErrorReply(refused)));
+        return Ok(Err(ErrorReply(error)));
     }
     let (Some(command), Ok(_)) = (command, checked) else {
-        queue.is_refused = true;
+        queue.is_aborted = true;
         return Err(request);
     };
-    match command.name {
-        "DISCARD" | "EXEC" | "MULTI" | "QUIT" | "RESET" => return Err(request),
-        "WATCH" => return Ok(Err(ErrorReply::new("ERR WATCH inside MULTI is not allowed"))),
-        _ => {}
+    if command.has(NotQueued) {
+        return Err(request);
     }
     let queued = match client.server.strings {
         RedisStrings::Entity => queue.add(command, request),
-        RedisStrings::Ring => Err(ErrorReply::new(
-            "ERR a transaction needs an order of writes; records on the ring have none",
-        )),
+        RedisStrings::Ring => Err(ordering::unavailable("MULTI")),
     };
     match &queued {
         Ok(()) => client.reply.simple("QUEUED"),
-        Err(_) => queue.is_refused = true,
+        Err(_) => queue.is_aborted = true,
     }
     Ok(queued)
 }
 
 /// `MULTI`
-pub(super) fn multi(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+fn multi(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     if client.transaction.is_some() {
         return Err(ErrorReply::new("ERR MULTI calls can not be nested"));
     }
@@ -118,14 +114,14 @@ pub(super) fn multi(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
         keys: BTreeSet::new(),
         bytes: 0,
         share: Share::new(client.server.memory.common.clone()),
-        is_refused: false,
+        is_aborted: false,
     });
     client.reply.simple("OK");
     Ok(())
 }
 
 /// `DISCARD`
-pub(super) fn discard(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+fn discard(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     if client.transaction.take().is_none() {
         return Err(ErrorReply::new("ERR DISCARD without MULTI"));
     }
@@ -133,18 +129,29 @@ pub(super) fn discard(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
 }
 
 /// `UNWATCH`
-pub(super) fn unwatch(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+fn unwatch(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     client.watching = Watching::default();
     client.reply.simple("OK");
     Ok(())
 }
 
 /// `WATCH key [key …]`
-pub(super) async fn watch(call: &mut Call, request: Request) -> CommandResult {
+fn watch(client: &mut Client, request: Request) -> ReplyFuture {
+    if client.transaction.is_some() {
+        return reject(client, "ERR WATCH inside MULTI is not allowed");
+    }
+    let mut call = client.call();
+    Box::pin(async move {
+        let result = watch_keys(&mut call, request).await;
+        finish_reply(&call.server, &mut call.reply, result)
+    })
+}
+
+async fn watch_keys(call: &mut Call, request: Request) -> CommandResult {
     for key in request.into_iter().skip(1) {
         let watched = call.entities().watch(key.as_slice(), &call.options()).await?;
         let mut watching = call.watching.lock().unwrap_or_else(PoisonError::into_inner);
-        // What was watched first counts.
+        // Watching a key again keeps its first version.
         if watching.iter().all(|(other, _)| **other != *key) {
             watching.push((key.into(), watched));
         }
@@ -154,27 +161,31 @@ pub(super) async fn watch(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `EXEC`
-pub(super) fn exec(client: &mut Client, _: Request) -> ReplyFuture {
+fn exec(client: &mut Client, _: Request) -> ReplyFuture {
     let watching = mem::take(&mut client.watching);
-    let refused = match client.transaction.take() {
+    let error = match client.transaction.take() {
         None => "ERR EXEC without MULTI",
-        Some(Queue { is_refused: true, .. }) => {
+        Some(Queue { is_aborted: true, .. }) => {
             "EXECABORT Transaction discarded because of previous errors."
         }
         Some(queue) => return execute(client, queue, watching),
     };
-    Box::pin(ready(finish_reply(&client.server, &mut client.reply, Err(ErrorReply::new(refused)))))
+    reject(client, error)
+}
+
+fn reject(client: &mut Client, error: &str) -> ReplyFuture {
+    Box::pin(ready(finish_reply(&client.server, &mut client.reply, Err(ErrorReply::new(error)))))
 }
 
 fn execute(client: &mut Client, queue: Queue, watching: Watching) -> ReplyFuture {
     let Queue { commands, keys, share, .. } = queue;
     let (server, options) = (client.server.clone(), client.call().options());
     let is_resp3 = client.reply.protocol == Protocol::Resp3;
-    // Those that are about the connection don't wait for the others.
+    // Synchronous commands only affect the connection, so they run here, before the others.
     let steps = commands.into_iter().map(|(handler, request)| match handler {
         Handler::Sync(handler) => {
-            let answer = handler(client, &request);
-            Step::Done(Bytes(finish_reply(&server, &mut client.reply, answer)))
+            let result = handler(client, &request);
+            Step::Done(Bytes(finish_reply(&server, &mut client.reply, result)))
         }
         _ => Step::Next(request.into_iter().map(Bytes).collect()),
     });
@@ -182,9 +193,26 @@ fn execute(client: &mut Client, queue: Queue, watching: Watching) -> ReplyFuture
     Box::pin(async move {
         let watched = mem::take(&mut *watching.lock().unwrap_or_else(PoisonError::into_inner));
         let unchanged = watched.into_iter().map(|(key, watched)| (Bytes(key.to_vec()), watched));
-        let script = Batch { is_resp3, keys, unchanged: unchanged.collect(), steps };
-        let reply = script.run(&server, &options).await;
+        let batch = Batch { is_resp3, keys, unchanged: unchanged.collect(), steps };
+        let reply = batch.run(&server, &options).await;
         drop(share);
         reply
     })
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "transactions",
+    commands: &[
+        Command::new("DISCARD", 1, "", "Discards the queued commands and unwatches all keys.",
+            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(discard)),
+        Command::new("EXEC", 1, "", "Executes the queued commands atomically.",
+            &[NoScript, Loading, Stale, NotQueued], &[], Handler::AsyncWithClient(exec)),
+        Command::new("MULTI", 1, "", "Starts a transaction.",
+            &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(multi)),
+        Command::new("UNWATCH", 1, "", "Unwatches all keys.",
+            &[NoScript, Loading, Stale, Fast], &[], Handler::Sync(unwatch)),
+        Command::new("WATCH", -2, "key…", "Makes the next EXEC fail if any of the keys changes.",
+            &[NoScript, Loading, Stale, Fast, NotQueued], &[key(1, &[RO]).range(-1, 1)], Handler::AsyncWithClient(watch)),
+    ],
+};

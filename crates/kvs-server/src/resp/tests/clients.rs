@@ -64,7 +64,7 @@ async fn errors_through_a_client_library() {
     for protocol in ["resp2", "resp3"] {
         let mut redis = connect(&listening, "", protocol).await;
         let order = redis.incr::<_, _, i64>("n", 1).await.unwrap_err();
-        assert!(order.to_string().contains("INCRBY needs an order of writes"), "{order}");
+        assert!(order.to_string().contains("INCRBY needs ordered writes"), "{order}");
         let large = redis.set::<_, _, ()>("k", vec![0_u8; (16 << 20) + 1]).await.unwrap_err();
         let expected = "value length in bytes is 16777217, the limit is 16777216";
         assert!(large.to_string().contains(expected), "{large}");
@@ -135,7 +135,7 @@ async fn with_the_second_password_a_client_may_read() {
     let listening = start(server).await;
     let mut raw = Raw::connect(&listening).await;
     raw.says("AUTH some\r\nFEED.LEN f\r\n", "+OK\r\n:0\r\n").await;
-    let refused = "-NOPERM this password may only read. Nothing was done\r\n";
+    let refused = "-NOPERM this password is read-only; nothing was changed\r\n";
     for request in ["SET k v", "FEED.ADD f v", "FLUSHALL", "RING.COMPACT", "ENTITY.EXEC f x"] {
         raw.says(format!("{request}\r\n"), refused).await;
     }

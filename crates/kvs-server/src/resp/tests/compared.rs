@@ -7,15 +7,15 @@ use std::{io, thread};
 use super::*;
 
 /// A server of Redis that ends when this is dropped.
-pub(super) struct Redis {
+pub(crate) struct Redis {
     process: Child,
-    pub(super) address: std::net::SocketAddr,
+    pub(crate) address: std::net::SocketAddr,
     _folder: tempfile::TempDir,
 }
 
 impl Redis {
     /// Starts one; `None`, with a word on stderr, if it isn't installed.
-    pub(super) async fn start() -> Option<Self> {
+    pub(crate) async fn start() -> Option<Self> {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = free.local_addr().unwrap();
         drop(free);

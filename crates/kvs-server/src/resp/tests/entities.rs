@@ -97,7 +97,7 @@ async fn strings_have_an_order() {
     .await;
     refused(redis, &["SET k v NX XX", "SET k v GET GET", "SET k v 7"], "ERR syntax error").await;
     refused(redis, &["SET k v EX 9 PX 9", "SET k v KEEPTTL EX 9"], "ERR syntax error").await;
-    refused(redis, &["ZADD k 1 a"], "ERR ZADD isn't supported. Nothing was done").await;
+    refused(redis, &["ZADD k 1 a"], "ERR ZADD is not supported; nothing was changed").await;
     refused(redis, &["INCR", "INCRBY n", "DECR a b"], "ERR wrong number of arguments").await;
 }
 
@@ -111,7 +111,8 @@ async fn sums_of_decimal_numbers_have_a_limit_of_their_own() {
     assert_eq!(answer::<String>(redis, "SET more 1e29").await, "OK");
     assert_eq!(answer::<i64>(redis, "HSET h more 1e400").await, 1);
     let requests = ["INCRBYFLOAT n 1e29", "INCRBYFLOAT most 1", "INCRBYFLOAT more 1"];
-    let told = format!("ERR decimal numbers are between -{most} and {most}. Nothing was done");
+    let told =
+        format!("ERR decimal numbers must be between -{most} and {most}; nothing was changed");
     refused(redis, &requests, &told).await;
     refused(redis, &["HINCRBYFLOAT h n -1e29", "HINCRBYFLOAT h more 1"], &told).await;
     refused(redis, &["INCRBYFLOAT n inf", "INCRBYFLOAT n x"], "ERR value is not a valid float")
@@ -124,7 +125,8 @@ async fn strings_on_the_ring_have_none() {
     let listening = start(server_of(kvs.clone(), RedisStrings::Ring, None)).await;
     let mut redis = connect(&listening).await;
     let redis = &mut redis;
-    let needs = "needs an order of writes; records on the ring have none. Nothing was done";
+    let needs =
+        "needs ordered writes, which --redis-strings ring does not provide; nothing was changed";
     let requests = ["INCR n", "INCRBY n 1", "DECR n", "DECRBY n 1", "SET n 1 NX", "ZADD z 1 a"];
     refused(redis, &requests, needs).await;
     refused(redis, &["SETNX n 1", "GETDEL n", "APPEND n 1", "INCRBYFLOAT n 1"], needs).await;
@@ -204,9 +206,9 @@ async fn feeds() {
     refused(redis, &wrong, "ERR syntax error").await;
     let wrong = ["FEED.GET f x", "FEED.ALL f FROM -1", "FEED.ALL f LIMIT 1.5"];
     refused(redis, &wrong, "ERR value is not an integer or out of range").await;
-    refused(redis, &["FEED.ALL f LIMIT 10001"], "10001 is more than the limit of 10000").await;
+    refused(redis, &["FEED.ALL f LIMIT 10001"], "10001 exceeds the limit of 10000").await;
     let bytes = cmd("FEED.ADD").arg("f").arg(b"\xff").query_async::<u64>(redis).await.unwrap_err();
-    assert!(bytes.to_string().contains("an entry has to be text in UTF-8"), "{bytes}");
+    assert!(bytes.to_string().contains("an entry must be valid UTF-8"), "{bytes}");
     let wrong = "WRONGTYPE Operation against a key holding the wrong kind of value: \"numbers\" is of type feed";
     refused(redis, &["GET numbers", "INCR numbers", "SORTED.LEN numbers"], wrong).await;
     assert_eq!(answer::<i64>(redis, "EXISTS numbers").await, 1);
@@ -256,7 +258,7 @@ async fn long_ones_are_answered_whole_or_not_at_all() {
     for _ in 0..5 {
         large.add(&vec![1; 8 << 20]).await.unwrap();
     }
-    refused(redis, &["FEED.ALL large RAW"], "no room for more than the first 3").await;
+    refused(redis, &["FEED.ALL large RAW"], "only the first 3 items would fit").await;
     assert_eq!(answer::<Vec<(u64, Vec<u8>)>>(redis, "FEED.ALL large FROM 3 RAW").await.len(), 3);
 }
 
@@ -329,7 +331,7 @@ async fn sorted_sets() {
     assert_eq!(answer::<i64>(redis, "SORTED.LEN s").await, 2);
     assert!(kvs.sorted::<String>("s").contains(&"c".to_owned()).await.unwrap());
     refused(redis, &["SORTED.FLATTEN s AFTER", "SORTED.FLATTEN s UP"], "ERR syntax error").await;
-    refused(redis, &["SORTED.FLATTEN s LIMIT 10001"], "more than the limit of 10000").await;
+    refused(redis, &["SORTED.FLATTEN s LIMIT 10001"], "exceeds the limit of 10000").await;
     refused(redis, &["SORTED.INSERT s", "SORTED.LEN"], "wrong number of arguments").await;
 }
 
@@ -368,7 +370,7 @@ async fn leaderboards() {
     let long = ["LEADERBOARD.SET l ann 9007199254740993", "LEADERBOARD.ADD l ann 9007199254740993"];
     refused(redis, &long, "ERR it would be rounded to 9007199254740992").await;
     refused(redis, &["LEADERBOARD.SET l ann inf", "LEADERBOARD.ADD l ann NaN"], "ERR").await;
-    refused(redis, &["LEADERBOARD.TOP l 10001"], "more than the limit of 10000").await;
+    refused(redis, &["LEADERBOARD.TOP l 10001"], "exceeds the limit of 10000").await;
     refused(redis, &["LEADERBOARD.TOP l 1 2"], "ERR syntax error").await;
     refused(redis, &["LEADERBOARD.SET l ann", "LEADERBOARD.RANK l"], "wrong number of arg").await;
 }
@@ -447,7 +449,7 @@ async fn who_watches_a_feed_waits_for_news() {
     answer::<String>(redis, "SET k v").await;
     refused(redis, &["FEED.WATCH k 0"], "WRONGTYPE").await;
     answer::<String>(redis, "MULTI").await;
-    refused(redis, &["FEED.WATCH f 0"], "can't be a part of a transaction").await;
+    refused(redis, &["FEED.WATCH f 0"], "is not allowed in a transaction").await;
 }
 
 #[tokio::test]

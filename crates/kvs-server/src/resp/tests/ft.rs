@@ -149,16 +149,16 @@ async fn what_is_not_supported_is_refused_by_name() {
     raw.says("FT.CREATE i SCHEMA t TEXT n NUMERIC\r\n", "+OK\r\n").await;
     for (request, reply) in [
         ("FT.CREATE i SCHEMA t TEXT", "-Index already exists\r\n"),
-        ("FT.CREATE j ON JSON SCHEMA t TEXT", "-ERR ON JSON is not supported here"),
-        ("FT.CREATE j FILTER @n>1 SCHEMA t TEXT", "-ERR FILTER is not supported here"),
-        ("FT.CREATE j SCHEMA v VECTOR FLAT 6", "-ERR VECTOR is not supported here"),
-        ("FT.CREATE j SCHEMA t TEXT PHONETIC dm:en", "-ERR PHONETIC is not supported here"),
+        ("FT.CREATE j ON JSON SCHEMA t TEXT", "-ERR ON JSON is not supported"),
+        ("FT.CREATE j FILTER @n>1 SCHEMA t TEXT", "-ERR FILTER is not supported"),
+        ("FT.CREATE j SCHEMA v VECTOR FLAT 6", "-ERR VECTOR is not supported"),
+        ("FT.CREATE j SCHEMA t TEXT PHONETIC dm:en", "-ERR PHONETIC is not supported"),
         ("FT.CREATE j SCHEMA t TAG t TEXT", "-ERR the field \"t\" is not possible: another one"),
         ("FT.CREATE j SCHEMA _t TAG", "-ERR the field \"_t\" is not possible: a name begins with"),
         ("FT.SEARCH none *", "-none: no such index\r\n"),
         ("FT.INFO none", "-Unknown index name\r\n"),
         ("FT.DROPINDEX none", "-Unknown index name\r\n"),
-        ("FT.SEARCH i * HIGHLIGHT", "-ERR HIGHLIGHT is not supported here"),
+        ("FT.SEARCH i * HIGHLIGHT", "-ERR HIGHLIGHT is not supported"),
         (
             "FT.SEARCH i * SORTBY t",
             "-ERR the field \"t\" is not possible: a text is sorted by only",
@@ -178,7 +178,7 @@ async fn what_is_not_supported_is_refused_by_name() {
             "FT.SEARCH i $x PARAMS 2 y 1",
             "-Syntax error: the query can't be read at character 3: there is no parameter x",
         ),
-        ("FT.SEARCH i * LIMIT 0 10001", "-ERR 10001 is more than the limit of 10000"),
+        ("FT.SEARCH i * LIMIT 0 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("FT.AGGREGATE i *", "-ERR unknown command 'FT.AGGREGATE'"),
     ] {
         let said = raw.answers(&format!("{request}\r\n")).await;

@@ -162,7 +162,7 @@ async fn another_database_that_was_selected_is_not_removed() {
     raw.send("SET a 1\r\nSELECT 1\r\nFLUSHDB\r\nKEYS *\r\nSELECT 0\r\nKEYS *\r\n").await;
     let replies = raw.answers("").await;
     let lines: Vec<_> = replies.lines().collect();
-    assert!(lines[2].starts_with("-ERR nothing was done"), "{lines:?}");
-    assert!(lines[3].starts_with("-ERR nothing was done"), "{lines:?}");
+    assert!(lines[2].starts_with("-ERR this connection selected"), "{lines:?}");
+    assert!(lines[3].starts_with("-ERR this connection selected"), "{lines:?}");
     assert_eq!(lines[4..], ["+OK", "*1", "$1", "a"]);
 }

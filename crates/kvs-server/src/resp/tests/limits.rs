@@ -119,7 +119,7 @@ async fn an_answer_has_to_fit_into_memory() {
     let mut raw = Raw::connect(&listening).await;
     let value = "v".repeat(16 << 20);
     raw.says(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16777216\r\n{value}\r\n"), "+OK\r\n").await;
-    raw.says("MGET k k k\r\n", "-ERR the records are more than 33554432 bytes together").await;
+    raw.says("MGET k k k\r\n", "-ERR the reply would exceed 33554432 bytes").await;
     raw.says("", "; ask for fewer\r\n").await;
     raw.says("PING\r\n", "+PONG\r\n").await;
 }

@@ -36,6 +36,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+pub(super) use self::compared::Redis;
 use super::listener::{Listening, listen};
 use super::server::Server;
 use crate::common::secret::Secret;
@@ -47,7 +48,7 @@ use crate::resp::store::Records;
 const SOON: Duration = Duration::from_secs(60);
 
 /// A server of an empty store in memory.
-fn server(password: Option<&str>) -> Server {
+pub(super) fn server(password: Option<&str>) -> Server {
     let password = password.map(Secret::from);
     server_of(Kvs::memory(), RedisStrings::Entity, password)
 }
@@ -83,12 +84,12 @@ impl Node for Lonely {
     }
 }
 
-async fn start(server: Server) -> Listening {
+pub(super) async fn start(server: Server) -> Listening {
     listen("127.0.0.1:0".parse().unwrap(), Arc::new(server)).await.unwrap()
 }
 
 /// A connection of a client library, which waits for replies however busy the machine is.
-async fn client(url: &str) -> RedisResult<MultiplexedConnection> {
+pub(super) async fn client(url: &str) -> RedisResult<MultiplexedConnection> {
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(Some(SOON))
         .set_response_timeout(Some(SOON));

@@ -36,8 +36,7 @@ async fn commands_answer_as_redis_does() {
         ("SET k", "-ERR wrong number of arguments for 'set' command"),
         (
             "set k v nx",
-            "-ERR SET with NX needs an order of writes; records on the ring have none. Nothing was \
-             done",
+            "-ERR SET with NX needs ordered writes, which --redis-strings ring does not provide; nothing was changed",
         ),
         ("SET k v EX 10", "+OK"),
         ("GET k", "$1\r\nv"),
@@ -55,13 +54,13 @@ async fn commands_answer_as_redis_does() {
         ("EXISTS k", ":0"),
         (
             "incr k",
-            "-ERR INCR needs an order of writes; records on the ring have none. Nothing was done",
+            "-ERR INCR needs ordered writes, which --redis-strings ring does not provide; nothing was changed",
         ),
         (
             "GETSET k v",
-            "-ERR GETSET needs an order of writes; records on the ring have none. Nothing was done",
+            "-ERR GETSET needs ordered writes, which --redis-strings ring does not provide; nothing was changed",
         ),
-        ("DBSIZE", "-ERR strings that are records can't be listed. Nothing was done"),
+        ("DBSIZE", "-ERR keys can't be listed with --redis-strings ring; nothing was changed"),
         ("SET '' v", "-ERR length in bytes of an empty key or name is 0, the limit is 1"),
         ("CLIENT GETNAME", "$-1"),
         ("CLIENT SETNAME me", "+OK"),
@@ -84,14 +83,20 @@ async fn commands_answer_as_redis_does() {
         ("COMMAND DOCS nope", "*0"),
         (
             "COMMAND DOCS feed.len",
-            "*2\r\n$8\r\nfeed.len\r\n*6\r\n$7\r\nsummary\r\n$19\r\nCounts the entries.\r\n$5\r\ngroup\r\n$4\r\n\
+            "*2\r\n$8\r\nfeed.len\r\n*6\r\n$7\r\nsummary\r\n$30\r\nReturns the number of entries.\r\n$5\r\ngroup\r\n$4\r\n\
              feed\r\n$9\r\narguments\r\n*1\r\n*4\r\n$4\r\nname\r\n$3\r\nfid\r\n$4\r\ntype\r\n$6\r\nstring",
         ),
         (
             "COMMAND INFO get",
-            "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n*0\r\n*0\
-             \r\n*0\r\n*0",
+            "*1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n*0\r\n*0\r\n\
+             *1\r\n*6\r\n$5\r\nflags\r\n*2\r\n+RO\r\n+access\r\n\
+             $12\r\nbegin_search\r\n*4\r\n$4\r\ntype\r\n$5\r\nindex\r\n$4\r\nspec\r\n*2\r\n$5\r\nindex\r\n:1\r\n\
+             $9\r\nfind_keys\r\n*4\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n\
+             *6\r\n$7\r\nlastkey\r\n:0\r\n$7\r\nkeystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n*0",
         ),
+        ("COMMAND GETKEYS MSET a 1 b 2", "*2\r\n$1\r\na\r\n$1\r\nb"),
+        ("COMMAND GETKEYSANDFLAGS FEED.ADD f v", "*1\r\n*2\r\n$1\r\nf\r\n*2\r\n+RW\r\n+insert"),
+        ("COMMAND GETKEYS PING a", "-ERR The command has no key arguments"),
         (
             "AUTH secret",
             "-ERR AUTH <password> called without any password configured for the default user. Are you sure \
@@ -194,7 +199,7 @@ async fn another_database_is_not_mixed_with_this_one() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.says("SET k zero\r\n", "+OK\r\n").await;
-    let refused = "-ERR nothing was done: this connection selected a database that doesn't exist";
+    let refused = "-ERR this connection selected a database that doesn't exist";
     for (leave, left) in [("SELECT 0", "+OK"), ("RESET", "+RESET")] {
         raw.says("SELECT 1\r\n", "-ERR DB index is out of range").await;
         raw.says("", ": there is only database 0\r\n").await;

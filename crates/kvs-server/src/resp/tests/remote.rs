@@ -208,7 +208,7 @@ async fn encoded_commands_are_checked() {
         (&[&b"n"[..]][..], "wrong number of arguments"),
         (&[b"n", &other, b"ID"], "syntax error"),
         (&[b"n", &other, b"XX"], "syntax error"),
-        (&[b"n", &other, b"ID", b"7"], "has to be a UUID. Nothing was done"),
+        (&[b"n", &other, b"ID", b"7"], "must be a UUID; nothing was changed"),
         (&[b"n", &other, b"ID", id.as_bytes(), b"x"], "syntax error"),
     ] {
         let error = ask(arguments).await.unwrap_err().to_string();

@@ -57,7 +57,7 @@ async fn what_makes_no_sense_is_refused() {
             "-ERR the field \"\" is not possible: an index has 1 to 256 fields",
         ),
         ("SEARCH.PUT none 1 {}", "-ERR there is no such index"),
-        ("SEARCH.PUT notes 1 {", "-ERR { is no JSON"),
+        ("SEARCH.PUT notes 1 {", "-ERR { is not valid JSON"),
         ("SEARCH.PUT notes 1 [1]", "-ERR the document \"1\" can't be indexed: it is no object"),
         ("SEARCH.PUT notes 1 {} 2", "-ERR syntax error"),
         (
@@ -68,7 +68,7 @@ async fn what_makes_no_sense_is_refused() {
             "SEARCH.QUERY notes a SORT text",
             "-ERR the field \"text\" is not possible: only these can be sorted by: ",
         ),
-        ("SEARCH.QUERY notes a LIMIT 10001", "-ERR 10001 is more than the limit of 10000"),
+        ("SEARCH.QUERY notes a LIMIT 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("SEARCH.EXEC notes x", "-ERR"),
     ] {
         let said = raw.answers(&format!("{request}\r\n")).await;

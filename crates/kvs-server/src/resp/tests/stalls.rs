@@ -19,7 +19,7 @@ fn connect(server: Server) -> (DuplexStream, JoinHandle<io::Result<()>>) {
 fn connect_to(server: &Arc<Server>) -> (DuplexStream, JoinHandle<io::Result<()>>) {
     let (near, far) = duplex(1 << 10);
     let address = "127.0.0.1:1".parse().unwrap();
-    let (client, registration) = server.welcome(address, address).unwrap();
+    let (client, registration) = server.register(address, address).unwrap();
     let task = env::spawn(async move {
         let (_stop, stopping) = watch::channel(false);
         let _registration = registration;
@@ -189,8 +189,7 @@ async fn replies_that_wait_for_the_one_before_have_to_fit_into_memory() {
     says(&mut other, "FEED.ADD f a\r\n", ":1\r\n").await;
     hears(&mut stream, "*1\r\n*2\r\n:1\r\n$1\r\na\r\n$200000\r\n").await;
     hears(&mut stream, &format!("{}\r\n", "v".repeat(200_000))).await;
-    hears(&mut stream, "-UNKNOWN it may have been applied: there is no memory for the answer")
-        .await;
+    hears(&mut stream, "-UNKNOWN it may have been applied: not enough memory for the reply").await;
     hears(&mut stream, ", as others that wait to be taken hold it\r\n:1\r\n").await;
 }
 

@@ -1,17 +1,19 @@
-//! `CLIENT`: names, and who else is here.
+//! `CLIENT`: naming and listing connections.
 
 use crate::resp::client::Client;
 use crate::resp::commands::server::command::help;
+use crate::resp::commands::spec::Flag::*;
+use crate::resp::commands::spec::{Command, Group, Handler};
 use crate::resp::commands::{CommandResult, ErrorReply, is, shown};
 
-/// Longest name of a client or its library, in bytes.
-const WORD_BYTES_MAX: usize = 256;
+/// Maximum length of a client or library name.
+const NAME_BYTES_MAX: usize = 256;
 
 /// `CLIENT SETNAME|GETNAME|SETINFO|ID|INFO|LIST …`
-pub(crate) fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     match request {
         [_, sub, name] if is(sub, "SETNAME") => {
-            client.info.activity().name = word("Client names", name)?;
+            client.info.activity().name = validate_name("Client names", name)?;
             client.reply.simple("OK");
         }
         [_, sub] if is(sub, "GETNAME") => {
@@ -46,9 +48,9 @@ pub(crate) fn client(client: &mut Client, request: &[Vec<u8>]) -> CommandResult 
 
 fn set_info(client: &mut Client, attribute: &[u8], value: &[u8]) -> CommandResult {
     if is(attribute, "LIB-NAME") {
-        client.info.activity().library = word("lib-name", value)?;
+        client.info.activity().library = validate_name("lib-name", value)?;
     } else if is(attribute, "LIB-VER") {
-        client.info.activity().library_version = word("lib-ver", value)?;
+        client.info.activity().library_version = validate_name("lib-ver", value)?;
     } else {
         let attribute = shown(attribute);
         return Err(ErrorReply::new(format!("ERR Unrecognized option '{attribute}'")));
@@ -60,14 +62,14 @@ fn set_info(client: &mut Client, attribute: &[u8], value: &[u8]) -> CommandResul
 fn list(client: &mut Client) {
     let now = client.server.env.clock.monotonic();
     let clients: Vec<_> = client.server.clients().values().cloned().collect();
-    let lines: String = clients.iter().map(|seen| seen.line(now)).collect();
+    let lines: String = clients.iter().map(|info| info.line(now)).collect();
     client.reply.verbatim(&lines);
 }
 
-/// A text that can stand in a list of clients; an empty one takes the name away.
-pub(crate) fn word(what: &str, text: &[u8]) -> Result<String, ErrorReply> {
-    if text.len() > WORD_BYTES_MAX {
-        let (found, limit) = (text.len(), WORD_BYTES_MAX);
+/// Validates a name that `CLIENT LIST` will show. An empty name clears the previous one.
+pub(crate) fn validate_name(what: &str, text: &[u8]) -> Result<String, ErrorReply> {
+    if text.len() > NAME_BYTES_MAX {
+        let (found, limit) = (text.len(), NAME_BYTES_MAX);
         return Err(ErrorReply::new(format!("ERR {what}: {found} bytes, the limit is {limit}")));
     }
     if !text.iter().all(u8::is_ascii_graphic) {
@@ -77,3 +79,13 @@ pub(crate) fn word(what: &str, text: &[u8]) -> Result<String, ErrorReply> {
     }
     Ok(String::from_utf8_lossy(text).into_owned())
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "connection",
+    commands: &[
+        Command::new("CLIENT", -2, "GETNAME|ID|INFO|LIST [TYPE NORMAL]|SETINFO attribute value|SETNAME name",
+            "Names this connection, or lists all connections.",
+            &[NoScript, Loading, Stale], &[], Handler::Sync(client)),
+    ],
+};

@@ -1,7 +1,9 @@
-//! The connection itself: `AUTH`, `HELLO`, `PING`, `ECHO`, `SELECT`, `RESET`, `QUIT`.
+//! Connection commands: authentication, protocol negotiation and connection state.
 
 pub(super) mod client;
 
+use super::spec::Flag::*;
+use super::spec::{Command, Group, Handler};
 use super::{CommandResult, ErrorReply, is};
 use crate::frontend::auth::{Access, report_wrong_password};
 use crate::resp::client::Client;
@@ -11,7 +13,7 @@ use crate::resp::reply::Protocol;
 pub(super) const REDIS_VERSION: &str = "7.2.0";
 
 /// `PING [message]`
-pub(super) fn ping(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+fn ping(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     match request {
         [_] => client.reply.simple("PONG"),
         [_, message] => client.reply.bulk(message),
@@ -21,13 +23,13 @@ pub(super) fn ping(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
 }
 
 /// `ECHO message`
-pub(super) fn echo(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+fn echo(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     client.reply.bulk_or_null(request.get(1));
     Ok(())
 }
 
-/// `SELECT 0`. After any other number the connection does nothing with data until it selects 0.
-pub(super) fn select(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+/// `SELECT 0`. After any other index, the connection rejects data commands until it selects 0.
+fn select(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     let selected = check_database(request);
     client.selected_invalid_db = selected.is_err();
     selected?;
@@ -35,7 +37,7 @@ pub(super) fn select(client: &mut Client, request: &[Vec<u8>]) -> CommandResult 
     Ok(())
 }
 
-/// Refuses a `SELECT` of any database but the one that there is.
+/// Rejects a `SELECT` of any database but 0.
 pub(super) fn check_database(request: &[Vec<u8>]) -> CommandResult {
     match request.get(1) {
         Some(database) if database == b"0" => Ok(()),
@@ -44,36 +46,36 @@ pub(super) fn check_database(request: &[Vec<u8>]) -> CommandResult {
 }
 
 /// `QUIT`
-pub(super) fn quit(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+fn quit(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     client.closing = true;
     client.reply.simple("OK");
     Ok(())
 }
 
-/// `READONLY`: reads of entities may be answered by this server's own rows, as long as the connection never
-/// goes back behind what it has seen. What was read and written before counts for nothing.
-pub(super) fn readonly(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+/// `READONLY`. Lets this node serve entity reads from its own replica, as long as they are monotonic for this
+/// connection. Reads and writes from before this command are not taken into account.
+fn readonly(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     client.session.get_or_insert_default();
     client.reply.simple("OK");
     Ok(())
 }
 
-/// `READWRITE`: reads see everything again.
-pub(super) fn readwrite(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+/// `READWRITE`. Makes reads linearizable again.
+fn readwrite(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     client.session = None;
     client.reply.simple("OK");
     Ok(())
 }
 
 /// `RESET`
-pub(super) fn reset(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+fn reset(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     client.reset();
     client.reply.simple("RESET");
     Ok(())
 }
 
 /// `AUTH [user] password`
-pub(super) fn auth(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+fn auth(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     match request {
         [_, _] if !client.server.passwords.are_needed() => {
             return Err(ErrorReply::new(
@@ -89,7 +91,7 @@ pub(super) fn auth(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     Ok(())
 }
 
-/// Checks a password. There is one user, `default`.
+/// Checks a password. The only user is `default`.
 fn log_in(client: &mut Client, user: &[u8], given: &[u8]) -> CommandResult {
     let access = client.server.passwords.access(given).filter(|_| user == b"default");
     client.auth_failed = access.is_none();
@@ -105,7 +107,7 @@ fn log_in(client: &mut Client, user: &[u8], given: &[u8]) -> CommandResult {
 }
 
 /// `HELLO [2|3 [AUTH user password] [SETNAME name]]`
-pub(super) fn hello(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+fn hello(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     let protocol = match request.get(1).map(Vec::as_slice) {
         None => client.reply.protocol,
         Some(b"2") => Protocol::Resp2,
@@ -122,7 +124,7 @@ pub(super) fn hello(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
                 rest
             }
             [option, text, rest @ ..] if is(option, "SETNAME") => {
-                name = Some(client::word("Client names", text)?);
+                name = Some(client::validate_name("Client names", text)?);
                 rest
             }
             [option, ..] => {
@@ -147,12 +149,12 @@ pub(super) fn hello(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     if let Some(name) = name {
         client.info.activity().name = name;
     }
-    introduce(client);
+    write_hello(client);
     Ok(())
 }
 
-/// What `HELLO` answers.
-fn introduce(client: &mut Client) {
+/// Writes the reply to `HELLO`.
+fn write_hello(client: &mut Client) {
     let id = i64::try_from(client.info.id).unwrap_or(i64::MAX);
     let reply = &mut client.reply;
     reply.map(8);
@@ -173,3 +175,29 @@ fn introduce(client: &mut Client) {
     reply.bulk("modules");
     reply.array(0);
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "connection",
+    commands: &[
+        Command::new("AUTH", -2, "[username] password", "Authenticates the connection.",
+            &[NoScript, Loading, Stale, Fast, NoAuth], &[], Handler::Sync(auth)),
+        Command::new("ECHO", 2, "message", "Returns its argument.",
+            &[Loading, Stale, Fast], &[], Handler::Sync(echo)),
+        Command::new("HELLO", -1, "[protover] [AUTH username password] [SETNAME name]",
+            "Selects the protocol version, and optionally authenticates.",
+            &[NoScript, Loading, Stale, Fast, NoAuth], &[], Handler::Sync(hello)),
+        Command::new("PING", -1, "[message]", "Returns PONG, or its argument.",
+            &[Fast], &[], Handler::Sync(ping)),
+        Command::new("QUIT", -1, "", "Closes the connection.",
+            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued], &[], Handler::Sync(quit)),
+        Command::new("READONLY", 1, "", "Allows reads from this node's replica, which may be stale but are monotonic.",
+            &[Loading, Stale, Fast], &[], Handler::Sync(readonly)),
+        Command::new("READWRITE", 1, "", "Makes reads linearizable again.",
+            &[Loading, Stale, Fast], &[], Handler::Sync(readwrite)),
+        Command::new("RESET", 1, "", "Resets the connection to its initial state.",
+            &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued], &[], Handler::Sync(reset)),
+        Command::new("SELECT", 2, "0", "Selects database 0, the only database.",
+            &[Loading, Stale, Fast], &[], Handler::Sync(select)),
+    ],
+};

@@ -1,4 +1,4 @@
-//! `FT.CREATE`: what an index is to find.
+//! `FT.CREATE`: parses the schema of an index.
 
 use kvs::search::{Attribute, HashSchema, SearchError};
 use serde_json::Value;
@@ -8,16 +8,16 @@ use crate::common::index_fields::language;
 use crate::resp::client::Call;
 use crate::resp::commands::util::args::Options;
 
-/// What only tells RediSearch how to save memory.
-const HINTS: [&str; 5] = ["MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS"];
+/// RediSearch's memory-saving options, which are accepted and ignored.
+const IGNORED_OPTIONS: [&str; 5] = ["MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS"];
 
 /// `FT.CREATE index [ON HASH] [PREFIX count prefix…] … SCHEMA field [AS name] type [option…] …`
-pub(in super::super) async fn create(call: &mut Call, request: Request) -> CommandResult {
+pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name], mut options) = args_and_options(request, "ft.create")?;
-    let (name, schema) = (self::name(name)?, read(&mut options)?);
+    let (name, schema) = (self::name(name)?, parse_schema(&mut options)?);
     let found = async {
         let index = call.server.kvs.existing_index::<Value>(&name).await?;
-        // This node's copy may be there a little longer than the index.
+        // This node's copy can briefly outlive a dropped index, so confirm that the index exists.
         Ok::<_, kvs::Error>(index.fields().await?)
     };
     match found.await {
@@ -30,11 +30,11 @@ pub(in super::super) async fn create(call: &mut Call, request: Request) -> Comma
     Ok(())
 }
 
-fn read(options: &mut Options) -> Result<HashSchema, ErrorReply> {
+fn parse_schema(options: &mut Options) -> Result<HashSchema, ErrorReply> {
     let (mut prefixes, mut language, mut stop_words) = (Vec::new(), None, None);
     let mut only_later = false;
     while !options.next_is("SCHEMA") {
-        if HINTS.into_iter().any(|hint| options.next_is(hint)) {
+        if IGNORED_OPTIONS.into_iter().any(|hint| options.next_is(hint)) {
             continue;
         }
         if options.next_is("ON") {
@@ -45,8 +45,8 @@ fn read(options: &mut Options) -> Result<HashSchema, ErrorReply> {
         } else if options.next_is("PREFIX") {
             prefixes = texts(options, "a prefix")?;
         } else if options.next_is("LANGUAGE") {
-            let said = text(options.value()?, "a language")?;
-            let known = self::language(&said);
+            let given = text(options.value()?, "a language")?;
+            let known = self::language(&given);
             language = Some(known.map_err(|problem| ErrorReply::new(format!("ERR {problem}")))?);
         } else if options.next_is("STOPWORDS") {
             stop_words = Some(texts(options, "a stop word")?);
@@ -79,7 +79,7 @@ fn read(options: &mut Options) -> Result<HashSchema, ErrorReply> {
     Ok(schema)
 }
 
-/// `count word…`
+/// Parses `count word…`.
 fn texts(options: &mut Options, what: &str) -> Result<Vec<String>, ErrorReply> {
     let count = count(&options.value()?)?;
     (0..count).map(|_| text(options.value()?, what)).collect()
@@ -90,7 +90,7 @@ fn number(options: &mut Options) -> Result<f64, ErrorReply> {
     number.ok_or_else(|| ErrorReply::new("ERR value is not a valid float"))
 }
 
-/// `field [AS name] type [option…]`
+/// Parses `field [AS name] type [option…]`.
 fn attribute(options: &mut Options) -> Result<Attribute, ErrorReply> {
     let field = text(options.value()?, "a field")?;
     let name = if options.next_is("AS") { Some(text(options.value()?, "a name")?) } else { None };
@@ -140,11 +140,11 @@ fn text_options(mut attribute: Attribute, options: &mut Options) -> Result<Attri
 fn tag_options(mut attribute: Attribute, options: &mut Options) -> Result<Attribute, ErrorReply> {
     loop {
         attribute = if options.next_is("SEPARATOR") {
-            let said = text(options.value()?, "a separator")?;
-            let mut letters = said.chars();
+            let given = text(options.value()?, "a separator")?;
+            let mut letters = given.chars();
             match (letters.next(), letters.next()) {
                 (Some(separator), None) => attribute.separator(separator),
-                _ => return Err(ErrorReply::new("ERR a SEPARATOR is one letter")),
+                _ => return Err(ErrorReply::new("ERR SEPARATOR must be a single character")),
             }
         } else if options.next_is("WITHSUFFIXTRIE") {
             attribute

@@ -1,4 +1,4 @@
-//! `FT.INFO`: what an index is.
+//! `FT.INFO`: an index's definition and statistics.
 
 use kvs::search::Attribute;
 
@@ -6,8 +6,9 @@ use super::{CommandResult, Request, args, index, name, unknown};
 use crate::resp::client::Call;
 use crate::resp::reply::{Protocol, Reply};
 
-/// Figures that only RediSearch has. Some clients find the others by their places, so these are there, and 0.
-const FOREIGN: [&str; 11] = [
+/// Statistics that only RediSearch has. They are reported as 0, because some clients locate the other fields by
+/// position.
+const REDISEARCH_STATS: [&str; 11] = [
     "inverted_sz_mb",
     "vector_index_sz_mb",
     "total_inverted_index_blocks",
@@ -20,8 +21,8 @@ const FOREIGN: [&str; 11] = [
     "offsets_per_term_avg",
     "offset_bits_per_record_avg",
 ];
-/// The same of its garbage collector, and of its cursors.
-const GARBAGE: [&str; 7] = [
+/// RediSearch's garbage collector and cursor statistics, also reported as 0.
+const GC_STATS: [&str; 7] = [
     "bytes_collected",
     "total_ms_run",
     "total_cycles",
@@ -30,16 +31,16 @@ const GARBAGE: [&str; 7] = [
     "gc_numeric_trees_missed",
     "gc_blocks_denied",
 ];
-const CURSORS: [&str; 4] = ["global_idle", "global_total", "index_capacity", "index_total"];
+const CURSOR_STATS: [&str; 4] = ["global_idle", "global_total", "index_capacity", "index_total"];
 
 /// `FT.INFO index`
-pub(in super::super) async fn info(call: &mut Call, request: Request) -> CommandResult {
+pub(super) async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "ft.info")?;
     let name = self::name(name)?;
     let (index, schema) = index(call, &name).await?.ok_or_else(unknown)?;
     let documents = index.len().await?;
     let reply = &mut call.reply;
-    reply.map(13 + FOREIGN.len());
+    reply.map(13 + REDISEARCH_STATS.len());
     reply.bulk("index_name");
     reply.bulk(&name);
     reply.bulk("index_options");
@@ -59,21 +60,21 @@ pub(in super::super) async fn info(call: &mut Call, request: Request) -> Command
     reply.bulk("num_docs");
     reply.count(documents);
     zeros(reply, &["max_doc_id", "num_terms", "num_records"]);
-    zeros(reply, &FOREIGN);
+    zeros(reply, &REDISEARCH_STATS);
     zeros(reply, &["hash_indexing_failures", "indexing"]);
     reply.bulk("percent_indexed");
     reply.bulk("1");
-    for (name, figures) in [("gc_stats", &GARBAGE[..]), ("cursor_stats", &CURSORS)] {
+    for (name, stats) in [("gc_stats", &GC_STATS[..]), ("cursor_stats", &CURSOR_STATS)] {
         reply.bulk(name);
-        reply.map(figures.len());
-        zeros(reply, figures);
+        reply.map(stats.len());
+        zeros(reply, stats);
     }
     Ok(())
 }
 
-fn zeros(reply: &mut Reply, figures: &[&str]) {
-    for figure in figures {
-        reply.bulk(figure);
+fn zeros(reply: &mut Reply, stats: &[&str]) {
+    for stat in stats {
+        reply.bulk(stat);
         reply.count(0);
     }
 }

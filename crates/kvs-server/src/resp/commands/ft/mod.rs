@@ -1,6 +1,6 @@
-//! RediSearch's commands, for indexes of hashes: `FT.*`.
+//! RediSearch-compatible indexes of hashes: `FT.*`.
 //!
-//! What isn't supported is refused by name, as a program would get other answers than it expects.
+//! An unsupported option is rejected with an error that names it, because ignoring it would change the results.
 
 mod create;
 mod info;
@@ -13,21 +13,22 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::search::{HITS_MAX, HashQuery, HashSchema, Index, SearchError};
 use serde_json::Value;
 
+use self::create::create;
+use self::info::info;
+use self::search::search;
 use super::hash::hash;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, Request, shown};
 use crate::resp::client::Call;
 
-pub(super) use create::create;
-pub(super) use info::info;
-pub(super) use search::search;
+/// Maximum number of hashes that are read or deleted concurrently.
+const CONCURRENT_HASHES_MAX: usize = 64;
+/// How long to wait for the index to drop deleted hashes.
+const INDEX_LAG: Duration = Duration::from_millis(100);
 
-/// How many hashes are read or removed at the same time.
-const AT_ONCE: usize = 64;
-/// How long hashes that were removed may still be found.
-const LAG: Duration = Duration::from_millis(100);
-
-/// An index of hashes, and what it is; `None` if there is none of this name.
+/// Opens an index of hashes and returns it with its schema, or `None` if it doesn't exist.
 async fn index(call: &Call, name: &str) -> Result<Option<(Index<Value>, HashSchema)>, SearchError> {
     let found = async {
         let index = call.server.kvs.existing_index(name).await?;
@@ -42,38 +43,38 @@ async fn index(call: &Call, name: &str) -> Result<Option<(Index<Value>, HashSche
     }
 }
 
-/// Whether an index failed to open because of what is stored, and not because the store is unavailable.
-fn is_damage(error: &SearchError) -> bool {
+/// Returns whether an index failed to open because it is corrupt, rather than because the store is unavailable.
+fn is_corruption(error: &SearchError) -> bool {
     !error.is_retryable() || matches!(error, SearchError::Engine(_))
 }
 
-/// The error for `what`, which RediSearch has and this server doesn't.
+/// Returns the error for a RediSearch feature that is not supported.
 fn unsupported(what: &[u8]) -> ErrorReply {
     let what = shown(what).to_uppercase();
-    ErrorReply::new(format!("ERR {what} is not supported here. Nothing was done"))
+    ErrorReply::new(format!("ERR {what} is not supported; nothing was changed"))
 }
 
-/// As RediSearch has it: programs look for this text.
+/// Returns RediSearch's exact error for a missing index, which clients match on.
 fn unknown() -> ErrorReply {
     ErrorReply::new("Unknown index name")
 }
 
 fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
-    text(word, "the name of an index")
+    text(word, "an index name")
 }
 
-/// How many words follow.
+/// Parses the length of an argument list.
 fn count(word: &[u8]) -> Result<usize, ErrorReply> {
     usize::try_from(number(word)?).map_err(|_large| ErrorReply::integer())
 }
 
 /// `FT._LIST`
-pub(super) async fn list(call: &mut Call, _: Request) -> CommandResult {
+async fn list(call: &mut Call, _: Request) -> CommandResult {
     let mut found = Vec::new();
     for name in call.server.kvs.indexes().await? {
         match index(call, &name).await {
             Ok(None) => {}
-            Err(error) if !is_damage(&error) => return Err(error.into()),
+            Err(error) if !is_corruption(&error) => return Err(error.into()),
             // A damaged index is listed, so that it can be found and dropped.
             Ok(Some(_)) | Err(_) => found.push(name),
         }
@@ -84,22 +85,22 @@ pub(super) async fn list(call: &mut Call, _: Request) -> CommandResult {
 }
 
 /// `FT.DROPINDEX index [DD]`
-pub(super) async fn drop_index(call: &mut Call, request: Request) -> CommandResult {
+async fn drop_index(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name], mut options) = args_and_options(request, "ft.dropindex")?;
     let with_hashes = options.next_is("DD");
-    // Some clients send an empty word if they don't mean `DD`.
+    // Some clients send an empty argument in place of `DD`.
     options.next_is("");
     options.end()?;
     let name = self::name(name)?;
     match index(call, &name).await {
         Ok(found) => {
             let (index, _) = found.ok_or_else(unknown)?;
-            while with_hashes && remove_some(call, &index).await? {}
+            while with_hashes && delete_page(call, &index).await? {}
         }
-        Err(error) if !is_damage(&error) => return Err(error.into()),
+        Err(error) if !is_corruption(&error) => return Err(error.into()),
         Err(error) if with_hashes => {
             return Err(ErrorReply::new(format!(
-                "ERR the index is damaged, so it can't tell which hashes to delete; drop it without DD: {error}"
+                "ERR the index is corrupt, so its hashes can't be listed for deletion; drop it without DD: {error}"
             )));
         }
         Err(_) => {}
@@ -109,18 +110,37 @@ pub(super) async fn drop_index(call: &mut Call, request: Request) -> CommandResu
     Ok(())
 }
 
-/// Removes hashes that an index finds; tells whether it found any.
-async fn remove_some(call: &Call, index: &Index<Value>) -> Result<bool, ErrorReply> {
+/// Deletes one page of the indexed hashes. Returns whether the index listed any.
+async fn delete_page(call: &Call, index: &Index<Value>) -> Result<bool, ErrorReply> {
     let mut all = HashQuery::new("*");
     all.limit = HITS_MAX;
     let hits = index.search_hashes(all).await?.hits;
     let is_found = !hits.is_empty();
     let hashes: Vec<_> = hits.into_iter().map(|hit| hash(call, hit.key.into())).collect();
     let removed = stream::iter(hashes).map(|hash| async move { hash.clear().await });
-    let removed: Vec<u64> = removed.buffer_unordered(AT_ONCE).try_collect().await?;
+    let removed: Vec<u64> = removed.buffer_unordered(CONCURRENT_HASHES_MAX).try_collect().await?;
     if is_found && removed.iter().all(|fields| *fields == 0) {
-        // On a cluster the index hears of it a little later.
-        tokio::time::sleep(LAG).await;
+        // In a cluster, the index lags slightly behind the deletions.
+        tokio::time::sleep(INDEX_LAG).await;
     }
     Ok(is_found)
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "search",
+    commands: &[
+        Command::new("FT.CREATE", -4, "index [ON HASH] [PREFIX count prefix…] [LANGUAGE language] [STOPWORDS count word…] [SKIPINITIALSCAN] SCHEMA field…",
+            "Creates a full-text index of hashes.",
+            &[Write, DenyOom, NoMulti, Ordered], &[], run!(create)),
+        Command::new("FT.DROPINDEX", -2, "index [DD]", "Drops an index of hashes. DD also deletes the hashes.",
+            &[Write, NoMulti], &[], run!(drop_index)),
+        Command::new("FT.INFO", 2, "index", "Returns the definition and statistics of an index of hashes.",
+            &[ReadOnly, NoMulti], &[], run!(info)),
+        Command::new("FT.SEARCH", -3, "index query [NOCONTENT] [VERBATIM] [NOSTOPWORDS] [WITHSCORES] [FILTER field first last] [INKEYS count key…] [INFIELDS count field…] [RETURN count field…] [SORTBY field [ASC|DESC]] [LIMIT offset count] [PARAMS count name value…] [TIMEOUT milliseconds] [DIALECT dialect]",
+            "Searches an index of hashes.",
+            &[ReadOnly, NoMulti], &[], run!(search)),
+        Command::new("FT._LIST", 1, "", "Returns the names of all indexes of hashes.",
+            &[ReadOnly, NoMulti], &[], run!(list)),
+    ],
+};

@@ -1,4 +1,4 @@
-//! What `FT.SEARCH` answers: the hashes as they are now.
+//! The reply to `FT.SEARCH`, with the current contents of the matching hashes.
 
 use std::sync::Arc;
 
@@ -6,34 +6,34 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use kvs::search::{Found, HashSchema};
 use kvs::{Hash, Raw};
 
-use super::{AT_ONCE, ErrorReply, text};
+use super::{CONCURRENT_HASHES_MAX, ErrorReply, text};
 use crate::resp::client::Call;
 use crate::resp::commands::hash::hash;
 use crate::resp::commands::util::collect::{REPLY_BYTES_MAX, streamed};
 use crate::resp::reply::{Protocol, Reply};
 
-/// Fields of a hash with their values.
+/// The field-value pairs of a hash.
 pub(super) type Fields = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// Fields, each with its name in the answer.
-type Named = Arc<[(Vec<u8>, Vec<u8>)]>;
+/// Field names, each with its alias in the reply.
+type Aliases = Arc<[(Vec<u8>, Vec<u8>)]>;
 
-/// What is to be answered of each hash.
+/// What the reply includes for each hit.
 #[derive(Default)]
-pub(super) struct Wanted {
+pub(super) struct Projection {
     pub(super) has_no_content: bool,
     pub(super) has_scores: bool,
-    /// Attributes, and what they are called in the answer; the whole hash unless it is said.
+    /// The attributes of `RETURN` with their aliases. `None` returns the whole hash.
     pub(super) returned: Option<Vec<(String, Vec<u8>)>>,
 }
 
-impl Wanted {
+impl Projection {
     fn has_content(&self) -> bool {
         !self.has_no_content && !self.returned.as_ref().is_some_and(Vec::is_empty)
     }
 }
 
-/// `field [AS name] …`
+/// Parses `field [AS name] …`.
 pub(super) fn returned(words: Vec<Vec<u8>>) -> Result<Vec<(String, Vec<u8>)>, ErrorReply> {
     let (mut returned, mut words) = (Vec::new(), words.into_iter().peekable());
     while let Some(word) = words.next() {
@@ -46,14 +46,14 @@ pub(super) fn returned(words: Vec<Vec<u8>>) -> Result<Vec<(String, Vec<u8>)>, Er
     Ok(returned)
 }
 
-/// What is wanted of the hashes that were found. One that has gone meanwhile has no fields.
+/// Reads the requested fields of each hit. A hash that was deleted after the search has no fields.
 pub(super) async fn hashes(
     call: &Call,
     schema: &HashSchema,
     found: &Found<()>,
-    wanted: &Wanted,
+    projection: &Projection,
 ) -> Result<Vec<Fields>, ErrorReply> {
-    if !wanted.has_content() {
+    if !projection.has_content() {
         return Ok(Vec::new());
     }
     let field = |name: &str| {
@@ -61,19 +61,19 @@ pub(super) async fn hashes(
         let known = schema.attributes().iter().find(|attribute| attribute.name() == name);
         known.map_or(name, |attribute| attribute.field()).as_bytes().to_vec()
     };
-    let returned = wanted.returned.as_ref().map(|returned| -> Named {
+    let returned = projection.returned.as_ref().map(|returned| -> Aliases {
         returned.iter().map(|(field_of, name)| (field(field_of), name.clone())).collect()
     });
-    let asked = found.hits.iter().map(|hit| hash(call, hit.key.clone().into()));
-    let asked: Vec<_> = asked.collect();
-    let read = stream::iter(asked).map(move |hash| read(hash, returned.clone()));
-    let (mut read, mut all, mut bytes) = (read.buffered(AT_ONCE), Vec::new(), 0);
+    let handles = found.hits.iter().map(|hit| hash(call, hit.key.clone().into()));
+    let handles: Vec<_> = handles.collect();
+    let read = stream::iter(handles).map(move |hash| read(hash, returned.clone()));
+    let (mut read, mut all, mut bytes) = (read.buffered(CONCURRENT_HASHES_MAX), Vec::new(), 0);
     while let Some(fields) = read.try_next().await? {
         bytes += fields.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
         if bytes > REPLY_BYTES_MAX {
-            let most = all.len();
+            let count = all.len();
             return Err(ErrorReply::new(format!(
-                "ERR an answer has no room for more than the first {most} hashes; ask for some at a time, with LIMIT"
+                "ERR the reply is too large: only the first {count} hashes would fit; use LIMIT to read them in pages"
             )));
         }
         all.push(fields);
@@ -81,8 +81,8 @@ pub(super) async fn hashes(
     Ok(all)
 }
 
-/// The fields of a hash: all, or these under their names.
-async fn read(hash: Hash<Raw>, returned: Option<Named>) -> Result<Fields, ErrorReply> {
+/// Reads a whole hash, or only the `returned` fields under their aliases.
+async fn read(hash: Hash<Raw>, returned: Option<Aliases>) -> Result<Fields, ErrorReply> {
     let Some(returned) = returned else {
         let size = |(field, Raw(value)): &(Vec<u8>, Raw)| field.len() + value.len();
         let all = streamed(hash.all(), "LIMIT", size).await?;
@@ -93,9 +93,14 @@ async fn read(hash: Hash<Raw>, returned: Option<Named>) -> Result<Fields, ErrorR
     Ok(named.filter_map(|(name, value)| Some((name, value?.0))).collect())
 }
 
-/// Writes the answer as RediSearch does.
-pub(super) fn reply(reply: &mut Reply, found: &Found<()>, hashes: &[Fields], wanted: &Wanted) {
-    let (has_content, has_scores) = (wanted.has_content(), wanted.has_scores);
+/// Writes the reply in RediSearch's format.
+pub(super) fn reply(
+    reply: &mut Reply,
+    found: &Found<()>,
+    hashes: &[Fields],
+    projection: &Projection,
+) {
+    let (has_content, has_scores) = (projection.has_content(), projection.has_scores);
     if reply.protocol == Protocol::Resp2 {
         let parts = 1 + usize::from(has_content) + usize::from(has_scores);
         reply.array(1 + found.hits.len() * parts);

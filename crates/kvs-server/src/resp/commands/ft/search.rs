@@ -1,4 +1,4 @@
-//! `FT.SEARCH`: what is asked of an index.
+//! `FT.SEARCH`: parses and runs a query.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use kvs::search::{Found, HashQuery, HashSchema, Index, SearchError};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::results::{self, Wanted};
+use super::results::{self, Projection};
 use super::{
     CommandResult, ErrorReply, Request, args_and_options, count, index, name, text, unsupported,
 };
@@ -14,55 +14,55 @@ use crate::resp::client::Call;
 use crate::resp::commands::util::args::{Options, number};
 
 /// `FT.SEARCH index query [option…]`
-pub(in super::super) async fn search(call: &mut Call, request: Request) -> CommandResult {
+pub(super) async fn search(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name, query], mut options) = args_and_options(request, "ft.search")?;
     let name = self::name(name)?;
     let Some((index, schema)) = index(call, &name).await? else {
         return Err(ErrorReply::new(format!("{name}: no such index")));
     };
     let query = HashQuery::new(text(query, "a query")?);
-    let Asked { query, wanted, time } = read(query, &mut options)?;
-    let future = answer(call, &index, &schema, query, &wanted);
+    let SearchArgs { query, projection, time } = parse(query, &mut options)?;
+    let future = execute(call, &index, &schema, query, &projection);
     let (found, hashes) = match time {
         None => future.await?,
-        Some(time) => timeout(time, future).await.map_err(|_elapsed| {
-            ErrorReply::new("ERR the query took longer than its TIMEOUT; there is no answer")
-        })??,
+        Some(time) => timeout(time, future)
+            .await
+            .map_err(|_elapsed| ErrorReply::new("ERR the query exceeded its TIMEOUT"))??,
     };
-    results::reply(&mut call.reply, &found, &hashes, &wanted);
+    results::reply(&mut call.reply, &found, &hashes, &projection);
     Ok(())
 }
 
-async fn answer(
+async fn execute(
     call: &Call,
     index: &Index<Value>,
     schema: &HashSchema,
     query: HashQuery,
-    wanted: &Wanted,
+    projection: &Projection,
 ) -> Result<(Found<()>, Vec<results::Fields>), ErrorReply> {
     let found = index.search_hashes(query).await.map_err(|error| match error {
-        // As RediSearch begins it.
+        // RediSearch uses this prefix.
         SearchError::Query { .. } => ErrorReply::new(format!("Syntax error: {error}")),
         error => error.into(),
     })?;
-    let hashes = results::hashes(call, schema, &found, wanted).await?;
+    let hashes = results::hashes(call, schema, &found, projection).await?;
     Ok((found, hashes))
 }
 
-/// What the options say.
-struct Asked {
+/// The parsed arguments.
+struct SearchArgs {
     query: HashQuery,
-    wanted: Wanted,
+    projection: Projection,
     time: Option<Duration>,
 }
 
-fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, ErrorReply> {
-    let (mut wanted, mut time) = (Wanted::default(), None);
+fn parse(mut query: HashQuery, options: &mut Options) -> Result<SearchArgs, ErrorReply> {
+    let (mut projection, mut time) = (Projection::default(), None);
     while !options.is_empty() {
         if options.next_is("NOCONTENT") {
-            wanted.has_no_content = true;
+            projection.has_no_content = true;
         } else if options.next_is("WITHSCORES") {
-            wanted.has_scores = true;
+            projection.has_scores = true;
         } else if options.next_is("VERBATIM") {
             query.is_verbatim = true;
         } else if options.next_is("NOSTOPWORDS") {
@@ -77,7 +77,7 @@ fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, ErrorReply
         } else if options.next_is("RETURN") {
             let count = count(&options.value()?)?;
             let words = (0..count).map(|_| options.value()).collect::<Result<Vec<_>, _>>()?;
-            wanted.returned = Some(results::returned(words)?);
+            projection.returned = Some(results::returned(words)?);
         } else if options.next_is("SORTBY") {
             query.sort = Some(text(options.value()?, "an attribute")?);
             query.is_descending = options.next_is("DESC");
@@ -89,16 +89,16 @@ fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, ErrorReply
             let words = texts(options)?;
             let (pairs, rest) = words.as_chunks::<2>();
             if !rest.is_empty() {
-                return Err(ErrorReply::new("ERR PARAMS takes names, each with a value"));
+                return Err(ErrorReply::new("ERR PARAMS requires name-value pairs"));
             }
             query.parameters = pairs.iter().cloned().map(|[name, value]| (name, value)).collect();
         } else if options.next_is("TIMEOUT") {
             let ms = number(&options.value()?)?;
             time = (ms > 0).then(|| Duration::from_millis(ms));
         } else if options.next_is("DIALECT") {
-            // All of them are read as 2, the one that goes on.
+            // Every query is parsed as dialect 2, the only one that RediSearch has not deprecated.
             if !(1..=4).contains(&number(&options.value()?)?) {
-                return Err(ErrorReply::new("ERR a DIALECT is a number from 1 to 4"));
+                return Err(ErrorReply::new("ERR DIALECT must be between 1 and 4"));
             }
         } else if options.next_is("SCORER") {
             let scorer = options.value()?;
@@ -109,11 +109,11 @@ fn read(mut query: HashQuery, options: &mut Options) -> Result<Asked, ErrorReply
             return Err(unsupported(&options.value()?));
         }
     }
-    Ok(Asked { query, wanted, time })
+    Ok(SearchArgs { query, projection, time })
 }
 
-/// `count word…`
+/// Parses `count word…`.
 fn texts(options: &mut Options) -> Result<Vec<String>, ErrorReply> {
     let count = count(&options.value()?)?;
-    (0..count).map(|_| text(options.value()?, "a word behind an option")).collect()
+    (0..count).map(|_| text(options.value()?, "an option's argument")).collect()
 }

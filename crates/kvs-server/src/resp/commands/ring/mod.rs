@@ -1,5 +1,4 @@
-//! `RING.QUORUM`, `RING.LEAVE`, `RING.REMOVE`, `RING.PLACE`, `RING.CANCEL`: changes of the ring, for which its data moves.
-//! `RING.PLAN` tells how much. `RING.SNAPSHOT` and `RING.WRITES` are for backups.
+//! Ring administration: status, membership and placement changes, upgrades, compaction, and the steps of a backup.
 
 pub(super) mod rows;
 
@@ -8,6 +7,8 @@ use std::sync::Arc;
 use kvs::cluster::{Change, Layout, Node, NodeId, ProposeError, Quorum};
 use serde_json::json;
 
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run};
 use super::util::args::{Options, args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, is};
 use crate::frontend::ring_plan::RingPlan;
@@ -16,71 +17,71 @@ use crate::resp::request::Request;
 use crate::resp::store;
 
 /// `RING.QUORUM N,W,R`
-pub(super) async fn quorum(call: &mut Call, request: Request) -> CommandResult {
+async fn quorum(call: &mut Call, request: Request) -> CommandResult {
     let [_, quorum] = args(request, "ring.quorum")?;
-    let quorum = quorum_of(&quorum)?;
+    let quorum = parse_quorum(&quorum)?;
     let changed = node(call)?.set_quorum(quorum).await;
-    answer(call, changed)
+    reply_ok(call, changed)
 }
 
-/// `RING.LEAVE node`: by its name or id.
-pub(super) async fn leave(call: &mut Call, request: Request) -> CommandResult {
+/// `RING.LEAVE node`, where `node` is a name or an id.
+async fn leave(call: &mut Call, request: Request) -> CommandResult {
     let [_, member] = args(request, "ring.leave")?;
     let node = node(call)?;
-    let changed = node.leave(member_of(node, &member)?).await;
-    answer(call, changed)
+    let changed = node.leave(find_member(node, &member)?).await;
+    reply_ok(call, changed)
 }
 
 /// `RING.REMOVE node [ACCEPT-LOSS]`
-pub(super) async fn remove(call: &mut Call, request: Request) -> CommandResult {
+async fn remove(call: &mut Call, request: Request) -> CommandResult {
     let ([_, member], mut options) = args_and_options(request, "ring.remove")?;
     let accepts_loss = options.next_is("ACCEPT-LOSS");
     options.end()?;
     let node = node(call)?;
-    let changed = node.remove(member_of(node, &member)?, accepts_loss).await;
-    answer(call, changed)
+    let changed = node.remove(find_member(node, &member)?, accepts_loss).await;
+    reply_ok(call, changed)
 }
 
 /// `RING.PLACE node [WEIGHT n] [ZONE zone]`
-pub(super) async fn place(call: &mut Call, request: Request) -> CommandResult {
+async fn place(call: &mut Call, request: Request) -> CommandResult {
     let ([_, member], options) = args_and_options(request, "ring.place")?;
-    let (node, (weight, zone)) = (node(call)?, place_of(options)?);
-    let changed = node.place(member_of(node, &member)?, weight, zone).await;
-    answer(call, changed)
+    let (node, (weight, zone)) = (node(call)?, placement_options(options)?);
+    let changed = node.place(find_member(node, &member)?, weight, zone).await;
+    reply_ok(call, changed)
 }
 
 /// `RING.CANCEL`
-pub(super) async fn cancel(call: &mut Call, _request: Request) -> CommandResult {
+async fn cancel(call: &mut Call, _request: Request) -> CommandResult {
     let changed = node(call)?.cancel().await;
-    answer(call, changed)
+    reply_ok(call, changed)
 }
 
 /// `RING.UPGRADE`
-pub(super) async fn upgrade(call: &mut Call, _request: Request) -> CommandResult {
+async fn upgrade(call: &mut Call, _request: Request) -> CommandResult {
     let changed = node(call)?.upgrade().await;
-    answer(call, changed)
+    reply_ok(call, changed)
 }
 
 /// `RING.WRITES STOP id who`, `RING.WRITES KEEP id`, `RING.WRITES RESUME id`
-pub(super) async fn writes(call: &mut Call, request: Request) -> CommandResult {
+async fn writes(call: &mut Call, request: Request) -> CommandResult {
     let ([_, step, id], mut options) = args_and_options(request, "ring.writes")?;
     let id = number(&id)?;
-    let who = if is(&step, "STOP") { Some(text(options.value()?, "a name")?) } else { None };
+    let holder = if is(&step, "STOP") { Some(text(options.value()?, "a name")?) } else { None };
     options.end()?;
     let node = node(call)?;
-    let done = match who {
-        Some(who) => node.stop_writes(id, &who).await,
+    let done = match holder {
+        Some(holder) => node.stop_writes(id, &holder).await,
         None if is(&step, "KEEP") => node.keep_stopped(id).await,
         None if is(&step, "RESUME") => node.resume_writes(id).await,
         None => return Err(ErrorReply::syntax()),
     };
-    done.map_err(refused)?;
+    done.map_err(propose_error)?;
     call.reply.simple("OK");
     Ok(())
 }
 
 /// `RING.SNAPSHOT TAKE`, `RING.SNAPSHOT READ id cursor`, `RING.SNAPSHOT KEEP id`, `RING.SNAPSHOT RELEASE id`
-pub(super) async fn snapshot(call: &mut Call, request: Request) -> CommandResult {
+async fn snapshot(call: &mut Call, request: Request) -> CommandResult {
     let ([_, step], mut options) = args_and_options(request, "ring.snapshot")?;
     if is(&step, "TAKE") {
         options.end()?;
@@ -118,42 +119,43 @@ pub(super) async fn snapshot(call: &mut Call, request: Request) -> CommandResult
     Ok(())
 }
 
-/// `RING.PLAN LEAVE node`, `RING.PLAN QUORUM N,W,R`, `RING.PLAN PLACE node [WEIGHT n] [ZONE zone]`: the same JSON as `GET /v1/ring/plan` on the admin port.
-pub(super) async fn plan(call: &mut Call, request: Request) -> CommandResult {
+/// `RING.PLAN LEAVE node`, `RING.PLAN QUORUM N,W,R`, `RING.PLAN PLACE node [WEIGHT n] [ZONE zone]`: the same JSON as
+/// `GET /v1/ring/plan` on the HTTP port.
+async fn plan(call: &mut Call, request: Request) -> CommandResult {
     let node = node(call)?;
-    let ([_, change, what], options) = args_and_options(request, "ring.plan")?;
+    let ([_, change, target], options) = args_and_options(request, "ring.plan")?;
     let change = if is(&change, "PLACE") {
-        let (weight, zone) = place_of(options)?;
-        node.placing(member_of(node, &what)?, weight, zone).map_err(refused)?
+        let (weight, zone) = placement_options(options)?;
+        node.placing(find_member(node, &target)?, weight, zone).map_err(propose_error)?
     } else {
         options.end()?;
         if is(&change, "LEAVE") {
-            Change::Leave(member_of(node, &what)?)
+            Change::Leave(find_member(node, &target)?)
         } else if is(&change, "QUORUM") {
-            Change::SetQuorum(quorum_of(&what)?)
+            Change::SetQuorum(parse_quorum(&target)?)
         } else {
             return Err(ErrorReply::new(
                 "ERR syntax error: LEAVE node, QUORUM n,w,r, or PLACE node [WEIGHT n] [ZONE zone]",
             ));
         }
     };
-    let plan = RingPlan::of(node, change).await.map_err(refused)?;
+    let plan = RingPlan::of(node, change).await.map_err(propose_error)?;
     call.reply.bulk(json!(plan).to_string());
     Ok(())
 }
 
-fn quorum_of(text: &[u8]) -> Result<Quorum, ErrorReply> {
+fn parse_quorum(text: &[u8]) -> Result<Quorum, ErrorReply> {
     let quorum = String::from_utf8_lossy(text).parse();
-    quorum.map_err(|problem| ErrorReply::new(format!("ERR {problem}")))
+    quorum.map_err(|error| ErrorReply::new(format!("ERR {error}")))
 }
 
-fn member_of(node: &Node, named: &[u8]) -> Result<NodeId, ErrorReply> {
+fn find_member(node: &Node, named: &[u8]) -> Result<NodeId, ErrorReply> {
     let member = node.member(&String::from_utf8_lossy(named));
-    member.map_err(|problem| ErrorReply::new(format!("ERR {problem}")))
+    member.map_err(|error| ErrorReply::new(format!("ERR {error}")))
 }
 
-/// The weight and the zone that a member is to have.
-fn place_of(mut options: Options) -> Result<(Option<u32>, Option<String>), ErrorReply> {
+/// Parses the `WEIGHT` and `ZONE` options.
+fn placement_options(mut options: Options) -> Result<(Option<u32>, Option<String>), ErrorReply> {
     let (mut weight, mut zone) = (None, None);
     while !options.is_empty() {
         if options.next_is("WEIGHT") {
@@ -172,18 +174,18 @@ fn node(call: &Call) -> Result<&Node, ErrorReply> {
     call.server.kvs.node().ok_or_else(|| ErrorReply::new("ERR this server has no ring"))
 }
 
-fn answer(call: &mut Call, changed: Result<Arc<Layout>, ProposeError>) -> CommandResult {
-    changed.map_err(refused)?;
+fn reply_ok(call: &mut Call, changed: Result<Arc<Layout>, ProposeError>) -> CommandResult {
+    changed.map_err(propose_error)?;
     call.reply.simple("OK");
     Ok(())
 }
 
-fn refused(error: ProposeError) -> ErrorReply {
+fn propose_error(error: ProposeError) -> ErrorReply {
     ErrorReply(store::error_text(&error, error.outcome(), error.is_retryable()))
 }
 
-/// `RING.COMPACT`: of this node alone. Others are served meanwhile.
-pub(super) async fn compact(call: &mut Call, _: Request) -> CommandResult {
+/// `RING.COMPACT`. Compacts only this node, which keeps serving requests.
+async fn compact(call: &mut Call, _: Request) -> CommandResult {
     call.server.kvs.compact().await.map_err(|error| match error {
         kvs::Error::Dba(error) => error.into(),
         error => ErrorReply(format!("ERR {error}")),
@@ -191,3 +193,43 @@ pub(super) async fn compact(call: &mut Call, _: Request) -> CommandResult {
     call.reply.simple("OK");
     Ok(())
 }
+
+/// `RING.STATUS`: the same JSON as `GET /v1/ring` on the HTTP port.
+async fn status(call: &mut Call, _: Request) -> CommandResult {
+    let status = call.server.node.ring().await;
+    call.reply.bulk(status.to_string());
+    Ok(())
+}
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "ring",
+    commands: &[
+        Command::new("RING.CANCEL", 1, "", "Cancels the current rebalance.",
+            &[Admin, NoScript, NoMulti, Audited], &[], run!(cancel)),
+        Command::new("RING.COMPACT", 1, "", "Reclaims the disk space of deleted data on this node.",
+            &[Admin, NoScript, NoMulti, Audited], &[], run!(compact)),
+        Command::new("RING.LEAVE", 2, "node", "Decommissions a node once its data has moved to the others.",
+            &[Admin, NoScript, NoMulti, Audited], &[], run!(leave)),
+        Command::new("RING.PLACE", -2, "node [WEIGHT n] [ZONE zone]",
+            "Changes a node's weight or zone, and starts a rebalance.",
+            &[Admin, NoScript, NoMulti, Audited], &[], run!(place)),
+        Command::new("RING.PLAN", -2, "LEAVE node|QUORUM n,w,r|PLACE node [WEIGHT n] [ZONE zone]",
+            "Returns the data that a change would move, as JSON, without applying it.",
+            &[ReadOnly, NoMulti], &[], run!(plan)),
+        Command::new("RING.QUORUM", 2, "n,w,r", "Changes the replication factor and quorums, and starts a rebalance.",
+            &[Admin, NoScript, NoMulti, Audited], &[], run!(quorum)),
+        Command::new("RING.REMOVE", -2, "node [ACCEPT-LOSS]", "Removes a permanently lost node immediately.",
+            &[Admin, NoScript, NoMulti, Audited], &[], run!(remove)),
+        Command::new("RING.SNAPSHOT", -2, "TAKE|READ id cursor|KEEP id|RELEASE id",
+            "Takes and reads a point-in-time snapshot for a backup.",
+            &[Write, Admin, NoMulti], &[], run!(snapshot)),
+        Command::new("RING.STATUS", 1, "", "Returns the state of the ring and its members, as JSON.",
+            &[Loading, Stale, NoMulti], &[], run!(status)),
+        Command::new("RING.UPGRADE", 1, "", "Raises the feature level after all nodes have been upgraded.",
+            &[Admin, NoScript, NoMulti, Audited], &[], run!(upgrade)),
+        Command::new("RING.WRITES", -2, "STOP id who|KEEP id|RESUME id",
+            "Blocks and unblocks all writes in the cluster during a backup.",
+            &[Write, Admin, NoMulti], &[], run!(writes)),
+    ],
+};

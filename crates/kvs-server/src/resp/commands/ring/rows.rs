@@ -1,8 +1,8 @@
-//! Records as rows: `RING.GET`, `RING.PUT`, `RING.DELETE`, and `RING.SCAN`, `RING.WRITE` of a partition.
+//! Leaderless records and the rows of their partitions.
 //!
-//! A record is a partition with one row, whose own key is empty. With `ROW row` the same commands are about
-//! other rows: the partition's key decides where they live, and their own keys order them there. `RING.PAGE` gives all
-//! of them, and `RING.KEYS` their keys in order.
+//! A record is the row of a partition whose clustering key is empty. With `ROW row`, the same commands address the
+//! partition's other rows. The partition key selects the replicas, and the clustering key orders the rows. `RING.PAGE`
+//! and `RING.KEYS` iterate over all partitions.
 
 use std::ops::Bound;
 use std::time::Duration;
@@ -11,12 +11,16 @@ use futures_util::TryStreamExt;
 use kvs::{Batch, CallOptions, Expiry, Key, Order, RecordPlace, RecordRow, Scan};
 
 use crate::resp::client::Call;
+use crate::resp::commands::key_spec::KeyFlag::*;
+use crate::resp::commands::key_spec::key;
 use crate::resp::commands::keyspace::expiry;
+use crate::resp::commands::spec::Flag::*;
+use crate::resp::commands::spec::{Command, Group, run};
 use crate::resp::commands::util::args::{LIMIT_MAX, Options, args_and_options, number};
 use crate::resp::commands::{CommandResult, ErrorReply, Request};
 
 /// `RING.GET key [ROW row]`
-pub(crate) async fn get(call: &mut Call, request: Request) -> CommandResult {
+async fn get(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "ring.get")?;
     let value = match row(&mut options)? {
         Some(row) => call.server.kvs.records().get(&Key::new(key, row)).await?,
@@ -27,7 +31,7 @@ pub(crate) async fn get(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `RING.PUT key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time]`
-pub(crate) async fn put(call: &mut Call, request: Request) -> CommandResult {
+async fn put(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key, value], mut options) = args_and_options(request, "ring.put")?;
     let row = if options.next_is("ROW") { Some(options.value()?) } else { None };
     let expiry = expiry::option(&mut options, "ring.put")?;
@@ -35,7 +39,7 @@ pub(crate) async fn put(call: &mut Call, request: Request) -> CommandResult {
     put_until(call, key, row, value, expiry).await
 }
 
-/// Sets a record, or another row of its partition, which ends if `expiry` is said.
+/// Writes a record, or the given `row` of its partition, with an optional expiry.
 pub(crate) async fn put_until(
     call: &mut Call,
     key: Vec<u8>,
@@ -46,15 +50,15 @@ pub(crate) async fn put_until(
     if row.is_none() && expiry.is_none() {
         call.server.records.put(&key, value).await?;
     } else {
-        let (key, options) = (Key::new(key, row.unwrap_or_default()), lasting(call, expiry));
+        let (key, options) = (Key::new(key, row.unwrap_or_default()), expiry_options(call, expiry));
         call.server.kvs.records().put_with(&key, value, &options).await?;
     }
     call.reply.simple("OK");
     Ok(())
 }
 
-/// The options of records that expire at `expiry`, by the ring's clock.
-fn lasting(call: &Call, expiry: Option<Expiry>) -> CallOptions {
+/// Returns the options for a write that expires at `expiry` on the ring's clock.
+fn expiry_options(call: &Call, expiry: Option<Expiry>) -> CallOptions {
     let env = call.server.kvs.node().map_or(&call.server.env, |node| node.env());
     let now_ms = || env.clock.now_ms();
     match expiry {
@@ -67,7 +71,7 @@ fn lasting(call: &Call, expiry: Option<Expiry>) -> CallOptions {
 }
 
 /// `RING.DELETE key [ROW row]`
-pub(crate) async fn delete(call: &mut Call, request: Request) -> CommandResult {
+async fn delete(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "ring.delete")?;
     match row(&mut options)? {
         Some(row) => call.server.kvs.records().delete(&Key::new(key, row)).await?,
@@ -77,7 +81,7 @@ pub(crate) async fn delete(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// The row that the options name, and nothing else.
+/// Parses an optional `ROW row`, and rejects any other option.
 fn row(options: &mut Options) -> Result<Option<Vec<u8>>, ErrorReply> {
     let row = if options.next_is("ROW") { Some(options.value()?) } else { None };
     options.end()?;
@@ -85,9 +89,9 @@ fn row(options: &mut Options) -> Result<Option<Vec<u8>>, ErrorReply> {
 }
 
 /// `RING.WRITE key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value] [DELETE row] …`
-pub(crate) async fn write(call: &mut Call, request: Request) -> CommandResult {
+async fn write(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "ring.write")?;
-    let lasting = lasting(call, expiry::option(&mut options, "ring.write")?);
+    let write_options = expiry_options(call, expiry::option(&mut options, "ring.write")?);
     let mut batch = Batch::new();
     while !options.is_empty() {
         batch = if options.next_is("PUT") {
@@ -98,15 +102,15 @@ pub(crate) async fn write(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         };
     }
-    call.server.kvs.records().write_with(&key, batch, &lasting).await?;
+    call.server.kvs.records().write_with(&key, batch, &write_options).await?;
     call.reply.simple("OK");
     Ok(())
 }
 
 /// `RING.KEYS prefix [AFTER key row] [LIMIT n]`
 ///
-/// Answers with whether there are more, and with keys and rows in order.
-pub(crate) async fn keys(call: &mut Call, request: Request) -> CommandResult {
+/// Replies with a flag that says whether more follow, and the sorted keys with their rows.
+async fn keys(call: &mut Call, request: Request) -> CommandResult {
     let ([_, prefix], mut options) = args_and_options(request, "ring.keys")?;
     let (mut after, mut limit) = (None, LIMIT_MAX);
     while !options.is_empty() {
@@ -142,8 +146,8 @@ pub(crate) async fn keys(call: &mut Call, request: Request) -> CommandResult {
 
 /// `RING.PAGE bucket [AFTER key row]`
 ///
-/// Answers with the place where to go on, or null at the end, and with records: key, row, value, and when it ends.
-pub(crate) async fn page(call: &mut Call, request: Request) -> CommandResult {
+/// Replies with the next cursor (null at the end), and the key, row, value and expiry time of each record.
+async fn page(call: &mut Call, request: Request) -> CommandResult {
     let ([_, part], mut options) = args_and_options(request, "ring.page")?;
     let part = u32::try_from(number(&part)?).map_err(|_too_large| ErrorReply::integer())?;
     let after = match options.next_is("AFTER") {
@@ -176,7 +180,7 @@ pub(crate) async fn page(call: &mut Call, request: Request) -> CommandResult {
         call.reply.bulk(key.clustering());
         call.reply.bulk(value);
         match expires_at_ms {
-            Some(end) => call.reply.count(end),
+            Some(ms) => call.reply.count(ms),
             None => call.reply.null(),
         }
     }
@@ -185,8 +189,8 @@ pub(crate) async fn page(call: &mut Call, request: Request) -> CommandResult {
 
 /// `RING.SCAN key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]`
 ///
-/// Answers with the row behind which to go on, or null at the end, and with the rows and their values.
-pub(crate) async fn scan(call: &mut Call, request: Request) -> CommandResult {
+/// Replies with the row to continue after (null at the end), and the rows with their values.
+async fn scan(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "ring.scan")?;
     let (mut start, mut end) = (Bound::Unbounded, Bound::Unbounded);
     let (mut order, mut limit) = (Order::Ascending, None);
@@ -220,3 +224,28 @@ pub(crate) async fn scan(call: &mut Call, request: Request) -> CommandResult {
     }
     Ok(())
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "ring",
+    commands: &[
+        Command::new("RING.DELETE", -2, "key [ROW row]", "Deletes a record, or one row of its partition.",
+            &[Write, NoMulti], &[key(1, &[RW, Delete])], run!(delete)),
+        Command::new("RING.GET", -2, "key [ROW row]", "Returns a record, or one row of its partition.",
+            &[ReadOnly, Fast, NoMulti], &[key(1, &[RO, Access])], run!(get)),
+        Command::new("RING.KEYS", -2, "prefix [AFTER key row] [LIMIT n]", "Returns a page of record keys in order.",
+            &[ReadOnly, NoMulti], &[], run!(keys)),
+        Command::new("RING.PAGE", -2, "bucket [AFTER key row]",
+            "Returns a page of all records and the next cursor, for backups.",
+            &[ReadOnly, NoMulti], &[], run!(page)),
+        Command::new("RING.PUT", -3, "key value [ROW row] [EX seconds|PX milliseconds|EXAT time|PXAT time]",
+            "Sets a record, or one row of its partition.",
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update])], run!(put)),
+        Command::new("RING.SCAN", -2, "key [FROM row|AFTER row] [TO row|BEFORE row] [DESC] [LIMIT n]",
+            "Returns the rows of a partition in order.",
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access])], run!(scan)),
+        Command::new("RING.WRITE", -2, "key [EX seconds|PX milliseconds|EXAT time|PXAT time] [PUT row value|DELETE row…]",
+            "Writes and deletes rows of one partition atomically.",
+            &[Write, DenyOom, NoMulti], &[key(1, &[RW, Update, Delete])], run!(write)),
+    ],
+};

@@ -1,21 +1,26 @@
-//! `INFO`, `TIME`, `RING.STATUS`: about the server.
+//! `INFO` and `TIME`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::frontend::RedisStrings;
 use crate::frontend::ring_status::EntityStatus;
-use crate::resp::client::{Call, Client};
+use crate::resp::client::Client;
 use crate::resp::commands::connection::REDIS_VERSION;
-use crate::resp::commands::{CommandResult, Request, is};
+use crate::resp::commands::spec::Flag::*;
+use crate::resp::commands::spec::{Command, Group, Handler};
+use crate::resp::commands::{CommandResult, is};
 use crate::resp::server::Server;
 
 /// `INFO [section …]`
-pub(crate) fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
-    let asked = request.get(1..).unwrap_or_default();
-    let everything =
-        asked.iter().any(|asked| ["all", "default", "everything"].iter().any(|all| is(asked, all)));
+fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
+    let requested = request.get(1..).unwrap_or_default();
+    let everything = requested
+        .iter()
+        .any(|requested| ["all", "default", "everything"].iter().any(|all| is(requested, all)));
     let wanted = |section: &str| {
-        asked.is_empty() || everything || asked.iter().any(|asked| is(asked, section))
+        requested.is_empty()
+            || everything
+            || requested.iter().any(|requested| is(requested, section))
     };
     let mut text = String::new();
     for (section, lines) in sections(&client.server) {
@@ -31,15 +36,8 @@ pub(crate) fn info(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     Ok(())
 }
 
-/// `RING.STATUS`: the same JSON as `GET /v1/ring` on the admin port.
-pub(crate) async fn ring_status(call: &mut Call, _: Request) -> CommandResult {
-    let status = call.server.node.ring().await;
-    call.reply.bulk(status.to_string());
-    Ok(())
-}
-
-/// What is done when memory runs short, in Redis' words. Some libraries insist on it.
-pub(crate) const EVICTION: &str = "noeviction";
+/// The `maxmemory-policy`. Some libraries refuse to run with any other.
+pub(crate) const EVICTION_POLICY: &str = "noeviction";
 
 type Lines = Vec<(&'static str, String)>;
 
@@ -67,7 +65,7 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
             vec![
                 ("connected_clients", server.clients().len().to_string()),
                 ("maxclients", server.clients_max.to_string()),
-                // No command waits for others to write something.
+                // Blocked clients are not counted.
                 ("blocked_clients", "0".to_owned()),
             ],
         ),
@@ -76,10 +74,10 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
             vec![
                 ("used_memory", used_memory().to_string()),
                 ("maxmemory", "0".to_owned()),
-                ("maxmemory_policy", EVICTION.to_owned()),
+                ("maxmemory_policy", EVICTION_POLICY.to_owned()),
             ],
         ),
-        // Tools show what of these is under way; none ever is.
+        // Tools expect these fields, although no such work ever runs.
         (
             "Persistence",
             ["loading", "rdb_bgsave_in_progress", "aof_rewrite_in_progress"]
@@ -102,7 +100,7 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
     ]
 }
 
-/// How many keys there are, or were a little while ago; nothing if they can't be counted.
+/// Returns the latest background key count, or no lines if there is none.
 fn keyspace(server: &Server) -> Lines {
     let count = match server.strings {
         RedisStrings::Entity => server.keys.count(&server.kvs, &server.env),
@@ -114,14 +112,14 @@ fn keyspace(server: &Server) -> Lines {
     vec![("db0", format!("keys={}{expires},avg_ttl=0", count.keys))]
 }
 
-/// What this node has done for entities; nothing without a cluster.
+/// Returns this node's entity counters, or no lines without a cluster.
 fn entities(server: &Server) -> Lines {
     let status = server.kvs.node().map(|node| EntityStatus::from(node.logs()));
     let counters = status.into_iter().flat_map(EntityStatus::counters);
     counters.map(|(name, count)| (name, count.to_string())).collect()
 }
 
-/// The bytes of memory that this process has, as far as Linux tells; elsewhere 0.
+/// Returns the resident set size in bytes on Linux, and 0 elsewhere.
 fn used_memory() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
@@ -130,10 +128,21 @@ fn used_memory() -> u64 {
 }
 
 /// `TIME`
-pub(crate) fn time(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
+fn time(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     let now_ms = client.server.env.clock.now_ms();
     client.reply.array(2);
     client.reply.bulk((now_ms / 1_000).to_string());
     client.reply.bulk((now_ms % 1_000 * 1_000).to_string());
     Ok(())
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "server",
+    commands: &[
+        Command::new("INFO", -1, "[section…]", "Returns server information and statistics.",
+            &[Loading, Stale], &[], Handler::Sync(info)),
+        Command::new("TIME", 1, "", "Returns the server's current time.",
+            &[Loading, Stale, Fast], &[], Handler::Sync(time)),
+    ],
+};

@@ -1,14 +1,18 @@
-//! `MEMORY USAGE`, which tools show beside each key.
+//! `MEMORY USAGE`, which key browsers call for each key.
 
 use kvs::DbaError;
 
 use crate::resp::client::Call;
+use crate::resp::commands::key_spec::KeyFlag::*;
+use crate::resp::commands::key_spec::key;
+use crate::resp::commands::spec::Flag::*;
+use crate::resp::commands::spec::{Command, Group, run};
 use crate::resp::commands::string;
 use crate::resp::commands::util::args::{args_and_options, number};
 use crate::resp::commands::{CommandResult, ErrorReply, Request, is};
 
-/// `MEMORY USAGE key [SAMPLES count]`: the bytes of a string and of its key.
-pub(crate) async fn memory(call: &mut Call, request: Request) -> CommandResult {
+/// `MEMORY USAGE key [SAMPLES count]`: the length of a string plus that of its key.
+async fn memory(call: &mut Call, request: Request) -> CommandResult {
     match request.get(1) {
         Some(sub) if is(sub, "USAGE") => {}
         Some(sub) => return Err(ErrorReply::subcommand("MEMORY", sub)),
@@ -16,7 +20,7 @@ pub(crate) async fn memory(call: &mut Call, request: Request) -> CommandResult {
     }
     let ([_, _, key], mut options) = args_and_options(request, "memory|usage")?;
     if options.next_is("SAMPLES") {
-        // Nothing is estimated from samples.
+        // The size is exact, so the count is validated and ignored.
         number(&options.value()?)?;
     }
     options.end()?;
@@ -28,3 +32,12 @@ pub(crate) async fn memory(call: &mut Call, request: Request) -> CommandResult {
     }
     Ok(())
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "server",
+    commands: &[
+        Command::new("MEMORY", -2, "USAGE key [SAMPLES count]", "Returns the size of a string and its key in bytes.",
+            &[ReadOnly], &[key(2, &[RO])], run!(memory)),
+    ],
+};

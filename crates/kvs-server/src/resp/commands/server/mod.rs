@@ -1,6 +1,7 @@
-//! Commands that describe the server.
+//! Commands on the server as a whole.
 
 pub(super) mod command;
 pub(super) mod config;
+pub(super) mod database;
 pub(super) mod info;
 pub(super) mod memory;

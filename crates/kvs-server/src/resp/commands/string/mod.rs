@@ -1,39 +1,40 @@
-//! Redis' strings as a whole: `GET`, `SET` and their kin; `DEL`, `EXISTS`, `TYPE`; `INCR` and its kin.
+//! Strings: `GET`, `SET`, `INCR` and their variants.
 //!
-//! Each is a register: an entity, so its commands have one order. With `redis_strings = ring` they
-//! are [records] instead, and what needs an order is refused by name.
+//! A string is a register entity, so the commands on it are linearizable. With `redis_strings = ring`, strings are
+//! [records] instead, and commands that need ordered writes are rejected.
 
+pub(super) mod batch;
 pub(super) mod modify;
 mod records;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
-use futures_util::stream::{self, StreamExt, TryStreamExt};
-use kvs::entities::{Command, Entities as _, Executor};
-use kvs::{BoxStream, CallOptions, Condition, DbaError, Expiry, Raw, Register, Registers};
+use futures_util::{StreamExt, TryStreamExt};
+use kvs::{Condition, DbaError, Expiry, Raw, Register};
 
-use super::keyspace::expiry;
-use super::keyspace::scan::type_name;
+use self::batch::Strings;
+use super::key_spec::KeyFlag::{self, *};
+use super::key_spec::key;
+use super::keyspace::expiry::{self, Unit};
+use super::ring::rows;
+use super::spec::Flag::*;
+use super::spec::{Command, Group, run, run_atomic};
 use super::util::args::{args, args_and_options};
 use super::util::collect::REPLY_BYTES_MAX;
 use super::util::multi_key;
-use super::{CommandResult, ErrorReply, Request};
+use super::{CommandResult, ErrorReply, Request, is};
 use crate::common::limits;
 use crate::frontend::RedisStrings;
 use crate::resp::client::Call;
 use crate::resp::request::decimal;
-use crate::resp::server::Server;
 
-/// How many records are asked for at a time.
-const RECORDS_AT_ONCE: usize = 64;
-
-/// The register that holds a string.
+/// Returns the register that stores the string `key`.
 pub(super) fn register(call: &Call, key: Vec<u8>) -> Register<Raw> {
     call.entities().register(key).with(call.options())
 }
 
-/// A string, wherever it is kept.
+/// Reads a string from its register or record.
 pub(super) async fn value(call: &Call, key: Vec<u8>) -> Result<Option<Vec<u8>>, DbaError> {
     match call.server.strings {
         RedisStrings::Ring => call.server.records.get(&key).await,
@@ -41,112 +42,8 @@ pub(super) async fn value(call: &Call, key: Vec<u8>) -> Result<Option<Vec<u8>>, 
     }
 }
 
-/// The strings of a server, wherever they are kept, as a command on many of them sees them.
-#[derive(Clone)]
-struct Strings {
-    server: Arc<Server>,
-    transaction: Option<Executor>,
-    options: CallOptions,
-}
-
-impl Strings {
-    fn of(call: &Call) -> Self {
-        let (server, transaction) = (call.server.clone(), call.transaction.clone());
-        Self { server, transaction, options: call.options() }
-    }
-
-    fn entities(&self) -> &Executor {
-        self.transaction.as_ref().unwrap_or_else(|| self.server.kvs.entities())
-    }
-
-    fn registers(&self) -> Registers<Raw> {
-        self.entities().registers().with(self.options.clone())
-    }
-
-    /// The values of many keys, in their order.
-    fn values(self, keys: Vec<Vec<u8>>) -> BoxStream<'static, Option<Vec<u8>>> {
-        match self.server.strings {
-            RedisStrings::Ring => {
-                self.each(keys, |this, key| async move { this.server.records.get(&key).await })
-            }
-            RedisStrings::Entity => {
-                let values = self.registers().get(keys);
-                Box::pin(values.map(|value| Ok(value?.map(|Raw(bytes)| bytes))))
-            }
-        }
-    }
-
-    /// Sets many keys.
-    fn set(self, values: BTreeMap<Vec<u8>, Vec<u8>>) -> Result<BoxStream<'static, ()>, DbaError> {
-        match self.server.strings {
-            RedisStrings::Ring => Ok(self.each(values, |this, (key, value)| async move {
-                this.server.records.put(&key, value).await
-            })),
-            RedisStrings::Entity => {
-                self.registers().set(values.into_iter().map(|(key, value)| (key, Raw(value))))
-            }
-        }
-    }
-
-    /// Whether keys hold anything.
-    fn exist(self, keys: Vec<Vec<u8>>) -> BoxStream<'static, bool> {
-        match self.server.strings {
-            RedisStrings::Ring => {
-                self.each(keys, |this, key| async move { this.server.records.exists(&key).await })
-            }
-            RedisStrings::Entity => {
-                Box::pin(self.registers().exist(keys).map(|exists| match exists {
-                    Err(DbaError::WrongType { .. }) => Ok(true),
-                    exists => exists,
-                }))
-            }
-        }
-    }
-
-    /// Removes whatever keys hold, and tells where that was anything.
-    fn remove(self, keys: Vec<Vec<u8>>) -> BoxStream<'static, bool> {
-        match self.server.strings {
-            RedisStrings::Ring => self.each(keys, |this, key| async move {
-                let exists = this.server.records.exists(&key).await?;
-                if exists {
-                    this.server.records.delete(&key).await?;
-                }
-                Ok(exists)
-            }),
-            RedisStrings::Entity => {
-                let removed = self.registers().delete(keys.clone()).zip(stream::iter(keys));
-                Box::pin(removed.then(move |(removed, key)| {
-                    let this = self.clone();
-                    async move {
-                        match removed {
-                            Err(DbaError::WrongType { .. }) => {
-                                this.entities().remove(key, &this.options).await
-                            }
-                            removed => removed,
-                        }
-                    }
-                }))
-            }
-        }
-    }
-
-    /// Asks for each of the records, many at a time. The answers come in their order.
-    fn each<K: 'static, T, F>(
-        self,
-        keys: impl IntoIterator<Item = K, IntoIter: Send + 'static>,
-        ask: fn(Self, K) -> F,
-    ) -> BoxStream<'static, T>
-    where
-        F: Future<Output = Result<T, DbaError>> + Send + 'static,
-        T: Send + 'static,
-    {
-        let asked = keys.into_iter().map(move |key| ask(self.clone(), key));
-        Box::pin(stream::iter(asked).buffered(RECORDS_AT_ONCE))
-    }
-}
-
 /// `GET key`
-pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
+async fn get(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "get")?;
     let value = value(call, key).await?;
     call.reply.bulk_or_null(value);
@@ -154,7 +51,7 @@ pub(super) async fn get(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `SET key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT time|PXAT time|KEEPTTL]`
-pub(super) async fn set(call: &mut Call, request: Request) -> CommandResult {
+async fn set(call: &mut Call, request: Request) -> CommandResult {
     if call.server.strings == RedisStrings::Ring {
         return records::set(call, request).await;
     }
@@ -172,11 +69,11 @@ pub(super) async fn set(call: &mut Call, request: Request) -> CommandResult {
         } else if expiry.is_none() && options.next_is("KEEPTTL") {
             expiry = Some(Expiry::Kept);
         } else if expiry.is_none()
-            && let Some(end) = expiry::option(&mut options, "set")?
+            && let Some(time) = expiry::option(&mut options, "set")?
         {
-            expiry = Some(end);
+            expiry = Some(time);
         } else if let Some(word) = ["IFEQ", "IFNE"].into_iter().find(|word| options.next_is(word)) {
-            let text = format!("ERR SET with {word} isn't supported. Nothing was done");
+            let text = format!("ERR SET with {word} is not supported; nothing was changed");
             return Err(ErrorReply::new(text));
         } else {
             return Err(ErrorReply::syntax());
@@ -201,8 +98,14 @@ pub(super) async fn set(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// Returns how a `SET` request uses its key: only the `GET` option exposes the old value.
+fn set_key_flags(request: &[Vec<u8>]) -> &'static [KeyFlag] {
+    let returns_old_value = request.iter().skip(3).any(|option| is(option, "GET"));
+    if returns_old_value { &[RW, Access, Update] } else { &[OW, Update] }
+}
+
 /// `SETNX key value`
-pub(super) async fn setnx(call: &mut Call, request: Request) -> CommandResult {
+async fn setnx(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, value] = args(request, "setnx")?;
     let (register, of_text) = (register(call, key), limits::of_text(value.len()));
     let is_set = match register.set_if(&Raw(value), Condition::IfAbsent).await {
@@ -214,7 +117,7 @@ pub(super) async fn setnx(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `GETSET key value`
-pub(super) async fn getset(call: &mut Call, request: Request) -> CommandResult {
+async fn getset(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, value] = args(request, "getset")?;
     let of_text = limits::of_text(value.len());
     let before = register(call, key).replace(&Raw(value)).await.map_err(of_text)?;
@@ -223,20 +126,20 @@ pub(super) async fn getset(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// `GETDEL key`
-pub(super) async fn getdel(call: &mut Call, request: Request) -> CommandResult {
+async fn getdel(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "getdel")?;
     let before = register(call, key).take().await?;
     call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
     Ok(())
 }
 
-/// `MSET key value [key value …]`: each key by itself.
-pub(super) async fn mset(call: &mut Call, request: Request) -> CommandResult {
-    let mut words = request.into_iter().skip(1);
-    // The last value counts.
+/// `MSET key value [key value …]`. Not atomic: each key is set separately.
+async fn mset(call: &mut Call, request: Request) -> CommandResult {
+    let mut arguments = request.into_iter().skip(1);
+    // If a key repeats, its last value wins.
     let mut values = BTreeMap::new();
-    while let Some(key) = words.next() {
-        let value = words.next().ok_or_else(|| ErrorReply::arity("mset"))?;
+    while let Some(key) = arguments.next() {
+        let value = arguments.next().ok_or_else(|| ErrorReply::arity("mset"))?;
         values.insert(key, value);
     }
     multi_key::check(values.keys())?;
@@ -246,30 +149,8 @@ pub(super) async fn mset(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `DEL key [key …]`: also of feeds, sorted sets and leaderboards.
-pub(super) async fn del(call: &mut Call, request: Request) -> CommandResult {
-    // Each once, however often it is named.
-    let keys: BTreeSet<_> = request.into_iter().skip(1).collect();
-    multi_key::check(&keys)?;
-    let removed = Strings::of(call).remove(keys.into_iter().collect());
-    let count = multi_key::count_changes(removed, "deleted").await?;
-    call.reply.count(count);
-    Ok(())
-}
-
-/// `EXISTS key [key …]`
-pub(super) async fn exists(call: &mut Call, request: Request) -> CommandResult {
-    let mut exists = Strings::of(call).exist(request.into_iter().skip(1).collect());
-    let mut count = 0;
-    while let Some(exists) = exists.next().await {
-        count += i64::from(exists?);
-    }
-    call.reply.integer(count);
-    Ok(())
-}
-
-/// `MGET key [key …]`. What is no string reads as nothing, as in Redis.
-pub(super) async fn mget(call: &mut Call, request: Request) -> CommandResult {
+/// `MGET key [key …]`. A key of another type reads as null, as in Redis.
+async fn mget(call: &mut Call, request: Request) -> CommandResult {
     call.reply.array(request.len().saturating_sub(1));
     let mut values = Strings::of(call).values(request.into_iter().skip(1).collect());
     while let Some(value) = values.next().await {
@@ -279,52 +160,34 @@ pub(super) async fn mget(call: &mut Call, request: Request) -> CommandResult {
         };
         call.reply.bulk_or_null(value);
         if call.reply.len() > REPLY_BYTES_MAX {
-            let most = REPLY_BYTES_MAX;
             return Err(ErrorReply::new(format!(
-                "ERR the records are more than {most} bytes together; ask for fewer"
+                "ERR the reply would exceed {REPLY_BYTES_MAX} bytes; request fewer keys"
             )));
         }
     }
     Ok(())
 }
 
-/// `TYPE key`: `string`, `none`, or what the key holds that Redis doesn't have.
-pub(super) async fn type_of(call: &mut Call, request: Request) -> CommandResult {
-    let [_, key] = args(request, "type")?;
-    let found = match call.server.strings {
-        RedisStrings::Ring => call.server.records.exists(&key).await?.then(|| "string".to_owned()),
-        RedisStrings::Entity => {
-            let answer = call.entities().run(&key.into(), Command::TypeOf, &call.options()).await?;
-            answer.take::<Option<String>>().map_err(DbaError::from)?
-        }
-    };
-    match found.as_deref() {
-        None => call.reply.simple("none"),
-        Some(kind) => call.reply.simple(type_name(kind)),
-    }
-    Ok(())
-}
-
 /// `INCR key`
-pub(super) async fn incr(call: &mut Call, request: Request) -> CommandResult {
+async fn incr(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "incr")?;
     add(call, key, Some(1)).await
 }
 
 /// `DECR key`
-pub(super) async fn decr(call: &mut Call, request: Request) -> CommandResult {
+async fn decr(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "decr")?;
     add(call, key, Some(-1)).await
 }
 
 /// `INCRBY key increment`
-pub(super) async fn incrby(call: &mut Call, request: Request) -> CommandResult {
+async fn incrby(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, by] = args(request, "incrby")?;
     add(call, key, decimal(&by)).await
 }
 
 /// `DECRBY key decrement`
-pub(super) async fn decrby(call: &mut Call, request: Request) -> CommandResult {
+async fn decrby(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, by] = args(request, "decrby")?;
     let by = decimal(&by).map(i64::checked_neg);
     if by == Some(None) {
@@ -339,3 +202,111 @@ async fn add(call: &mut Call, key: Vec<u8>, by: Option<i64>) -> CommandResult {
     call.reply.integer(sum);
     Ok(())
 }
+
+/// `SETEX key seconds value`
+async fn setex(call: &mut Call, request: Request) -> CommandResult {
+    set_with_ttl(call, request, "setex", Unit::Seconds).await
+}
+
+/// `PSETEX key milliseconds value`
+async fn psetex(call: &mut Call, request: Request) -> CommandResult {
+    set_with_ttl(call, request, "psetex", Unit::Milliseconds).await
+}
+
+async fn set_with_ttl(
+    call: &mut Call,
+    request: Request,
+    command: &str,
+    unit: Unit,
+) -> CommandResult {
+    let [_, key, time, value] = args(request, command)?;
+    let expiry = expiry::parse_time(unit, &time, command)?;
+    if call.server.strings == RedisStrings::Ring {
+        return rows::put_until(call, key, None, value, Some(expiry)).await;
+    }
+    register(call, key).set_until(&Raw(value), Condition::Always, expiry).await?;
+    call.reply.simple("OK");
+    Ok(())
+}
+
+/// `GETEX key [EX seconds|PX milliseconds|EXAT time|PXAT time|PERSIST]`
+async fn getex(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, key], mut options) = args_and_options(request, "getex")?;
+    let expiry = match expiry::option(&mut options, "getex")? {
+        None if options.next_is("PERSIST") => Some(Expiry::Never),
+        expiry => expiry,
+    };
+    options.end()?;
+    let register = register(call, key);
+    let value = match expiry {
+        Some(expiry) => register.get_and_expire(expiry).await?,
+        None => register.get().await?,
+    };
+    call.reply.bulk_or_null(value.map(|Raw(bytes)| bytes));
+    Ok(())
+}
+
+/// `MSETNX key value [key value …]`
+async fn msetnx(call: &mut Call, request: Request) -> CommandResult {
+    if request.len().is_multiple_of(2) {
+        return Err(ErrorReply::arity("msetnx"));
+    }
+    let mut arguments = request.into_iter().skip(1);
+    // If a key repeats, its last value wins.
+    let mut values = BTreeMap::new();
+    while let (Some(key), Some(value)) = (arguments.next(), arguments.next()) {
+        if call.entities().type_of(key.as_slice()).await?.is_some() {
+            call.reply.integer(0);
+            return Ok(());
+        }
+        values.insert(key, value);
+    }
+    // Write the longest value first, so that an oversized one fails before any key is set.
+    let mut values: Vec<_> = values.into_iter().collect();
+    values.sort_by_key(|(_, value)| Reverse(value.len()));
+    for (key, value) in values {
+        register(call, key).set_if(&Raw(value), Condition::Always).await?;
+    }
+    call.reply.integer(1);
+    Ok(())
+}
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "string",
+    commands: &[
+        Command::new("DECR", 2, "key", "Subtracts one from an integer.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(decr)),
+        Command::new("DECRBY", 3, "key decrement", "Subtracts from an integer.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(decrby)),
+        Command::new("GET", 2, "key", "Returns the value of a string.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(get)),
+        Command::new("GETDEL", 2, "key", "Deletes a string and returns its value.",
+            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Delete])], run!(getdel)),
+        Command::new("GETEX", -2, "key [EX seconds|PX milliseconds|EXAT time|PXAT time|PERSIST]",
+            "Returns the value of a string, and optionally changes its TTL.",
+            &[Write, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(getex)),
+        Command::new("GETSET", 3, "key value", "Sets a string and returns its previous value.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(getset)),
+        Command::new("INCR", 2, "key", "Adds one to an integer.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(incr)),
+        Command::new("INCRBY", 3, "key increment", "Adds to an integer.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(incrby)),
+        Command::new("MGET", -2, "key…", "Returns the values of several strings, up to 32 MiB in total.",
+            &[ReadOnly, Fast], &[key(1, &[RO, Access]).range(-1, 1)], run!(mget)),
+        Command::new("MSET", -3, "key value [key value…]", "Sets several strings, not atomically.",
+            &[Write, DenyOom], &[key(1, &[OW, Update]).range(-1, 2)], run!(mset)),
+        Command::new("MSETNX", -3, "key value [key value…]",
+            "Sets several strings atomically, unless any of the keys exists.",
+            &[Write, DenyOom, Ordered], &[key(1, &[OW, Insert]).range(-1, 2)], run_atomic!(msetnx)),
+        Command::new("PSETEX", 4, "key milliseconds value", "Sets a string with a TTL in milliseconds.",
+            &[Write, DenyOom], &[key(1, &[OW, Update])], run!(psetex)),
+        Command::new("SET", -3, "key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT time|PXAT time|KEEPTTL]",
+            "Sets the value of a string.",
+            &[Write, DenyOom], &[key(1, &[RW, Access, Update]).variable_flags(set_key_flags)], run!(set)),
+        Command::new("SETEX", 4, "key seconds value", "Sets a string with a TTL in seconds.",
+            &[Write, DenyOom], &[key(1, &[OW, Update])], run!(setex)),
+        Command::new("SETNX", 3, "key value", "Sets a string unless the key exists.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[OW, Insert])], run!(setnx)),
+    ],
+};

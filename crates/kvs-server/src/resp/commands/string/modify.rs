@@ -1,6 +1,6 @@
-//! Parts of strings: `APPEND`, `GETRANGE`, `SETRANGE`, `STRLEN`; and `INCRBYFLOAT`.
+//! Substrings (`APPEND`, `GETRANGE`, `SETRANGE`, `STRLEN`) and `INCRBYFLOAT`.
 //!
-//! What depends on the value before is read, changed here, and put in place of it if that is still there.
+//! The writes are read-modify-write loops over compare-and-set.
 
 use kvs::limits::{LimitError, VALUE_BYTES_MAX};
 use kvs::{DbaError, Raw};
@@ -8,20 +8,24 @@ use rust_decimal::Decimal;
 
 use crate::common::limits;
 use crate::resp::client::Call;
+use crate::resp::commands::key_spec::KeyFlag::*;
+use crate::resp::commands::key_spec::key;
+use crate::resp::commands::spec::Flag::*;
+use crate::resp::commands::spec::{Command, Group, run};
 use crate::resp::commands::string;
 use crate::resp::commands::util::args::args;
 use crate::resp::commands::{CommandResult, ErrorReply, Request};
 use crate::resp::request::decimal;
 
-/// How often a change is begun anew because others were faster.
+/// Maximum number of compare-and-set attempts.
 pub(crate) const TRIES_MAX: usize = 1_000;
-/// How many digits behind the point Redis shows.
+/// The number of decimal places that Redis prints.
 const FRACTION_DIGITS_MAX: u32 = 17;
-/// The error for a word that is no number.
-pub(crate) const NO_NUMBER: &str = "ERR value is not a valid float";
+/// The error for an argument that is not a number.
+pub(crate) const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 
-/// Changes a string, if there is one, or makes it, and gives it as it is then.
-async fn change(
+/// Replaces a string with the result of `change`, which gets `None` for a missing key. Returns the new value.
+async fn update(
     call: &Call,
     key: Vec<u8>,
     change: impl Fn(Option<Vec<u8>>) -> Result<Vec<u8>, ErrorReply>,
@@ -36,24 +40,24 @@ async fn change(
             return Ok(after.0);
         }
     }
-    Err(overtaken())
+    Err(too_many_conflicts())
 }
 
-/// The error for a change that others were faster than each time.
-pub(crate) fn overtaken() -> ErrorReply {
+/// Returns the error for an update that lost every compare-and-set race.
+pub(crate) fn too_many_conflicts() -> ErrorReply {
     ErrorReply::new(format!(
-        "UNAVAILABLE not applied: others have changed the key {TRIES_MAX} times meanwhile"
+        "UNAVAILABLE not applied: gave up after {TRIES_MAX} conflicts with concurrent writes to the key"
     ))
 }
 
-/// The error of a change of a string that has these lengths before and after it.
+/// Converts an update's error, and explains a size limit in terms of the string's old and new lengths.
 fn too_long(error: DbaError, [before, after]: [usize; 2]) -> ErrorReply {
     match error {
-        // Both go to the owner of the key in one command.
+        // Compare-and-set sends both values to the key's owner in one command.
         DbaError::Limit(LimitError { what, .. }) if what.starts_with("command") => {
             ErrorReply::new(format!(
-                "ERR the string has {before} bytes, and would have {after}: a change of a part may have \
-                 {VALUE_BYTES_MAX} bytes before and after it together; SET the whole. Nothing was done"
+                "ERR the old and new values ({before} and {after} bytes) exceed {VALUE_BYTES_MAX} bytes in total; \
+                 nothing was changed. Use SET to replace the whole string"
             ))
         }
         error => limits::of_text(after)(error).into(),
@@ -61,21 +65,21 @@ fn too_long(error: DbaError, [before, after]: [usize; 2]) -> ErrorReply {
 }
 
 /// `APPEND key value`
-pub(crate) async fn append(call: &mut Call, request: Request) -> CommandResult {
-    let [_, key, more] = args(request, "append")?;
-    let whole = change(call, key, |value| {
+async fn append(call: &mut Call, request: Request) -> CommandResult {
+    let [_, key, suffix] = args(request, "append")?;
+    let updated = update(call, key, |value| {
         let mut value = value.unwrap_or_default();
-        check_length(value.len().checked_add(more.len()))?;
-        value.extend_from_slice(&more);
+        check_length(value.len().checked_add(suffix.len()))?;
+        value.extend_from_slice(&suffix);
         Ok(value)
     });
-    let length = whole.await?.len();
+    let length = updated.await?.len();
     call.reply.count(length as u64);
     Ok(())
 }
 
 /// `SETRANGE key offset value`
-pub(crate) async fn setrange(call: &mut Call, request: Request) -> CommandResult {
+async fn setrange(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, offset, part] = args(request, "setrange")?;
     let offset = decimal(&offset).ok_or_else(ErrorReply::integer)?;
     let start = usize::try_from(offset)
@@ -84,20 +88,20 @@ pub(crate) async fn setrange(call: &mut Call, request: Request) -> CommandResult
         return reply_length(call, key).await;
     }
     let end = check_length(start.checked_add(part.len()))?;
-    let whole = change(call, key, |value| {
+    let updated = update(call, key, |value| {
         let mut value = value.unwrap_or_default();
         value.resize(value.len().max(end), 0);
-        if let Some(place) = value.get_mut(start..end) {
-            place.copy_from_slice(&part);
+        if let Some(target) = value.get_mut(start..end) {
+            target.copy_from_slice(&part);
         }
         Ok(value)
     });
-    let length = whole.await?.len();
+    let length = updated.await?.len();
     call.reply.count(length as u64);
     Ok(())
 }
 
-/// Refuses a length that no string has, before memory is taken for it.
+/// Rejects a length above the value limit before memory is allocated for it.
 fn check_length(length: Option<usize>) -> Result<usize, ErrorReply> {
     length.filter(|length| *length <= VALUE_BYTES_MAX).ok_or_else(|| {
         ErrorReply::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
@@ -105,7 +109,7 @@ fn check_length(length: Option<usize>) -> Result<usize, ErrorReply> {
 }
 
 /// `STRLEN key`
-pub(crate) async fn strlen(call: &mut Call, request: Request) -> CommandResult {
+async fn strlen(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "strlen")?;
     reply_length(call, key).await
 }
@@ -116,63 +120,80 @@ async fn reply_length(call: &mut Call, key: Vec<u8>) -> CommandResult {
     Ok(())
 }
 
-/// `GETRANGE key start end`, both within the part; negative ones count from the end.
-pub(crate) async fn getrange(call: &mut Call, request: Request) -> CommandResult {
+/// `GETRANGE key start end`. Both offsets are inclusive, and negative ones count from the end.
+async fn getrange(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, start, end] = args(request, "getrange")?;
     let bound = |word: &[u8]| decimal(word).ok_or_else(ErrorReply::integer);
     let (start, end) = (bound(&start)?, bound(&end)?);
     let value = string::value(call, key).await?.unwrap_or_default();
-    call.reply.bulk(part(&value, start, end));
+    call.reply.bulk(substring(&value, start, end));
     Ok(())
 }
 
-fn part(value: &[u8], start: i64, end: i64) -> &[u8] {
+fn substring(value: &[u8], start: i64, end: i64) -> &[u8] {
     let length = i64::try_from(value.len()).unwrap_or(i64::MAX);
     let from_front = |at: i64| if at < 0 { length.saturating_add(at) } else { at };
     let is_backwards = start < 0 && end < 0 && start > end;
-    let place = |at: i64| usize::try_from(at.max(0)).unwrap_or(usize::MAX);
-    let (start, end) = (place(from_front(start)), place(from_front(end)).saturating_add(1));
+    let index = |at: i64| usize::try_from(at.max(0)).unwrap_or(usize::MAX);
+    let (start, end) = (index(from_front(start)), index(from_front(end)).saturating_add(1));
     let part = value.get(start..end.min(value.len()));
     part.filter(|_| !is_backwards).unwrap_or_default()
 }
 
 /// `INCRBYFLOAT key increment`
-pub(crate) async fn incrbyfloat(call: &mut Call, request: Request) -> CommandResult {
+async fn incrbyfloat(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, by] = args(request, "incrbyfloat")?;
-    let total = change(call, key, |value| {
-        let value = value.map_or(Ok(Decimal::ZERO), |value| number(&value, NO_NUMBER))?;
-        sum(value, number(&by, NO_NUMBER)?)
+    let total = update(call, key, |value| {
+        let value = value.map_or(Ok(Decimal::ZERO), |value| number(&value, NOT_A_FLOAT))?;
+        sum(value, number(&by, NOT_A_FLOAT)?)
     });
     let total = total.await?;
     call.reply.bulk(total);
     Ok(())
 }
 
-/// The sum of two numbers, as Redis shows it.
+/// Adds two numbers and formats the sum as Redis does.
 pub(crate) fn sum(value: Decimal, by: Decimal) -> Result<Vec<u8>, ErrorReply> {
     let sum = value.checked_add(by).ok_or_else(too_large)?;
     Ok(sum.round_dp(FRACTION_DIGITS_MAX).normalize().to_string().into_bytes())
 }
 
-/// A number with or without a point or an exponent. `other` is the error for a word that is none.
-pub(crate) fn number(word: &[u8], other: &str) -> Result<Decimal, ErrorReply> {
+/// Parses a number in decimal or scientific notation. `invalid` is the error for anything else.
+pub(crate) fn number(word: &[u8], invalid: &str) -> Result<Decimal, ErrorReply> {
     let text = std::str::from_utf8(word).unwrap_or_default();
     if text.contains('_') {
-        return Err(ErrorReply::new(other));
+        return Err(ErrorReply::new(invalid));
     }
-    let number = text.parse().or_else(|_no_plain_one| Decimal::from_scientific_lossy(text));
-    number.or_else(|_no_room| match text.parse().map(f64::abs) {
-        // Those that are too small for it change nothing.
+    let number = text.parse().or_else(|_not_plain| Decimal::from_scientific_lossy(text));
+    number.or_else(|_unparsed| match text.parse().map(f64::abs) {
+        // Too small to affect the printed sum.
         Ok(..1e-20) => Ok(Decimal::ZERO),
-        // Neither is `inf`.
+        // The digit check keeps `inf` an invalid number rather than a large one.
         Ok(1e28..) if text.contains(|letter: char| letter.is_ascii_digit()) => Err(too_large()),
-        _ => Err(ErrorReply::new(other)),
+        _ => Err(ErrorReply::new(invalid)),
     })
 }
 
-/// The error for a number that decimal arithmetic has no room for. In the binary one of Redis it would come out otherwise
-/// on each kind of processor.
+/// Returns the error for a number outside the decimal range. Redis uses `long double` instead, whose results vary by
+/// processor.
 fn too_large() -> ErrorReply {
-    let most = Decimal::MAX;
-    ErrorReply(format!("ERR decimal numbers are between -{most} and {most}. Nothing was done"))
+    let max = Decimal::MAX;
+    ErrorReply(format!("ERR decimal numbers must be between -{max} and {max}; nothing was changed"))
 }
+
+#[rustfmt::skip]
+pub(crate) const COMMANDS: Group = Group {
+    name: "string",
+    commands: &[
+        Command::new("APPEND", 3, "key value", "Appends to a string.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Insert])], run!(append)),
+        Command::new("GETRANGE", 4, "key start end", "Returns a substring.",
+            &[ReadOnly], &[key(1, &[RO, Access])], run!(getrange)),
+        Command::new("INCRBYFLOAT", 3, "key increment", "Adds a decimal number to a string.",
+            &[Write, DenyOom, Fast, Ordered], &[key(1, &[RW, Access, Update])], run!(incrbyfloat)),
+        Command::new("SETRANGE", 4, "key offset value", "Overwrites part of a string.",
+            &[Write, DenyOom, Ordered], &[key(1, &[RW, Update])], run!(setrange)),
+        Command::new("STRLEN", 2, "key", "Returns the length of a string.",
+            &[ReadOnly, Fast], &[key(1, &[RO])], run!(strlen)),
+    ],
+};

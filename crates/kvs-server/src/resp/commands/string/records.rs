@@ -1,4 +1,4 @@
-//! `SET` of strings that are records, with `redis_strings = ring`.
+//! `SET` with `redis_strings = ring`, where strings are records.
 
 use crate::resp::client::Call;
 use crate::resp::commands::keyspace::expiry;
@@ -10,7 +10,7 @@ use crate::resp::commands::{CommandResult, Request, is, ordering};
 pub(crate) async fn set(call: &mut Call, request: Request) -> CommandResult {
     let needing_order = request.iter().skip(3).find_map(|option| needs_order(option));
     if let Some(option) = needing_order {
-        return Err(ordering::refused(&format!("SET with {option}")));
+        return Err(ordering::unavailable(&format!("SET with {option}")));
     }
     let ([_, key, value], mut options) = args_and_options(request, "set")?;
     let expiry = expiry::option(&mut options, "set")?;
@@ -18,7 +18,7 @@ pub(crate) async fn set(call: &mut Call, request: Request) -> CommandResult {
     rows::put_until(call, key, None, value, expiry).await
 }
 
-/// An option of `SET` that looks at what is there.
+/// Returns the name of a `SET` option if it depends on the current value.
 fn needs_order(option: &[u8]) -> Option<&'static str> {
     ["NX", "XX", "GET", "IFEQ", "IFNE", "KEEPTTL"].into_iter().find(|word| is(option, word))
 }

@@ -1,4 +1,4 @@
-//! Answers that have all that there is.
+//! Collects all items of an entity for one reply, up to a size limit.
 
 use futures_util::TryStreamExt;
 use kvs::{BoxStream, DbaError, Outcome};
@@ -7,15 +7,15 @@ use super::args::LIMIT_MAX;
 use crate::resp::commands::ErrorReply;
 use crate::resp::store::error_text;
 
-/// Most bytes that one command answers with, so that an answer fits into memory.
+/// Maximum size of a reply, which is buffered in memory.
 pub(crate) const REPLY_BYTES_MAX: usize = 32 << 20;
-/// What an item takes beside its bytes, roughly.
+/// The approximate memory overhead per item, in bytes.
 const OVERHEAD: usize = 64;
 
-/// All items, as of one moment: `page` if that was not cut off, else those of the stream.
+/// Returns all items from one snapshot: `page` if it is complete, and the items of `stream` otherwise.
 ///
 /// # Errors
-/// The store's; or they are too many for one answer.
+/// Fails if the store does, or if the items exceed [`REPLY_BYTES_MAX`].
 pub(crate) async fn all<T>(
     page: Result<Vec<T>, DbaError>,
     stream: impl FnOnce() -> BoxStream<'static, T>,
@@ -29,27 +29,27 @@ pub(crate) async fn all<T>(
     streamed(stream(), "LIMIT", size).await
 }
 
-/// All items of a stream. `option` is what gives some of them at a time.
+/// Collects a stream. `option` names the option or command that pages through the items, for the error message.
 ///
 /// # Errors
-/// The store's; or they are too many for one answer.
+/// Fails if the store does, or if the items exceed [`REPLY_BYTES_MAX`].
 pub(crate) async fn streamed<T>(
     mut stream: BoxStream<'static, T>,
     option: &str,
     size: impl Fn(&T) -> usize,
 ) -> Result<Vec<T>, ErrorReply> {
     let (mut items, mut bytes) = (Vec::new(), 0);
-    // A moment may be over before all is read. To ask again helps.
-    let over = |error: DbaError| match error {
+    // The snapshot may expire before the stream ends, and a retry takes a new one.
+    let convert = |error: DbaError| match error {
         DbaError::WrongType { .. } => error.into(),
         error => ErrorReply::new(error_text(&error, Outcome::NotApplied, true)),
     };
-    while let Some(item) = stream.try_next().await.map_err(over)? {
+    while let Some(item) = stream.try_next().await.map_err(convert)? {
         bytes += size(&item) + OVERHEAD;
         if bytes > REPLY_BYTES_MAX {
-            let most = items.len();
+            let count = items.len();
             return Err(ErrorReply::new(format!(
-                "ERR an answer has no room for more than the first {most}; ask for some at a time, with {option}"
+                "ERR the reply is too large: only the first {count} items would fit; use {option} to read them in pages"
             )));
         }
         items.push(item);

@@ -1,11 +1,11 @@
-//! Patterns, as `KEYS` and `CONFIG GET` take them.
+//! Glob patterns, as in `KEYS` and `CONFIG GET`.
 //!
-//! `*` stands for any bytes, `?` for one, `[a-c_]` for one of these and `[^a-c_]` for another one. Behind `\` each
-//! stands for itself.
+//! `*` matches any bytes, `?` any one byte, `[a-c_]` one byte in the class and `[^a-c_]` one byte outside it. `\`
+//! escapes the next byte.
 
-/// Whether a text is like `pattern`. Goes back to the latest star only, so it takes no more than their lengths'
-/// product.
-pub(crate) fn matches(pattern: &[u8], text: &[u8], any_case: bool) -> bool {
+/// Returns whether `text` matches `pattern`. Backtracks only to the latest star, so the time is bounded by the product
+/// of their lengths.
+pub(crate) fn matches(pattern: &[u8], text: &[u8], ignore_case: bool) -> bool {
     let (mut p, mut t) = (0, 0);
     let mut star = None;
     while let Some(byte) = text.get(t) {
@@ -13,7 +13,7 @@ pub(crate) fn matches(pattern: &[u8], text: &[u8], any_case: bool) -> bool {
         if let [b'*', ..] = rest {
             p += 1;
             star = Some((p, t));
-        } else if let Some(length) = element(rest, *byte, any_case) {
+        } else if let Some(length) = element(rest, *byte, ignore_case) {
             p += length;
             t += 1;
         } else if let Some((after, taken)) = star {
@@ -26,50 +26,50 @@ pub(crate) fn matches(pattern: &[u8], text: &[u8], any_case: bool) -> bool {
     pattern.get(p..).unwrap_or_default().iter().all(|byte| *byte == b'*')
 }
 
-/// What every text begins with that is like `pattern`.
-pub(crate) fn beginning(pattern: &[u8]) -> &[u8] {
+/// Returns the literal prefix that every match of `pattern` starts with.
+pub(crate) fn literal_prefix(pattern: &[u8]) -> &[u8] {
     let length = pattern.iter().position(|byte| b"*?[\\".contains(byte));
     length.and_then(|length| pattern.get(..length)).unwrap_or(pattern)
 }
 
-/// The length of what `pattern` begins with, if that stands for `byte`.
-fn element(pattern: &[u8], byte: u8, any_case: bool) -> Option<usize> {
-    let is = |letter: u8| letter == byte || any_case && letter.eq_ignore_ascii_case(&byte);
+/// Returns the length of the pattern's first element if it matches `byte`.
+fn element(pattern: &[u8], byte: u8, ignore_case: bool) -> Option<usize> {
+    let is = |letter: u8| letter == byte || ignore_case && letter.eq_ignore_ascii_case(&byte);
     match pattern {
         [] => None,
         [b'?', ..] => Some(1),
         [b'[', b'^', class @ ..] => {
-            let (holds, length) = of_class(class, byte, any_case);
-            (!holds).then_some(2 + length)
+            let (is_member, length) = match_class(class, byte, ignore_case);
+            (!is_member).then_some(2 + length)
         }
         [b'[', class @ ..] => {
-            let (holds, length) = of_class(class, byte, any_case);
-            holds.then_some(1 + length)
+            let (is_member, length) = match_class(class, byte, ignore_case);
+            is_member.then_some(1 + length)
         }
         [b'\\', letter, ..] => is(*letter).then_some(2),
         [letter, ..] => is(*letter).then_some(1),
     }
 }
 
-/// Whether `byte` is one of those up to the closing bracket, or the end; and how long that is.
-fn of_class(class: &[u8], byte: u8, any_case: bool) -> (bool, usize) {
-    let cased = |byte: u8| if any_case { byte.to_ascii_lowercase() } else { byte };
-    let (mut holds, mut rest) = (false, class);
+/// Returns whether `byte` is in the class, and the class' length up to and including `]`, or to the end of the pattern.
+fn match_class(class: &[u8], byte: u8, ignore_case: bool) -> (bool, usize) {
+    let cased = |byte: u8| if ignore_case { byte.to_ascii_lowercase() } else { byte };
+    let (mut is_member, mut rest) = (false, class);
     loop {
         rest = match rest {
             [b'\\', letter, rest @ ..] => {
-                holds |= *letter == byte;
+                is_member |= *letter == byte;
                 rest
             }
-            [b']', rest @ ..] => return (holds, class.len() - rest.len()),
-            [] => return (holds, class.len()),
+            [b']', rest @ ..] => return (is_member, class.len() - rest.len()),
+            [] => return (is_member, class.len()),
             [from, b'-', to, rest @ ..] => {
                 let (from, to) = (cased(*from.min(to)), cased(*from.max(to)));
-                holds |= (from..=to).contains(&cased(byte));
+                is_member |= (from..=to).contains(&cased(byte));
                 rest
             }
             [letter, rest @ ..] => {
-                holds |= cased(*letter) == cased(byte);
+                is_member |= cased(*letter) == cased(byte);
                 rest
             }
         };

@@ -12,16 +12,16 @@ use crate::resp::commands::ErrorReply;
 /// How long the remaining keys may take after one has failed.
 const DRAIN_MAX: Duration = Duration::from_secs(10);
 
-/// Refuses invalid keys before any key is changed.
+/// Rejects invalid keys before any key is changed.
 pub(crate) fn check<'a>(keys: impl IntoIterator<Item = &'a Vec<u8>>) -> Result<(), DbaError> {
     Ok(keys.into_iter().try_for_each(|key| check_partition(key))?)
 }
 
-/// Counts the keys that were changed; `results` tells that for each key. `verb` names the change in an error.
+/// Counts the keys that were changed, given one result per key. `verb` names the change in an error.
 ///
 /// # Errors
-/// The first key's error if nothing was changed, `PARTIAL` if some keys were changed and the others certainly not,
-/// and `UNKNOWN` if the outcome of any key is uncertain.
+/// Returns the first error if nothing was changed, `PARTIAL` if some keys were changed and the others definitely were
+/// not, and `UNKNOWN` if the outcome for any key is uncertain.
 pub(crate) async fn count_changes(
     mut results: impl Stream<Item = Result<bool, DbaError>> + Unpin,
     verb: &str,
@@ -34,7 +34,7 @@ pub(crate) async fn count_changes(
             None => return Ok(changed),
         }
     };
-    // Other keys are already in flight, so only their results tell what the command did.
+    // Other keys are already in flight, and the command's outcome depends on their results.
     let drain = async {
         while error.outcome() == Outcome::NotApplied {
             match results.next().await {
@@ -53,7 +53,9 @@ pub(crate) async fn count_changes(
         (_, true) => {
             format!("PARTIAL {changed} keys were {verb}, and others were refused: {error}")
         }
-        (_, false) => format!("UNKNOWN {changed} keys were {verb}, and others may be: {error}"),
+        (_, false) => {
+            format!("UNKNOWN {changed} keys were {verb}, and others may have been: {error}")
+        }
     }))
 }
 
@@ -64,7 +66,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn unknown_is_said_only_when_an_outcome_is_uncertain() {
+    async fn unknown_is_returned_only_when_an_outcome_is_uncertain() {
         let failed = |outcome| {
             let reason = "no quorum".to_owned();
             Err(DbaError::Ring { operation: "set", reason, outcome, is_retryable: true })

@@ -1,0 +1,197 @@
+//! One row of a command table: everything that the server knows about a command.
+//!
+//! Permission checks, transactions, admission control and pipeline ordering read these rows, and keep no lists of
+//! commands of their own.
+
+use super::key_spec::KeySpec;
+use super::{CommandResult, ReplyFuture, Request};
+use crate::resp::client::{Call, Client};
+
+/// The command table of one file.
+pub(crate) struct Group {
+    /// The group name in `COMMAND DOCS`. Several files can share one.
+    pub(crate) name: &'static str,
+    pub(crate) commands: &'static [Command],
+}
+
+/// A command's description and handler.
+#[derive(Clone, Copy)]
+pub(crate) struct Command {
+    /// The name in uppercase.
+    pub(crate) name: &'static str,
+    /// The number of arguments, counting the name. `-n` means at least `n`.
+    pub(crate) arity: i64,
+    /// The arguments, in the notation of [`syntax`](super::syntax).
+    pub(crate) syntax: &'static str,
+    pub(crate) summary: &'static str,
+    pub(crate) flags: &'static [Flag],
+    pub(crate) key_specs: &'static [KeySpec],
+    pub(crate) handler: Handler,
+    /// The name of its [`Group`], filled in by the registry.
+    pub(crate) group: &'static str,
+    read_only_if: Option<fn(&Request) -> bool>,
+}
+
+/// A property of a command. All but the last three are Redis' command flags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Flag {
+    /// May modify data.
+    Write,
+    /// Reads data and modifies none.
+    ReadOnly,
+    /// May increase the amount of stored data.
+    DenyOom,
+    /// Administers the node or the cluster.
+    Admin,
+    /// Is not allowed in scripts.
+    NoScript,
+    /// May wait for another client's write.
+    Blocking,
+    /// Redis allows it while it loads its data set.
+    Loading,
+    /// Redis allows it on a stale replica.
+    Stale,
+    /// Takes constant or logarithmic time.
+    Fast,
+    /// Is allowed before authentication.
+    NoAuth,
+    /// Has key specs, but a request without keys is valid.
+    NoMandatoryKeys,
+    /// Is rejected inside `MULTI`, which aborts the transaction. A transaction covers only the entities that its
+    /// commands name as keys, so this is set on commands that use records, files, indexes or the whole key space.
+    NoMulti,
+    /// Runs immediately inside `MULTI` instead of being queued.
+    NotQueued,
+    /// Needs totally ordered writes, and is therefore rejected with `redis_strings = ring`.
+    Ordered,
+    /// Is logged with its arguments and the client's address.
+    Audited,
+}
+
+impl Flag {
+    /// Returns the name in `COMMAND INFO`, or `None` for a flag that Redis doesn't have.
+    pub(crate) fn name(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Write => "write",
+            Self::ReadOnly => "readonly",
+            Self::DenyOom => "denyoom",
+            Self::Admin => "admin",
+            Self::NoScript => "noscript",
+            Self::Blocking => "blocking",
+            Self::Loading => "loading",
+            Self::Stale => "stale",
+            Self::Fast => "fast",
+            Self::NoAuth => "no_auth",
+            Self::NoMandatoryKeys => "no_mandatory_keys",
+            Self::NoMulti => "no_multi",
+            Self::NotQueued | Self::Ordered | Self::Audited => return None,
+        })
+    }
+}
+
+/// The function that executes a command.
+#[derive(Clone, Copy)]
+pub(crate) enum Handler {
+    /// Replies immediately, without using the store.
+    Sync(fn(&mut Client, &[Vec<u8>]) -> CommandResult),
+    /// Uses the store. Built by [`run`] or [`run_atomic`].
+    Async(fn(Call, Request) -> ReplyFuture),
+    /// Uses the connection's state first, and then the store. Such a command must be [`Flag::NotQueued`].
+    AsyncWithClient(fn(&mut Client, Request) -> ReplyFuture),
+}
+
+/// Makes a [`Handler`] from an `async fn(&mut Call, Request) -> CommandResult`.
+macro_rules! run {
+    ($function:path) => {
+        $crate::resp::commands::Handler::Async(|mut call, request| {
+            Box::pin(async move {
+                let result = $function(&mut call, request).await;
+                $crate::resp::commands::finish_reply(&call.server, &mut call.reply, result)
+            })
+        })
+    };
+}
+
+/// Like [`run`], for a multi-key command that must be atomic. Outside `MULTI`, it gets a transaction of its own.
+macro_rules! run_atomic {
+    ($function:path) => {
+        $crate::resp::commands::Handler::Async(|mut call, request| {
+            Box::pin(async move {
+                if call.transaction.is_none() {
+                    return $crate::resp::exec::single(&call, request).await;
+                }
+                let result = $function(&mut call, request).await;
+                $crate::resp::commands::finish_reply(&call.server, &mut call.reply, result)
+            })
+        })
+    };
+}
+
+pub(crate) use {run, run_atomic};
+
+impl Command {
+    /// Creates a table row.
+    pub(crate) const fn new(
+        name: &'static str,
+        arity: i64,
+        syntax: &'static str,
+        summary: &'static str,
+        flags: &'static [Flag],
+        key_specs: &'static [KeySpec],
+        handler: Handler,
+    ) -> Self {
+        Self {
+            name,
+            arity,
+            syntax,
+            summary,
+            flags,
+            key_specs,
+            handler,
+            group: "",
+            read_only_if: None,
+        }
+    }
+
+    /// Lets read-only clients send the requests that `predicate` accepts, despite [`Flag::Write`] or [`Flag::Admin`].
+    pub(crate) const fn read_only_if(self, predicate: fn(&Request) -> bool) -> Self {
+        Self { read_only_if: Some(predicate), ..self }
+    }
+
+    /// Returns this row as a member of `group`.
+    pub(super) fn in_group(self, group: &Group) -> Self {
+        Self { group: group.name, ..self }
+    }
+
+    pub(crate) fn has(&self, flag: Flag) -> bool {
+        self.flags.contains(&flag)
+    }
+
+    /// Returns whether the command may wait for another client's write.
+    pub(crate) fn is_blocking(&self) -> bool {
+        self.has(Flag::Blocking)
+    }
+
+    /// Returns whether the command reads or writes stored data.
+    pub(crate) fn accesses_data(&self) -> bool {
+        self.has(Flag::ReadOnly) || self.has(Flag::Write)
+    }
+
+    /// Returns whether `request` is certain to change nothing, so that a read-only client may send it.
+    pub(crate) fn is_read_only(&self, request: &Request) -> bool {
+        let may_change = self.has(Flag::Write) || self.has(Flag::Admin);
+        !may_change || self.read_only_if.is_some_and(|predicate| predicate(request))
+    }
+
+    /// Returns whether `count` arguments, including the name, satisfy the arity.
+    pub(crate) fn accepts_arity(&self, count: usize) -> bool {
+        let count = i64::try_from(count).unwrap_or(i64::MAX);
+        if self.arity < 0 { count >= -self.arity } else { count == self.arity }
+    }
+
+    /// Iterates over the keys of `request` without allocating. A key spec that doesn't fit the request yields no keys;
+    /// the handler rejects such a request.
+    pub(crate) fn keys<'a>(&self, request: &'a [Vec<u8>]) -> impl Iterator<Item = &'a Vec<u8>> {
+        self.key_specs.iter().filter_map(move |spec| spec.keys(request)).flatten()
+    }
+}
