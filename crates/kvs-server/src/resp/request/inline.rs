@@ -1,11 +1,12 @@
-//! Words of a line, split as Redis does.
+//! Splits an inline request into arguments, as Redis does.
 //!
-//! Words are apart by white space. `"…"` knows the escapes `\n \r \t \b \a \xHH`, and a backslash
-//! before any other byte gives that byte; `'…'` knows `\'`. A quoted part ends its word.
+//! Whitespace separates arguments. Inside `"…"`, the escapes are `
+//!  \r \t \b \a \xHH`, and a backslash before any other byte yields that byte. Inside `'…'`, the only escape is `\'`. A
+//! closing quote ends the argument.
 
 use super::Request;
 
-/// The words of `line`; `None` if a quote isn't closed, or is followed by something else than space.
+/// Splits `line`. Returns `None` if a quote is not closed, or if a closing quote is not followed by whitespace.
 pub(crate) fn words(line: &[u8]) -> Option<Request> {
     let mut rest = line.trim_ascii_start();
     let mut words = Vec::new();
@@ -17,7 +18,7 @@ pub(crate) fn words(line: &[u8]) -> Option<Request> {
     Some(words)
 }
 
-/// The first word, and what comes after it.
+/// Returns the first argument and the remaining input.
 fn word(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let mut word = Vec::new();
     while let Some((&first, after)) = rest.split_first() {
@@ -36,7 +37,7 @@ fn word(mut rest: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     Some((word, rest))
 }
 
-/// Adds the text up to the closing quote to `word`, and gives what comes after.
+/// Appends the text up to the closing quote to `word`, and returns the remaining input.
 fn double_quoted<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         rest = match rest {
@@ -67,7 +68,7 @@ fn double_quoted<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]>
     }
 }
 
-/// The same for a single quote.
+/// Like [`double_quoted`], for single quotes.
 fn single_quoted<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         rest = match rest {

@@ -1,33 +1,33 @@
-//! How much one request may ask the server to hold.
+//! Size limits of a single request.
 
 use kvs::limits::VALUE_BYTES_MAX;
 
 use crate::resp::memory::RESERVED_BYTES;
 
-/// Longest line of an inline request, in bytes.
+/// Maximum length of an inline request.
 pub(crate) const INLINE_BYTES_MAX: usize = 64 << 10;
-/// Longest line that announces a count or a length, in bytes.
+/// Maximum length of an array or bulk string header.
 pub(crate) const HEADER_BYTES_MAX: usize = 64;
-/// What an argument is counted for beside its bytes: about what it costs in memory.
+/// The approximate memory overhead of an argument, which counts toward the request's size.
 pub(crate) const ARGUMENT_OVERHEAD_BYTES: usize = 32;
 
-/// The limits of one request. A client that passes one is told so and disconnected, as what follows
-/// can't be told apart any more.
+/// The limits of one request. A client that exceeds one gets an error and is disconnected, because the parser can't
+/// find the start of its next request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Most arguments, the command's name among them.
+    /// Maximum number of arguments, counting the command name.
     pub(crate) arguments: usize,
-    /// Longest argument, in bytes.
+    /// Maximum length of an argument.
     pub(crate) argument_bytes: usize,
-    /// Largest request: its arguments, each with [`ARGUMENT_OVERHEAD_BYTES`].
+    /// Maximum total size of the arguments, including [`ARGUMENT_OVERHEAD_BYTES`] for each.
     pub(crate) request_bytes: usize,
-    /// Whether these are the limits of somebody who hasn't given the password.
+    /// Whether these limits apply to unauthenticated clients, which get different error messages.
     pub(crate) before_auth: bool,
 }
 
 impl Limits {
-    /// For whoever may use the store. A value that is a little too large still gets through, to be
-    /// refused by the store with its own words.
+    /// The limits for authenticated clients. A slightly oversized value passes, so that the store can reject it with a
+    /// precise error and the connection stays open.
     pub(crate) const FULL: Self = Self {
         arguments: 1 << 20,
         argument_bytes: VALUE_BYTES_MAX + (64 << 10),
@@ -35,8 +35,8 @@ impl Limits {
         before_auth: false,
     };
 
-    /// Before the password is given: enough for `HELLO 3 AUTH user password SETNAME name`, and no more
-    /// than each connection may hold of its own.
+    /// The limits before authentication: enough for `HELLO 3 AUTH user password SETNAME name`, and within the
+    /// connection's memory reserve.
     pub(crate) const BEFORE_AUTH: Self = Self {
         arguments: 10,
         argument_bytes: 16 << 10,

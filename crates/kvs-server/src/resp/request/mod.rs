@@ -1,16 +1,15 @@
-//! Requests of the Redis protocol, parsed as their bytes arrive.
+//! Incremental parsing of Redis requests.
 //!
-//! A request is an array of strings, or for people at a terminal a line of words:
+//! A request is an array of bulk strings, or an inline command as typed at a terminal:
 //!
 //! ```text
 //! *2\r\n$3\r\nGET\r\n$8\r\ngreeting\r\n
 //! GET greeting\r\n
 //! ```
 //!
-//! The parser takes whatever bytes there are and keeps what it has learnt from them, so each byte
-//! is looked at once, however the stream is cut. It holds no more than [`Limits`] allow and only
-//! what has arrived: an announced length costs nothing. Unlike replies, requests never nest, so
-//! there is nothing to recurse into.
+//! The parser keeps its state between reads, so it examines each byte once, however the stream is fragmented. It
+//! buffers only bytes that have arrived, up to the [`Limits`]: a declared length allocates nothing. Unlike replies,
+//! requests never nest, so the parser needs no recursion.
 
 mod inline;
 mod limits;
@@ -21,5 +20,5 @@ mod tests;
 pub(crate) use limits::{ARGUMENT_OVERHEAD_BYTES, Limits};
 pub(crate) use parser::{Parser, ProtocolError, decimal};
 
-/// The name of a command and its arguments. An empty one was given up before it was whole.
+/// A command name and its arguments. An empty request stands for one that was discarded while it was being read.
 pub(crate) type Request = Vec<Vec<u8>>;

@@ -1,4 +1,4 @@
-//! The parser: a state for each thing that may come next.
+//! The request parser, a state machine.
 
 use std::fmt;
 use std::mem;
@@ -6,13 +6,13 @@ use std::mem;
 use super::limits::{ARGUMENT_OVERHEAD_BYTES, HEADER_BYTES_MAX, INLINE_BYTES_MAX};
 use super::{Limits, Request, inline};
 
-/// Why a stream can't be read on, in Redis' words. The connection has to be closed.
+/// A protocol violation, with Redis' message. The connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ProtocolError(String);
 
 impl ProtocolError {
-    fn new(problem: impl Into<String>) -> Self {
-        Self(problem.into())
+    fn new(message: impl Into<String>) -> Self {
+        Self(message.into())
     }
 }
 
@@ -22,46 +22,46 @@ impl fmt::Display for ProtocolError {
     }
 }
 
-/// So many bytes of a line tell whether it is text.
-const BEGINNING_BYTES: usize = 8;
+/// The number of leading bytes of an inline request that are checked for binary data.
+const SNIFF_BYTES: usize = 8;
 
 /// Turns a stream of bytes into requests.
 #[derive(Debug, Default)]
 pub(crate) struct Parser {
     state: State,
-    /// The line so far, in the states that read one.
+    /// The partial header or inline request.
     line: Vec<u8>,
-    /// The arguments that are whole.
+    /// The arguments read so far.
     arguments: Request,
-    /// What the arguments count for, the one being read among them.
+    /// The size of the request so far, including the full declared length of the current argument.
     request_bytes: usize,
-    /// Whether the request that is being read was given up.
+    /// Whether the current request is being discarded.
     skipping: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// The first byte of a request.
+    /// Expects the first byte of a request.
     #[default]
     Start,
-    /// The line that announces how many arguments follow.
+    /// Reads the array header, which has the argument count.
     Count,
-    /// A line of words.
+    /// Reads an inline request.
     Inline,
-    /// The line that announces the length of the next argument, with `left` to come.
+    /// Reads a bulk string header. `left` arguments remain, including this one.
     Length { left: usize },
-    /// The bytes of an argument, which is the last of `arguments`.
+    /// Reads the contents of the last element of `arguments`.
     Argument { left: usize, bytes_left: usize },
-    /// What ends an argument.
+    /// Expects the CRLF after an argument.
     End { left: usize, seen_return: bool },
 }
 
 impl Parser {
-    /// Takes bytes off the front of `input` up to the end of a request, and gives that; `None` if
-    /// `input` is used up before. One that was [given up](Self::skip) is empty.
+    /// Consumes `input` up to the end of the next request and returns that request, or `None` if more input is needed.
+    /// A [discarded](Self::skip) request is returned empty.
     ///
     /// # Errors
-    /// Bytes that are no request, or a request beyond `limits`. The parser is of no use afterwards.
+    /// Fails on malformed input or a request that exceeds `limits`. The parser can't be used afterwards.
     pub(crate) fn next(
         &mut self,
         input: &mut &[u8],
@@ -89,8 +89,8 @@ impl Parser {
         Ok(None)
     }
 
-    /// Gives up the request that is being read, if an argument of it has been announced: nothing more of it
-    /// is held, and it will be empty.
+    /// Discards the current request, if at least one argument header has been read. Its memory is freed, and it will be
+    /// returned empty.
     pub(crate) fn skip(&mut self) {
         if self.request_bytes > 0 {
             self.skipping = true;
@@ -99,25 +99,25 @@ impl Parser {
         }
     }
 
-    /// Whether a part of a request is held.
+    /// Returns whether a request has been partly read.
     pub(crate) fn is_midway(&self) -> bool {
         self.state != State::Start
     }
 
-    /// What the request that is being read counts for, as far as it was announced; see
-    /// [`Limits::request_bytes`].
+    /// Returns the declared size of the current request so far; see [`Limits::request_bytes`].
     pub(crate) fn request_bytes(&self) -> usize {
         self.request_bytes
     }
 
-    /// About how much memory is held.
+    /// Returns the approximate memory in use.
     #[cfg(test)]
     pub(crate) fn held_bytes(&self) -> usize {
         let arguments = self.arguments.iter().map(|a| a.capacity() + size_of_val(a)).sum::<usize>();
         self.line.capacity() + arguments
     }
 
-    /// Whether the line is whole. It is without its end then.
+    /// Buffers input up to the next `
+    /// `, which is dropped. Returns whether the line is complete.
     fn line(&mut self, input: &mut &[u8], max: usize, what: &str) -> Result<bool, ProtocolError> {
         let end = input.iter().position(|byte| *byte == b'\n');
         let (part, rest) = input.split_at(end.unwrap_or(input.len()));
@@ -130,14 +130,14 @@ impl Parser {
     }
 
     fn inline(&mut self, input: &mut &[u8]) -> Result<bool, ProtocolError> {
-        let is_whole = self.line(input, INLINE_BYTES_MAX, "inline request")?;
-        // Nodes and TLS begin like that, and wait for an answer.
-        let mut beginning = self.line.iter().take(BEGINNING_BYTES);
-        if let Some(byte) = beginning.find(|byte| **byte < b'\x07') {
+        let is_complete = self.line(input, INLINE_BYTES_MAX, "inline request")?;
+        // A peer node or a TLS client starts with such bytes, and would otherwise wait forever for a reply.
+        let mut prefix = self.line.iter().take(SNIFF_BYTES);
+        if let Some(byte) = prefix.find(|byte| **byte < b'\x07') {
             let found = byte.escape_ascii();
             return Err(ProtocolError::new(format!("expected a line of text, got '{found}'")));
         }
-        if !is_whole {
+        if !is_complete {
             return Ok(false);
         }
         let line = mem::take(&mut self.line);
@@ -147,7 +147,7 @@ impl Parser {
         Ok(!self.arguments.is_empty())
     }
 
-    /// The number in a whole line that begins with one more byte.
+    /// Parses the number that follows the type byte of a complete header line.
     fn number(&mut self) -> Option<i64> {
         let number = self.line.get(1..).and_then(|line| line.strip_suffix(b"\r"));
         let number = number.and_then(decimal);
@@ -161,7 +161,7 @@ impl Parser {
         }
         let count = self.number().ok_or_else(|| ProtocolError::new("invalid multibulk length"))?;
         self.state = match usize::try_from(count) {
-            // An array of nothing asks for nothing, and gets no answer.
+            // An empty or null array is ignored, and gets no reply.
             Err(_) | Ok(0) => State::Start,
             Ok(left) if left <= limits.arguments => State::Length { left },
             Ok(_) if limits.before_auth => {
@@ -202,7 +202,7 @@ impl Parser {
         self.request_bytes += bytes_left + ARGUMENT_OVERHEAD_BYTES;
         if self.request_bytes > limits.request_bytes {
             let limit = limits.request_bytes;
-            return Err(ProtocolError::new(format!("request beyond {limit} bytes")));
+            return Err(ProtocolError::new(format!("request exceeds {limit} bytes")));
         }
         self.arguments.push(Vec::new());
         Ok(false)
@@ -241,7 +241,7 @@ impl Parser {
     }
 }
 
-/// A number in the one way that Redis has it written: no plus, no leading zeros, no spaces.
+/// Parses an integer in Redis' canonical form: no plus sign, leading zeros or spaces.
 pub(crate) fn decimal(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let canonical = match digits {
@@ -252,7 +252,7 @@ pub(crate) fn decimal(text: &[u8]) -> Option<i64> {
     if !canonical {
         return None;
     }
-    // There is one negative number more than there are positive ones.
+    // Accumulate a negative number, because `i64::MIN` has no positive counterpart.
     let negative = digits.iter().try_fold(0_i64, |number, digit| {
         number.checked_mul(10)?.checked_sub(i64::from(digit - b'0'))
     });

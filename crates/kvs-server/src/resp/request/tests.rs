@@ -1,11 +1,11 @@
-//! Requests from bytes: tables, laws, and a stranger's opinion.
+//! Parser tests: examples, properties, and a comparison with an independent parser.
 
 use redis_protocol::resp2::{decode::decode, types::OwnedFrame};
 
 use super::parser::ProtocolError;
 use super::{Limits, Parser, Request};
 
-/// What a whole stream holds, cut into chunks of these lengths (and the rest).
+/// Parses a stream that is split into chunks of the given lengths, followed by the remainder.
 fn parse(stream: &[u8], chunks: &[u8], limits: &Limits) -> (Vec<Request>, Option<ProtocolError>) {
     let (mut parser, mut requests, mut rest) = (Parser::default(), Vec::new(), stream);
     let mut chunks = chunks.iter();
@@ -21,7 +21,7 @@ fn parse(stream: &[u8], chunks: &[u8], limits: &Limits) -> (Vec<Request>, Option
                 Err(error) => return (requests, Some(error)),
             }
         }
-        assert!(chunk.is_empty(), "bytes were left behind");
+        assert!(chunk.is_empty(), "the parser left input unconsumed");
     }
     (requests, None)
 }
@@ -58,7 +58,7 @@ fn requests_are_read() {
 }
 
 #[test]
-fn what_is_no_request_is_refused_in_redis_words() {
+fn malformed_requests_fail_with_the_messages_of_redis() {
     let endless = "1".repeat(100);
     let line = format!("{}\r\n", "a".repeat(70_000));
     let large = "$16777216\r\n";
@@ -102,11 +102,11 @@ fn what_is_no_request_is_refused_in_redis_words() {
         stream.extend_from_slice(b"\r\n");
     }
     let (_, error) = parse(&stream, &[], &Limits::FULL);
-    assert_eq!(error.unwrap().to_string(), "Protocol error: request beyond 33554432 bytes");
+    assert_eq!(error.unwrap().to_string(), "Protocol error: request exceeds 33554432 bytes");
 }
 
 #[test]
-fn strangers_may_say_less() {
+fn unauthenticated_clients_have_lower_limits() {
     let cases = [
         ("*11\r\n", "unauthenticated multibulk length"),
         ("*1\r\n$16385\r\n", "unauthenticated bulk length"),
@@ -119,7 +119,7 @@ fn strangers_may_say_less() {
 }
 
 #[test]
-fn announced_lengths_cost_nothing() {
+fn declared_lengths_allocate_nothing() {
     let mut parser = Parser::default();
     let mut input: &[u8] = b"*1048576\r\n$16777216\r\nabc";
     assert_eq!(parser.next(&mut input, &Limits::FULL), Ok(None));
@@ -128,7 +128,7 @@ fn announced_lengths_cost_nothing() {
 }
 
 #[test]
-fn a_request_that_is_given_up_holds_nothing_and_is_empty() {
+fn a_discarded_request_frees_its_memory_and_is_returned_empty() {
     let mut parser = Parser::default();
     let mut input: &[u8] = b"*3\r\n$3\r\nSET\r\n$1000";
     parser.skip();
@@ -144,14 +144,14 @@ fn a_request_that_is_given_up_holds_nothing_and_is_empty() {
 }
 
 #[test]
-fn nested_arrays_nest_nothing() {
+fn nested_arrays_are_rejected() {
     let (requests, error) = parse(&b"*1\r\n".repeat(1 << 20), &[], &Limits::FULL);
     assert!(requests.is_empty());
     assert_eq!(error.unwrap().to_string(), "Protocol error: expected '$', got '*'");
 }
 
 #[test]
-fn however_a_stream_is_cut_it_holds_the_same_requests() {
+fn fragmentation_does_not_change_the_requests() {
     bolero::check!().with_type::<(Vec<Request>, Vec<u8>)>().for_each(|(requests, chunks)| {
         let stream: Vec<u8> = requests.iter().flat_map(encode).collect();
         let expected: Vec<_> = requests.iter().filter(|r| !r.is_empty()).cloned().collect();
@@ -160,7 +160,7 @@ fn however_a_stream_is_cut_it_holds_the_same_requests() {
 }
 
 #[test]
-fn another_parser_reads_the_same() {
+fn an_independent_parser_agrees() {
     bolero::check!().with_type::<Vec<Request>>().for_each(|requests| {
         let stream: Vec<u8> = requests.iter().flat_map(encode).collect();
         let (mut rest, mut expected) = (&stream[..], Vec::new());
@@ -180,8 +180,8 @@ fn another_parser_reads_the_same() {
     });
 }
 
-/// Garbage is more telling when it looks like the protocol here and there.
-fn dressed(garbage: &[u8]) -> Vec<u8> {
+/// Mixes protocol fragments into random bytes, so that they reach more of the parser's states.
+fn with_protocol_fragments(garbage: &[u8]) -> Vec<u8> {
     const PIECES: [&[u8]; 12] = [
         b"*1\r\n",
         b"*2\r\n",
@@ -204,11 +204,11 @@ fn dressed(garbage: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn any_bytes_are_harmless_however_they_are_cut() {
+fn arbitrary_bytes_parse_the_same_however_they_are_fragmented() {
     bolero::check!().with_type::<(Vec<u8>, Vec<u8>, bool)>().for_each(
-        |(garbage, chunks, known)| {
-            let limits = if *known { Limits::FULL } else { Limits::BEFORE_AUTH };
-            let stream = dressed(garbage);
+        |(garbage, chunks, authenticated)| {
+            let limits = if *authenticated { Limits::FULL } else { Limits::BEFORE_AUTH };
+            let stream = with_protocol_fragments(garbage);
             let whole = parse(&stream, &[], &limits);
             assert_eq!(parse(&stream, chunks, &limits), whole);
             assert!(whole.0.iter().all(|request| !request.is_empty()));

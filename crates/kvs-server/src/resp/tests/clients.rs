@@ -1,4 +1,4 @@
-//! A client library as applications use it, in both versions of the protocol.
+//! Tests through a client library, in RESP2 and RESP3.
 
 use redis::{AsyncCommands, InfoDict, cmd};
 
@@ -20,7 +20,7 @@ async fn try_connect(
 }
 
 #[tokio::test]
-async fn records_through_a_client_library() {
+async fn strings_through_a_client_library() {
     for protocol in ["resp2", "resp3"] {
         let listening = start(server(None)).await;
         let mut redis = connect(&listening, "", protocol).await;
@@ -29,7 +29,7 @@ async fn records_through_a_client_library() {
         assert_eq!(redis.get::<_, Vec<u8>>("bytes").await.unwrap(), bytes);
         assert_eq!(redis.get::<_, Option<Vec<u8>>>("none").await.unwrap(), None);
 
-        // A register keeps its header in the same row.
+        // A register stores its header in the same row as its value.
         let large = vec![7_u8; (16 << 20) - 64];
         let () = redis.set("large", &large).await.unwrap();
         assert!(redis.get::<_, Vec<u8>>("large").await.unwrap() == large);
@@ -70,13 +70,13 @@ async fn errors_through_a_client_library() {
         assert!(large.to_string().contains(expected), "{large}");
         let long = redis.get::<_, Option<String>>("k".repeat(1_025)).await.unwrap_err();
         assert!(long.to_string().contains("the limit is 1024"), "{long}");
-        // The connection is as good as before.
+        // The connection is still usable.
         assert_eq!(cmd("PING").query_async::<String>(&mut redis).await.unwrap(), "PONG");
     }
 }
 
 #[tokio::test]
-async fn what_a_server_tells_about_itself() {
+async fn introspection_commands_describe_the_server() {
     let listening = start(server(None)).await;
     for protocol in ["resp2", "resp3"] {
         let mut redis = connect(&listening, "", protocol).await;
@@ -126,7 +126,7 @@ async fn a_password_through_a_client_library() {
 }
 
 #[tokio::test]
-async fn with_the_second_password_a_client_may_read() {
+async fn the_read_only_password_allows_only_reads() {
     let passwords = Passwords { full: Some("all".into()), reading: Some("some".into()) };
     let kvs = Kvs::memory();
     let (records, node) = (Arc::new(kvs.records()), Arc::new(Lonely));

@@ -1,4 +1,4 @@
-//! The same commands to this server and to one of Redis.
+//! Differential tests that send the same commands to this server and to a real Redis server.
 
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
@@ -6,15 +6,15 @@ use std::{io, thread};
 
 use super::*;
 
-/// A server of Redis that ends when this is dropped.
+/// A `redis-server` process, killed on drop.
 pub(crate) struct Redis {
     process: Child,
     pub(crate) address: std::net::SocketAddr,
-    _folder: tempfile::TempDir,
+    _directory: tempfile::TempDir,
 }
 
 impl Redis {
-    /// Starts one; `None`, with a word on stderr, if it isn't installed.
+    /// Starts the server. If it isn't installed, reports the skipped test on stderr and returns `None`.
     pub(crate) async fn start() -> Option<Self> {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = free.local_addr().unwrap();
@@ -29,13 +29,13 @@ impl Redis {
         let process = match started {
             Ok(process) => process,
             Err(error) => {
-                // Not through `eprintln`, whose output the test harness keeps to itself.
+                // The test harness would capture the output of `eprintln!`.
                 let test = thread::current().name().unwrap_or_default().to_owned();
-                writeln!(io::stderr(), "SKIPPED {test}: it takes redis-server: {error}").unwrap();
+                writeln!(io::stderr(), "SKIPPED {test}: redis-server is required: {error}").unwrap();
                 return None;
             }
         };
-        let redis = Self { process, address, _folder: folder };
+        let redis = Self { process, address, _directory: folder };
         let listens = async {
             while TcpStream::connect(address).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -53,7 +53,7 @@ impl Drop for Redis {
     }
 }
 
-/// Replies without what this server says more than Redis: what the key holds.
+/// Strips the key's type, which this server appends to Redis' `WRONGTYPE` message.
 fn as_in_redis(replies: String) -> String {
     let lines = replies.split_inclusive("\r\n").map(|line| match line.split_once(": ") {
         Some((text, _)) if text.starts_with("-WRONGTYPE") => format!("{text}\r\n"),
@@ -65,7 +65,7 @@ fn as_in_redis(replies: String) -> String {
 const VALUES: [&str; 11] =
     ["''", "5", "-3", "3.25", "abc", "1e2", "' 1'", "+7", "-0.50", "007", "5.551115123125783e-17"];
 
-/// A request about one of three keys.
+/// Builds a request on one of three keys.
 fn request((kind, key, value, number): (u8, u8, u8, i8)) -> String {
     let (other, key) = (key / 3 % 3, key % 3);
     let value = VALUES[usize::from(value) % VALUES.len()];
@@ -92,7 +92,8 @@ fn request((kind, key, value, number): (u8, u8, u8, i8)) -> String {
         11..14 => format!("GETRANGE {key} {} {end}", number / 9),
         14 => format!("SETRANGE {key} {} {value}", number / 9),
         15 => format!("GETRANGE {key} {value} 1"),
-        // Sums of two numbers, in a key of their own. Redis adds binary numbers: in longer sums its errors show.
+        // Only sums of two numbers, in a separate key: Redis uses binary floats, whose rounding errors show in longer
+        // sums.
         16 => format!("DEL n\r\nINCRBYFLOAT n {value}"),
         17 => format!("SET n {value}\r\nINCRBYFLOAT n {by}"),
         18 => format!("INCRBY {key} {number}"),
@@ -100,11 +101,11 @@ fn request((kind, key, value, number): (u8, u8, u8, i8)) -> String {
         20 => format!("TOUCH {key} {other} {key}"),
         21 => format!("TYPE {key}"),
         22 => format!("DECR {key}"),
-        23 => several(key, other, value, number),
+        23 => multi_key_request(key, other, value, number),
         24 => format!("SET {key} {value} EXAT {time}"),
         25 => format!("SET {key} {value} KEEPTTL"),
         26 => format!("SET {key} {value} NX GET PXAT {time}000"),
-        // Of another key: the clocks of two servers tell two ends.
+        // A separate key, because a relative TTL gives a slightly different expiry time on each server.
         27 => format!("SETEX r {number}00000 {value}"),
         28 => format!("GETEX {key} EXAT {time}"),
         29 => format!("GETEX {key} PERSIST"),
@@ -119,7 +120,7 @@ fn request((kind, key, value, number): (u8, u8, u8, i8)) -> String {
     }
 }
 
-/// A request about one of three keys that hold hashes, as `SET` doesn't replace them here.
+/// Builds a request on one of three hashes.
 fn hash_request(kind: u8, key: u8, other: u8, value: &str, number: i8) -> String {
     let (field, second) = (["a", "b", "''"][usize::from(other)], number.rem_euclid(3));
     let by = VALUES[usize::from(number.unsigned_abs()) % VALUES.len()];
@@ -139,7 +140,7 @@ fn hash_request(kind: u8, key: u8, other: u8, value: &str, number: i8) -> String
         17 => format!("HSTRLEN {key}h {field}"),
         18 | 19 => format!("HINCRBY {key}h {field} {number}"),
         20 => format!("HINCRBY {key}h {field} {value}"),
-        // Of a key of its own, as above.
+        // A separate key, as for `INCRBYFLOAT`.
         21 => format!("HDEL m {field}\r\nHINCRBYFLOAT m {field} {value}"),
         22 => format!("HSET m {field} {value}\r\nHINCRBYFLOAT m {field} {by}"),
         23 => format!("HSCAN {key}h x"),
@@ -162,8 +163,8 @@ fn hash_request(kind: u8, key: u8, other: u8, value: &str, number: i8) -> String
     }
 }
 
-/// A request that changes several keys in one step.
-fn several(key: u8, other: u8, value: &str, kind: i8) -> String {
+/// Builds an atomic multi-key request.
+fn multi_key_request(key: u8, other: u8, value: &str, kind: i8) -> String {
     match kind.rem_euclid(7) {
         0 => format!("MSETNX {key} {value} {other} {value}"),
         1 => format!("MSETNX {key} {value} {other}"),
@@ -175,11 +176,11 @@ fn several(key: u8, other: u8, value: &str, kind: i8) -> String {
     }
 }
 
-/// Times that are over, or that no test lives to see.
+/// Unix times in the far future or in the past.
 const TIMES: [i64; 4] = [4_102_444_800, 4_102_444_801, 4_102_444_802, 1];
 
 #[test]
-fn strings_and_hashes_are_those_of_redis() {
+fn strings_and_hashes_match_redis() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let Some(redis) = runtime.block_on(Redis::start()) else { return };
     let listening = runtime.block_on(start(server(None)));
@@ -191,7 +192,7 @@ fn strings_and_hashes_are_those_of_redis() {
         let (found, expected) =
             runtime.block_on(async { (ours.answers(&all).await, theirs.answers(&all).await) });
         assert_eq!(as_in_redis(found), expected, "{requests:?}");
-        // Fields come in another order.
+        // The servers return fields in different orders.
         for question in ["HGETALL", "HKEYS", "HVALS", "HSCAN"] {
             for key in ["0", "0h", "1h", "2h", "m"] {
                 let cursor = if question == "HSCAN" { "0" } else { "" };
@@ -210,8 +211,8 @@ fn strings_and_hashes_are_those_of_redis() {
     });
 }
 
-/// A request that changes a string or its end. Ends are whole days away, and values have lengths around those that a node
-/// keeps in memory, or writes past its log.
+/// Builds a request that changes a string or its TTL. TTLs are whole days. Value lengths straddle the thresholds at
+/// which a node caches a value or writes it outside its log.
 fn timed_request((kind, days, length): (u8, u8, u8)) -> String {
     let (seconds, letter) = (i64::from(days % 9) * DAY_SECONDS, char::from(b'a' + days % 26));
     let value = letter.to_string().repeat([1, 100, 5_000, 20_000][usize::from(length % 4)]);
@@ -235,7 +236,7 @@ fn timed_request((kind, days, length): (u8, u8, u8)) -> String {
 const DAY_SECONDS: i64 = 86_400;
 
 #[test]
-fn strings_of_a_node_last_as_long_as_those_of_redis() {
+fn ttls_on_a_cluster_node_match_redis() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let Some(redis) = runtime.block_on(Redis::start()) else { return };
     let folder = tempfile::tempdir().unwrap();
@@ -263,7 +264,7 @@ fn strings_of_a_node_last_as_long_as_those_of_redis() {
     });
 }
 
-/// What the first client does, or the second one, which has the keys as well.
+/// Builds a block of requests, and returns whether a second, competing client sends it.
 fn block(kind: u8, seeds: &[(u8, u8, u8, i8)]) -> (bool, String) {
     let requests = || seeds.iter().map(|seed| request(*seed) + "\r\n").collect::<String>();
     let first = seeds.first().copied().unwrap_or_default();
@@ -271,10 +272,10 @@ fn block(kind: u8, seeds: &[(u8, u8, u8, i8)]) -> (bool, String) {
     let requests = match kind % 16 {
         0..3 => {
             let request = request(first);
-            // An end that is set to what it was is no change here, and one in Redis.
-            let sets_an_end =
+            // Setting the same expiry again counts as a change for `WATCH` in Redis, but not here.
+            let sets_expiry =
                 ["EXPIRE", "PEXPIRE", "GETEX"].iter().any(|it| request.starts_with(it));
-            return (true, if sets_an_end { "PING".to_owned() } else { request });
+            return (true, if sets_expiry { "PING".to_owned() } else { request });
         }
         3..6 => format!("WATCH {} {}h", first.1 % 3, first.2 % 3),
         6 => "UNWATCH".to_owned(),
@@ -292,7 +293,7 @@ fn block(kind: u8, seeds: &[(u8, u8, u8, i8)]) -> (bool, String) {
 }
 
 #[test]
-fn transactions_are_those_of_redis() {
+fn transactions_match_redis() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let Some(redis) = runtime.block_on(Redis::start()) else { return };
     let listening = runtime.block_on(start(server(None)));

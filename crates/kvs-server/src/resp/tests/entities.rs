@@ -10,7 +10,7 @@ async fn connect(listening: &Listening) -> MultiplexedConnection {
     client(&url).await.unwrap()
 }
 
-/// Sends a request given as words.
+/// Sends a request whose arguments are separated by spaces.
 async fn ask<T: FromRedisValue>(
     redis: &mut MultiplexedConnection,
     request: &str,
@@ -23,24 +23,24 @@ async fn ask<T: FromRedisValue>(
     command.query_async(redis).await
 }
 
-/// What is answered.
+/// Sends a request and returns its reply, which must not be an error.
 async fn answer<T: FromRedisValue>(redis: &mut MultiplexedConnection, request: &str) -> T {
     ask(redis, request).await.unwrap_or_else(|error| panic!("{request}: {error}"))
 }
 
-/// Expects this error for each of some requests.
+/// Asserts that each request fails with an error that contains `expected`.
 async fn refused(redis: &mut MultiplexedConnection, requests: &[&str], expected: &str) {
     for request in requests {
         let error = ask::<redis::Value>(redis, request).await.unwrap_err();
-        let told = format!("{} {}", error.code().unwrap_or("ERR"), error.detail().unwrap_or(""));
-        assert!(told.contains(expected), "{request}: {told}");
+        let message = format!("{} {}", error.code().unwrap_or("ERR"), error.detail().unwrap_or(""));
+        assert!(message.contains(expected), "{request}: {message}");
     }
 }
 
 type Pairs = Vec<(u64, String)>;
 
 #[tokio::test]
-async fn strings_have_an_order() {
+async fn conditional_sets_and_counters() {
     let listening = start(server(None)).await;
     let mut redis = connect(&listening).await;
     let redis = &mut redis;
@@ -102,25 +102,25 @@ async fn strings_have_an_order() {
 }
 
 #[tokio::test]
-async fn sums_of_decimal_numbers_have_a_limit_of_their_own() {
+async fn decimal_increments_reject_numbers_out_of_range() {
     let listening = start(server(None)).await;
     let mut redis = connect(&listening).await;
     let redis = &mut redis;
-    let most = "79228162514264337593543950335";
-    assert_eq!(answer::<String>(redis, &format!("INCRBYFLOAT most {most}")).await, most);
+    let max = "79228162514264337593543950335";
+    assert_eq!(answer::<String>(redis, &format!("INCRBYFLOAT most {max}")).await, max);
     assert_eq!(answer::<String>(redis, "SET more 1e29").await, "OK");
     assert_eq!(answer::<i64>(redis, "HSET h more 1e400").await, 1);
     let requests = ["INCRBYFLOAT n 1e29", "INCRBYFLOAT most 1", "INCRBYFLOAT more 1"];
-    let told =
-        format!("ERR decimal numbers must be between -{most} and {most}; nothing was changed");
-    refused(redis, &requests, &told).await;
-    refused(redis, &["HINCRBYFLOAT h n -1e29", "HINCRBYFLOAT h more 1"], &told).await;
+    let message =
+        format!("ERR decimal numbers must be between -{max} and {max}; nothing was changed");
+    refused(redis, &requests, &message).await;
+    refused(redis, &["HINCRBYFLOAT h n -1e29", "HINCRBYFLOAT h more 1"], &message).await;
     refused(redis, &["INCRBYFLOAT n inf", "INCRBYFLOAT n x"], "ERR value is not a valid float")
         .await;
 }
 
 #[tokio::test]
-async fn strings_on_the_ring_have_none() {
+async fn ring_strings_reject_commands_that_need_ordered_writes() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Ring, None)).await;
     let mut redis = connect(&listening).await;
@@ -139,7 +139,7 @@ async fn strings_on_the_ring_have_none() {
 }
 
 #[tokio::test]
-async fn many_count_in_one_order() {
+async fn concurrent_increments_are_serialized() {
     let listening = start(server(None)).await;
     let mut clients = Vec::new();
     for _ in 0..8 {
@@ -186,12 +186,12 @@ async fn feeds() {
     assert_eq!(answer::<i64>(redis, "FEED.CLEANUP f").await, 1);
     assert_eq!(answer::<Pairs>(redis, "FEED.ALL f FROM 3").await, all[2..]);
 
-    // The same entries as those of the library, in both directions.
+    // The Rust API and the Redis port see each other's entries.
     let feed = kvs.feed::<String>("f");
     assert_eq!(feed.get(Eid(4)).await.unwrap().unwrap().value, "d");
     feed.add(&"e f".to_owned()).await.unwrap();
     assert_eq!(answer::<Pair>(redis, "FEED.HEAD f").await, Some(pair(5, "e f")));
-    // Of other types the encoding can be read and written.
+    // `RAW` reads and writes the encoding of other types.
     kvs.feed::<u32>("numbers").add(&7).await.unwrap();
     let encoded: Vec<u8> = answer(redis, "FEED.GET numbers 1 RAW").await;
     let mut add = cmd("FEED.ADD");
@@ -215,7 +215,7 @@ async fn feeds() {
 }
 
 #[tokio::test]
-async fn a_page_goes_on_where_the_one_before_ended() {
+async fn feed_pages_cover_every_entry_once() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut redis = connect(&listening).await;
@@ -233,9 +233,9 @@ async fn a_page_goes_on_where_the_one_before_ended() {
     assert_eq!(seen, (1..=25).rev().collect::<Vec<_>>());
 }
 
-/// All means all.
+/// A reply without `LIMIT` is never silently truncated.
 #[tokio::test]
-async fn long_ones_are_answered_whole_or_not_at_all() {
+async fn long_replies_are_complete_or_an_error() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut redis = connect(&listening).await;
@@ -282,9 +282,9 @@ async fn a_name_is_free_once_it_was_deleted() {
     assert_eq!(answer::<u64>(redis, "LEADERBOARD.CLEAR l").await, 1);
 }
 
-/// As in Redis. A feed stays, as a stream does there, for it goes on with its numbers.
+/// As in Redis. Like a Redis stream, an empty feed remains, so that its ids keep increasing.
 #[tokio::test]
-async fn what_is_emptied_is_gone() {
+async fn an_emptied_collection_is_deleted() {
     let listening = start(server(None)).await;
     let mut redis = connect(&listening).await;
     let redis = &mut redis;
@@ -420,7 +420,7 @@ async fn tables() {
 }
 
 #[tokio::test]
-async fn who_watches_a_feed_waits_for_news() {
+async fn feed_watch_blocks_until_an_entry_is_added() {
     let listening = start(server(None)).await;
     let (mut watching, mut redis) = (connect(&listening).await, connect(&listening).await);
     let (watching, redis) = (&mut watching, &mut redis);
@@ -439,11 +439,11 @@ async fn who_watches_a_feed_waits_for_news() {
     ] {
         assert_eq!(answer::<Pairs>(redis, request).await, expected, "{request}");
     }
-    let (news, _) = tokio::join!(
+    let (entries, _) = tokio::join!(
         answer::<Pairs>(watching, "FEED.WATCH f 3"),
         answer::<u64>(redis, "FEED.ADD f d")
     );
-    assert_eq!(news, pairs(&[(4, "d")]));
+    assert_eq!(entries, pairs(&[(4, "d")]));
     refused(redis, &["FEED.WATCH f 0 7", "FEED.WATCH f 0 RAW RAW"], "ERR syntax error").await;
     refused(redis, &["FEED.WATCH f x", "FEED.WATCH f 0 TIMEOUT -1"], "not an integer").await;
     answer::<String>(redis, "SET k v").await;

@@ -1,4 +1,4 @@
-//! Files.
+//! The `FILE.*` commands.
 
 use redis::{Value, cmd};
 
@@ -61,7 +61,7 @@ async fn the_files_of_an_index_are_read_only() {
         "FILE.PUT search/i other x",
         "FILE.APPEND search/i list x",
         "FILE.COPY search/i list copy",
-        // This would look like a damaged index.
+        // This would look like a corrupt index.
         "FILE.PUT search/new list x",
     ] {
         let error = ask(request).await.unwrap_err().to_string();

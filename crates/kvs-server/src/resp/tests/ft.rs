@@ -1,4 +1,4 @@
-//! Indexes of hashes over the port, as programs for RediSearch use them.
+//! The `FT.*` commands, used as RediSearch clients use them.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::*;
 async fn hashes_are_found_by_any_client() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let said = raw
+    let replies = raw
         .answers(
             "HSET player:7 name \"Bukayo Saka\" team \"Arsenal, England\" goals 58\r\n\
              HSET coach:1 name \"Mikel Arteta\"\r\n\
@@ -33,43 +33,43 @@ async fn hashes_are_found_by_any_client() {
         "*2 :2 $8 player:7",
         "*3 :1 $8 player:7 *6 ",
     ];
-    let said = said.replace("\r\n", " ");
-    assert!(said.starts_with(&expected.join(" ")), "{said}");
+    let replies = replies.replace("\r\n", " ");
+    assert!(replies.starts_with(&expected.join(" ")), "{replies}");
     for field in ["$4 name $11 Bukayo Saka", "$4 team $16 Arsenal, England", "$5 goals $2 58"] {
-        assert!(said.contains(field), "{said}");
+        assert!(replies.contains(field), "{replies}");
     }
-    assert!(said.ends_with(" *1 $7 players "), "{said}");
+    assert!(replies.ends_with(" *1 $7 players "), "{replies}");
 
-    let said = raw
+    let replies = raw
         .answers(
             "HELLO 3\r\nFT.SEARCH players odegaard WITHSCORES RETURN 1 goals\r\nFT.INFO players\r\n\
              FT.DROPINDEX players DD\r\nFT._LIST\r\nEXISTS player:7 player:8 coach:1\r\n",
         )
         .await;
-    let said = said.replace("\r\n", " ");
+    let replies = replies.replace("\r\n", " ");
     for part in [
         "$13 total_results :1 $7 results *1 %4 $2 id $8 player:8 $5 score ,",
         "$16 extra_attributes %1 $5 goals $2 35 $6 values *0 $7 warning *0",
         "%5 $10 identifier $4 team $9 attribute $5 teams $4 type $3 TAG $9 SEPARATOR $1 , $5 flags *0",
         "$8 num_docs :2",
     ] {
-        assert!(said.contains(part), "{part} is not in {said}");
+        assert!(replies.contains(part), "{part} is not in {replies}");
     }
-    assert!(said.ends_with("+OK ~0 :1 "), "{said}");
+    assert!(replies.ends_with("+OK ~0 :1 "), "{replies}");
 }
 
 #[tokio::test]
-async fn what_others_complain_of_is_no_error() {
+async fn punctuation_and_stop_words_in_queries_need_no_escaping() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let said = raw
+    let replies = raw
         .answers(
             "FT.CREATE i SCHEMA mail TAG word TAG text TEXT\r\n\
              HSET 1 mail ada@example.com word will text \"M'gladbach - the foals: 50%\"\r\n\
              HSET 2 mail \"a-b c:d\" word the text \"to be or not to be\"\r\n",
         )
         .await;
-    assert_eq!(said, "+OK\r\n:3\r\n:3\r\n");
+    assert_eq!(replies, "+OK\r\n:3\r\n:3\r\n");
     for (query, found) in [
         ("@mail:{ada@example.com}", "1"),
         ("@mail:{ada\\\\@example\\\\.com}", "1"),
@@ -87,63 +87,63 @@ async fn what_others_complain_of_is_no_error() {
         ("w'gl?db*'", "1"),
         ("@text:(foals|question) -@word:{the}", "1"),
     ] {
-        let said = raw.answers(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
-        assert_eq!(said, format!("*2\r\n:1\r\n$1\r\n{found}\r\n"), "{query}");
+        let replies = raw.answers(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
+        assert_eq!(replies, format!("*2\r\n:1\r\n$1\r\n{found}\r\n"), "{query}");
     }
 }
 
 #[tokio::test]
-async fn a_group_of_ranges_can_be_left_out() {
+async fn a_group_of_ranges_can_be_negated() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let said = raw
+    let replies = raw
         .answers(
             "HSET a n 1 m 0\r\nHSET b n 3 m 0\r\nHSET c n 3 m 0\r\nHSET d n 2 m 1\r\n\
              FT.CREATE i SCHEMA n NUMERIC m NUMERIC\r\n\
              FT.SEARCH i \"-(@n:[1 2] @m:[1 1])\" NOCONTENT LIMIT 0 0\r\n",
         )
         .await;
-    assert!(said.ends_with("+OK\r\n*1\r\n:3\r\n"), "{said}");
+    assert!(replies.ends_with("+OK\r\n*1\r\n:3\r\n"), "{replies}");
 }
 
 #[tokio::test]
-async fn what_may_match_only_comes_first() {
+async fn optional_terms_affect_only_the_ranking() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let said = raw
+    let replies = raw
         .answers(
             "HSET a t wien\r\nHSET b t mainz\r\nHSET c t koeln\r\nHSET d t \"mainz koeln\"\r\n\
              FT.CREATE i SCHEMA t TEXT\r\n",
         )
         .await;
-    assert!(said.ends_with("+OK\r\n"), "{said}");
+    assert!(replies.ends_with("+OK\r\n"), "{replies}");
     for (query, found) in [
         ("~mainz -koeln", "*3 :2 $1 b $1 a"),
         ("-koeln ~mainz", "*3 :2 $1 b $1 a"),
         ("~mainz -koeln -wien", "*2 :1 $1 b"),
         ("linz|(~mainz -koeln)", "*3 :2 $1 b $1 a"),
     ] {
-        let said = raw.answers(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
-        assert_eq!(said.replace("\r\n", " ").trim_end(), found, "{query}");
+        let replies = raw.answers(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
+        assert_eq!(replies.replace("\r\n", " ").trim_end(), found, "{query}");
     }
 }
 
 #[tokio::test]
-async fn an_index_can_be_made_that_others_have_just_dropped() {
+async fn an_index_can_be_recreated_while_a_stale_copy_exists() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
     let create = "FT.CREATE i SCHEMA t TEXT\r\n";
     raw.says(create, "+OK\r\n").await;
     raw.says("FT.SEARCH i *\r\n", "*1\r\n:0\r\n").await;
-    // This process has a copy still.
+    // This process still has its copy of the index.
     assert!(kvs.index_files("i").delete("list").await.unwrap());
     raw.says(create, "+OK\r\n").await;
     raw.says(create, "-Index already exists\r\n").await;
 }
 
 #[tokio::test]
-async fn what_is_not_supported_is_refused_by_name() {
+async fn errors_name_the_unsupported_feature() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.says("FT.CREATE i SCHEMA t TEXT n NUMERIC\r\n", "+OK\r\n").await;
@@ -181,17 +181,17 @@ async fn what_is_not_supported_is_refused_by_name() {
         ("FT.SEARCH i * LIMIT 0 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("FT.AGGREGATE i *", "-ERR unknown command 'FT.AGGREGATE'"),
     ] {
-        let said = raw.answers(&format!("{request}\r\n")).await;
-        assert!(said.starts_with(reply), "{request}: {said}");
+        let replies = raw.answers(&format!("{request}\r\n")).await;
+        assert!(replies.starts_with(reply), "{request}: {replies}");
     }
     let deep = "(".repeat(20_000);
     for query in [deep.as_str(), &"@t:".repeat(10_000), &"-".repeat(20_000), &"a|".repeat(20_000)] {
-        let said = raw.answers(&format!("FT.SEARCH i '{query}'\r\n")).await;
-        assert!(said.starts_with(['-', '*']), "{said}");
+        let replies = raw.answers(&format!("FT.SEARCH i '{query}'\r\n")).await;
+        assert!(replies.starts_with(['-', '*']), "{replies}");
     }
 }
 
-/// A hash as the index is to see it.
+/// The model of an indexed hash.
 #[derive(Clone, Debug, Default)]
 struct Player {
     words: Vec<&'static str>,
@@ -208,40 +208,40 @@ fn player() -> impl Strategy<Value = Player> {
     (words, tags, -3..4).prop_map(|(words, tags, number)| Player { words, tags, number })
 }
 
-/// A query, and whether it finds a hash.
+/// The model of a query.
 #[derive(Clone, Debug)]
-enum Asked {
+enum Query {
     Word(&'static str),
-    Beginning(&'static str),
+    Prefix(&'static str),
     Tag(&'static str),
     Range(i32, i32),
-    All(Vec<Asked>),
-    Any(Vec<Asked>),
-    Not(Box<Asked>),
+    All(Vec<Query>),
+    Any(Vec<Query>),
+    Not(Box<Query>),
 }
 
-fn asked() -> impl Strategy<Value = Asked> {
+fn any_query() -> impl Strategy<Value = Query> {
     let leaf = prop_oneof![
-        prop::sample::select(&WORDS[..]).prop_map(Asked::Word),
-        prop::sample::select(&WORDS[..]).prop_map(|word| Asked::Beginning(&word[..3])),
-        prop::sample::select(&TAGS[..]).prop_map(Asked::Tag),
-        (-3..4, -3..4).prop_map(|(first, last)| Asked::Range(first, last)),
+        prop::sample::select(&WORDS[..]).prop_map(Query::Word),
+        prop::sample::select(&WORDS[..]).prop_map(|word| Query::Prefix(&word[..3])),
+        prop::sample::select(&TAGS[..]).prop_map(Query::Tag),
+        (-3..4, -3..4).prop_map(|(first, last)| Query::Range(first, last)),
     ];
     leaf.prop_recursive(3, 12, 3, |inner| {
         prop_oneof![
-            prop::collection::vec(inner.clone(), 1..4).prop_map(Asked::All),
-            prop::collection::vec(inner.clone(), 1..4).prop_map(Asked::Any),
-            inner.prop_map(|inner| Asked::Not(Box::new(inner))),
+            prop::collection::vec(inner.clone(), 1..4).prop_map(Query::All),
+            prop::collection::vec(inner.clone(), 1..4).prop_map(Query::Any),
+            inner.prop_map(|inner| Query::Not(Box::new(inner))),
         ]
     })
 }
 
-impl Asked {
+impl Query {
     fn text(&self) -> String {
         let joined = |of: &[Self], by| of.iter().map(Self::text).collect::<Vec<_>>().join(by);
         match self {
             Self::Word(word) => (*word).to_owned(),
-            Self::Beginning(word) => format!("{word}*"),
+            Self::Prefix(word) => format!("{word}*"),
             Self::Tag(tag) => format!("@tags:{{{tag}}}"),
             Self::Range(first, last) => format!("@number:[{first} ({last}]"),
             Self::All(of) => format!("({})", joined(of, " ")),
@@ -253,7 +253,7 @@ impl Asked {
     fn finds(&self, player: &Player) -> bool {
         match self {
             Self::Word(word) => player.words.contains(word),
-            Self::Beginning(word) => player.words.iter().any(|it| it.starts_with(word)),
+            Self::Prefix(word) => player.words.iter().any(|it| it.starts_with(word)),
             Self::Tag(tag) => player.tags.contains(tag),
             Self::Range(first, last) => (*first..*last).contains(&player.number),
             Self::All(of) => of.iter().all(|it| it.finds(player)),
@@ -267,9 +267,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
-    fn queries_find_what_a_look_at_every_hash_finds(
+    fn queries_agree_with_a_full_scan(
         players in prop::collection::vec(player(), 1..40),
-        queries in prop::collection::vec(asked(), 20),
+        queries in prop::collection::vec(any_query(), 20),
     ) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         runtime.block_on(async {
@@ -301,9 +301,9 @@ proptest! {
     }
 }
 
-/// On a node of a cluster, where hashes are in many buckets.
+/// Runs on a cluster node, where the hashes are spread over many buckets.
 #[tokio::test]
-async fn a_node_finds_hashes_whatever_is_done_with_them() {
+async fn the_index_follows_every_kind_of_write() {
     let folder = tempfile::tempdir().unwrap();
     let kvs = node_in(folder.path()).await;
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
@@ -319,8 +319,8 @@ async fn a_node_finds_hashes_whatever_is_done_with_them() {
         ("FLUSHALL", ""),
     ];
     for (requests, expected) in steps {
-        let said = raw.answers(&format!("{requests}\r\n")).await;
-        assert!(!said.contains('-'), "{said}");
+        let replies = raw.answers(&format!("{requests}\r\n")).await;
+        assert!(!replies.contains('-'), "{replies}");
         if requests == "FLUSHALL" {
             raw.says("FT._LIST\r\n", "*0\r\n").await;
             break;
@@ -328,7 +328,7 @@ async fn a_node_finds_hashes_whatever_is_done_with_them() {
         let mut search = redis::cmd("FT.SEARCH");
         search.arg("i").arg("@n:[1 1]").arg("NOCONTENT").arg("SORTBY").arg("n");
         let expected = expected.split(' ').collect::<Vec<_>>();
-        // It is found within a second or two.
+        // The index catches up within a second or two.
         let found = async {
             loop {
                 let answer: Vec<redis::Value> = search.query_async(&mut redis).await.unwrap();
@@ -345,22 +345,22 @@ async fn a_node_finds_hashes_whatever_is_done_with_them() {
 }
 
 #[tokio::test]
-async fn damaged_indexes_are_listed_and_dropped() {
+async fn corrupt_indexes_can_be_listed_and_dropped() {
     use futures_util::TryStreamExt;
 
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let said = raw.answers("HSET p:1 name Saka\r\nFT.CREATE good SCHEMA name TEXT\r\n").await;
-    assert_eq!(said, ":1\r\n+OK\r\n");
+    let replies = raw.answers("HSET p:1 name Saka\r\nFT.CREATE good SCHEMA name TEXT\r\n").await;
+    assert_eq!(replies, ":1\r\n+OK\r\n");
     let list = kvs.index_files("good").read("list").await.unwrap().try_concat().await.unwrap();
     // One lacks its segments, and the other has an unreadable list.
     for list in [&list[..], b"no list"] {
         kvs.index_files("bad").put("list", kvs::file::source::bytes(list)).await.unwrap();
         assert!(raw.answers("FT.SEARCH bad *\r\n").await.starts_with('-'));
         assert_eq!(raw.answers("FT._LIST\r\n").await, "*2\r\n$3\r\nbad\r\n$4\r\ngood\r\n");
-        let said = raw.answers("FT.DROPINDEX bad DD\r\n").await;
-        assert!(said.contains("drop it without DD"), "{said}");
+        let replies = raw.answers("FT.DROPINDEX bad DD\r\n").await;
+        assert!(replies.contains("drop it without DD"), "{replies}");
         assert_eq!(raw.answers("FT.DROPINDEX bad\r\nEXISTS p:1\r\n").await, "+OK\r\n:1\r\n");
         assert_eq!(kvs.indexes().await.unwrap(), ["good"]);
     }

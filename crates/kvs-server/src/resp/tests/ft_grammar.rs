@@ -4,7 +4,7 @@ use redis::{FromRedisValue as _, cmd};
 
 use super::*;
 
-/// The sorted names of the clubs that match `query` when `$p` is `parameter`.
+/// Returns the sorted names of the clubs that match `query` when `$p` is `parameter`.
 async fn found(
     redis: &mut MultiplexedConnection,
     query: &str,
@@ -20,7 +20,7 @@ async fn found(
 }
 
 #[tokio::test]
-async fn queries_mean_what_they_mean_in_dialect_2() {
+async fn queries_follow_dialect_2() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let created = raw

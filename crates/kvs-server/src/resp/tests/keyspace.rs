@@ -1,4 +1,4 @@
-//! What keys there are, also as Redis tells it.
+//! Listing and flushing keys, partly compared with a real Redis server.
 
 use std::collections::BTreeSet;
 
@@ -7,13 +7,13 @@ use super::*;
 
 const LETTERS: [&str; 12] = ["a", "b", "c", "*", "?", "[", "]", "^", "-", "\\\\", "B", ":"];
 
-/// A word of these letters, in quotes.
+/// Builds a quoted key or pattern from [`LETTERS`].
 fn word(letters: &[u8]) -> String {
     let letters = letters.iter().map(|letter| LETTERS[usize::from(*letter) % LETTERS.len()]);
     format!("\"{}\"", letters.take(8).collect::<String>())
 }
 
-/// The lines of replies, of which a list may come in any order.
+/// Sorts the lines of replies, because keys can be listed in any order.
 fn sorted(replies: &str) -> Vec<&str> {
     let mut lines: Vec<_> = replies.lines().collect();
     lines.sort_unstable();
@@ -50,7 +50,7 @@ fn keys_are_listed_as_in_redis() {
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_refused_as_in_redis() {
+async fn invalid_requests_fail_as_in_redis() {
     let Some(redis) = Redis::start().await else { return };
     let listening = start(server(None)).await;
     let mut ours = Raw::connect(&listening).await;
@@ -87,7 +87,7 @@ async fn scanned(redis: &mut MultiplexedConnection, options: &[&str]) -> Vec<Str
         let (next, keys): (String, Vec<String>) =
             scan.arg(&cursor).arg(options).query_async(redis).await.unwrap();
         found.extend(keys);
-        // Some clients know no larger ones.
+        // Some clients hold the cursor in a double.
         assert!(next.parse::<u64>().unwrap() < 1 << 53, "{next}");
         cursor = next;
         if cursor == "0" {
@@ -97,7 +97,7 @@ async fn scanned(redis: &mut MultiplexedConnection, options: &[&str]) -> Vec<Str
 }
 
 #[tokio::test]
-async fn a_scan_gives_all_that_is_there_all_the_while() {
+async fn a_scan_returns_every_key_once() {
     let folder = tempfile::tempdir().unwrap();
     let config = kvs::ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
     let node = Kvs::cluster(config).await.unwrap();
@@ -139,10 +139,10 @@ async fn a_scan_gives_all_that_is_there_all_the_while() {
 }
 
 #[tokio::test]
-async fn each_key_has_its_chance_to_be_the_random_one() {
+async fn randomkey_can_return_every_key() {
     let listening = start(server(None)).await;
     let mut redis = client(&format!("redis://{}", listening.address())).await.unwrap();
-    // More than one call chooses from.
+    // More keys than one call picks from.
     let names: BTreeSet<String> = (0..150).map(|n| format!("key/{n}")).collect();
     let mut pipe = redis::pipe();
     for name in &names {
@@ -156,7 +156,7 @@ async fn each_key_has_its_chance_to_be_the_random_one() {
 }
 
 #[tokio::test]
-async fn another_database_that_was_selected_is_not_removed() {
+async fn flushdb_after_a_failed_select_deletes_nothing() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.send("SET a 1\r\nSELECT 1\r\nFLUSHDB\r\nKEYS *\r\nSELECT 0\r\nKEYS *\r\n").await;

@@ -1,9 +1,9 @@
-//! Who may say how much, and what many may ask for.
+//! Limits on requests, replies and connections.
 
 use super::*;
 
 #[tokio::test]
-async fn before_the_password_little_is_allowed() {
+async fn unauthenticated_clients_can_only_authenticate() {
     let listening = start(server(Some("secret"))).await;
     let mut raw = Raw::connect(&listening).await;
     let no_auth = "-NOAUTH Authentication required.\r\n";
@@ -27,7 +27,7 @@ async fn before_the_password_little_is_allowed() {
     raw.says("RESET\r\nPING\r\n", format!("+RESET\r\n{no_auth}")).await;
     raw.says("HELLO 3 AUTH default secret SETNAME me\r\n", "%8\r\n").await;
 
-    // The larger limits hold from the very next request of a pipeline.
+    // The higher limits apply from the next request in the pipeline.
     let mut raw = Raw::connect(&listening).await;
     let value = "v".repeat(100_000);
     raw.send("AUTH secret\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n").await;
@@ -35,7 +35,7 @@ async fn before_the_password_little_is_allowed() {
 }
 
 #[tokio::test]
-async fn one_client_too_many_is_told_so() {
+async fn a_connection_over_the_limit_gets_an_error() {
     let listening = start(server(None).clients_max(2)).await;
     let mut first = Raw::connect(&listening).await;
     let mut second = Raw::connect(&listening).await;
@@ -45,8 +45,8 @@ async fn one_client_too_many_is_told_so() {
     third.expect_last("-ERR max number of clients reached\r\n").await;
     first.says("PING\r\n", "+PONG\r\n").await;
     drop(second);
-    // Its place is free once its end is noticed.
-    let welcome = async {
+    // The slot is free once the server notices the disconnection.
+    let reconnect = async {
         loop {
             let mut next = Raw::connect(&listening).await;
             let (mut kind, _) = (0, next.0.write_all(b"PING\r\n").await);
@@ -58,11 +58,11 @@ async fn one_client_too_many_is_told_so() {
             }
         }
     };
-    timeout(SOON, welcome).await.unwrap();
+    timeout(SOON, reconnect).await.unwrap();
 }
 
 #[tokio::test]
-async fn strangers_that_say_nothing_keep_nobody_out() {
+async fn idle_unauthenticated_connections_are_evicted() {
     let listening = start(server(Some("secret")).unauthenticated_max(2)).await;
     let mut known = Raw::connect(&listening).await;
     known.says("AUTH secret\r\n", "+OK\r\n").await;
@@ -76,29 +76,29 @@ async fn strangers_that_say_nothing_keep_nobody_out() {
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_stops_nobody() {
+async fn a_client_that_does_not_read_blocks_no_other() {
     let listening = start(server(None)).await;
     let mut other = Raw::connect(&listening).await;
     let value = "v".repeat(1 << 20);
     other.says(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048576\r\n{value}\r\n"), "+OK\r\n").await;
 
-    let mut deaf = Raw::connect(&listening).await;
-    deaf.send("GET k\r\n".repeat(200)).await;
+    let mut stalled = Raw::connect(&listening).await;
+    stalled.send("GET k\r\n".repeat(200)).await;
     for _ in 0..10 {
         other.says("PING\r\n", "+PONG\r\n").await;
     }
-    // Once it listens it gets all it asked for.
+    // When the client starts reading, it gets every reply.
     let reply = format!("$1048576\r\n{value}\r\n");
     for _ in 0..200 {
-        deaf.expect(&reply).await;
+        stalled.expect(&reply).await;
     }
 }
 
 #[tokio::test]
-async fn what_is_too_long_is_told_in_the_bytes_that_were_sent() {
+async fn size_errors_report_the_length_that_was_sent() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let said = |command: &str, bytes: usize| {
+    let request = |command: &str, bytes: usize| {
         format!(
             "*3\r\n${}\r\n{command}\r\n$1\r\nk\r\n${bytes}\r\n{}\r\n",
             command.len(),
@@ -106,20 +106,20 @@ async fn what_is_too_long_is_told_in_the_bytes_that_were_sent() {
         )
     };
     let refused = "-ERR value length in bytes is 16777216, the limit is 167772";
-    raw.says(said("SET", 16 << 20), refused).await;
+    raw.says(request("SET", 16 << 20), refused).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says(said("SET", 12 << 20), "+OK\r\n").await;
+    raw.says(request("SET", 12 << 20), "+OK\r\n").await;
     let refused = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n";
-    raw.says(said("APPEND", 5 << 20), refused).await;
+    raw.says(request("APPEND", 5 << 20), refused).await;
 }
 
 #[tokio::test]
-async fn an_answer_has_to_fit_into_memory() {
+async fn an_oversized_reply_becomes_an_error() {
     let listening = start(server_of(Kvs::memory(), RedisStrings::Ring, None)).await;
     let mut raw = Raw::connect(&listening).await;
     let value = "v".repeat(16 << 20);
     raw.says(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16777216\r\n{value}\r\n"), "+OK\r\n").await;
     raw.says("MGET k k k\r\n", "-ERR the reply would exceed 33554432 bytes").await;
-    raw.says("", "; ask for fewer\r\n").await;
+    raw.says("", "; request fewer keys\r\n").await;
     raw.says("PING\r\n", "+PONG\r\n").await;
 }

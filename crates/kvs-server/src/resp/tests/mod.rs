@@ -1,4 +1,4 @@
-//! The server over real sockets.
+//! Tests of the server over real sockets, and their helpers.
 
 mod clients;
 mod compared;
@@ -44,10 +44,10 @@ use crate::frontend::Node;
 use crate::frontend::RedisStrings;
 use crate::resp::store::Records;
 
-/// A deadline for what should happen at once.
+/// A generous timeout for things that should happen immediately.
 const SOON: Duration = Duration::from_secs(60);
 
-/// A server of an empty store in memory.
+/// Returns a server on an empty in-memory store.
 pub(super) fn server(password: Option<&str>) -> Server {
     let password = password.map(Secret::from);
     server_of(Kvs::memory(), RedisStrings::Entity, password)
@@ -58,20 +58,20 @@ fn server_of(kvs: Kvs, strings: RedisStrings, password: Option<Secret>) -> Serve
     Server::new(records, kvs, strings, Arc::new(Lonely), password, Env::system())
 }
 
-/// A node that is a cluster by itself.
+/// Starts a single-node cluster.
 async fn node_in(folder: &Path) -> Kvs {
     let config = ClusterConfig::new(folder, "127.0.0.1:0".parse().unwrap());
     Kvs::cluster(config).await.unwrap()
 }
 
-/// A server of other records.
+/// Returns a server whose strings are stored in `records`.
 fn server_on(records: impl Records) -> Server {
     let kvs = Kvs::memory();
     let strings = RedisStrings::Ring;
     Server::new(Arc::new(records), kvs, strings, Arc::new(Lonely), None, Env::system())
 }
 
-/// A node with nothing to tell but its state.
+/// A node that is always ready and healthy.
 struct Lonely;
 
 impl Node for Lonely {
@@ -88,7 +88,7 @@ pub(super) async fn start(server: Server) -> Listening {
     listen("127.0.0.1:0".parse().unwrap(), Arc::new(server)).await.unwrap()
 }
 
-/// A connection of a client library, which waits for replies however busy the machine is.
+/// Connects a client library, with timeouts that tolerate a busy machine.
 pub(super) async fn client(url: &str) -> RedisResult<MultiplexedConnection> {
     let config = AsyncConnectionConfig::new()
         .set_connection_timeout(Some(SOON))
@@ -96,7 +96,7 @@ pub(super) async fn client(url: &str) -> RedisResult<MultiplexedConnection> {
     redis::Client::open(url)?.get_multiplexed_async_connection_with_config(&config).await
 }
 
-/// A connection that speaks bytes.
+/// A raw TCP connection.
 struct Raw(TcpStream);
 
 impl Raw {
@@ -108,14 +108,14 @@ impl Raw {
         timeout(SOON, self.0.write_all(bytes.as_ref())).await.unwrap().unwrap();
     }
 
-    /// Reads exactly this.
+    /// Asserts that these exact bytes arrive next.
     async fn expect(&mut self, expected: impl AsRef<[u8]>) {
         let mut found = vec![0; expected.as_ref().len()];
         timeout(SOON, self.0.read_exact(&mut found)).await.unwrap().unwrap();
         assert_eq!(found.escape_ascii().to_string(), expected.as_ref().escape_ascii().to_string());
     }
 
-    /// Reads exactly this, and then the end.
+    /// Asserts that these exact bytes arrive, and that the server then closes the connection.
     async fn expect_last(&mut self, expected: impl AsRef<[u8]>) {
         self.expect(expected).await;
         self.expect_end().await;
@@ -123,18 +123,18 @@ impl Raw {
 
     async fn expect_end(&mut self) {
         let mut rest = Vec::new();
-        // A reset is an end as well: bytes that the server didn't read any more cause it.
+        // A reset also counts as closed. It happens when the server closes with unread input.
         let _ = timeout(SOON, self.0.read_to_end(&mut rest)).await.unwrap();
         assert_eq!(rest.escape_ascii().to_string(), "");
     }
 
-    /// Sends bytes and expects others.
+    /// Sends `bytes` and asserts that `expected` arrives.
     async fn says(&mut self, bytes: impl AsRef<[u8]>, expected: impl AsRef<[u8]>) {
         self.send(bytes).await;
         self.expect(expected).await;
     }
 
-    /// Sends requests, and gives the replies.
+    /// Sends requests and returns all their replies.
     async fn answers(&mut self, requests: &str) -> String {
         const END: &str = "$3\r\nend\r\n";
         self.send(format!("{requests}ECHO end\r\n")).await;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn certain_refusals_are_not_unknown() {
+async fn definite_failures_are_not_reported_as_unknown() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.answers("HSET g f v\r\nHSET h f v\r\nSET a old\r\nFILE.PUT directory f v\r\n").await;
@@ -18,8 +18,8 @@ async fn certain_refusals_are_not_unknown() {
         ("MSET a new h v z v".to_owned(), "-PARTIAL 2 keys were set", "new"),
         ("DEL directory z".to_owned(), "-PARTIAL 1 keys were deleted", "new"),
     ] {
-        let said = raw.answers(&format!("{request}\r\n")).await;
-        assert!(said.starts_with(reply), "{request}: {said}");
+        let replies = raw.answers(&format!("{request}\r\n")).await;
+        assert!(replies.starts_with(reply), "{request}: {replies}");
         raw.says("GET a\r\n", format!("$3\r\n{value}\r\n")).await;
     }
 }

@@ -6,13 +6,13 @@ use tokio::time::sleep;
 
 use super::*;
 
-/// How long to wait before looking again.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(10);
-/// So many groups of keys are on both nodes, but for one chance in a million.
+/// With this many hash tags, both nodes own some, except for one chance in a million.
 const GROUPS: usize = 20;
 
-/// Two nodes that see each other, with each key where it stays.
-async fn two_in(folder: &Path, quorum: Quorum) -> [Kvs; 2] {
+/// Starts two nodes, and waits until they are connected and the rebalance has finished.
+async fn start_two_nodes(folder: &Path, quorum: Quorum) -> [Kvs; 2] {
     let config = |name: &str| ClusterConfig::new(folder.join(name), "127.0.0.1:0".parse().unwrap());
     let mut founding = config("founder");
     founding.node.quorum = Some(quorum);
@@ -20,24 +20,24 @@ async fn two_in(folder: &Path, quorum: Quorum) -> [Kvs; 2] {
     let mut joining = config("other");
     joining.node.join = vec![founder.node().unwrap().address().to_string()];
     let nodes = [founder, Kvs::cluster(joining).await.unwrap()];
-    let all_settled = async {
+    let converged = async {
         for kvs in &nodes {
-            let is_settled = async || {
+            let has_converged = async || {
                 let status = kvs.node().unwrap().status().await.unwrap();
                 let up = status.members.iter().filter(|member| member.state.is_some()).count();
                 up == nodes.len() && status.moving.is_none()
             };
-            while !is_settled().await {
+            while !has_converged().await {
                 sleep(PAUSE).await;
             }
         }
     };
-    timeout(SOON, all_settled).await.unwrap();
+    timeout(SOON, converged).await.unwrap();
     nodes
 }
 
-/// Sees to it that all groups of keys have an owner.
-async fn all_are_owned(raw: &mut Raw) {
+/// Waits until the bucket of every hash tag has an owner.
+async fn wait_for_owners(raw: &mut Raw) {
     for n in 0..GROUPS {
         let owned = async {
             while !raw.answers(&format!("DEL {{{n}}}\r\n")).await.starts_with(':') {
@@ -51,10 +51,10 @@ async fn all_are_owned(raw: &mut Raw) {
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_that_an_application_owns_take_part_in_transactions() {
     let folder = tempfile::tempdir().unwrap();
-    let [node, application] = two_in(folder.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let [node, application] = start_two_nodes(folder.path(), Quorum { n: 1, w: 1, r: 1 }).await;
     let listening = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
-    all_are_owned(&mut raw).await;
+    wait_for_owners(&mut raw).await;
     for n in 0..GROUPS {
         for (request, expected) in [
             (format!("MSETNX {{{n}}}a 1 {{{n}}}b 2"), ":1\r\n"),
@@ -73,7 +73,7 @@ async fn keys_that_an_application_owns_take_part_in_transactions() {
         }
     }
 
-    // Nobody gets in between, and nobody is refused for that.
+    // Concurrent transactions are isolated, and none fails because of a conflict.
     let counting = (0..4).map(|_| async {
         let mut raw = Raw::connect(&listening).await;
         for n in 0..GROUPS {
@@ -94,15 +94,15 @@ async fn keys_that_an_application_owns_take_part_in_transactions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_reads_from_the_nearest_replica_sees_what_it_did_in_one_step() {
+async fn a_readonly_connection_sees_its_own_transactions() {
     let folder = tempfile::tempdir().unwrap();
-    let nodes = two_in(folder.path(), Quorum { n: 3, w: 2, r: 2 }).await;
+    let nodes = start_two_nodes(folder.path(), Quorum { n: 3, w: 2, r: 2 }).await;
     let [listening, _other] = [
         start(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await,
         start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await,
     ];
     let mut raw = Raw::connect(&listening).await;
-    all_are_owned(&mut raw).await;
+    wait_for_owners(&mut raw).await;
     assert_eq!(raw.answers("READONLY\r\n").await, "+OK\r\n");
     for n in 0..GROUPS {
         let request = format!("MULTI\r\nSET {{{n}}} x\r\nEXEC\r\nGET {{{n}}}\r\n");

@@ -3,7 +3,7 @@
 use kvs::ClusterConfig;
 use tokio::sync::Semaphore;
 
-use super::stopping::Held;
+use super::stopping::GatedStore;
 use super::*;
 use crate::resp::pipeline::COMMANDS_MAX;
 
@@ -39,54 +39,54 @@ async fn many_requests_are_read_while_many_replies_wait() {
 }
 
 #[tokio::test]
-async fn commands_go_on_side_by_side_unless_they_share_a_key() {
-    let (asked, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
-    let held = Held { asked: asked.clone(), allowed: allowed.clone() };
-    let listening = start(server_on(held)).await;
+async fn commands_run_concurrently_unless_they_share_a_key() {
+    let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+    let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
+    let listening = start(server_on(store)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.send("GET a\r\nMGET b a\r\nGET c\r\nGET b\r\nPING\r\nGET d\r\n").await;
-    asked.acquire_many(2).await.unwrap().forget();
-    raw.says_nothing_more(&asked).await;
+    started.acquire_many(2).await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
     allowed.add_permits(2);
     raw.expect("$1\r\na\r\n").await;
-    asked.acquire_many(2).await.unwrap().forget();
-    raw.says_nothing_more(&asked).await;
+    started.acquire_many(2).await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
     allowed.add_permits(2);
     raw.expect("*2\r\n$1\r\nb\r\n$1\r\na\r\n$1\r\nc\r\n").await;
-    asked.acquire().await.unwrap().forget();
-    raw.says_nothing_more(&asked).await;
+    started.acquire().await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
     allowed.add_permits(2);
     raw.expect("$1\r\nb\r\n+PONG\r\n$1\r\nd\r\n").await;
 }
 
 #[tokio::test]
-async fn only_so_many_commands_are_under_way() {
-    let (asked, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
-    let held = Held { asked: asked.clone(), allowed: allowed.clone() };
-    let listening = start(server_on(held)).await;
+async fn the_commands_in_flight_are_limited() {
+    let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+    let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
+    let listening = start(server_on(store)).await;
     let mut raw = Raw::connect(&listening).await;
     let count = COMMANDS_MAX + 10;
     let requests = (10..10 + count).map(|n| format!("GET {n}\r\n"));
     raw.send(requests.collect::<String>()).await;
-    let most = u32::try_from(COMMANDS_MAX).unwrap();
-    asked.acquire_many(most).await.unwrap().forget();
-    raw.says_nothing_more(&asked).await;
+    let limit = u32::try_from(COMMANDS_MAX).unwrap();
+    started.acquire_many(limit).await.unwrap().forget();
+    raw.assert_no_more_reads(&started).await;
     allowed.add_permits(count);
     let replies = (10..10 + count).map(|n| format!("$2\r\n{n}\r\n"));
     raw.expect(replies.collect::<String>()).await;
 }
 
 impl Raw {
-    /// Checks that nothing else was asked for by now.
-    async fn says_nothing_more(&mut self, asked: &Semaphore) {
+    /// Asserts that no further read has reached the store.
+    async fn assert_no_more_reads(&mut self, started: &Semaphore) {
         for _ in 0..100 {
             tokio::task::yield_now().await;
         }
-        assert_eq!(asked.available_permits(), 0);
+        assert_eq!(started.available_permits(), 0);
     }
 }
 
-/// A request about few keys, which are those of a `run`.
+/// Builds a request on one of three keys with the prefix `run`.
 fn request(run: &str, (kind, key, other): (u8, u8, u8)) -> String {
     let (key, other) = (format!("{run}/{}", key % 3), format!("{run}/{}", other % 3));
     let request = match kind % 24 {
@@ -127,15 +127,15 @@ fn a_pipeline_is_answered_like_its_commands_one_by_one() {
     bolero::check!().with_type::<Vec<(u8, u8, u8)>>().with_iterations(30).for_each(|seeds| {
         runs += 1;
         let requests = |run: &str| seeds.iter().map(|seed| request(run, *seed)).collect::<Vec<_>>();
-        let (together, apart) = (format!("a{runs}"), format!("b{runs}"));
-        let found = runtime.block_on(raw.answers(&requests(&together).concat()));
+        let (pipelined, sequential) = (format!("a{runs}"), format!("b{runs}"));
+        let found = runtime.block_on(raw.answers(&requests(&pipelined).concat()));
         runtime.block_on(raw.answers("RESET\r\n"));
         let mut expected = String::new();
-        for request in requests(&apart) {
+        for request in requests(&sequential) {
             expected += &runtime.block_on(raw.answers(&request));
         }
         runtime.block_on(raw.answers("RESET\r\n"));
-        assert_eq!(found.replace(&together, &apart), expected, "{:?}", requests(&together));
+        assert_eq!(found.replace(&pipelined, &sequential), expected, "{:?}", requests(&pipelined));
     });
     runtime.block_on(kvs.shutdown());
 }

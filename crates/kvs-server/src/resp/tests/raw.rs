@@ -1,4 +1,4 @@
-//! Bytes: pipelines, people at a terminal, halves, garbage, and what each command says.
+//! Wire-level tests: exact replies, pipelines, inline commands, fragmented requests and malformed input.
 
 use super::*;
 
@@ -128,7 +128,7 @@ async fn a_pipeline_is_answered_in_order() {
 }
 
 #[tokio::test]
-async fn halves_are_waited_for() {
+async fn fragmented_requests_are_reassembled() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let mut other = Raw::connect(&listening).await;
@@ -138,14 +138,14 @@ async fn halves_are_waited_for() {
     }
     raw.expect("+OK\r\n").await;
     other.says("GET k\r\n", "$4\r\na\r\nb\r\n").await;
-    // A request that never ends does nothing.
+    // An incomplete request has no effect.
     raw.send("*2\r\n$3\r\nDEL\r\n$1\r\nk").await;
     drop(raw);
     other.says("GET k\r\n", "$4\r\na\r\nb\r\n").await;
 }
 
 #[tokio::test]
-async fn garbage_ends_its_own_connection_only() {
+async fn malformed_input_closes_only_its_own_connection() {
     let listening = start(server(None)).await;
     let mut other = Raw::connect(&listening).await;
     for (bytes, error) in [
@@ -195,7 +195,7 @@ async fn resp3_has_its_own_types() {
 }
 
 #[tokio::test]
-async fn another_database_is_not_mixed_with_this_one() {
+async fn a_failed_select_blocks_data_commands() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.says("SET k zero\r\n", "+OK\r\n").await;

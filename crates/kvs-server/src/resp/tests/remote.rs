@@ -1,4 +1,4 @@
-//! Typed handles and the command line over the port: as on an embedded store.
+//! Typed handles and the CLI behave the same over the Redis port as on an embedded store.
 
 use std::cell::RefCell;
 use std::io::{self, Write};
@@ -17,12 +17,12 @@ use super::*;
 use crate::cli::args::Cli;
 use crate::common::output::Output;
 
-/// The entities of servers at these addresses.
+/// Returns an executor for the servers at these addresses.
 fn remote(addresses: &[String]) -> Executor {
     remote_by(addresses, Env::system())
 }
 
-/// The same for a client with a clock of its own.
+/// Like [`remote`], with the client's own clock.
 fn remote_by(addresses: &[String], env: Env) -> Executor {
     let addresses = addresses.iter().map(|address| address.parse::<Address>().unwrap()).collect();
     Executor::remote(Arc::new(RemoteEntities::new(Arc::new(Servers::new(addresses, None, env)))))
@@ -32,8 +32,8 @@ fn at(listening: &Listening) -> String {
     listening.address().to_string()
 }
 
-/// An address at which nobody listens.
-fn nobody() -> String {
+/// Returns an address that refuses connections.
+fn closed_address() -> String {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
@@ -77,9 +77,9 @@ async fn handles_of_any_type_work_over_the_port() {
     assert!(matches!(error, DbaError::Limit(_)), "{error}");
 }
 
-/// Forwards connections to a server, but cuts the one that has every fourth answer under way. Three come to a
-/// client that connects and asks once.
-async fn cutting(to: std::net::SocketAddr, cuts: Arc<AtomicUsize>) -> String {
+/// Starts a proxy that drops the connection in place of every fourth reply. Connecting and sending one request takes
+/// three replies.
+async fn flaky_proxy(to: std::net::SocketAddr, cuts: Arc<AtomicUsize>) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     kvs::env::spawn(async move {
@@ -101,7 +101,7 @@ async fn cutting(to: std::net::SocketAddr, cuts: Arc<AtomicUsize>) -> String {
                     to_client.write_all(&buffer[..length]).await?;
                 }
             };
-            // One connection after the other; either end of it ends it.
+            // Connections are served one at a time, until either side closes.
             tokio::select! {
                 biased;
                 _ = replies => {}
@@ -113,11 +113,11 @@ async fn cutting(to: std::net::SocketAddr, cuts: Arc<AtomicUsize>) -> String {
 }
 
 #[tokio::test]
-async fn what_is_sent_again_is_applied_once_and_in_order() {
+async fn retried_commands_are_applied_once_and_in_order() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let cuts = Arc::<AtomicUsize>::default();
-    let remote = remote(&[cutting(listening.address(), cuts.clone()).await]);
+    let remote = remote(&[flaky_proxy(listening.address(), cuts.clone()).await]);
     let feed = remote.feed::<u64>("f");
     for n in 1..=20 {
         assert_eq!(feed.add(&n).await.unwrap(), Eid(n));
@@ -130,14 +130,14 @@ async fn what_is_sent_again_is_applied_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn the_next_server_is_asked_when_one_is_gone() {
+async fn the_client_fails_over_to_the_next_server() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let feed = remote(&[nobody(), at(&listening)]).feed::<u64>("f");
+    let feed = remote(&[closed_address(), at(&listening)]).feed::<u64>("f");
     for n in 1..=3 {
         assert_eq!(feed.add(&n).await.unwrap(), Eid(n));
     }
-    let gone = remote(&[nobody()]).feed::<u64>("f");
+    let gone = remote(&[closed_address()]).feed::<u64>("f");
     let gone = gone.with(CallOptions::default().deadline(Duration::from_millis(1)));
     let error = gone.add(&4).await.unwrap_err();
     assert!(error.to_string().contains("can't be reached"), "{error}");
@@ -148,7 +148,7 @@ async fn the_next_server_is_asked_when_one_is_gone() {
 async fn a_client_with_a_wrong_clock_can_write_to_a_busy_entity() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    // More than there are results kept.
+    // More commands than an entity keeps results for.
     for n in 1..=1_100 {
         let options = CallOptions::default().command(kvs.command_id());
         kvs.feed::<u64>("f").with(options).add(&n).await.unwrap();
@@ -162,7 +162,7 @@ async fn a_client_with_a_wrong_clock_can_write_to_a_busy_entity() {
         assert_eq!(feed.add(&n).await.unwrap(), Eid(n), "{clock_ms}");
         assert!(feed.remove(Eid(n)).await.unwrap());
     }
-    // The same for an id of its own making.
+    // An id that the caller created with a slow clock works too.
     let late = CommandId::new(&Env::manual(now_ms - 30_000, 7).0);
     let feed = remote(&[at(&listening)]).feed::<u64>("f");
     for _ in 0..2 {
@@ -180,14 +180,14 @@ async fn encoded_commands_are_checked() {
     let mut ask = async |arguments: &[&[u8]]| -> RedisResult<Vec<u8>> {
         cmd("ENTITY.EXEC").arg(arguments).query_async(&mut redis).await
     };
-    // Version, register, increment, by how much (as a zigzag), of an encoded integer.
+    // Format version, register, increment, amount (zigzag), and "the value is an encoded integer".
     let increment = |by: u8| vec![1, 4, 5, 2 * by, 0];
     let id = CommandId::new(&Env::system()).to_string();
     let once = ask(&[b"n", &increment(2), b"ID", id.as_bytes()]).await.unwrap();
     assert_eq!(ask(&[b"n", &increment(2), b"id", id.as_bytes()]).await.unwrap(), once);
     assert_eq!(kvs.register::<i64>("n").get().await.unwrap(), Some(2));
 
-    // What is wrong with a command is in its answer.
+    // An invalid command is reported in the encoded reply.
     let mut newer = increment(2);
     newer[0] = 99;
     let longer = [increment(2), vec![0]].concat();
@@ -217,7 +217,7 @@ async fn encoded_commands_are_checked() {
     assert_eq!(kvs.register::<i64>("n").get().await.unwrap(), Some(2));
 }
 
-/// What was written to an output.
+/// Captures the CLI's output.
 #[derive(Clone, Default)]
 struct Written(Rc<RefCell<Vec<u8>>>);
 
@@ -231,7 +231,7 @@ impl Write for Written {
     }
 }
 
-/// What a command line comes to: its output, and its error.
+/// Runs a CLI command, and returns its output and its error.
 async fn run(place: &[&str], words: &[&str]) -> (String, Option<String>) {
     let cli = Cli::try_parse_from([&["kvs"], words, place].concat()).unwrap();
     let written = Written::default();
@@ -266,7 +266,7 @@ async fn the_command_line_does_the_same_on_a_server() {
         let here = run(&embedded, &words).await;
         let mut there = run(&there, &words).await;
         if command == "feed len f" && here.0.is_empty() {
-            // A server has no store that isn't there.
+            // The data directory doesn't exist yet, whereas a server always has a store.
             assert_eq!(there, ("0\n".to_owned(), None));
             there = here.clone();
         }
@@ -327,7 +327,7 @@ async fn keys_are_listed_and_deleted_by_prefix_everywhere() {
 }
 
 #[tokio::test]
-async fn a_put_goes_elsewhere_once_its_server_is_gone() {
+async fn puts_fail_over_after_their_server_stops() {
     let folder = tempfile::tempdir().unwrap();
     let node = node_in(folder.path()).await;
     let gone = start(server_of(node.clone(), RedisStrings::Entity, None)).await;

@@ -1,4 +1,4 @@
-//! Full-text indexes over the port.
+//! The `SEARCH.*` commands.
 
 use kvs::search::{Fields, SearchError};
 
@@ -8,7 +8,7 @@ use super::*;
 async fn documents_are_found_by_any_client() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let said = raw
+    let replies = raw
         .answers(
             "SEARCH.CREATE players TEXT name:english KEYWORD team INTEGER goals\r\n\
              SEARCH.PUT players 7 '{\"name\": \"Bukayo Saka\", \"team\": \"Arsenal\", \"goals\": 14}' \
@@ -27,22 +27,22 @@ async fn documents_are_found_by_any_client() {
          {\"name\": \"Martin Odegaard\", \"team\": \"Arsenal\"} $5 score $1 0",
         "",
     ];
-    assert_eq!(said.replace("\r\n", " "), expected.join(" "));
+    assert_eq!(replies.replace("\r\n", " "), expected.join(" "));
 
-    let said = raw
+    let replies = raw
         .answers(
             "SEARCH.LIST\r\nSEARCH.INFO players\r\nSEARCH.DELETE players 8 9\r\n\
              SEARCH.VERIFY players\r\nSEARCH.DROP players\r\nSEARCH.DROP players\r\nSEARCH.LIST\r\n",
         )
         .await;
-    let said = said.replace("\r\n", " ");
+    let replies = replies.replace("\r\n", " ");
     let info = "*1 $7 players *4 $9 documents :2 $6 fields $52 \
                 goals: integer, name: text in english, team: keyword +OK *8 $9 documents :1 $5 files ";
-    assert!(said.starts_with(info) && said.ends_with("$6 mended :0 :1 :0 *0 "), "{said}");
+    assert!(replies.starts_with(info) && replies.ends_with("$6 mended :0 :1 :0 *0 "), "{replies}");
 }
 
 #[tokio::test]
-async fn what_makes_no_sense_is_refused() {
+async fn invalid_requests_are_rejected() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.says("SEARCH.CREATE notes TEXT text\r\n", "+OK\r\n").await;
@@ -71,8 +71,8 @@ async fn what_makes_no_sense_is_refused() {
         ("SEARCH.QUERY notes a LIMIT 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("SEARCH.EXEC notes x", "-ERR"),
     ] {
-        let said = raw.answers(&format!("{request}\r\n")).await;
-        assert!(said.starts_with(reply), "{request}: {said}");
+        let replies = raw.answers(&format!("{request}\r\n")).await;
+        assert!(replies.starts_with(reply), "{request}: {replies}");
     }
 }
 
@@ -92,7 +92,7 @@ async fn applications_have_the_same_handles_over_the_port() {
     assert_eq!(players.verify().await.unwrap().documents, 1);
     assert_eq!(remote.indexes().await.unwrap(), ["players"]);
 
-    // Errors are what they are in an embedded store.
+    // Errors have the same types as in an embedded store.
     let error = players.put([("8", &json!({ "goals": "many" }))]).await.unwrap_err();
     assert!(matches!(&error, SearchError::Document { key, .. } if key == "8"), "{error}");
     let error = players.search("saka AND").await.unwrap_err();
@@ -100,7 +100,7 @@ async fn applications_have_the_same_handles_over_the_port() {
 
     let next = players.replacement(&fields).await.unwrap();
     next.put([("9", &saka)]).await.unwrap().publish().await.unwrap();
-    // Who has replaced it finds that at once, whoever answers.
+    // The replacement is visible immediately, through either handle.
     assert_eq!(players.search("saka").await.unwrap().hits[0].key, "9");
     let here = kvs.existing_index::<Value>("players").await.unwrap();
     assert_eq!(here.search("saka").await.unwrap().hits[0].key, "9");

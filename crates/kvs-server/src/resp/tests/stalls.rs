@@ -1,4 +1,4 @@
-//! Patience, in a time that passes at once.
+//! Timeouts, memory limits and backpressure, tested with a paused clock.
 
 use std::io::{self, ErrorKind};
 
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::*;
 use crate::resp::connection::{self, LOGIN_MAX, TRANSFER_MAX};
 
-/// The client's end of a connection, and how it goes at the server's.
+/// Returns the client's end of an in-memory connection, and the task that serves it.
 fn connect(server: Server) -> (DuplexStream, JoinHandle<io::Result<()>>) {
     connect_to(&Arc::new(server))
 }
@@ -39,26 +39,26 @@ async fn hears(stream: &mut DuplexStream, expected: &str) {
     assert_eq!(String::from_utf8(found).unwrap(), expected);
 }
 
-/// Waits until a connection was closed, `limit` after what it did `since` then.
+/// Asserts that the connection times out exactly `limit` after `since`.
 async fn closed(task: JoinHandle<io::Result<()>>, since: Instant, limit: Duration) {
     assert_eq!(task.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
     assert_eq!(since.elapsed().as_secs(), limit.as_secs());
 }
 
-/// Says the same letter again and again, as long as somebody listens.
-async fn dawdle(mut stream: DuplexStream, letter: u8) {
+/// Sends one byte per second until the connection closes.
+async fn trickle(mut stream: DuplexStream, letter: u8) {
     while stream.write_all(&[letter]).await.is_ok() {
         sleep(Duration::from_secs(1)).await;
     }
 }
 
-/// A command that sets `k` to so many bytes.
+/// Builds a `SET` of `k` to a value of `length` bytes.
 fn set(length: usize) -> String {
     format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${length}\r\n{}\r\n", "v".repeat(length))
 }
 
 #[tokio::test(start_paused = true)]
-async fn between_requests_a_client_has_time() {
+async fn an_idle_connection_never_times_out() {
     let (mut stream, _task) = connect(server(None));
     says(&mut stream, "PING\r\n", "+PONG\r\n").await;
     sleep(TRANSFER_MAX * 1_000).await;
@@ -94,27 +94,27 @@ async fn an_overloaded_node_sheds_large_commands_and_serves_small_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_has_to_be_whole_in_time() {
+async fn an_incomplete_request_times_out() {
     let (mut stream, task) = connect(server(None));
-    // Each has its own time, also if a part of the next comes with it.
+    // Each request has its own deadline, even if its first bytes arrive with the previous one.
     stream.write_all(b"PI").await.unwrap();
     for _ in 0..10 {
         sleep(TRANSFER_MAX * 9 / 10).await;
         says(&mut stream, "NG\r\nPI", "+PONG\r\n").await;
     }
     let began = Instant::now();
-    env::spawn(dawdle(stream, b'x'));
+    env::spawn(trickle(stream, b'x'));
     closed(task, began, TRANSFER_MAX).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_password_has_to_come() {
+async fn an_unauthenticated_connection_times_out() {
     let (_stream, task) = connect(server(Some("secret")));
     closed(task, Instant::now(), LOGIN_MAX).await;
-    // Whatever else is said, also in whole requests.
+    // Other traffic, even complete requests, doesn't extend the deadline.
     for letter in [b'x', b'\n'] {
         let (stream, task) = connect(server(Some("secret")));
-        env::spawn(dawdle(stream, letter));
+        env::spawn(trickle(stream, letter));
         closed(task, Instant::now(), LOGIN_MAX).await;
     }
     let (mut stream, _task) = connect(server(Some("secret")));
@@ -124,7 +124,7 @@ async fn the_password_has_to_come() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replies_have_to_be_taken() {
+async fn an_unread_reply_times_out() {
     let (mut stream, task) = connect(server(None));
     says(&mut stream, set(100_000), "+OK\r\n").await;
     stream.write_all(b"GET k\r\n").await.unwrap();
@@ -148,14 +148,14 @@ async fn large_requests_wait_for_memory_and_small_ones_do_not() {
         says(&mut small, set(1_000), "+OK\r\n").await;
     }
     assert!(!waiting.is_finished());
-    // Whoever dawdles loses its part of the memory in the end.
+    // The slow client times out, which frees its memory.
     closed(slow_task, began, TRANSFER_MAX).await;
     waiting.await.unwrap();
     assert_eq!(began.elapsed().as_secs(), TRANSFER_MAX.as_secs());
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_waits_for_memory_too_long_is_told_so() {
+async fn waiting_for_memory_times_out_with_an_error() {
     let server = Arc::new(server(None).memory(100_000));
     let (mut large, task) = connect_to(&server);
     large.write_all(&set(300_000).as_bytes()[..1_000]).await.unwrap();
@@ -164,22 +164,22 @@ async fn who_waits_for_memory_too_long_is_told_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replies_that_nobody_takes_leave_memory_for_small_ones() {
+async fn unread_replies_leave_memory_for_small_ones() {
     let server = Arc::new(server(None).memory(300_000));
     let (mut other, _task) = connect_to(&server);
     says(&mut other, set(200_000), "+OK\r\n").await;
-    let (mut deaf, _task) = connect_to(&server);
-    says(&mut deaf, "GET k\r\n", "$200000\r\nv").await;
+    let (mut stalled, _task) = connect_to(&server);
+    says(&mut stalled, "GET k\r\n", "$200000\r\nv").await;
     says(&mut other, "GET k\r\n", &format!("$200000\r\n{}\r\n", "v".repeat(200_000))).await;
-    let (mut deaf_too, _task) = connect_to(&server);
-    says(&mut deaf_too, "GET k\r\n", "$200000\r\nv").await;
-    says(&mut other, "GET k\r\n", "-UNKNOWN it may have been applied: there is no memory").await;
-    hears(&mut other, " for the answer, as others that wait to be taken hold it\r\n").await;
+    let (mut also_stalled, _task) = connect_to(&server);
+    says(&mut also_stalled, "GET k\r\n", "$200000\r\nv").await;
+    says(&mut other, "GET k\r\n", "-UNKNOWN it may have been applied: not enough memory").await;
+    hears(&mut other, " for the reply; other replies are still waiting to be read\r\n").await;
     says(&mut other, "PING\r\n", "+PONG\r\n").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn replies_that_wait_for_the_one_before_have_to_fit_into_memory() {
+async fn queued_replies_count_against_the_memory_budget() {
     let server = Arc::new(server(None).memory(300_000));
     let (mut other, _task) = connect_to(&server);
     says(&mut other, set(200_000), "+OK\r\n").await;
@@ -190,11 +190,11 @@ async fn replies_that_wait_for_the_one_before_have_to_fit_into_memory() {
     hears(&mut stream, "*1\r\n*2\r\n:1\r\n$1\r\na\r\n$200000\r\n").await;
     hears(&mut stream, &format!("{}\r\n", "v".repeat(200_000))).await;
     hears(&mut stream, "-UNKNOWN it may have been applied: not enough memory for the reply").await;
-    hears(&mut stream, ", as others that wait to be taken hold it\r\n:1\r\n").await;
+    hears(&mut stream, "; other replies are still waiting to be read\r\n:1\r\n").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_writes_too_much_before_reading_is_told_so() {
+async fn requests_beyond_the_read_ahead_limit_are_rejected() {
     let server = Arc::new(server(None).memory(300_000));
     let (mut stream, _task) = connect_to(&server);
     says(&mut stream, set(200_000), "+OK\r\n").await;
@@ -214,8 +214,8 @@ async fn who_writes_too_much_before_reading_is_told_so() {
         }
         counted += 1;
     };
-    assert!(refusal.starts_with("-UNAVAILABLE not applied: too many requests wait"), "{refusal}");
-    // So are all that came with it, however small.
+    assert!(refusal.starts_with("-UNAVAILABLE not applied: too many requests are buffered"), "{refusal}");
+    // All later requests of the pipeline are rejected too, however small they are.
     for _ in counted + 1..9_002 {
         assert_eq!(lines.next_line().await.unwrap().unwrap(), refusal);
     }
@@ -224,9 +224,9 @@ async fn who_writes_too_much_before_reading_is_told_so() {
         .await;
 }
 
-/// However slowly.
+/// This holds however slowly the client reads.
 #[tokio::test(start_paused = true)]
-async fn who_reads_while_writing_is_never_refused() {
+async fn a_client_that_reads_while_writing_is_never_rejected() {
     let server = Arc::new(server(None).memory(100_000));
     let (stream, _task) = connect_to(&server);
     let (reader, mut writer) = tokio::io::split(stream);

@@ -1,4 +1,4 @@
-//! Letting clients go.
+//! Shutdown, and replies while the store is slow or failing.
 
 use kvs::DbaError;
 use tokio::sync::Semaphore;
@@ -6,16 +6,16 @@ use tokio::sync::Semaphore;
 use super::*;
 use crate::resp::store::Records;
 
-/// A store that answers when it is allowed to.
-pub(super) struct Held {
-    pub(super) asked: Arc<Semaphore>,
+/// A store whose reads signal `started`, and then wait for a permit from `allowed`.
+pub(super) struct GatedStore {
+    pub(super) started: Arc<Semaphore>,
     pub(super) allowed: Arc<Semaphore>,
 }
 
-impl Records for Held {
+impl Records for GatedStore {
     fn get<'a>(&'a self, key: &'a [u8]) -> BoxFuture<'a, Result<Option<Vec<u8>>, DbaError>> {
         async move {
-            self.asked.add_permits(1);
+            self.started.add_permits(1);
             self.allowed.acquire().await.unwrap().forget();
             Ok(Some(key.to_vec()))
         }
@@ -32,16 +32,16 @@ impl Records for Held {
 }
 
 #[tokio::test]
-async fn what_was_asked_is_answered_before_the_end() {
-    let (asked, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
-    let held = Held { asked: asked.clone(), allowed: allowed.clone() };
-    let listening = start(server_on(held)).await;
+async fn shutdown_finishes_the_requests_in_flight() {
+    let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(0)));
+    let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
+    let listening = start(server_on(store)).await;
     let address = listening.address();
     let mut idle = Raw::connect(&listening).await;
     idle.says("PING\r\n", "+PONG\r\n").await;
     let mut busy = Raw::connect(&listening).await;
     busy.send("GET a\r\nGET b\r\n").await;
-    asked.acquire().await.unwrap().forget();
+    started.acquire().await.unwrap().forget();
 
     let stopping = kvs::env::spawn(listening.stop());
     idle.expect_end().await;
@@ -53,10 +53,10 @@ async fn what_was_asked_is_answered_before_the_end() {
 }
 
 #[tokio::test]
-async fn an_answer_does_not_wait_for_the_next_one() {
-    let (asked, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(1)));
-    let held = Held { asked: asked.clone(), allowed: allowed.clone() };
-    let listening = start(server_on(held)).await;
+async fn a_reply_does_not_wait_for_a_later_slow_command() {
+    let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(1)));
+    let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
+    let listening = start(server_on(store)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.says("GET a\r\nPING\r\nGET b\r\nGET c\r\n", "$1\r\na\r\n+PONG\r\n").await;
     allowed.add_permits(2);
@@ -64,10 +64,10 @@ async fn an_answer_does_not_wait_for_the_next_one() {
 }
 
 #[tokio::test]
-async fn errors_of_the_store_are_told_with_their_outcome() {
-    let (asked, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(9)));
-    let held = Held { asked, allowed };
-    let listening = start(server_on(held)).await;
+async fn store_errors_report_their_outcome() {
+    let (started, allowed) = (Arc::new(Semaphore::new(0)), Arc::new(Semaphore::new(9)));
+    let store = GatedStore { started, allowed };
+    let listening = start(server_on(store)).await;
     let mut raw = Raw::connect(&listening).await;
     let unavailable = |operation| {
         format!(
@@ -80,12 +80,12 @@ async fn errors_of_the_store_are_told_with_their_outcome() {
 }
 
 #[tokio::test]
-async fn who_waits_for_news_holds_up_no_end() {
+async fn a_blocked_client_does_not_delay_shutdown() {
     let listening = start(server(None)).await;
     let mut waiting = Raw::connect(&listening).await;
     waiting.says("PING\r\nFEED.WATCH f 0\r\n", "+PONG\r\n").await;
     let before = tokio::time::Instant::now();
     listening.stop().await;
     waiting.expect_last("*0\r\n").await;
-    assert!(before.elapsed() < Duration::from_secs(10), "it was not cut off");
+    assert!(before.elapsed() < Duration::from_secs(10), "the shutdown waited for the drain timeout");
 }

@@ -1,4 +1,4 @@
-//! `MULTI` and all that belongs to it, and commands that change several keys in one step.
+//! `MULTI` and `EXEC`, and the atomic multi-key commands.
 
 use kvs::ClusterConfig;
 
@@ -9,7 +9,7 @@ async fn connect(listening: &Listening) -> MultiplexedConnection {
 }
 
 #[tokio::test]
-async fn a_transaction_is_done_as_a_whole() {
+async fn runtime_errors_continue_and_queueing_errors_abort() {
     let listening = start(server(None)).await;
     let mut redis = connect(&listening).await;
     let mut transaction = redis::pipe();
@@ -18,20 +18,20 @@ async fn a_transaction_is_done_as_a_whole() {
     transaction.cmd("LEADERBOARD.TOP").arg("b").cmd("FEED.ALL").arg("f").cmd("SORTED.LEN").arg("f");
     let refused = transaction.query_async::<redis::Value>(&mut redis).await.unwrap_err();
     assert!(refused.to_string().contains("is of type feed, not"), "{refused}");
-    // What was refused has changed nothing, and the others are done.
+    // The failed command changed nothing, and the others were applied.
     assert_eq!(ask::<i64>(&mut redis, "EXISTS f n b").await, 3);
     assert_eq!(ask::<String>(&mut redis, "LEADERBOARD.SCORE b ann").await, "1.5");
 
     let mut raw = Raw::connect(&listening).await;
-    raw.says("MULTI\r\nDEL f b\r\nRING.GET f\r\n", "+OK\r\n+QUEUED\r\n-ERR RING.GET can't be")
+    raw.says("MULTI\r\nDEL f b\r\nRING.GET f\r\n", "+OK\r\n+QUEUED\r\n-ERR RING.GET is not")
         .await;
     raw.send("\r\nEXEC\r\nEXISTS f b\r\nMULTI\r\nDEL f b\r\nTYPE f\r\nEXEC\r\nQUIT\r\n").await;
-    let mut said = String::new();
-    raw.0.read_to_string(&mut said).await.unwrap();
-    assert!(said.contains("\r\n-EXECABORT "), "{said}");
+    let mut replies = String::new();
+    raw.0.read_to_string(&mut replies).await.unwrap();
+    assert!(replies.contains("\r\n-EXECABORT "), "{replies}");
     assert!(
-        said.ends_with("\r\n:2\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:2\r\n+none\r\n+OK\r\n"),
-        "{said}"
+        replies.ends_with("\r\n:2\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:2\r\n+none\r\n+OK\r\n"),
+        "{replies}"
     );
 }
 
@@ -42,7 +42,7 @@ async fn ask<T: redis::FromRedisValue>(redis: &mut MultiplexedConnection, reques
 }
 
 #[tokio::test]
-async fn what_is_meant_for_another_database_is_not_done_in_this_one() {
+async fn selecting_another_database_aborts_the_transaction() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let answers = raw.answers("MULTI\r\nSELECT 1\r\nSET a x\r\nEXEC\r\nGET a\r\n").await;
@@ -55,7 +55,7 @@ async fn what_is_meant_for_another_database_is_not_done_in_this_one() {
 }
 
 #[tokio::test]
-async fn one_node_takes_keys_of_all_buckets_in_one_step() {
+async fn a_single_node_allows_transactions_across_buckets() {
     let folder = tempfile::tempdir().unwrap();
     let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
@@ -80,7 +80,7 @@ async fn one_node_takes_keys_of_all_buckets_in_one_step() {
 }
 
 #[tokio::test]
-async fn whatever_a_key_holds_is_renamed_and_copied() {
+async fn keys_of_every_type_can_be_renamed_and_copied() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
@@ -96,7 +96,7 @@ async fn whatever_a_key_holds_is_renamed_and_copied() {
         assert_eq!(found, format!(":0\r\n{kind}\r\n{kind}\r\n"), "{add}");
         assert_eq!(raw.answers("DEL l m\r\n").await, ":2\r\n", "{add}");
     }
-    // Also long ones, with their order.
+    // A large leaderboard keeps its order.
     let board = kvs.leaderboard::<String>("k");
     for thousand in 0..3 {
         let scores = (0..1_000).map(|n| (format!("{thousand}/{n}"), f64::from(n)));
@@ -111,7 +111,7 @@ async fn whatever_a_key_holds_is_renamed_and_copied() {
 }
 
 #[tokio::test]
-async fn what_is_refused_in_the_middle_changes_nothing() {
+async fn an_atomic_command_that_fails_midway_changes_nothing() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut redis = connect(&listening).await;
@@ -121,7 +121,7 @@ async fn what_is_refused_in_the_middle_changes_nothing() {
     assert!(msetnx.query_async::<i64>(&mut redis).await.is_err());
     assert_eq!(ask::<i64>(&mut redis, "EXISTS a b").await, 0);
 
-    // A directory stays where it is, with its files.
+    // A directory can't be renamed or replaced, and keeps its files.
     kvs.files("photos").put_bytes("cat", b"meow").await.unwrap();
     let mut raw = Raw::connect(&listening).await;
     assert_eq!(raw.answers("SET a 1\r\n").await, "+OK\r\n");
@@ -131,7 +131,7 @@ async fn what_is_refused_in_the_middle_changes_nothing() {
     }
     assert!(kvs.files("photos").read("cat").await.is_ok());
 
-    // What has no room in a transaction has none the next time either.
+    // An oversized transaction fails with `ERR`, because a retry would fail too.
     let mut set = redis::cmd("SET");
     set.arg("k").arg(vec![b'x'; 9 << 20]);
     let () = set.query_async(&mut redis).await.unwrap();
