@@ -31,7 +31,8 @@ impl Redis {
             Err(error) => {
                 // The test harness would capture the output of `eprintln!`.
                 let test = thread::current().name().unwrap_or_default().to_owned();
-                writeln!(io::stderr(), "SKIPPED {test}: redis-server is required: {error}").unwrap();
+                writeln!(io::stderr(), "SKIPPED {test}: redis-server is required: {error}")
+                    .unwrap();
                 return None;
             }
         };

@@ -214,7 +214,10 @@ async fn requests_beyond_the_read_ahead_limit_are_rejected() {
         }
         counted += 1;
     };
-    assert!(refusal.starts_with("-UNAVAILABLE not applied: too many requests are buffered"), "{refusal}");
+    assert!(
+        refusal.starts_with("-UNAVAILABLE not applied: too many requests are buffered"),
+        "{refusal}"
+    );
     // All later requests of the pipeline are rejected too, however small they are.
     for _ in counted + 1..9_002 {
         assert_eq!(lines.next_line().await.unwrap().unwrap(), refusal);

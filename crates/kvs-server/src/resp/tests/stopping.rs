@@ -87,5 +87,8 @@ async fn a_blocked_client_does_not_delay_shutdown() {
     let before = tokio::time::Instant::now();
     listening.stop().await;
     waiting.expect_last("*0\r\n").await;
-    assert!(before.elapsed() < Duration::from_secs(10), "the shutdown waited for the drain timeout");
+    assert!(
+        before.elapsed() < Duration::from_secs(10),
+        "the shutdown waited for the drain timeout"
+    );
 }

@@ -23,8 +23,7 @@ async fn runtime_errors_continue_and_queueing_errors_abort() {
     assert_eq!(ask::<String>(&mut redis, "LEADERBOARD.SCORE b ann").await, "1.5");
 
     let mut raw = Raw::connect(&listening).await;
-    raw.says("MULTI\r\nDEL f b\r\nRING.GET f\r\n", "+OK\r\n+QUEUED\r\n-ERR RING.GET is not")
-        .await;
+    raw.says("MULTI\r\nDEL f b\r\nRING.GET f\r\n", "+OK\r\n+QUEUED\r\n-ERR RING.GET is not").await;
     raw.send("\r\nEXEC\r\nEXISTS f b\r\nMULTI\r\nDEL f b\r\nTYPE f\r\nEXEC\r\nQUIT\r\n").await;
     let mut replies = String::new();
     raw.0.read_to_string(&mut replies).await.unwrap();
