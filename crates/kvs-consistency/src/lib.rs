@@ -62,47 +62,40 @@
 //! is refused with [`CommandReused`](kvs_core::DbaError::CommandReused), and never gets the first one's
 //! answer.
 
-mod answer;
-mod cell;
-mod collect;
+mod changelog;
 mod command;
 mod execute;
 mod executor;
-mod failure;
+mod gc;
 mod handles;
-mod hash;
-mod ledger;
+mod keyspace;
 mod limits;
-mod names;
-mod removal;
+mod protocol;
+mod registry;
+mod reply;
 mod routing;
 mod transaction;
-mod whole;
 
-pub use answer::Answer;
-pub use cell::error::RegisterError;
-pub use cell::{Condition, Expiry, ExpiryCondition, Integers, Lifetime};
-pub use command::Command;
-pub use command::feed::{FeedCommand, FeedEntry, FeedPage};
-pub use command::hash::HashCommand;
-pub use command::leaderboard::LeaderboardCommand;
-pub use command::lease::LeaseCommand;
-pub use command::ledger::LedgerCommand;
-pub use command::register::{RegisterChange, RegisterCommand};
-pub use command::several::Several;
-pub use command::sorted::{SortedCommand, SortedPage};
-pub use command::table::TableCommand;
-pub use command::together::{Together, Unchanged, Watched};
-pub use command::whole::{EntityRows, WholeCommand};
 pub use execute::{apply, execute, start};
 pub use executor::{Executor, Transaction};
-pub use failure::Failure;
-pub use handles::{
-    Counter, Feed, Hash, Leaderboard, Register, Registers, SortedSet, Table, TableQuery, TableRow,
+pub use handles::*;
+pub use keyspace::EntityLoader;
+pub use limits::COMMAND_BYTES_MAX;
+pub use protocol::{
+    EntityRows, Follower, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together, Unchanged,
+    Watched, WholeCommand,
 };
-pub use hash::{HashCleared, HashPage};
-pub use ledger::{Follower, Mark, Marks};
-pub use limits::{AROUND_MAX, COMMAND_BYTES_MAX, PAGE_ITEMS_MAX};
+pub use registry::{Command, Failure};
+pub use reply::Answer;
 pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION};
 pub use transaction::OpenTransaction;
-pub use whole::EntityLoader;
+
+// Defined in the crates below, and also available from here.
+pub use kvs_collections::hash::{HashCleared, HashCommand, HashPage};
+pub use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
+pub use kvs_collections::{Integers, RegisterError};
+pub use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+pub use kvs_core::entity::operation::PAGE_ITEMS_MAX;
+pub use kvs_feed::{FeedCommand, FeedEntry, FeedPage};
+pub use kvs_sort::table::TableCommand;
+pub use kvs_sort::{AROUND_MAX, LeaderboardCommand, SortedCommand, SortedPage};

@@ -53,9 +53,11 @@
 //! Applications use `kvs::Feed`, which any number of tasks and nodes may change.
 
 mod cleanup;
+mod command;
 mod entry;
 mod feed;
 
 pub use cleanup::Cleaned;
+pub use command::{FeedCommand, FeedEntry, FeedPage};
 pub use entry::{Eid, Entry};
 pub use feed::{ENTRIES_AT_ONCE_MAX, Feed, append};

@@ -24,6 +24,11 @@ pub trait Peers: Send + Sync + 'static {
 
     /// Whether `node` seems to be up: a preference, never a promise.
     fn is_up(&self, node: NodeId) -> bool;
+
+    /// Returns the protocol version negotiated on the latest connection to `node`, or `None` if there was none.
+    fn protocol(&self, _node: NodeId) -> Option<u16> {
+        None
+    }
 }
 
 /// A request got no answer.

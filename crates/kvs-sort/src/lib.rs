@@ -170,6 +170,9 @@ pub mod table;
 
 pub use generation::{CLEANUP_ROWS_MAX, Cleaned};
 pub use leaderboard::{
-    Leaderboard, LeaderboardError, MEMBER_BYTES_MAX, MEMBERS_AT_ONCE_MAX, Standing,
+    AROUND_MAX, Leaderboard, LeaderboardCommand, LeaderboardError, MEMBER_BYTES_MAX,
+    MEMBERS_AT_ONCE_MAX, Standing,
 };
-pub use sorted_set::{ELEMENT_BYTES_MAX, ELEMENTS_AT_ONCE_MAX, SortedSet};
+pub use sorted_set::{
+    ELEMENT_BYTES_MAX, ELEMENTS_AT_ONCE_MAX, SortedCommand, SortedPage, SortedSet,
+};

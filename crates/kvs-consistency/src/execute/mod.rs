@@ -1,20 +1,19 @@
 //! Running commands where the entity is.
 
-mod several;
+mod batch;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kvs_core::entity::operation::{PAGE_ITEMS_MAX, page_items};
 use kvs_core::entity::{self, Started};
 use kvs_core::env::Env;
-use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
+use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
 use tokio::task::coop::consume_budget;
 
-use crate::answer::{Answer, Kept, digest};
-use crate::command::Command;
-use crate::failure::Failure;
-use crate::ledger;
-use crate::limits::{PAGE_ITEMS_MAX, page_items};
+use crate::changelog;
+use crate::registry::{Command, Failure};
+use crate::reply::{Answer, StoredReply, digest};
 use crate::transaction;
 
 /// Runs a command on the entity `name`, whose rows are in `scope`, and gives its answer: a value as it
@@ -61,6 +60,7 @@ pub async fn start(
     let digest = if options.command.is_some() { digest(command) } else { 0 };
     let command = Command::from_bytes(command)?;
     command.check()?;
+    command.check_level(store, &name)?;
     begin(store, name, &command, digest, options, env).await
 }
 
@@ -104,7 +104,7 @@ pub(crate) async fn try_start(
     options: &CallOptions,
     env: &Env,
 ) -> Option<Result<Started<Answer>, Failure>> {
-    if !command.is_of_header() || options.command.is_some() {
+    if !command.is_header_only() || options.command.is_some() {
         return None;
     }
     // A loop of commands that never wait lets other tasks run all the same, and overtakes none that has just done so.
@@ -137,7 +137,7 @@ async fn begin(
         // Repeating it does no harm, and its answer is not worth keeping.
         options.command = None;
     }
-    if !command.is_of_header() {
+    if !command.is_header_only() {
         // Large futures have a place of their own, so that others are small: thousands are under way.
         return Box::pin(with_rows(store, name, command.clone(), digest, &options, env)).await;
     }
@@ -145,7 +145,7 @@ async fn begin(
         with_header(name, header, command, digest, env)
     });
     let (kept, submitted) = started.await?;
-    Ok((kept.answer_to(&name, digest, &options)?, submitted))
+    Ok((kept.reply_to(&name, digest, &options)?, submitted))
 }
 
 /// Runs a command that needs the entity's header only.
@@ -155,12 +155,12 @@ fn with_header(
     command: &Command,
     digest: u64,
     env: &Env,
-) -> Result<(Kept, Batch), Failure> {
+) -> Result<(StoredReply, Batch), Failure> {
     let (answer, writes) = match command.apply_to_header(name, header, env) {
         Err(failure) if failure.is_refusal() => (failure.into(), Batch::new()),
         applied => applied?,
     };
-    Ok((Kept::new(digest, answer), writes))
+    Ok((StoredReply::new(digest, answer), writes))
 }
 
 /// Runs a command that needs more than the entity's header.
@@ -180,19 +180,19 @@ async fn with_rows(
             let watched = Box::pin(transaction::watch(store, name, options)).await?;
             return Ok((Answer::value(watched), None));
         }
-        Command::Together(together) => {
-            return Box::pin(transaction::start(store, together, digest, options, env)).await;
+        Command::Together(step) => {
+            return Box::pin(transaction::start(store, step, digest, options, env)).await;
         }
         Command::At { moment, query } => {
             let query = Command::from_bytes(&query.0)?;
             if !query.is_query() {
-                return Err(DbaError::decode("command", "only queries are of a moment").into());
+                return Err(Failure::invalid_command("only a query can run against a snapshot"));
             }
             let answer = Box::pin(query.apply(store.held(moment), &name, &rows, env)).await?;
             return Ok((answer, None));
         }
-        Command::Several(several) => {
-            let answers = Box::pin(several::run(several, store, options, env)).await;
+        Command::Several(batch) => {
+            let answers = Box::pin(batch::run(batch, store, options, env)).await;
             return Ok((Answer::value(answers), None));
         }
         Command::Names { prefix, place, limit } => {
@@ -209,7 +209,7 @@ async fn with_rows(
         }
         _ => {}
     }
-    let changed = BTreeSet::from_iter(command.changes_hash().then(|| name.clone()));
+    let changed = BTreeSet::from_iter(command.is_logged().then(|| name.clone()));
     let (entity, rows, changed) = (&name, &rows, &changed);
     let started = entity::start_beside(store, name.clone(), options, |scope| async move {
         let answer = match command.apply(scope.clone(), entity, rows, env).await {
@@ -220,9 +220,9 @@ async fn with_rows(
             }
             Err(failure) => return Err(failure),
         };
-        let marks = ledger::marks(store, changed, env).await?;
-        Ok::<_, Failure>((Kept::new(digest, answer), marks))
+        let log_writes = changelog::writes_for(store, changed, env).await?;
+        Ok::<_, Failure>((StoredReply::new(digest, answer), log_writes))
     });
     let (kept, submitted) = started.await?;
-    Ok((kept.answer_to(&name, digest, options)?, submitted))
+    Ok((kept.reply_to(&name, digest, options)?, submitted))
 }

@@ -1,29 +1,26 @@
 //! All entities of a store, by name.
 
+mod batch;
+mod entity;
+mod paging;
 mod transaction;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::codec::{Bytes, Record};
+use kvs_core::codec::Bytes;
 use kvs_core::env::Env;
-use kvs_core::file::Files;
 use kvs_core::{BoxStream, CallOptions, Dba, EntityStore, Result, Value};
-use kvs_sort::table::{Indexes, TableError};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-use crate::answer::Answer;
-use crate::command::Command;
-use crate::command::together::{Unchanged, Watched};
-use crate::failure::Failure;
-use crate::handles::{
-    Entity, EntityDirectories, Feed, Hash, Leaderboard, Register, Registers, SortedSet, Table,
-    run_all,
-};
-use crate::routing::{Entities, Local, begin_elsewhere};
-use crate::transaction::{OpenTransaction, directory_stays};
+use crate::protocol::transaction::{Unchanged, Watched};
+use crate::registry::{Command, Failure};
+use crate::reply::Answer;
+use crate::routing::{Entities, Local, begin_remote};
+use crate::transaction::{OpenTransaction, check_movable};
+pub(crate) use batch::run_all;
+pub(crate) use entity::Entity;
+pub(crate) use paging::Paging;
 pub use transaction::Transaction;
 
 /// Where entities are, and so how their commands run. Hands out the typed handles.
@@ -45,76 +42,13 @@ impl Executor {
     #[doc(hidden)]
     pub fn local_persistent(store: Arc<dyn EntityStore>, env: Env) -> Self {
         let local = Local::new(store, env);
-        local.collect();
+        local.start_gc();
         Self(Arc::new(local))
     }
 
     /// Entities that may be elsewhere.
     pub fn remote(entities: Arc<dyn Entities>) -> Self {
         Self(entities)
-    }
-
-    /// The feed `name` of entries of type `T`.
-    pub fn feed<T: Value>(&self, name: impl Into<Vec<u8>>) -> Feed<T> {
-        Feed::new(self.entity(name))
-    }
-
-    /// The sorted set `name` of elements of type `T`.
-    pub fn sorted<T>(&self, name: impl Into<Vec<u8>>) -> SortedSet<T>
-    where
-        T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
-    {
-        SortedSet::new(self.entity(name))
-    }
-
-    /// The leaderboard `name` of members of type `M`.
-    pub fn leaderboard<M>(&self, name: impl Into<Vec<u8>>) -> Leaderboard<M>
-    where
-        M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
-    {
-        Leaderboard::new(self.entity(name))
-    }
-
-    /// The table `name` of records of type `V` by keys of type `K`, with at least these indexes. It is made if it isn't
-    /// there. An index that it doesn't have yet is built before the handle is there, while others go on.
-    ///
-    /// # Errors
-    /// [`Declaration`](TableError::Declaration) if the table has one of the indexes otherwise, or if its records don't
-    /// allow one.
-    pub async fn table<K, V>(
-        &self,
-        name: impl Into<Vec<u8>>,
-        indexes: &Indexes,
-    ) -> Result<Table<K, V>, TableError>
-    where
-        K: Serialize + DeserializeOwned + Send + Sync + 'static,
-        V: Record,
-    {
-        Table::declared(self.entity(name), indexes).await
-    }
-
-    /// The table `name`, whatever its indexes. If there is none, its calls say so.
-    pub fn existing_table<K, V>(&self, name: impl Into<Vec<u8>>) -> Table<K, V>
-    where
-        K: Serialize + DeserializeOwned + Send + Sync + 'static,
-        V: Record,
-    {
-        Table::new(self.entity(name))
-    }
-
-    /// The hash `name` with values of type `V`.
-    pub fn hash<V: Value>(&self, name: impl Into<Vec<u8>>) -> Hash<V> {
-        Hash::new(self.entity(name))
-    }
-
-    /// The register `name` of a value of type `T`.
-    pub fn register<T: Value>(&self, name: impl Into<Vec<u8>>) -> Register<T> {
-        Register::new(self.entity(name))
-    }
-
-    /// Many registers at once.
-    pub fn registers<T: Value>(&self) -> Registers<T> {
-        Registers::new(self.0.clone())
     }
 
     /// Many commands at once, each by itself, in a stream of what they answer in their order. On a cluster, commands for
@@ -124,11 +58,6 @@ impl Executor {
         commands: Vec<(Arc<[u8]>, Command)>,
     ) -> BoxStream<'static, A, Failure> {
         run_all(self.0.clone(), commands, CallOptions::default())
-    }
-
-    /// The files in the directory `name`, with their chunks in `chunks`.
-    pub fn files(&self, name: impl Into<Vec<u8>>, chunks: Arc<dyn Dba>, env: Env) -> Files {
-        Files::over(Arc::new(EntityDirectories(self.0.clone())), chunks, name, env)
     }
 
     /// What the name is, as in `feed` or `leaderboard`; `None` if it is nothing.
@@ -176,7 +105,7 @@ impl Executor {
         let names = names.chain(unchanged.iter().map(|(name, _)| name.clone())).collect();
         let begun = match self.0.begin(&names, unchanged, options).await? {
             Some(here) => here,
-            None => begin_elsewhere(self.0.clone(), names, unchanged, options).await?,
+            None => begin_remote(self.0.clone(), names, unchanged, options).await?,
         };
         Ok(Transaction::new(begun))
     }
@@ -198,12 +127,13 @@ impl Executor {
         to: impl Into<Vec<u8>>,
         is_moved: bool,
     ) -> Result<bool> {
-        let kind = self.type_of(from).await?;
-        if kind.as_deref() == Some(Files::TYPE) {
-            return Err(directory_stays(from));
-        }
+        check_movable(from, self.type_of(from).await?)?;
         let other = Bytes(from.to_vec());
         Ok(self.entity(to).run(Command::Become { other, is_moved }).await?)
+    }
+
+    pub(crate) fn router(&self) -> Arc<dyn Entities> {
+        self.0.clone()
     }
 
     pub(crate) fn entity(&self, name: impl Into<Vec<u8>>) -> Entity {
@@ -271,7 +201,7 @@ mod tests {
     use kvs_core::{Dba, RowKind, Scan, Store};
 
     use super::Executor;
-    use crate::collect::step;
+    use crate::gc::step;
 
     #[tokio::test]
     async fn cleared_entities_are_cleaned_up() {

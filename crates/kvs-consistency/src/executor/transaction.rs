@@ -10,8 +10,8 @@ use kvs_core::{CallOptions, DbaError, Result};
 use tokio::time::sleep;
 
 use super::Executor;
-use crate::answer::Answer;
-use crate::command::Command;
+use crate::registry::Command;
+use crate::reply::Answer;
 use crate::routing::Entities;
 use crate::transaction::{OpenTransaction, refused};
 
@@ -54,13 +54,13 @@ const BACK_OFF_MS_MAX: u64 = 500;
 #[must_use = "nothing changes unless it is committed"]
 pub struct Transaction {
     entities: Executor,
-    place: Arc<dyn OpenTransaction>,
+    open: Arc<dyn OpenTransaction>,
 }
 
 impl Transaction {
-    pub(crate) fn new(place: Arc<dyn OpenTransaction>) -> Self {
-        let entities = Executor::remote(Arc::new(Handles(Arc::downgrade(&place))));
-        Self { entities, place }
+    pub(crate) fn new(open: Arc<dyn OpenTransaction>) -> Self {
+        let entities = Executor::remote(Arc::new(Handles(Arc::downgrade(&open))));
+        Self { entities, open }
     }
 
     /// Gives an entity another name, in the place of what has that name; `false` if there is none. Entities of
@@ -101,7 +101,7 @@ impl Transaction {
     /// # Errors
     /// The store's. If one of the commands could not be run for such a reason, nothing is applied.
     pub async fn commit(self) -> Result<()> {
-        self.place.commit().await
+        self.open.commit().await
     }
 }
 
@@ -144,7 +144,7 @@ impl Executor {
         loop {
             let step = Arc::new(self.transaction(names.clone(), options).await?);
             let (error, is_conflict) = match body(step.clone()).await {
-                Ok(value) => match step.place.commit().await {
+                Ok(value) => match step.open.commit().await {
                     Ok(()) => return Ok(value),
                     Err(error) => {
                         let is_conflict = error.is_conflict();
@@ -152,7 +152,7 @@ impl Executor {
                     }
                 },
                 // The caller's error type may hide the conflict.
-                Err(error) => (error, step.place.has_conflict().await),
+                Err(error) => (error, step.open.has_conflict().await),
             };
             if !is_conflict || attempts == ATTEMPTS_MAX {
                 return Err(error);
@@ -187,8 +187,8 @@ impl Entities for Handles {
     }
 
     async fn run(&self, name: &Arc<[u8]>, command: Command, _: &CallOptions) -> Result<Answer> {
-        let place = self.0.upgrade().ok_or_else(|| refused("it is over"))?;
+        let open = self.0.upgrade().ok_or_else(|| refused("the transaction has ended"))?;
         command.check()?;
-        place.run(name, command).await
+        open.run(name, command).await
     }
 }

@@ -3,13 +3,22 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::CallOptions;
-use kvs_core::file::{Directories, DirectoryAnswer, DirectoryCommand, FileError};
+use kvs_core::env::Env;
+use kvs_core::file::{Directories, DirectoryAnswer, DirectoryCommand, FileError, Files};
+use kvs_core::{CallOptions, Dba};
 
-use crate::command::Command;
+use crate::executor::Executor;
+use crate::registry::Command;
 use crate::routing::Entities;
 
-pub(crate) struct EntityDirectories(pub(crate) Arc<dyn Entities>);
+impl Executor {
+    /// The files in the directory `name`, with their chunks in `chunks`.
+    pub fn files(&self, name: impl Into<Vec<u8>>, chunks: Arc<dyn Dba>, env: Env) -> Files {
+        Files::over(Arc::new(EntityDirectories(self.router())), chunks, name, env)
+    }
+}
+
+struct EntityDirectories(Arc<dyn Entities>);
 
 #[async_trait]
 impl Directories for EntityDirectories {

@@ -5,14 +5,19 @@ use std::marker::PhantomData;
 use kvs_core::codec::Bytes;
 use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
-use kvs_feed::{Cleaned, Eid, Entry};
+use kvs_feed::{Cleaned, Eid, Entry, FeedCommand, FeedEntry, FeedPage};
 
-use super::entity::Entity;
-use super::pages::Paging;
 use super::watch::watch;
-use crate::command::Command;
-use crate::command::feed::{FeedCommand, FeedEntry, FeedPage};
-use crate::limits::whole;
+use crate::executor::{Entity, Executor, Paging};
+use crate::limits::checked_limit;
+use crate::registry::Command;
+
+impl Executor {
+    /// The feed `name` of entries of type `T`.
+    pub fn feed<T: Value>(&self, name: impl Into<Vec<u8>>) -> Feed<T> {
+        Feed::new(self.entity(name))
+    }
+}
 
 /// A feed of entries of type `T`, newest first. See [`kvs_feed`] for what a feed is.
 ///
@@ -92,10 +97,10 @@ impl<T: Value> Feed<T> {
     /// [`Limit`](kvs_core::DbaError::Limit) if `limit` is above 10,000, or if so many entries have more
     /// than 16 MiB together; it then says how many have not.
     pub async fn page(&self, from: Option<Eid>, limit: usize) -> Result<Vec<Entry<T>>> {
-        let query = FeedCommand::Page { from, limit: whole(limit)? };
+        let query = FeedCommand::Page { from, limit: checked_limit(limit)? };
         let page: FeedPage = self.run(query).await?;
         if page.next.is_some() {
-            at_most("entries in an answer of 16 MiB", limit, page.entries.len())?;
+            at_most("entries in a reply of 16 MiB", limit, page.entries.len())?;
         }
         page.entries.into_iter().take(limit).map(FeedEntry::decode).collect()
     }

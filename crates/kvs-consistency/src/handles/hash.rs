@@ -2,19 +2,24 @@
 
 use std::marker::PhantomData;
 
+use kvs_collections::hash::{HashCleared, HashCommand, HashPage};
+use kvs_collections::{Integers, RegisterError};
 use kvs_core::codec::{Bytes, Raw};
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::operation::Operation;
 use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value, stream};
 
-use super::entity::Entity;
-use super::pages::Paging;
 use super::register::EXPIRING;
-use crate::cell::error::RegisterError;
-use crate::cell::{Expiry, ExpiryCondition, Integers, Lifetime};
-use crate::command::Command;
-use crate::command::hash::HashCommand;
-use crate::failure::Failure;
-use crate::hash::{Fields, HashCleared, HashPage};
-use crate::limits::whole;
+use crate::executor::{Entity, Executor, Paging};
+use crate::limits::checked_limit;
+use crate::registry::{Command, Failure};
+
+impl Executor {
+    /// The hash `name` with values of type `V`.
+    pub fn hash<V: Value>(&self, name: impl Into<Vec<u8>>) -> Hash<V> {
+        Hash::new(self.entity(name))
+    }
+}
 
 /// How many fields a list of them begins with: most hashes have fewer, and are read at once.
 const FIRST_PAGE: usize = 1_024;
@@ -50,7 +55,7 @@ impl<V> Clone for Hash<V> {
 
 impl<V: Value> Hash<V> {
     /// What [`Executor::type_of`](crate::Executor::type_of) calls it.
-    pub const TYPE: &'static str = Fields::TYPE;
+    pub const TYPE: &'static str = HashCommand::TYPE;
 
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, values: PhantomData }
@@ -170,7 +175,7 @@ impl<V: Value> Hash<V> {
     /// # Errors
     /// [`Limit`](kvs_core::DbaError::Limit) if `limit` is above 10,000.
     pub async fn page(&self, from: u64, limit: usize) -> Result<(Vec<(Vec<u8>, V)>, Option<u64>)> {
-        let query = HashCommand::Page { from, limit: whole(limit)?, with_values: true };
+        let query = HashCommand::Page { from, limit: checked_limit(limit)?, with_values: true };
         let page: HashPage = self.run(query).await?;
         let fields = page.fields.into_iter();
         let fields = fields.map(|(field, value)| Ok((field.0, V::from_bytes(&value.0)?)));
@@ -203,7 +208,7 @@ impl<V: Value> Hash<V> {
     /// Those of [`Register::expire`](crate::Register::expire).
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         let expired = self.run(HashCommand::Expire { expiry, condition }).await;
-        expired.map_err(|failure| failure.of(EXPIRING))
+        expired.map_err(|failure| failure.for_operation(EXPIRING))
     }
 
     /// How long the hash lasts; `None` if there is none.

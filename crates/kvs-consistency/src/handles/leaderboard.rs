@@ -4,16 +4,23 @@ use std::marker::PhantomData;
 
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
-use kvs_sort::{Cleaned, LeaderboardError, Standing};
+use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::entity::Entity;
-use super::pages::Paging;
-use crate::command::Command;
-use crate::command::leaderboard::LeaderboardCommand;
-use crate::failure::Failure;
-use crate::limits::whole;
+use crate::executor::{Entity, Executor, Paging};
+use crate::limits::checked_limit;
+use crate::registry::{Command, Failure};
+
+impl Executor {
+    /// The leaderboard `name` of members of type `M`.
+    pub fn leaderboard<M>(&self, name: impl Into<Vec<u8>>) -> Leaderboard<M>
+    where
+        M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        Leaderboard::new(self.entity(name))
+    }
+}
 
 /// A leaderboard of members of type `M`, highest score first. See [`kvs_sort`] for how it works.
 ///
@@ -155,7 +162,8 @@ where
         if let Some(board) = self.rows::<M>() {
             return board.top(n).await;
         }
-        let lines: Lines = self.run(LeaderboardCommand::From { rank: 1, limit: whole(n)? }).await?;
+        let lines: Lines =
+            self.run(LeaderboardCommand::From { rank: 1, limit: checked_limit(n)? }).await?;
         lines.into_iter().take(n).map(decode).collect()
     }
 

@@ -5,18 +5,24 @@
 
 use std::marker::PhantomData;
 
+use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
+use kvs_collections::{Integers, RegisterError};
 use kvs_core::codec::{Bytes, Raw};
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 
-use super::entity::Entity;
-use crate::cell::error::RegisterError;
-use crate::cell::{Condition, Expiry, ExpiryCondition, Integers, Lifetime};
-use crate::command::Command;
-use crate::command::register::{RegisterChange, RegisterCommand};
-use crate::failure::Failure;
+use crate::executor::{Entity, Executor};
+use crate::registry::{Command, Failure};
+
+impl Executor {
+    /// The register `name` of a value of type `T`.
+    pub fn register<T: Value>(&self, name: impl Into<Vec<u8>>) -> Register<T> {
+        Register::new(self.entity(name))
+    }
+}
 
 /// What an owner of an older release may not know how to do.
-pub(super) const EXPIRING: &str = "changing an end on this condition";
+pub(super) const EXPIRING: &str = "setting a TTL";
 
 /// A single value of type `T`, or none, whose changes have one order.
 ///
@@ -133,7 +139,7 @@ impl<T: Value> Register<T> {
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         let command = RegisterCommand::Expire { expiry, condition, returning: false };
         let change: Result<RegisterChange, _> = self.run(command).await;
-        Ok(change.map_err(|failure| failure.of(EXPIRING))?.applied)
+        Ok(change.map_err(|failure| failure.for_operation(EXPIRING))?.applied)
     }
 
     /// Gives the value, and changes when it ends.

@@ -4,14 +4,20 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, TryStreamExt};
+use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 use kvs_core::codec::Bytes;
 use kvs_core::{BoxStream, CallOptions, DbaError, Value};
 
-use super::several::run_all;
-use crate::cell::Condition;
-use crate::command::Command;
-use crate::command::register::{RegisterChange, RegisterCommand};
+use crate::executor::{Executor, run_all};
+use crate::registry::Command;
 use crate::routing::Entities;
+
+impl Executor {
+    /// Many registers at once.
+    pub fn registers<T: Value>(&self) -> Registers<T> {
+        Registers::new(self.router())
+    }
+}
 
 /// Many [registers](crate::Register) at once, each by itself. On a cluster, commands for one other node share a
 /// request.
@@ -35,14 +41,14 @@ use crate::routing::Entities;
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
 pub struct Registers<T> {
-    place: Arc<dyn Entities>,
+    entities: Arc<dyn Entities>,
     options: CallOptions,
     value: PhantomData<fn() -> T>,
 }
 
 impl<T: Value> Registers<T> {
-    pub(crate) fn new(place: Arc<dyn Entities>) -> Self {
-        Self { place, options: CallOptions::default(), value: PhantomData }
+    pub(crate) fn new(entities: Arc<dyn Entities>) -> Self {
+        Self { entities, options: CallOptions::default(), value: PhantomData }
     }
 
     /// The same with options for each command. A command id is not used.
@@ -105,7 +111,7 @@ impl<T: Value> Registers<T> {
     ) -> BoxStream<'static, A> {
         let commands = commands.into_iter();
         let commands = commands.map(|(name, it)| (Arc::from(name), Command::Register(it)));
-        let answers = run_all(self.place.clone(), commands.collect(), self.options.clone());
+        let answers = run_all(self.entities.clone(), commands.collect(), self.options.clone());
         Box::pin(answers.map_err(DbaError::from))
     }
 }

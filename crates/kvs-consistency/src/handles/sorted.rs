@@ -5,15 +5,23 @@ use std::ops::{Bound, RangeBounds};
 
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::{BoxStream, CallOptions, Order, Result, Value, stream};
-use kvs_sort::Cleaned;
+use kvs_sort::{Cleaned, SortedCommand, SortedPage};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::entity::Entity;
-use super::pages::Paging;
-use crate::command::Command;
-use crate::command::sorted::{SortedCommand, SortedPage};
-use crate::limits::whole;
+use crate::executor::{Entity, Executor, Paging};
+use crate::limits::checked_limit;
+use crate::registry::Command;
+
+impl Executor {
+    /// The sorted set `name` of elements of type `T`.
+    pub fn sorted<T>(&self, name: impl Into<Vec<u8>>) -> SortedSet<T>
+    where
+        T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        SortedSet::new(self.entity(name))
+    }
+}
 
 /// A sorted set of elements of type `T`, in their natural order. See [`kvs_sort`] for how it works.
 ///
@@ -146,7 +154,7 @@ where
             start: ordered(bounds.start_bound())?,
             end: ordered(bounds.end_bound())?,
             descending: order == Order::Descending,
-            limit: whole(limit)?,
+            limit: checked_limit(limit)?,
         };
         let page: SortedPage = self.run(query).await?;
         page.elements.iter().take(limit).map(OrderedBytes::decode).collect()

@@ -7,13 +7,11 @@ use std::time::Duration;
 
 use kvs_core::entity::Changed;
 use kvs_core::{BoxStream, Consistency, Value, stream};
-use kvs_feed::{Eid, Entry};
+use kvs_feed::{Eid, Entry, FeedCommand, FeedEntry};
 use tokio::time::sleep;
 
-use super::entity::Entity;
-use crate::command::Command;
-use crate::command::feed::{FeedCommand, FeedEntry};
-use crate::failure::Failure;
+use crate::executor::Entity;
+use crate::registry::{Command, Failure};
 
 /// How many entries are read at a time.
 const PAGE: u32 = 256;

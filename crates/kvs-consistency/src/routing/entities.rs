@@ -6,9 +6,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::{CallOptions, Dba, Result};
 
-use crate::answer::Answer;
-use crate::command::Command;
-use crate::command::together::Unchanged;
+use crate::protocol::transaction::Unchanged;
+use crate::registry::Command;
+use crate::reply::Answer;
 use crate::transaction::OpenTransaction;
 
 /// Entities that may be elsewhere: brings commands to their owners.

@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
+use kvs_core::entity::operation::Access;
 use kvs_core::env::{Background, Env, after};
 use kvs_core::{CallOptions, Dba, EntityStore, Result};
 use tokio::runtime::Handle;
 
 use super::entities::Entities;
-use crate::answer::Answer;
-use crate::collect::collect;
-use crate::command::Command;
-use crate::command::together::Unchanged;
 use crate::execute;
+use crate::gc;
+use crate::protocol::transaction::Unchanged;
+use crate::registry::Command;
+use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 
 /// Entities in a store of this process. Commands run in the caller's task; queries don't wait for a turn,
@@ -22,20 +23,20 @@ pub(crate) struct Local {
     pub(crate) store: Arc<dyn EntityStore>,
     pub(crate) env: Env,
     /// The garbage collector, once there may be garbage. It stops with this, so that it keeps no store open.
-    collecting: Mutex<Option<Background>>,
+    gc: Mutex<Option<Background>>,
 }
 
 impl Local {
     pub(crate) fn new(store: Arc<dyn EntityStore>, env: Env) -> Self {
-        Self { store, env, collecting: Mutex::default() }
+        Self { store, env, gc: Mutex::default() }
     }
 
     /// Starts the garbage collector, if there is a runtime for it.
-    pub(crate) fn collect(&self) {
-        let mut collecting = self.collecting.lock().unwrap_or_else(PoisonError::into_inner);
-        if collecting.as_ref().is_none_or(Background::is_over) && Handle::try_current().is_ok() {
-            let collect = collect(Arc::downgrade(&self.store), self.env.clone(), after);
-            *collecting = Some(Background::run(collect));
+    pub(crate) fn start_gc(&self) {
+        let mut gc = self.gc.lock().unwrap_or_else(PoisonError::into_inner);
+        if gc.as_ref().is_none_or(Background::is_over) && Handle::try_current().is_ok() {
+            let task = gc::run(Arc::downgrade(&self.store), self.env.clone(), after);
+            *gc = Some(Background::run(task));
         }
     }
 }
@@ -58,9 +59,9 @@ impl Entities for Local {
         options: &CallOptions,
     ) -> Result<Answer> {
         if command.leaves_garbage() {
-            self.collect();
+            self.start_gc();
         }
-        let answer = match command.needs_turn() {
+        let answer = match command.access() != Access::ReadRow {
             true => execute::run(&*self.store, name.clone(), &command, options, &self.env).await,
             // As in `execute`, large futures have a place of their own.
             false => Box::pin(command.apply(self.store.rows(), name, options, &self.env)).await,
@@ -74,7 +75,7 @@ impl Entities for Local {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
-        self.collect();
+        self.start_gc();
         let (store, env) = (self.store.clone(), self.env.clone());
         transaction::begin(store, env, names.clone(), unchanged, options).await.map(Some)
     }

@@ -8,11 +8,11 @@ mod entities;
 mod local;
 mod node;
 mod region;
-mod remote;
+mod remote_transaction;
 mod session;
 
 pub use entities::Entities;
 pub(crate) use local::Local;
 pub use node::NodeEntities;
 pub use region::{EntityHandler, EntityRegion, REGION};
-pub(crate) use remote::begin_elsewhere;
+pub(crate) use remote_transaction::begin_remote;

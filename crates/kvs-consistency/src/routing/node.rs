@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
+use kvs_core::entity::operation::Since;
 use kvs_core::entity::{KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, Consistency, DbaError, EntityStore, Outcome, Result};
@@ -15,14 +16,13 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entities::Entities;
 use super::region::EntityRegion;
-use crate::answer::Answer;
-use crate::collect::collect;
-use crate::command::Command;
-use crate::command::lease::LeaseCommand;
-use crate::command::several::{AT_ONCE, BYTES_MAX, COMMANDS_MAX, Several};
-use crate::command::together::Unchanged;
 use crate::execute;
-use crate::failure::Failure;
+use crate::gc;
+use crate::protocol::batch::{BYTES_MAX, COMMANDS_MAX, CONCURRENCY, Several};
+use crate::protocol::lease::LeaseCommand;
+use crate::protocol::transaction::Unchanged;
+use crate::registry::{Command, Failure};
+use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 
 /// How often a query is run anew because a command has changed its entity meanwhile. Then it goes to the
@@ -42,7 +42,7 @@ pub struct NodeEntities {
     store: Arc<dyn EntityStore>,
     env: Env,
     acquiring: Semaphore,
-    _collecting: Background,
+    _gc: Background,
 }
 
 impl NodeEntities {
@@ -53,9 +53,9 @@ impl NodeEntities {
             sleep(pause).await;
             Ok(())
         };
-        let collect = collect(Arc::downgrade(&store), env.clone(), pause);
+        let gc = gc::run(Arc::downgrade(&store), env.clone(), pause);
         let acquiring = Semaphore::new(ACQUIRING_MAX);
-        Self { region, store, env, acquiring, _collecting: Background::run(collect) }
+        Self { region, store, env, acquiring, _gc: Background::run(gc) }
     }
 
     /// Answers a query from the rows of this node; `None` if they won't do.
@@ -65,10 +65,10 @@ impl NodeEntities {
         query: &Command,
         options: &CallOptions,
     ) -> Result<Option<Answer>> {
-        if !query.is_query() || !query.is_of_rows() {
+        if !query.is_query() || !query.is_rows_only() {
             return Ok(None);
         }
-        if query.is_of_header() {
+        if query.is_header_only() {
             let header = match self.store.try_header(name, options) {
                 None => self.store.header(name, options).await?,
                 kept => kept,
@@ -104,34 +104,38 @@ impl NodeEntities {
         Ok(None)
     }
 
-    /// Has one other node run the commands at these places, and gives the answers with their places.
-    async fn ask_together(
+    /// Has one other node run the commands at these indexes, and gives the answers with their indexes.
+    async fn send_batch(
         &self,
         commands: &[(Arc<[u8]>, Command)],
-        places: Vec<usize>,
+        indexes: Vec<usize>,
         options: &CallOptions,
     ) -> Vec<(usize, Option<Answer>)> {
-        let mut several = Several { is_query: true, commands: Vec::new() };
+        let mut batch = Several { is_query: true, commands: Vec::new() };
         let (mut sent, mut bytes) = (Vec::new(), 0);
-        for place in places {
-            let Some((name, command)) = commands.get(place) else { continue };
+        for index in indexes {
+            let Some((name, command)) = commands.get(index) else { continue };
             // What is wrong with a command is said when it is run by itself.
-            let Ok(encoded) = command.to_bytes() else { continue };
+            let Ok(encoded) =
+                command.check_level(&*self.store, name).and_then(|()| command.to_bytes())
+            else {
+                continue;
+            };
             bytes += name.len() + encoded.len();
             if bytes > BYTES_MAX || sent.len() == COMMANDS_MAX {
                 break;
             }
-            several.is_query &= command.is_query();
-            several.commands.push((Bytes(name.to_vec()), Bytes(encoded)));
-            sent.push(place);
+            batch.is_query &= command.is_query();
+            batch.commands.push((Bytes(name.to_vec()), Bytes(encoded)));
+            sent.push(index);
         }
         // Each command is then refused by itself.
-        if !several.is_query && self.store.check_writable().is_err() {
+        if !batch.is_query && self.store.check_writable().is_err() {
             return Vec::new();
         }
-        let Some((Bytes(first), _)) = several.commands.first() else { return Vec::new() };
-        let (first, is_query) = (first.as_slice().into(), several.is_query);
-        let ran = self.region.run(&first, Command::Several(several), options).await;
+        let Some((Bytes(first), _)) = batch.commands.first() else { return Vec::new() };
+        let (first, is_query) = (first.as_slice().into(), batch.is_query);
+        let ran = self.region.run(&first, Command::Several(batch), options).await;
         let ran = ran.map_err(Failure::from).and_then(Answer::take::<Vec<Option<Bytes>>>);
         match ran {
             Ok(answers) => {
@@ -142,14 +146,14 @@ impl NodeEntities {
             // They may have been run.
             Err(Failure::Dba(error)) if !is_query && error.outcome() == Outcome::Unknown => {
                 let failed = Answer::failed(&Failure::Dba(error));
-                sent.into_iter().map(|place| (place, Some(failed.clone()))).collect()
+                sent.into_iter().map(|index| (index, Some(failed.clone()))).collect()
             }
             Err(_) => Vec::new(),
         }
     }
 
-    /// Answers the [first](first_answers) of the commands that are of this node's entities, if all are queries.
-    async fn ask_here(
+    /// Answers the [first](first_replies) of the commands that are of this node's entities, if all are queries.
+    async fn query_local(
         &self,
         commands: &[(Arc<[u8]>, Command)],
         options: &CallOptions,
@@ -158,14 +162,14 @@ impl NodeEntities {
             return Vec::new();
         }
         let own = commands.iter().enumerate().filter(|(_, (name, _))| self.region.is_here(name));
-        let (places, queries): (Vec<_>, Vec<_>) =
-            own.map(|(place, it)| (place, it.clone())).unzip();
+        let (indexes, queries): (Vec<_>, Vec<_>) =
+            own.map(|(index, it)| (index, it.clone())).unzip();
         let running = stream::iter(queries).map(|(name, query)| async move {
             let ran = self.run(&name, query, options).await;
             ran.unwrap_or_else(|error| Failure::from(error).into())
         });
-        let answers = first_answers(running.buffered(AT_ONCE).boxed()).await;
-        places.into_iter().zip(answers.into_iter().map(Some)).collect()
+        let answers = first_replies(running.buffered(CONCURRENCY).boxed()).await;
+        indexes.into_iter().zip(answers.into_iter().map(Some)).collect()
     }
 
     /// Asks the owner of the next part of the store that has entities.
@@ -181,7 +185,7 @@ impl NodeEntities {
         };
         let place = if part == place.part { place } else { Place::part(part) };
         let command = Command::Names { prefix, place, limit };
-        let answer = self.region.run(&name.into(), command, options).await?;
+        let answer = self.forward(&name.into(), command, options).await?;
         Ok(match answer.take::<Names>() {
             Ok(mut names) => {
                 names.next.get_or_insert(Place::part(part.saturating_add(1)));
@@ -193,7 +197,6 @@ impl NodeEntities {
 
     /// Like [`names`](Self::names), but counts them.
     async fn count(&self, place: Place, options: &CallOptions) -> Result<Answer> {
-        self.check_upgraded("counting keys")?;
         let Some((part, name)) = self.store.part(place.part).await? else {
             return Ok(Answer::value(KeyCount::default()));
         };
@@ -215,7 +218,6 @@ impl NodeEntities {
         let _permit = if command.holds_locks() {
             None
         } else {
-            self.check_upgraded("a lease")?;
             let permit = timeout_at(until, self.acquiring.acquire()).await;
             Some(permit.map_err(|_elapsed| DbaError::Deadline { operation: "transaction" })?)
         };
@@ -223,11 +225,20 @@ impl NodeEntities {
         self.region.run(name, Command::Lease(command), &options).await
     }
 
-    fn check_upgraded(&self, operation: &'static str) -> Result<()> {
-        match self.store.is_upgraded() {
-            true => Ok(()),
-            false => Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" }),
-        }
+    /// Sends a command to the owner through the region.
+    async fn forward(
+        &self,
+        name: &Arc<[u8]>,
+        command: Command,
+        options: &CallOptions,
+    ) -> Result<Answer> {
+        let since = command.since();
+        let answer = self.region.run(name, command, options).await?;
+        // Checked after the call, because the owner's protocol version is known only once it is connected.
+        let is_unknown = since > Since::FirstRelease
+            && matches!(answer.failure(), Some(Failure::Dba(DbaError::Decode { .. })))
+            && !self.store.supports(name, since);
+        Ok(if is_unknown { Failure::unknown_command().into() } else { answer })
     }
 }
 
@@ -239,7 +250,11 @@ impl Entities for NodeEntities {
         command: Vec<u8>,
         options: &CallOptions,
     ) -> Result<Answer> {
-        if Command::is_listing(&command) || Command::is_lease(&command) {
+        // Below feature level 2, `run` checks each command against what the other nodes know.
+        if Command::is_listing(&command)
+            || Command::is_lease(&command)
+            || !self.store.supports(name, Since::Level2)
+        {
             return self.run(name, Command::from_bytes(&command)?, options).await;
         }
         if options.consistency != Consistency::Linearizable
@@ -262,6 +277,7 @@ impl Entities for NodeEntities {
         options: &CallOptions,
     ) -> Result<Answer> {
         command.check()?;
+        command.check_level(&*self.store, name)?;
         match command {
             Command::Names { prefix, place, limit } => {
                 return Box::pin(self.names(prefix, place, limit, options)).await;
@@ -286,17 +302,21 @@ impl Entities for NodeEntities {
                 if !command.is_query() {
                     store.check_writable()?;
                 }
-                return self.region.run(name, command, &options).await;
+                return self.forward(name, command, &options).await;
             };
         let first = match ran {
-            Err(Failure::Dba(error)) if may_go_on(&error, &command, &options) => error,
+            Err(Failure::Dba(error)) if is_safe_to_retry(&error, &command, &options) => error,
             ran => return Ok(ran.unwrap_or_else(Answer::from)),
         };
         // The region finds out whose the entity is by now, and tries as long as there is sense in it.
         options.deadline = Some(until.saturating_duration_since(Instant::now()));
         let is_query = command.is_query();
-        self.region.run(name, command, &options).await.map_err(|last| {
-            if is_query || first.outcome() == Outcome::NotApplied { last } else { unknown(last) }
+        self.forward(name, command, &options).await.map_err(|last| {
+            if is_query || first.outcome() == Outcome::NotApplied {
+                last
+            } else {
+                outcome_unknown(last)
+            }
         })
     }
 
@@ -306,20 +326,20 @@ impl Entities for NodeEntities {
         options: &CallOptions,
     ) -> Vec<Option<Answer>> {
         let mut nodes = BTreeMap::<_, Vec<usize>>::new();
-        for (place, (name, _)) in commands.iter().enumerate() {
+        for (index, (name, _)) in commands.iter().enumerate() {
             if let Some(node) = self.region.other_owner(name) {
-                nodes.entry(node).or_default().push(place);
+                nodes.entry(node).or_default().push(index);
             }
         }
-        nodes.retain(|_, places| places.len() > 1);
+        nodes.retain(|_, indexes| indexes.len() > 1);
         if nodes.is_empty() {
             return Vec::new();
         }
-        let asked = nodes.into_values().map(|places| self.ask_together(commands, places, options));
-        let (elsewhere, here) = join(join_all(asked), self.ask_here(commands, options)).await;
+        let asked = nodes.into_values().map(|indexes| self.send_batch(commands, indexes, options));
+        let (elsewhere, here) = join(join_all(asked), self.query_local(commands, options)).await;
         let mut answers = vec![None; commands.len()];
-        for (place, answer) in elsewhere.into_iter().flatten().chain(here) {
-            if let Some(slot) = answers.get_mut(place) {
+        for (index, answer) in elsewhere.into_iter().flatten().chain(here) {
+            if let Some(slot) = answers.get_mut(index) {
                 *slot = answer;
             }
         }
@@ -354,7 +374,7 @@ impl Entities for NodeEntities {
 
 /// Takes answers until they are as long as those of another node may be, or one has failed: the next ones might take as
 /// long to fail.
-async fn first_answers(mut running: BoxStream<'_, Answer>) -> Vec<Answer> {
+async fn first_replies(mut running: BoxStream<'_, Answer>) -> Vec<Answer> {
     let (mut answers, mut bytes) = (Vec::new(), 0);
     while let Some(answer) = running.next().await {
         bytes += answer.bytes().len();
@@ -368,7 +388,7 @@ async fn first_answers(mut running: BoxStream<'_, Answer>) -> Vec<Answer> {
 }
 
 /// Whether a command that came to nothing here may be tried again, here or elsewhere.
-fn may_go_on(error: &DbaError, command: &Command, options: &CallOptions) -> bool {
+fn is_safe_to_retry(error: &DbaError, command: &Command, options: &CallOptions) -> bool {
     match kvs_sharding::Failure::of_store(error) {
         None => false,
         Some(kvs_sharding::Failure::Unknown { .. }) => {
@@ -379,7 +399,7 @@ fn may_go_on(error: &DbaError, command: &Command, options: &CallOptions) -> bool
 }
 
 /// No later refusal takes back what an earlier try may have done.
-fn unknown(last: DbaError) -> DbaError {
+fn outcome_unknown(last: DbaError) -> DbaError {
     // That the last one has changed nothing would be misleading here.
     let last = match last {
         DbaError::Ring { reason, .. } => reason,
@@ -387,7 +407,7 @@ fn unknown(last: DbaError) -> DbaError {
     };
     DbaError::Ring {
         operation: "command",
-        reason: format!("several tries have failed, the last one with: {last}"),
+        reason: format!("several attempts failed; the last error was: {last}"),
         outcome: Outcome::Unknown,
         is_retryable: true,
     }
@@ -398,12 +418,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn answers_are_taken_until_they_are_long_or_one_has_failed() {
+    async fn replies_are_collected_until_the_size_limit_or_a_failure() {
         let value = |length| Answer::value(Bytes(vec![7; length]));
         let late = Answer::from(Failure::from(DbaError::Deadline { operation: "command" }));
         for (second, taken) in [(value(1), 3), (value(BYTES_MAX / 2), 2), (late, 2)] {
             let answers = stream::iter([value(BYTES_MAX / 2), second, value(1)]);
-            assert_eq!(first_answers(answers.boxed()).await.len(), taken);
+            assert_eq!(first_replies(answers.boxed()).await.len(), taken);
         }
     }
 }

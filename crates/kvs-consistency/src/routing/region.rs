@@ -10,10 +10,9 @@ use kvs_sharding::{Call, Handled, Handler, Region};
 
 use super::entities::Entities;
 use super::session;
-use crate::answer::Answer;
-use crate::command::Command;
 use crate::execute::{finish, start};
-use crate::failure::Failure;
+use crate::registry::{Command, Failure};
+use crate::reply::Answer;
 use crate::transaction::Leases;
 
 /// The name of the region of all entities.
@@ -61,7 +60,7 @@ impl EntityHandler {
             options.session.clone_from(&session);
             match finish(leases.start(&*store, &name, command, options, &env).await).await {
                 Ok(answer) => Ok(Raw(session::reply(answer, session.as_ref()))),
-                Err(failure) => replied(failure),
+                Err(failure) => failure_reply(failure),
             }
         }))
     }
@@ -87,7 +86,7 @@ impl Handler for EntityHandler {
         let (answer, submitted) = match started {
             Ok(started) => started,
             Err(failure) => {
-                return match replied(failure) {
+                return match failure_reply(failure) {
                     Ok(reply) => Handled::Now(reply),
                     Err(failure) => Handled::Failed(failure),
                 };
@@ -99,7 +98,7 @@ impl Handler for EntityHandler {
             Some(submitted) => Handled::Later(Box::pin(async move {
                 match submitted.await {
                     Ok(()) => Ok(reply()),
-                    Err(error) => replied(error.into()),
+                    Err(error) => failure_reply(error.into()),
                 }
             })),
         }
@@ -116,7 +115,7 @@ impl Handler for EntityHandler {
 }
 
 /// The reply that says why a command failed; or, if that is for sharding to act on, what it is told.
-fn replied(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
+fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
     let for_sharding = match &failure {
         Failure::Dba(error) => kvs_sharding::Failure::of_store(error),
         _ => None,

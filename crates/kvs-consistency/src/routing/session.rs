@@ -10,21 +10,21 @@
 
 use kvs_core::{DbaError, Result, Session};
 
-use crate::answer::Answer;
+use crate::reply::Answer;
 
-const OF_SESSION: u8 = 0x02;
+const IN_SESSION: u8 = 0x02;
 const SEEN: u8 = 0x04;
 
 /// The message that says that a command is part of a session.
 pub(crate) fn message(mut command: Vec<u8>) -> Vec<u8> {
-    command.insert(0, OF_SESSION);
+    command.insert(0, IN_SESSION);
     command
 }
 
 /// The command in a message, and what its session is to be told if it is part of one.
 pub(crate) fn command(message: &[u8]) -> (&[u8], Option<Session>) {
     match message {
-        [OF_SESSION, command @ ..] => (command, Some(Session::new())),
+        [IN_SESSION, command @ ..] => (command, Some(Session::new())),
         command => (command, None),
     }
 }
@@ -41,10 +41,10 @@ pub(crate) fn reply(answer: Answer, seen: Option<&Session>) -> Vec<u8> {
 /// The answer in a reply. The session of its command has then seen what that has.
 pub(crate) fn answer(reply: Vec<u8>, session: Option<&Session>) -> Result<Answer> {
     let [SEEN, rest @ ..] = reply.as_slice() else { return Ok(Answer::from_bytes(reply)) };
-    let cut_off = || DbaError::decode("answer", "it is cut off");
-    let (length, rest) = rest.split_first_chunk().ok_or_else(cut_off)?;
+    let truncated = || DbaError::decode("reply", "it is truncated");
+    let (length, rest) = rest.split_first_chunk().ok_or_else(truncated)?;
     let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-    let (seen, answer) = rest.split_at_checked(length).ok_or_else(cut_off)?;
+    let (seen, answer) = rest.split_at_checked(length).ok_or_else(truncated)?;
     let seen = Session::from_bytes(seen)?;
     if let Some(session) = session {
         session.join(&seen);
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reply_brings_what_was_seen() {
+    fn a_reply_advances_the_session() {
         let (bytes, session) = (message(vec![1, 0]), Session::new());
         assert_eq!(bytes, [2, 1, 0]);
         let (inner, seen) = command(&bytes);

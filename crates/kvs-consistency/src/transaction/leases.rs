@@ -14,11 +14,10 @@ use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, DbaError, EntityStore};
 use tokio::time::{Instant, sleep_until};
 
-use super::together::{self, Stepped};
-use crate::answer::{Answer, digest};
-use crate::command::Command;
-use crate::command::lease::{Granted, LeaseCommand};
-use crate::failure::Failure;
+use super::step::{Stepped, run_step};
+use crate::protocol::lease::{Granted, LeaseCommand};
+use crate::registry::{Command, Failure};
+use crate::reply::{Answer, digest};
 
 /// How long a lease lasts after a step. Shorter than a command's default deadline, so that waiting commands succeed.
 const IDLE_MAX: Duration = Duration::from_secs(2);
@@ -29,10 +28,10 @@ const LEASES_MAX: usize = 65_536;
 
 /// The leases of one node, by id.
 #[derive(Clone, Default)]
-pub(crate) struct Leases(Arc<Mutex<Table>>);
+pub(crate) struct Leases(Arc<Mutex<LeaseMap>>);
 
 /// Each lease with the task that expires it.
-type Table = BTreeMap<u64, (Lease, Background)>;
+type LeaseMap = BTreeMap<u64, (Lease, Background)>;
 
 struct Lease {
     turn: Turn,
@@ -52,7 +51,7 @@ impl Leases {
         env: &Env,
     ) -> Result<Started<Answer>, Failure> {
         let Command::Lease(command) = Command::from_bytes(encoded)? else {
-            return Err(DbaError::decode("command", "it is not about a lease").into());
+            return Err(Failure::invalid_command("it is not a lease command"));
         };
         if command.is_query() {
             options.command = None;
@@ -64,7 +63,7 @@ impl Leases {
                 let address = address
                     .ok_or(DbaError::Unsupported { operation: "a lease", on: "in this store" })?;
                 let names = step.names.clone();
-                match together::step(store, None, step, digest, &options, env).await? {
+                match run_step(store, None, step, digest, &options, env).await? {
                     Stepped::Open(seen, open) => {
                         let id = env.random.next_u64();
                         self.keep(
@@ -79,7 +78,7 @@ impl Leases {
             LeaseCommand::Step { id, step } => {
                 let lease = self.take(id).filter(|lease| lease.names == step.names);
                 let (turn, terms) = lease.map(|it| (it.turn, (it.names, it.granted))).unzip();
-                match (together::step(store, turn, step, digest, &options, env).await?, terms) {
+                match (run_step(store, turn, step, digest, &options, env).await?, terms) {
                     (Stepped::Open(seen, open), Some((names, granted))) => {
                         self.keep(id, Lease { turn: open.into_turn(), names, granted });
                         Ok((Answer::value(seen), None))
@@ -114,7 +113,7 @@ impl Leases {
         removed.map(|(lease, _)| lease)
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, LeaseMap> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

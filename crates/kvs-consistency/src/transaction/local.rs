@@ -9,9 +9,9 @@ use tokio::sync::Mutex;
 
 use super::open::{Open, Opened};
 use super::{Names, OpenTransaction, refused};
-use crate::answer::Answer;
-use crate::command::Command;
-use crate::command::together::Unchanged;
+use crate::protocol::transaction::Unchanged;
+use crate::registry::{Command, Failure};
+use crate::reply::Answer;
 
 /// Begins a transaction on entities of `store`, which have to be here.
 pub(crate) async fn begin(
@@ -24,7 +24,7 @@ pub(crate) async fn begin(
     let mut options = options.clone();
     options.command = None;
     let Opened::Open(open) = Open::begin(&*store, names, unchanged, &options).await? else {
-        return Err(refused("it was applied before"));
+        return Err(refused("the transaction was already applied"));
     };
     let state = Mutex::new(State::Open(open));
     Ok(Arc::new(Local { store, env, state }))
@@ -47,7 +47,12 @@ enum State {
 impl OpenTransaction for Local {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
         let mut state = self.state.lock().await;
-        let State::Open(open) = &mut *state else { return Err(refused("it is over")) };
+        let State::Open(open) = &mut *state else {
+            return Err(refused("the transaction has ended"));
+        };
+        if let Err(error) = command.check_level(&*self.store, name) {
+            return Ok(Failure::from(error).into());
+        }
         let ran = open.run(name, command, &self.env).await;
         if let Err(error) = &ran {
             *state = State::Failed(failed(error));
@@ -63,7 +68,7 @@ impl OpenTransaction for Local {
                 None => Ok(()),
             },
             State::Failed(error) => Err(error),
-            State::Over => Err(refused("it is over")),
+            State::Over => Err(refused("the transaction has ended")),
         }
     }
 }

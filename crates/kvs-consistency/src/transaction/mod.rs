@@ -3,7 +3,7 @@
 mod leases;
 mod local;
 mod open;
-mod together;
+mod step;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::{CallOptions, DbaError, EntityStore, Outcome, Result};
 
-use crate::answer::Answer;
-use crate::command::Command;
-use crate::command::together::{Unchanged, Watched};
+use crate::protocol::transaction::{Unchanged, Watched};
+use crate::registry::Command;
+use crate::reply::Answer;
 pub(crate) use leases::Leases;
 pub(crate) use local::{begin, failed};
-pub(crate) use open::directory_stays;
+pub(crate) use open::check_movable;
 use open::{Open, Opened};
-pub(crate) use together::start;
+pub(crate) use step::start;
 
 /// The names of a transaction's entities, in the order in which it waits for them.
 pub(crate) type Names = BTreeSet<Arc<[u8]>>;
@@ -45,7 +45,9 @@ pub(crate) async fn watch(
     options: &CallOptions,
 ) -> Result<Watched> {
     let opened = Open::begin(store, Names::from([name]), &Unchanged::new(), options).await?;
-    let Opened::Open(mut open) = opened else { return Err(refused("it was applied before")) };
+    let Opened::Open(mut open) = opened else {
+        return Err(refused("the transaction was already applied"));
+    };
     let watched = open.watch(store).await?;
     if let Some(confirmed) = open.forget(store) {
         confirmed.await?;

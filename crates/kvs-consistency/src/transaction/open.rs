@@ -7,27 +7,24 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kvs_core::entity::operation::{Context, LifecycleStep};
 use kvs_core::entity::{Begun, Scope, Submitted, Turn, header, whole};
 use kvs_core::env::Env;
-use kvs_core::file::Files;
 use kvs_core::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
-use kvs_sort::CLEANUP_ROWS_MAX;
-use kvs_sort::table::{Table, TableError};
 
 use super::{Names, refused};
-use crate::answer::Answer;
-use crate::command::Command;
-use crate::command::together::{Unchanged, Watched};
-use crate::failure::Failure;
-use crate::ledger;
+use crate::changelog;
+use crate::protocol::transaction::{Unchanged, Watched};
+use crate::registry::{Command, DataType, Failure};
+use crate::reply::Answer;
 
 /// A transaction that has begun.
 pub(crate) struct Open {
     turn: Turn,
     scopes: BTreeMap<Arc<[u8]>, Arc<Scope>>,
     /// Those that were hashes, or are ones now, and were changed.
-    hashes: Names,
+    logged: Names,
     /// What the commands have written, each row as it was written last.
     ops: usize,
     bytes: usize,
@@ -69,7 +66,7 @@ impl Open {
         let rows = store.rows();
         let scope = |name: Arc<[u8]>| (name.clone(), Arc::new(Scope::new(name, rows.clone())));
         let scopes = names.into_iter().map(scope).collect();
-        let open = Self { turn, scopes, hashes: Names::new(), ops: 0, bytes: 0 };
+        let open = Self { turn, scopes, logged: Names::new(), ops: 0, bytes: 0 };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?.clone();
             if !store.is_unchanged(name, watched.number)
@@ -84,7 +81,7 @@ impl Open {
     fn scope(&self, name: &[u8]) -> Result<&Arc<Scope>> {
         self.scopes.get(name).ok_or_else(|| {
             let name = name.escape_ascii();
-            refused(format!("{name} is not one of the names that it began with"))
+            refused(format!("{name} is not one of the transaction's entities"))
         })
     }
 
@@ -94,7 +91,7 @@ impl Open {
         for (name, scope) in &self.scopes {
             let number = store.watch(name).ok_or(DbaError::Unsupported {
                 operation: "watching an entity",
-                on: "in this store, or its owner has changed",
+                on: "in this store, or after its owner has changed",
             })?;
             watched.push((name.clone(), Watched { number, exists: exists(scope, name).await? }));
         }
@@ -119,20 +116,20 @@ impl Open {
             command => command,
         };
         if let Command::Become { other, is_moved } = command {
-            if header::type_of(&*outer, name).await?.as_deref() == Some(Files::TYPE)
+            if let Err(error) = check_movable(name, header::type_of(&*outer, name).await?)
                 && exists(self.scope(&other.0)?, &other.0).await?
             {
-                return Ok(Failure::from(directory_stays(name)).into());
+                return Ok(Failure::from(error).into());
             }
-            return Ok(Answer::value(self.put_in_place(&other.0, name, is_moved).await?));
+            return Ok(Answer::value(self.copy_or_move(&other.0, name, is_moved, env).await?));
         }
         let scope = Arc::new(Scope::new(name.clone(), outer.clone()));
-        let changes_hash = command.changes_hash();
+        let is_logged = command.is_logged();
         match command.apply(scope.clone(), name, &CallOptions::default(), env).await {
             Ok(answer) => {
                 let writes = scope.take();
-                if changes_hash && !writes.is_empty() {
-                    self.hashes.insert(name.clone());
+                if is_logged && !writes.is_empty() {
+                    self.logged.insert(name.clone());
                 }
                 self.add(&outer, writes)?;
                 Ok(answer)
@@ -153,21 +150,25 @@ impl Open {
     }
 
     /// Puts the entity `from`, or a copy of it, in the place of `to`; `false` if there is none.
-    async fn put_in_place(&mut self, from: &[u8], to: &[u8], is_moved: bool) -> Result<bool> {
+    async fn copy_or_move(
+        &mut self,
+        from: &[u8],
+        to: &[u8],
+        is_moved: bool,
+        env: &Env,
+    ) -> Result<bool> {
         let (source, target) = (self.scope(from)?.clone(), self.scope(to)?.clone());
         let Some(copy) = whole::copied(&*source, from).await? else { return Ok(false) };
         if from != to {
             // Who follows hashes finds out whether they are some.
-            self.hashes.insert(to.into());
+            self.logged.insert(to.into());
             let scope = Arc::new(Scope::new(to, target.clone()));
             scope.add(whole::removed(&*target, to).await?);
             scope.add(copy);
-            if header::type_of(&*scope, to).await?.as_deref() == Some(Table::TYPE) {
-                without_followers(scope.clone(), to).await.map_err(Failure::from)?;
-            }
+            after_copy(scope.clone(), to, env).await?;
             self.add(&target, scope.take())?;
             if is_moved {
-                self.hashes.insert(from.into());
+                self.logged.insert(from.into());
                 self.add(&source, whole::removed(&*source, from).await?)?;
             }
         }
@@ -193,7 +194,7 @@ impl Open {
         result: Vec<u8>,
         env: &Env,
     ) -> Result<Submitted> {
-        let marks = ledger::marks(store, &self.hashes, env).await?;
+        let marks = changelog::writes_for(store, &self.logged, env).await?;
         Ok(self.submitted(store, marks, result))
     }
 
@@ -212,20 +213,30 @@ impl Open {
     }
 }
 
-/// The refusal to move or replace a directory, whose files have their content elsewhere.
-pub(crate) fn directory_stays(name: &[u8]) -> DbaError {
-    DbaError::WrongType {
-        name: name.escape_ascii().to_string(),
-        found: Files::TYPE.to_owned(),
-        expected: "a list or a register",
+/// Fails if the entity `name`, of type `kind`, can't be renamed, copied or overwritten.
+pub(crate) fn check_movable(name: &[u8], kind: Option<String>) -> Result<()> {
+    match kind {
+        Some(kind) if DataType::named(&kind).is_some_and(|data_type| !data_type.is_movable) => {
+            Err(DbaError::WrongType {
+                name: name.escape_ascii().to_string(),
+                found: kind,
+                expected: "a type that can be renamed or copied",
+            })
+        }
+        _ => Ok(()),
     }
 }
 
-/// Who follows a table knows it by its name. Nobody would clear the marks of one that was put somewhere else.
-async fn without_followers(rows: Arc<dyn Dba>, name: &[u8]) -> Result<(), TableError> {
-    let table = Table::new(rows, name);
-    if table.unfollow_all().await? {
-        while table.cleanup(CLEANUP_ROWS_MAX).await?.more {}
+/// Lets the data type reset its state in a copy, and deletes the rows that this makes obsolete.
+async fn after_copy(rows: Arc<dyn Dba>, name: &[u8], env: &Env) -> Result<(), Failure> {
+    let kind = header::type_of(&*rows, name).await?;
+    let Some(data_type) = kind.as_deref().and_then(DataType::named) else { return Ok(()) };
+    let options = CallOptions::default();
+    let mut has_garbage =
+        (data_type.after_copy)(Context::new(rows.clone(), name, &options, env)).await?;
+    while has_garbage && let Some(cleanup) = (data_type.lifecycle)(LifecycleStep::Cleanup) {
+        let reply = Box::pin(cleanup.apply(rows.clone(), name, &options, env)).await?;
+        (_, has_garbage) = reply.take::<(u64, bool)>()?;
     }
     Ok(())
 }
@@ -242,11 +253,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_row_that_is_written_again_counts_once() {
+    async fn a_rewritten_row_counts_once_towards_the_limit() {
         let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
         let (names, options) = (Names::from([Arc::from(*b"a")]), CallOptions::default());
         let opened = Open::begin(&store, names, &Unchanged::new(), &options).await.unwrap();
-        let Opened::Open(mut open) = opened else { panic!("it has no id") };
+        let Opened::Open(mut open) = opened else { panic!("the transaction has no command id") };
         let scope = open.scope(b"a").unwrap().clone();
         let half = |row| Batch::new().put([row], vec![7; BATCH_BYTES_MAX / 2]);
         for _ in 0..3 {

@@ -10,7 +10,6 @@ use kvs_core::env::Env;
 use kvs_core::{Compact, DbaError, Order, RowKind, Store};
 
 use super::block_on;
-use super::table::Old;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -45,21 +44,6 @@ fn a_value_is_absent_from_its_end_on() {
         let over = Expiry::AtMs(1);
         assert_eq!(session.get_and_expire(over).await.unwrap(), Some(1));
         assert_eq!(feed.add(&1).await.unwrap().0, 1, "the name is free");
-    });
-}
-
-#[test]
-fn an_older_owner_says_that_it_has_no_such_condition() {
-    let entities = Executor::remote(Arc::new(Old));
-    let (soon, condition) = (Expiry::After(SECOND), ExpiryCondition::IfAnyEarlier);
-    block_on(async {
-        let errors = [
-            entities.register::<i64>("r").expire(soon, condition).await,
-            entities.hash::<i64>("h").expire(soon, condition).await,
-        ];
-        for error in errors.map(Result::unwrap_err) {
-            assert!(error.to_string().contains("upgrade all nodes first"), "{error}");
-        }
     });
 }
 

@@ -4,6 +4,7 @@
 
 mod expiry;
 mod hash;
+mod older_nodes;
 mod pages;
 mod refused;
 mod same;

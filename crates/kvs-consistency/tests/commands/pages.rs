@@ -31,7 +31,7 @@ fn a_page_ends_before_the_entry_that_is_too_much() {
 
             assert_eq!(feed.page(None, 1).await.unwrap().len(), 1);
             let error = feed.page(None, 2).await.unwrap_err().to_string();
-            assert_eq!(error, "entries in an answer of 16 MiB is 2, the limit is 1");
+            assert_eq!(error, "entries in a reply of 16 MiB is 2, the limit is 1");
         }
     });
 }
@@ -59,7 +59,7 @@ fn a_page_has_a_limit() {
             assert!(feed.page(None, 10_000).await.unwrap().is_empty());
             assert!(set.page(.., Order::Ascending, 10_000).await.unwrap().is_empty());
             let error = feed.page(None, 10_001).await.unwrap_err().to_string();
-            assert_eq!(error, "items in an answer is 10001, the limit is 10000");
+            assert_eq!(error, "items in a reply is 10001, the limit is 10000");
             assert!(set.page(.., Order::Ascending, 10_001).await.is_err());
 
             feed.add(&1).await.unwrap();

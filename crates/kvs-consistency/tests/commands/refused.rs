@@ -136,7 +136,7 @@ fn no_answer_grows_without_bounds() {
         board.set(&1, 1.0).await.unwrap();
         assert_eq!(board.around(&1, AROUND_MAX).await.unwrap().len(), 1);
         let error = board.around(&1, AROUND_MAX + 1).await.unwrap_err().to_string();
-        assert!(error.contains("lines around a member is 4097"), "{error}");
+        assert!(error.contains("entries around a member is 4097"), "{error}");
     });
 }
 

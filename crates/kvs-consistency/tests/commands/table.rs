@@ -1,10 +1,7 @@
 //! Tables, near and far.
 
-use std::sync::Arc;
-
-use async_trait::async_trait;
 use futures_util::TryStreamExt;
-use kvs_consistency::{Answer, Entities, Executor, Failure, Table};
+use kvs_consistency::{Executor, Table};
 use kvs_core::{CallOptions, DbaError, Result};
 use kvs_sort::table::{Indexes, TableError};
 use serde_json::{Value, json};
@@ -113,25 +110,5 @@ fn it_is_changed_with_others_in_one_step() {
             let players: Table<u32, Value> = place.entities.existing_table("players");
             assert_eq!(players.verify().await.unwrap().terms, 1);
         }
-    });
-}
-
-/// An owner of an older release.
-pub(crate) struct Old;
-
-#[async_trait]
-impl Entities for Old {
-    async fn execute(&self, _: &Arc<[u8]>, _: Vec<u8>, _: &CallOptions) -> Result<Answer> {
-        let unknown = DbaError::decode("command", "it has an unknown number");
-        Ok(Answer::from_bytes(Answer::failed(&Failure::Dba(unknown)).into_bytes()))
-    }
-}
-
-#[test]
-fn an_older_owner_is_named() {
-    block_on(async {
-        let entities = Executor::remote(Arc::new(Old));
-        let error = entities.table::<u32, Value>("t", &Indexes::new()).await.err().unwrap();
-        assert!(error.to_string().contains("upgrade all nodes first"), "{error}");
     });
 }

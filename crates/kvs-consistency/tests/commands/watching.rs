@@ -1,11 +1,9 @@
 //! Entries as they come.
 
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt};
-use kvs_consistency::Failure;
-use kvs_core::{DbaError, Outcome};
+use kvs_core::DbaError;
 use kvs_feed::{Eid, Entry};
 use tokio::time::timeout;
 
@@ -60,44 +58,5 @@ async fn each_entry_comes_once_and_in_order() {
         let error = wrong.next().await.unwrap().unwrap_err();
         assert!(matches!(error, DbaError::WrongType { .. }), "{error}");
         assert!(wrong.next().await.is_none());
-    }
-}
-
-/// An owner of an older release, which changes all the time.
-struct Old(Executor, AtomicU32);
-
-#[async_trait]
-impl Entities for Old {
-    async fn execute(
-        &self,
-        name: &Arc<[u8]>,
-        command: Vec<u8>,
-        options: &CallOptions,
-    ) -> Result<Answer> {
-        if self.1.fetch_add(1, Ordering::Relaxed).is_multiple_of(3) {
-            return Err(DbaError::Ring {
-                operation: "command",
-                reason: "nobody owns it".to_owned(),
-                outcome: Outcome::NotApplied,
-                is_retryable: true,
-            });
-        }
-        if command.starts_with(&[1, 1, 10]) {
-            let unknown = DbaError::decode("command", "it has an unknown number");
-            return Ok(Answer::from_bytes(Answer::failed(&Failure::Dba(unknown)).into_bytes()));
-        }
-        self.0.execute(name, command, options).await
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn it_goes_on_with_any_owner() {
-    let owner = Place::new(true).entities;
-    let feed = owner.feed::<u64>("f");
-    let watching = Executor::remote(Arc::new(Old(owner, AtomicU32::new(0)))).feed("f");
-    let mut news = watching.watch(None);
-    for n in 1..=20 {
-        feed.add(&n).await.unwrap();
-        assert_eq!(news.try_next().await.unwrap(), Some(Entry { eid: Eid(n), value: n }));
     }
 }

@@ -45,11 +45,13 @@ mod cache;
 mod cached_rows;
 pub mod changelog;
 pub mod dump;
+pub mod expiry;
 pub mod header;
 pub mod history;
 mod hooks;
 mod local;
 mod names;
+pub mod operation;
 mod ranks;
 mod scope;
 mod view;
@@ -149,6 +151,12 @@ pub trait EntityStore: Send + Sync + 'static {
     /// level.
     fn is_upgraded(&self) -> bool {
         false
+    }
+
+    /// Returns whether the owner of the entity `name` can run commands that were added in `since`. Only a cluster that
+    /// may still have older nodes returns `false`.
+    fn supports(&self, _name: &[u8], _since: operation::Since) -> bool {
+        true
     }
 
     /// Notes that somebody wants to know later whether the entity `name` [is unchanged](Self::is_unchanged) since:

@@ -1,4 +1,4 @@
-//! What is asked of a directory, as a value: it runs here, or travels to where the directory is.
+//! Directory commands, which run locally or are forwarded to the directory's owner.
 
 use std::ops::{Bound, Range};
 use std::sync::Arc;
@@ -10,36 +10,36 @@ use super::rows::{
     Extent, FileId, FileRow, Garbage, extent_key, extent_start, extents_key, file_key, file_name,
     garbage_id, garbage_key, garbages_key,
 };
-use super::{FileError, Result};
+use super::{FileError, Files, Result};
 use crate::DbaError;
 use crate::batch::Batch;
 use crate::codec::Value;
 use crate::dba::Dba;
+use crate::entity::operation::{Access, Context, Operation, Output, Since};
 use crate::page::RowRef;
 use crate::scan::prefix_end;
 
-/// Most entries that a query lists at a time.
+/// The maximum number of entries in the reply to a query.
 const LIST_MAX: u32 = 1_024;
 
-/// A command or query of a directory. What it holds is between [`Files`](super::Files) and the
-/// directory's rows; `docs/FORMAT.md` draws it.
+/// A directory command or query. Its content is private to [`Files`]; `docs/FORMAT.md` describes the encoding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DirectoryCommand(pub(super) Step);
 
-/// The answer to a [`DirectoryCommand`].
+/// The reply to a [`DirectoryCommand`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DirectoryAnswer(Found);
 
-/// What is expected of the name that is written to.
+/// The precondition and effect of a write to a file name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Mode {
-    /// There is a file, and it grows.
+    /// The file must exist, and is extended.
     Append,
-    /// There is no file.
+    /// The file must not exist.
     New,
-    /// If there is a file, it makes way.
+    /// An existing file is replaced.
     Replace,
 }
 
@@ -70,37 +70,37 @@ impl Revision {
     }
 }
 
-/// What a directory is asked. New ones come at the end.
+/// The directory commands. Add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Step {
-    /// Notes that chunks of `run` may be there from now on.
+    /// Starts an upload: records that chunks of `run` may exist from now on.
     Begin { name: String, mode: Mode, run: FileId, now_ms: u64 },
-    /// Says that the upload goes on.
+    /// Renews an upload, so that garbage collection doesn't treat it as abandoned.
     Renew { name: String, run: FileId, now_ms: u64 },
-    /// Makes what is staged part of a file, or an empty file of nothing; a new one gets the id `file`.
+    /// Adds the staged extent to a file; without one, the file may be empty. A new file gets the id `file`.
     Commit { name: String, mode: Mode, staged: Option<Extent>, file: FileId, now_ms: u64 },
-    /// Gives up an upload.
+    /// Abandons an upload.
     Abandon { run: FileId },
-    /// Gives up an upload that has not gone on for longer than `grace_ms`; tells whether it has not.
+    /// Abandons an upload that wasn't renewed for longer than `grace_ms`. Returns whether it did.
     AbandonOverdue { run: FileId, now_ms: u64, grace_ms: u64 },
-    /// Takes a file's name away; tells whether there was one.
+    /// Unlinks a file. Returns whether it existed.
     Delete { name: String },
-    /// Forgets extents of a file whose chunks are removed, and, at the end, the note of it.
+    /// Deletes extents whose chunks have been removed. With `note`, also deletes the file's garbage record.
     Forget { id: FileId, starts: Vec<u64>, note: bool },
-    /// Asks whether there is such a directory.
+    /// Returns whether the directory exists.
     Exists,
-    /// Asks for a file.
+    /// Returns a file's metadata.
     File { name: String },
-    /// Asks for the last extent that begins at `position` or before.
+    /// Returns the last extent that starts at or before `position`.
     Extent { file: FileId, position: u64 },
-    /// Asks for the files whose names begin with `prefix`.
+    /// Lists the files whose names start with `prefix`.
     Files { prefix: String, after: Option<String>, limit: u32 },
-    /// Asks for what is to be removed.
+    /// Lists the garbage records.
     Garbage { after: Option<FileId>, limit: u32 },
-    /// Asks for the extents of a file.
+    /// Lists a file's extents.
     Extents { file: FileId, after: Option<u64>, limit: u32 },
-    /// Makes what is staged the file `file` of that name, if the name's file is the `expected` one, and takes the
-    /// names of others away. What was done before is done.
+    /// Commits the staged extent as the file `file` if the name still refers to `expected`, and unlinks the files in
+    /// `dropping`. Idempotent.
     CommitIf {
         name: String,
         expected: Option<FileId>,
@@ -122,7 +122,7 @@ pub(super) enum Step {
     DeleteIfUnchanged { name: String, seen: Revision },
 }
 
-/// What a directory answers.
+/// The replies of a directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Found {
     Done,
@@ -159,7 +159,7 @@ impl DirectoryAnswer {
 }
 
 impl DirectoryCommand {
-    /// Whether it only reads.
+    /// Returns whether the command only reads.
     pub fn is_query(&self) -> bool {
         match &self.0 {
             Step::Exists
@@ -181,11 +181,31 @@ impl DirectoryCommand {
         }
     }
 
-    /// Runs it on the rows of the directory `name`. After an error what it wrote to `rows` is to be
-    /// thrown away.
+    /// Runs the command on the rows of the directory `name`. After an error, the caller must discard its writes.
     pub async fn apply(self, rows: Arc<dyn Dba>, name: Arc<[u8]>) -> Result<DirectoryAnswer> {
         let directory = Directory::new(rows, name);
         self.0.apply(&directory).await.map(DirectoryAnswer)
+    }
+}
+
+impl Operation for DirectoryCommand {
+    const TYPE: &'static str = Files::TYPE;
+    type Error = FileError;
+
+    fn access(&self) -> Access {
+        if self.is_query() { Access::ReadRow } else { Access::Write }
+    }
+
+    fn since(&self) -> Since {
+        match self.0 {
+            Step::CommitIf { .. } => Since::SecondRelease,
+            Step::CommitIfUnchanged { .. } | Step::DeleteIfUnchanged { .. } => Since::Level2,
+            _ => Since::FirstRelease,
+        }
+    }
+
+    async fn apply(self, context: Context<'_>) -> Result<Output> {
+        Box::pin(Self::apply(self, context.rows, context.name.into())).await.map(Output::new)
     }
 }
 
@@ -220,7 +240,7 @@ impl Step {
                 commit(directory, &name, mode, staged, file, now_ms).await?
             }
             Self::Abandon { run } => {
-                // Of a directory of another type nothing may be written.
+                // Fails if the name belongs to another type, whose rows must not be written.
                 directory.ensure().await?;
                 directory.put(garbage_key(run), &Garbage::Abandoned).await?;
                 Found::Done
@@ -256,19 +276,20 @@ impl Step {
             },
             Self::Files { prefix, after, limit } => {
                 let after = after.map(|name| file_key(&name));
-                let range = behind(file_key(&prefix), after);
+                let range = range_after(file_key(&prefix), after);
                 let read =
                     |row: RowRef<'_>| Ok((file_name(row)?, crate::Value::from_bytes(row.value)?));
                 Found::Files(directory.list(range, limit.clamp(1, LIST_MAX), read).await?)
             }
             Self::Garbage { after, limit } => {
-                let range = behind(garbages_key(), after.map(garbage_key));
+                let range = range_after(garbages_key(), after.map(garbage_key));
                 let read =
                     |row: RowRef<'_>| Ok((garbage_id(row)?, crate::Value::from_bytes(row.value)?));
                 Found::Garbage(directory.list(range, limit.clamp(1, LIST_MAX), read).await?)
             }
             Self::Extents { file, after, limit } => {
-                let range = behind(extents_key(file), after.map(|start| extent_key(file, start)));
+                let range =
+                    range_after(extents_key(file), after.map(|start| extent_key(file, start)));
                 let read = |row: RowRef<'_>| {
                     Ok((extent_start(row)?, crate::Value::from_bytes(row.value)?))
                 };
@@ -300,8 +321,8 @@ impl Step {
     }
 }
 
-/// The keys that begin with `prefix`, from behind `after` on.
-fn behind(prefix: Vec<u8>, after: Option<Vec<u8>>) -> crate::Range {
+/// Returns the range of keys that start with `prefix` and follow `after`.
+fn range_after(prefix: Vec<u8>, after: Option<Vec<u8>>) -> crate::Range {
     let end = prefix_end(&prefix).map_or(Bound::Unbounded, Bound::Excluded);
     let start = match after {
         Some(after) if after >= prefix => Bound::Excluded(after),
@@ -310,7 +331,7 @@ fn behind(prefix: Vec<u8>, after: Option<Vec<u8>>) -> crate::Range {
     (start, end)
 }
 
-/// Takes a file's name away; tells whether there was one.
+/// Unlinks a file and returns whether it existed.
 async fn delete(directory: &Directory, name: &str) -> Result<bool> {
     let Some(file) = directory.file(name).await? else { return Ok(false) };
     let dropped = Garbage::Dropped.to_bytes()?;
@@ -354,7 +375,7 @@ async fn commit(
     Ok(Found::Span(start, file.size))
 }
 
-/// Checks that no cleanup has taken the run for dead.
+/// Fails if garbage collection has treated the upload as abandoned.
 async fn check_pending(directory: &Directory, name: &str, run: FileId) -> Result<()> {
     match directory.get(garbage_key(run)).await? {
         Some(Garbage::Pending { .. }) => Ok(()),
@@ -368,7 +389,7 @@ mod tests {
 
     use super::*;
 
-    /// A command of each kind in postcard, which stays as it is.
+    /// Returns one command of each kind with its postcard bytes, which must never change.
     fn fixture() -> Vec<(Step, Vec<u8>)> {
         let (id, sevens) = (FileId([7; 16]), [7; 16]);
         let name = || "a".to_owned();
@@ -427,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_stay_as_they_are() {
+    fn wire_format_is_stable() {
         for (step, bytes) in fixture() {
             let command = DirectoryCommand(step);
             assert_eq!(postcard::to_stdvec(&command).unwrap(), bytes, "{command:?}");

@@ -120,6 +120,10 @@ impl Peers for Replicas {
     fn is_up(&self, node: NodeId) -> bool {
         self.line.address(node).is_some()
     }
+
+    fn protocol(&self, node: NodeId) -> Option<u16> {
+        self.line.transport.protocol(node)
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! What went over the wire, peer by peer.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::identity::NodeId;
@@ -32,6 +32,8 @@ pub(super) struct Traffic {
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
     errors: AtomicU64,
+    /// The protocol version of the latest outbound connection; 0 before the first.
+    pub(super) protocol: AtomicU16,
 }
 
 impl Traffic {

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -160,6 +161,7 @@ impl Dial for Node {
         };
         tracing::info!(%address, peer = %peer.node, ?channel, protocol = peer.protocol, "connected");
         let traffic = self.counters.of(peer.node);
+        traffic.protocol.store(peer.protocol, Ordering::Relaxed);
         connection.reader.established(traffic.clone());
         Ok(Client::start(peer, connection, self.config.keep_alive, traffic))
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -163,6 +164,12 @@ impl Transport {
     /// Traffic with each peer since the start, in the order of their ids.
     pub fn counters(&self) -> Vec<(NodeId, PeerCounters)> {
         self.node.counters.snapshot()
+    }
+
+    /// Returns the protocol version negotiated on the latest connection to `node`, or `None` if there was none.
+    pub(crate) fn protocol(&self, node: NodeId) -> Option<u16> {
+        Some(self.node.counters.of(node).protocol.load(Ordering::Relaxed))
+            .filter(|version| *version > 0)
     }
 
     /// Ends the transport at once, as if its process had been killed: requests that run are cut off.

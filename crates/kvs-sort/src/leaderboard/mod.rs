@@ -1,6 +1,7 @@
 //! The leaderboard.
 
 mod change;
+mod command;
 mod error;
 mod lines;
 mod order;
@@ -21,6 +22,7 @@ use standing::encode_member;
 use state::State;
 
 pub use change::MEMBERS_AT_ONCE_MAX;
+pub use command::{AROUND_MAX, LeaderboardCommand};
 pub use error::LeaderboardError;
 pub use standing::{MEMBER_BYTES_MAX, Standing};
 

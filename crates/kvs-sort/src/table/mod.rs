@@ -11,6 +11,7 @@
 mod build;
 mod change;
 mod check;
+mod command;
 mod error;
 mod find;
 mod follow;
@@ -35,6 +36,7 @@ use state::State;
 pub use build::{BUILD_RECORDS, Built};
 pub use change::RECORDS_AT_ONCE_MAX;
 pub use check::{Checked, PROBLEMS_MAX};
+pub use command::TableCommand;
 pub use error::TableError;
 pub use find::{Find, FoundRecords};
 pub use follow::{Changes, FOLLOWERS_MAX};

@@ -10,16 +10,44 @@ use kvs_core::codec::ordered::KeyOf;
 use kvs_core::codec::{Bytes, JsonRecord, Record};
 use kvs_core::{CallOptions, Result, Value};
 use kvs_sort::Cleaned;
-use kvs_sort::table::{Built, Checked, Find, Indexes, TableError, TableInfo, TableKey};
+use kvs_sort::table::{
+    Built, Checked, Find, Indexes, TableCommand, TableError, TableInfo, TableKey,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::entity::Entity;
-use crate::command::Command;
-use crate::command::table::TableCommand;
-use crate::failure::Failure;
-
+use crate::executor::{Entity, Executor};
+use crate::registry::{Command, Failure};
 pub use query::{TableQuery, TableRow};
+
+impl Executor {
+    /// The table `name` of records of type `V` by keys of type `K`, with at least these indexes. It is made if it isn't
+    /// there. An index that it doesn't have yet is built before the handle is there, while others go on.
+    ///
+    /// # Errors
+    /// [`Declaration`](TableError::Declaration) if the table has one of the indexes otherwise, or if its records don't
+    /// allow one.
+    pub async fn table<K, V>(
+        &self,
+        name: impl Into<Vec<u8>>,
+        indexes: &Indexes,
+    ) -> Result<Table<K, V>, TableError>
+    where
+        K: Serialize + DeserializeOwned + Send + Sync + 'static,
+        V: Record,
+    {
+        Table::declared(self.entity(name), indexes).await
+    }
+
+    /// The table `name`, whatever its indexes. If there is none, its calls say so.
+    pub fn existing_table<K, V>(&self, name: impl Into<Vec<u8>>) -> Table<K, V>
+    where
+        K: Serialize + DeserializeOwned + Send + Sync + 'static,
+        V: Record,
+    {
+        Table::new(self.entity(name))
+    }
+}
 
 /// A table of records of type `V` with keys of type `K`, which indexes find by their fields.
 ///
@@ -235,7 +263,7 @@ where
 /// The error of a table. An owner of an older release doesn't know what it is asked.
 fn failed(failure: Failure) -> TableError {
     match failure.is_unknown_command() {
-        true => TableError::Dba(failure.of("a table")),
+        true => TableError::Dba(failure.for_operation("a table")),
         false => failure.into(),
     }
 }

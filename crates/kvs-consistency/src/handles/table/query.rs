@@ -7,15 +7,13 @@ use std::pin::Pin;
 
 use kvs_core::codec::{Bytes, Record};
 use kvs_core::{BoxStream, Result, stream};
-use kvs_sort::table::{Find, FoundRecords, TableError, TableKey};
+use kvs_sort::table::{Find, FoundRecords, TableCommand, TableError, TableKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{decode, failed};
-use crate::command::Command;
-use crate::command::table::TableCommand;
-use crate::handles::entity::Entity;
-use crate::handles::pages::Paging;
+use crate::executor::{Entity, Paging};
+use crate::registry::Command;
 
 /// Asks for records of a table, when it is awaited or [streamed](Self::stream).
 ///

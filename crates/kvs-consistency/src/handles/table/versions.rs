@@ -2,13 +2,12 @@
 
 use kvs_core::codec::Bytes;
 use kvs_core::{Result, Schema, Versioned, env};
-use kvs_sort::table::{Digest, FoundRecords, Replacement, TableError};
+use kvs_sort::table::{Digest, FoundRecords, Replacement, TableCommand, TableError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::{Table, decode, encode};
-use crate::command::table::TableCommand;
 
 impl<K, T> Table<K, Versioned<T>>
 where

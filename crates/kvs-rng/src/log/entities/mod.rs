@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use kvs_core::entity::operation::Since;
 use kvs_core::entity::{
     Begun, Changes, Gone, Held, KeyCount, Locks, Names, Place, Survey, Turn, View, Watches, history,
 };
@@ -402,6 +403,22 @@ impl EntityStore for Entities {
 
     fn is_upgraded(&self) -> bool {
         self.driver.layouts.current().is_some_and(|layout| layout.level() >= Level::V2)
+    }
+
+    fn supports(&self, name: &[u8], since: Since) -> bool {
+        /// The protocol version of the second release.
+        const SECOND_RELEASE: u16 = 5;
+        let owner_protocol = || {
+            let bucket = self.driver.layouts.current()?.bucket_of(name);
+            self.driver.peers.protocol(self.driver.likely_owner(bucket)?)
+        };
+        match since {
+            Since::FirstRelease => true,
+            Since::SecondRelease => {
+                owner_protocol().is_none_or(|version| version >= SECOND_RELEASE)
+            }
+            _ => self.is_upgraded(),
+        }
     }
 
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {

@@ -61,6 +61,11 @@ impl PeerHealth {
         self.peers.is_up(node)
     }
 
+    /// See [`Peers::protocol`].
+    pub(crate) fn protocol(&self, node: NodeId) -> Option<u16> {
+        self.peers.protocol(node)
+    }
+
     /// Whether another node is up by gossip, and has answered since the last call that failed, however long ago that was.
     pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
         self.peers.is_up(node) && !self.failures().contains_key(&node)

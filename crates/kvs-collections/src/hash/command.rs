@@ -1,0 +1,154 @@
+//! Hash commands.
+
+use kvs_core::Result;
+use kvs_core::codec::Bytes;
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, page_items};
+use serde::{Deserialize, Serialize};
+
+use super::{Hash, HashCleared, ROWS};
+use crate::error::RegisterError;
+use crate::integers::Integers;
+
+/// A hash command or query. Fields and values are opaque bytes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum HashCommand {
+    /// Returns the values of the given fields, in order, as a list of optional [`Bytes`].
+    Get {
+        /// The fields.
+        fields: Vec<Bytes>,
+    },
+    /// Returns a [`HashPage`](super::HashPage) of fields in cursor order, like `HSCAN`.
+    Page {
+        /// The cursor to start from; 0 for the first page.
+        from: u64,
+        /// The requested number of fields.
+        limit: u32,
+        /// Whether to include the values.
+        with_values: bool,
+    },
+    /// Returns the number of fields (`u64`).
+    Len,
+    /// Sets fields. Returns the number of new fields (`u64`).
+    Put {
+        /// Fields and values.
+        fields: Vec<(Bytes, Bytes)>,
+    },
+    /// Removes fields. Returns the number of fields that existed (`u64`).
+    Delete {
+        /// The fields.
+        fields: Vec<Bytes>,
+    },
+    /// Replaces a field's value if it equals `expected`. Returns whether it did.
+    CompareAndSet {
+        /// The field.
+        field: Bytes,
+        /// The expected value; `None` if the field must not exist.
+        expected: Option<Bytes>,
+        /// The new value; `None` removes the field.
+        new: Option<Bytes>,
+    },
+    /// Adds to the integer in a field, which counts as 0 if missing. Returns the sum (`i64`).
+    Increment {
+        /// The field.
+        field: Bytes,
+        /// The increment.
+        by: i64,
+        /// The integer's encoding.
+        integers: Integers,
+    },
+    /// Deletes the hash, or continues deleting its rows. Returns [`HashCleared`].
+    Clear {
+        /// The cursor from the previous step; `None` for the first step.
+        after: Option<Bytes>,
+    },
+    /// Changes the hash's expiry time. Returns whether it did.
+    Expire {
+        /// The new expiry time.
+        expiry: Expiry,
+        /// The condition for changing it.
+        condition: ExpiryCondition,
+    },
+    /// Returns the hash's TTL as an optional [`Lifetime`](kvs_core::entity::expiry::Lifetime).
+    Lifetime,
+}
+
+impl HashCommand {
+    /// Returns whether the command only reads.
+    pub fn is_query(&self) -> bool {
+        match self {
+            Self::Get { .. } | Self::Page { .. } | Self::Len | Self::Lifetime => true,
+            Self::Put { .. }
+            | Self::Delete { .. }
+            | Self::CompareAndSet { .. }
+            | Self::Increment { .. }
+            | Self::Clear { .. }
+            | Self::Expire { .. } => false,
+        }
+    }
+}
+
+impl Operation for HashCommand {
+    const TYPE: &'static str = Hash::TYPE;
+    type Error = RegisterError;
+
+    fn access(&self) -> Access {
+        match self {
+            Self::Get { fields } if fields.len() > 1 => Access::ReadSnapshot,
+            Self::Page { .. } => Access::ReadSnapshot,
+            _ if self.is_query() => Access::ReadRow,
+            _ => Access::Write,
+        }
+    }
+
+    fn lifecycle(step: LifecycleStep) -> Option<Self> {
+        match step {
+            LifecycleStep::Delete => Some(Self::Clear { after: None }),
+            LifecycleStep::Sweep => Some(Self::Clear { after: Some(Bytes(vec![ROWS])) }),
+            _ => None,
+        }
+    }
+
+    fn leaves_garbage(&self) -> bool {
+        matches!(self, Self::Expire { .. })
+    }
+
+    fn continuation(&self, reply: Output) -> Result<(bool, Option<Self>)> {
+        let HashCleared { fields, after } = reply.take()?;
+        Ok((fields > 0, after.is_some().then_some(Self::Clear { after })))
+    }
+
+    async fn apply(self, context: Context<'_>) -> Result<Output, RegisterError> {
+        let Context { rows, name, options, env, .. } = context;
+        let hash = Hash::new(rows, name, env.clock.clone()).with(options.clone());
+        Ok(match self {
+            Self::Get { fields } => Output::new(hash.get(&fields).await?),
+            Self::Page { from, limit, with_values } => {
+                Output::new(hash.page(from, page_items(limit), with_values).await?)
+            }
+            Self::Len => Output::new(hash.len().await?),
+            Self::Put { fields } => {
+                let fields = fields.into_iter().map(|(field, value)| (field.0, value.0));
+                Output::new(hash.put(fields.collect()).await?)
+            }
+            Self::Delete { fields } => {
+                let fields = fields.into_iter().map(|field| field.0);
+                Output::new(hash.delete(fields.collect()).await?)
+            }
+            Self::CompareAndSet { field, expected, new } => {
+                let expected = expected.as_ref().map(|expected| expected.0.as_slice());
+                let new = new.map(|new| new.0);
+                Output::new(hash.compare_and_set(&field.0, expected, new).await?)
+            }
+            Self::Increment { field, by, integers } => {
+                Output::new(hash.increment(&field.0, by, integers).await?)
+            }
+            Self::Clear { after } => Output::new(hash.clear(after).await?),
+            Self::Expire { expiry, condition } => {
+                Output::new(hash.expire(expiry, condition).await?)
+            }
+            Self::Lifetime => Output::new(hash.lifetime().await?),
+        })
+    }
+}

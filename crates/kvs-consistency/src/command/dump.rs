@@ -1,0 +1,96 @@
+//! Entities row by row, whatever they are: to take them out of a store and into another.
+
+use std::ops::Bound;
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::header::{self, LOADING};
+use kvs_core::entity::operation::Context;
+use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Result, RowRef, Scan};
+
+use crate::protocol::{EntityRows, WholeCommand};
+use crate::registry::{DataType, Failure};
+use crate::reply::Answer;
+
+/// Rows of a page, which also ends after 4 MiB.
+const PAGE_ROWS: usize = 1_000;
+/// The first key behind those of the results of commands, which stay where they are.
+pub(crate) const FIRST_ROW: u8 = 0x01;
+
+impl WholeCommand {
+    pub(crate) async fn apply(self, context: Context<'_>) -> Result<Answer, Failure> {
+        let Context { rows, name, env, .. } = context.clone();
+        let (new, may_put) = match self {
+            Self::Read { after } => return Ok(Answer::value(read(&*rows, name, after).await?)),
+            Self::Clear => return Ok(Answer::value(clear(&*rows, name, None).await?)),
+            Self::Begin { load } => {
+                if load.is_some() && loading(&*rows, name).await? != Some(load) {
+                    return Ok(Answer::value(None::<(u64, bool)>));
+                }
+                let load = load.unwrap_or_else(|| env.random.next_u64());
+                return Ok(Answer::value(Some((load, clear(&*rows, name, Some(load)).await?))));
+            }
+            Self::Write { rows: new } => match loading(&*rows, name).await? {
+                Some(load) => (new, load.is_none()),
+                None => (new, is_vacant(&*rows, name).await?),
+            },
+            Self::Put { rows: new } => (new, is_vacant(&*rows, name).await?),
+            Self::Add { load, rows: new } => {
+                (new, loading(&*rows, name).await? == Some(Some(load)))
+            }
+        };
+        if may_put {
+            let batch = new.into_iter();
+            let batch = batch.fold(Batch::new(), |batch, (key, value)| batch.put(key.0, value.0));
+            rows.write(name, batch).await?;
+            let kind = header::type_of(&*rows, name).await?;
+            if let Some(data_type) = kind.as_deref().and_then(DataType::named) {
+                (data_type.after_copy)(context).await?;
+            }
+        }
+        Ok(Answer::value(may_put))
+    }
+}
+
+/// The number of the load that the entity belongs to, if it has one; `None` if it isn't being loaded.
+async fn loading(rows: &dyn Dba, name: &[u8]) -> Result<Option<Option<u64>>> {
+    match header::load(rows, name, LOADING, &CallOptions::default()).await {
+        Err(DbaError::WrongType { .. }) => Ok(None),
+        found => found,
+    }
+}
+
+/// Whether there is neither an entity nor a row of one.
+async fn is_vacant(rows: &dyn Dba, name: &[u8]) -> Result<bool> {
+    Ok(header::type_of(rows, name).await?.is_none()
+        && rows.scan(name, &scan_after(None).limit(1)).await?.is_empty())
+}
+
+/// Removes some rows, has the entity belong to a load, and tells whether there are more rows.
+async fn clear(rows: &dyn Dba, name: &[u8], load: Option<u64>) -> Result<bool> {
+    let found = read(rows, name, None).await?;
+    let batch = found.rows.into_iter().filter(|(key, _)| !key.0.is_empty());
+    let batch = batch.fold(Batch::new(), |batch, (key, _)| batch.delete(key.0));
+    rows.write(name, batch.put(header::CLUSTERING, header::encode(LOADING, &load)?)).await?;
+    Ok(found.more)
+}
+
+fn scan_after(after: Option<Bytes>) -> Scan {
+    let start = match after {
+        Some(Bytes(after)) => Bound::Excluded(after),
+        None => Bound::Included(vec![FIRST_ROW]),
+    };
+    Scan::range((start, Bound::Unbounded)).limit(PAGE_ROWS)
+}
+
+async fn read(dba: &dyn Dba, name: &[u8], after: Option<Bytes>) -> Result<EntityRows> {
+    let mut found = EntityRows::default();
+    if after.is_none() {
+        let header = dba.get(&Key::new(name, header::CLUSTERING)).await?;
+        found.rows.extend(header.map(|header| (Bytes(Vec::new()), Bytes(header))));
+    }
+    let page = dba.scan(name, &scan_after(after)).await?;
+    let row = |row: RowRef<'_>| (Bytes(row.clustering.to_vec()), Bytes(row.value.to_vec()));
+    found.rows.extend(page.rows().map(row));
+    found.more = page.resume.is_some();
+    Ok(found)
+}

@@ -1,0 +1,323 @@
+//! Tests of the wire format of commands.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use kvs_collections::Integers;
+use kvs_collections::hash::HashCommand;
+use kvs_collections::register::{Condition, RegisterCommand};
+use kvs_core::codec::Bytes;
+use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::Place;
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
+use kvs_feed::{Eid, FeedCommand};
+use kvs_sort::table::{Digest, Find, Indexes, Replacement, TableCommand, TableKey};
+use kvs_sort::{LeaderboardCommand, SortedCommand, Standing};
+use proptest::prelude::*;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::*;
+use crate::protocol::{
+    Follower, LeaseCommand, LedgerCommand, Mark, Several, Together, Watched, WholeCommand,
+};
+
+/// A command of each kind, and its bytes, which stay as they are.
+fn fixture() -> Vec<(Command, Vec<u8>)> {
+    let (eid, limit) = (Eid(300), 16);
+    let entry = || Bytes(vec![1, 1, 7]);
+    let key = || OrderedBytes(vec![0, 9]);
+    let feed = Command::Feed;
+    let sorted = Command::Sorted;
+    let board = Command::Leaderboard;
+    let register = Command::Register;
+    let table = Command::Table;
+    let hash = Command::Hash;
+    let ledger = Command::Ledger;
+    let whole = Command::Whole;
+    let field = || Bytes(vec![b'f']);
+    let yes = || TableKey::new(&true).unwrap();
+    let half = [0, 0, 0, 0, 0, 0, 0xE0, 0x3F];
+    vec![
+        (Command::TypeOf, vec![1, 0]),
+        (feed(FeedCommand::Add { entry: entry() }), vec![1, 1, 0, 3, 1, 1, 7]),
+        (feed(FeedCommand::Remove { eid }), vec![1, 1, 1, 0xAC, 2]),
+        (feed(FeedCommand::RemoveAfter { eid }), vec![1, 1, 2, 0xAC, 2]),
+        (feed(FeedCommand::Clear), vec![1, 1, 3]),
+        (feed(FeedCommand::Cleanup), vec![1, 1, 4]),
+        (feed(FeedCommand::Get { eid }), vec![1, 1, 5, 0xAC, 2]),
+        (feed(FeedCommand::Page { from: Some(eid), limit }), vec![1, 1, 6, 1, 0xAC, 2, 16]),
+        (feed(FeedCommand::Prev { eid }), vec![1, 1, 7, 0xAC, 2]),
+        (feed(FeedCommand::Len), vec![1, 1, 8]),
+        (
+            feed(FeedCommand::AddAll { entries: vec![entry(), entry()] }),
+            vec![1, 1, 9, 2, 3, 1, 1, 7, 3, 1, 1, 7],
+        ),
+        (feed(FeedCommand::Newer { eid, limit }), vec![1, 1, 10, 0xAC, 2, 16]),
+        (sorted(SortedCommand::Insert { element: key() }), vec![1, 2, 0, 2, 0, 9]),
+        (sorted(SortedCommand::Remove { element: key() }), vec![1, 2, 1, 2, 0, 9]),
+        (sorted(SortedCommand::Clear), vec![1, 2, 2]),
+        (sorted(SortedCommand::Cleanup), vec![1, 2, 3]),
+        (sorted(SortedCommand::Contains { element: key() }), vec![1, 2, 4, 2, 0, 9]),
+        (
+            sorted(SortedCommand::Page {
+                start: Bound::Unbounded,
+                end: Bound::Excluded(key()),
+                descending: true,
+                limit,
+            }),
+            vec![1, 2, 5, 0, 2, 2, 0, 9, 1, 16],
+        ),
+        (sorted(SortedCommand::Len), vec![1, 2, 6]),
+        (sorted(SortedCommand::InsertAll { elements: vec![key()] }), vec![1, 2, 7, 1, 2, 0, 9]),
+        (
+            board(LeaderboardCommand::Set { member: key(), score: 0.5 }),
+            [&[1, 3, 0, 2, 0, 9][..], &half].concat(),
+        ),
+        (
+            board(LeaderboardCommand::Add { member: key(), delta: 0.5 }),
+            [&[1, 3, 1, 2, 0, 9][..], &half].concat(),
+        ),
+        (board(LeaderboardCommand::Remove { member: key() }), vec![1, 3, 2, 2, 0, 9]),
+        (board(LeaderboardCommand::Clear), vec![1, 3, 3]),
+        (board(LeaderboardCommand::Cleanup), vec![1, 3, 4]),
+        (board(LeaderboardCommand::Score { member: key() }), vec![1, 3, 5, 2, 0, 9]),
+        (board(LeaderboardCommand::Rank { member: key() }), vec![1, 3, 6, 2, 0, 9]),
+        (board(LeaderboardCommand::Around { member: key(), n: 5 }), vec![1, 3, 7, 2, 0, 9, 5]),
+        (board(LeaderboardCommand::From { rank: 300, limit }), vec![1, 3, 8, 0xAC, 2, 16]),
+        (
+            board(LeaderboardCommand::Below {
+                line: Standing { rank: 1, member: key(), score: 0.5 },
+                limit,
+            }),
+            [&[1, 3, 9, 1, 2, 0, 9][..], &half, &[16]].concat(),
+        ),
+        (board(LeaderboardCommand::Len), vec![1, 3, 10]),
+        (
+            board(LeaderboardCommand::SetAll { scores: vec![(key(), 0.5)] }),
+            [&[1, 3, 11, 1, 2, 0, 9][..], &half].concat(),
+        ),
+        (register(RegisterCommand::Get), vec![1, 4, 0]),
+        (register(RegisterCommand::Exists), vec![1, 4, 1]),
+        (
+            register(RegisterCommand::Set {
+                value: entry(),
+                condition: Condition::IfAbsent,
+                returning: true,
+            }),
+            vec![1, 4, 2, 3, 1, 1, 7, 1, 1],
+        ),
+        (register(RegisterCommand::Delete { returning: false }), vec![1, 4, 3, 0]),
+        (
+            register(RegisterCommand::CompareAndSet { expected: None, new: Some(entry()) }),
+            vec![1, 4, 4, 0, 1, 3, 1, 1, 7],
+        ),
+        (
+            register(RegisterCommand::Increment { by: -2, integers: Integers::Decimal }),
+            vec![1, 4, 5, 3, 1],
+        ),
+        (
+            register(RegisterCommand::SetUntil {
+                value: entry(),
+                condition: Condition::Always,
+                returning: false,
+                expiry: Expiry::After(Duration::new(300, 5)),
+            }),
+            vec![1, 4, 6, 3, 1, 1, 7, 0, 0, 2, 0xAC, 2, 5],
+        ),
+        (
+            register(RegisterCommand::Expire {
+                expiry: Expiry::AtMs(300),
+                condition: ExpiryCondition::IfEarlier,
+                returning: true,
+            }),
+            vec![1, 4, 7, 3, 0xAC, 2, 4, 1],
+        ),
+        (register(RegisterCommand::Lifetime), vec![1, 4, 8]),
+        (Command::Hold, vec![1, 6]),
+        (Command::At { moment: 300, query: Bytes(vec![1, 1, 8]) }, vec![1, 7, 0xAC, 2, 3, 1, 1, 8]),
+        (Command::Vacate { kind: "set".to_owned() }, vec![1, 8, 3, b's', b'e', b't']),
+        (Command::Watch, vec![1, 9]),
+        (
+            Command::Together(Together {
+                names: vec![Bytes(vec![5])],
+                unchanged: vec![(Bytes(vec![5]), Watched { number: 300, exists: true })],
+                commands: vec![(Bytes(vec![5]), Bytes(vec![1, 0]))],
+                is_last: true,
+            }),
+            vec![1, 10, 1, 1, 5, 1, 1, 5, 0xAC, 2, 1, 1, 1, 5, 2, 1, 0, 1],
+        ),
+        (Command::Become { other: Bytes(vec![5]), is_moved: true }, vec![1, 11, 1, 5, 1]),
+        (
+            Command::Names {
+                prefix: Bytes(vec![7]),
+                place: Place { part: 300, after: vec![8, 9] },
+                limit,
+            },
+            vec![1, 12, 1, 7, 0xAC, 2, 2, 8, 9, 16],
+        ),
+        (
+            table(TableCommand::Declare { indexes: Indexes::new().unique(["a"]).key(["b"]) }),
+            vec![1, 13, 0, 1, 1, b'b', 1, 1, 1, b'a', 1],
+        ),
+        (
+            table(TableCommand::Put { records: vec![(yes(), entry())] }),
+            vec![1, 13, 1, 1, 2, 1, 1, 3, 1, 1, 7],
+        ),
+        (table(TableCommand::Delete { keys: vec![yes()] }), vec![1, 13, 2, 1, 2, 1, 1]),
+        (table(TableCommand::Clear), vec![1, 13, 3]),
+        (table(TableCommand::Cleanup), vec![1, 13, 4]),
+        (table(TableCommand::Get { key: yes() }), vec![1, 13, 5, 2, 1, 1]),
+        (
+            table(TableCommand::Find(
+                Find::by(["a"])
+                    .equal(&true)
+                    .and_then(|find| find.range(..true))
+                    .unwrap()
+                    .after(Bytes(vec![9]))
+                    .limit(limit),
+            )),
+            vec![1, 13, 6, 1, 1, b'a', 2, 1, 1, 0, 2, 2, 1, 1, 1, 1, 9, 0, 16],
+        ),
+        (table(TableCommand::Info), vec![1, 13, 7]),
+        (table(TableCommand::Build), vec![1, 13, 8]),
+        (
+            table(TableCommand::DropIndex { fields: vec!["a".to_owned()] }),
+            vec![1, 13, 9, 1, 1, b'a'],
+        ),
+        (table(TableCommand::Check { after: Some(Bytes(vec![9])) }), vec![1, 13, 10, 1, 1, 9]),
+        (table(TableCommand::Older { version: 300, after: None }), vec![1, 13, 11, 0xAC, 2, 0]),
+        (
+            table(TableCommand::Replace {
+                records: vec![Replacement {
+                    key: yes(),
+                    unchanged: Digest::of(&entry()),
+                    record: entry(),
+                }],
+            }),
+            [&[1, 13, 12, 1, 2, 1, 1][..], &xxh3_128(&[1, 1, 7]).to_be_bytes(), &[3, 1, 1, 7]]
+                .concat(),
+        ),
+        (
+            Command::Several(Several {
+                is_query: true,
+                commands: vec![(Bytes(vec![5]), Bytes(vec![1, 0]))],
+            }),
+            vec![1, 14, 1, 1, 1, 5, 2, 1, 0],
+        ),
+        (
+            table(TableCommand::Follow { index: "i".to_owned(), from: 300 }),
+            vec![1, 13, 13, 1, b'i', 0xAC, 2],
+        ),
+        (table(TableCommand::Unfollow { index: "i".to_owned() }), vec![1, 13, 14, 1, b'i']),
+        (table(TableCommand::Changes { index: "i".to_owned() }), vec![1, 13, 15, 1, b'i']),
+        (
+            table(TableCommand::Seen {
+                index: "i".to_owned(),
+                number: 300,
+                moment: 5,
+                last: yes(),
+            }),
+            vec![1, 13, 16, 1, b'i', 0xAC, 2, 5, 2, 1, 1],
+        ),
+        (hash(HashCommand::Get { fields: vec![field()] }), vec![1, 15, 0, 1, 1, b'f']),
+        (
+            hash(HashCommand::Page { from: 300, limit, with_values: true }),
+            vec![1, 15, 1, 0xAC, 2, 16, 1],
+        ),
+        (hash(HashCommand::Len), vec![1, 15, 2]),
+        (
+            hash(HashCommand::Put { fields: vec![(field(), entry())] }),
+            vec![1, 15, 3, 1, 1, b'f', 3, 1, 1, 7],
+        ),
+        (hash(HashCommand::Delete { fields: vec![field()] }), vec![1, 15, 4, 1, 1, b'f']),
+        (
+            hash(HashCommand::CompareAndSet { field: field(), expected: None, new: Some(entry()) }),
+            vec![1, 15, 5, 1, b'f', 0, 1, 3, 1, 1, 7],
+        ),
+        (
+            hash(HashCommand::Increment { field: field(), by: -2, integers: Integers::Encoded }),
+            vec![1, 15, 6, 1, b'f', 3, 0],
+        ),
+        (hash(HashCommand::Clear { after: Some(field()) }), vec![1, 15, 7, 1, 1, b'f']),
+        (
+            hash(HashCommand::Expire {
+                expiry: Expiry::AtMs(300),
+                condition: ExpiryCondition::IfNone,
+            }),
+            vec![1, 15, 8, 3, 0xAC, 2, 1],
+        ),
+        (hash(HashCommand::Lifetime), vec![1, 15, 9]),
+        (
+            ledger(LedgerCommand::Follow {
+                follower: Follower { index: "i".to_owned(), number: 300, prefixes: vec![field()] },
+                place: Some(Place { part: 300, after: vec![7] }),
+            }),
+            vec![1, 16, 0, 1, b'i', 0xAC, 2, 1, 1, b'f', 1, 0xAC, 2, 1, 7],
+        ),
+        (ledger(LedgerCommand::Unfollow { index: "i".to_owned() }), vec![1, 16, 1, 1, b'i']),
+        (ledger(LedgerCommand::Marked { number: 300 }), vec![1, 16, 2, 0xAC, 2]),
+        (
+            ledger(LedgerCommand::Seen {
+                number: 300,
+                marks: vec![Mark { stamp: 300, name: field() }],
+            }),
+            vec![1, 16, 3, 0xAC, 2, 1, 0xAC, 2, 1, b'f'],
+        ),
+        (whole(WholeCommand::Read { after: Some(field()) }), vec![1, 17, 0, 1, 1, b'f']),
+        (whole(WholeCommand::Clear), vec![1, 17, 1]),
+        (
+            whole(WholeCommand::Write { rows: vec![(field(), entry())] }),
+            vec![1, 17, 2, 1, 1, b'f', 3, 1, 1, 7],
+        ),
+        (
+            whole(WholeCommand::Put { rows: vec![(field(), entry())] }),
+            vec![1, 17, 3, 1, 1, b'f', 3, 1, 1, 7],
+        ),
+        (whole(WholeCommand::Begin { load: Some(300) }), vec![1, 17, 4, 1, 0xAC, 2]),
+        (
+            whole(WholeCommand::Add { load: 300, rows: vec![(field(), entry())] }),
+            vec![1, 17, 5, 0xAC, 2, 1, 1, b'f', 3, 1, 1, 7],
+        ),
+        (Command::Lease(LeaseCommand::Acquire(Together::default())), vec![1, 18, 0, 0, 0, 0, 0]),
+        (
+            Command::Lease(LeaseCommand::Step { id: 300, step: Together::default() }),
+            vec![1, 18, 1, 0xAC, 2, 0, 0, 0, 0],
+        ),
+        (Command::Lease(LeaseCommand::Release { id: 300 }), vec![1, 18, 2, 0xAC, 2]),
+        (Command::Count { place: Place { part: 300, after: vec![8] } }, vec![1, 19, 0xAC, 2, 1, 8]),
+        (Command::Flush, vec![1, 20]),
+    ]
+}
+
+#[test]
+fn wire_format_is_stable() {
+    for (command, bytes) in fixture() {
+        assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
+        assert_eq!(Command::from_bytes(&bytes).unwrap(), command);
+        let is_listing = matches!(command, Command::Names { .. } | Command::Count { .. });
+        assert_eq!(Command::is_listing(&bytes), is_listing);
+        assert_eq!(Command::is_lease(&bytes), matches!(command, Command::Lease(_)));
+        command.check().unwrap();
+        for cut in 0..bytes.len() {
+            assert!(Command::from_bytes(&bytes[..cut]).is_err(), "{command:?} cut to {cut}");
+        }
+        let longer = [&bytes[..], &[0]].concat();
+        assert!(Command::from_bytes(&longer).is_err(), "{command:?} and more");
+    }
+}
+
+proptest! {
+    /// Whatever comes is a command or an error, and what is read is written again.
+    #[test]
+    fn arbitrary_bytes_decode_or_fail(
+        kind in 0..32_u8, bytes in prop::collection::vec(any::<u8>(), 0..40),
+    ) {
+        let bytes = [&[VERSION, kind][..], &bytes].concat();
+        if let Ok(command) = Command::from_bytes(&bytes) {
+            let written = command.to_bytes().unwrap();
+            let again = Command::from_bytes(&written).unwrap();
+            // Not a number is not itself, but its bytes are.
+            prop_assert_eq!(again.to_bytes().unwrap(), written);
+        }
+    }
+}

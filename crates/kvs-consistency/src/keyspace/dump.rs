@@ -1,0 +1,222 @@
+//! Whole entities, row by row: out of a store, and into another.
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::header;
+use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
+
+use crate::command::dump::FIRST_ROW;
+use crate::executor::{Entity, Executor, Paging};
+use crate::protocol::{EntityRows, WholeCommand};
+use crate::registry::Command;
+
+/// Rows are written once they have so many bytes, or are so many.
+const BYTES_AT_ONCE: usize = 4 << 20;
+const ROWS_AT_ONCE: usize = 5_000;
+
+/// Clustering key and value of a row.
+type Row = (Vec<u8>, Vec<u8>);
+
+impl Executor {
+    /// All rows of the entity `name` as of one moment, whatever it is, in pages of at most 1,000 rows or some 4 MiB;
+    /// the first row says what it is. Nothing if there is no such entity.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use futures_util::TryStreamExt;
+    /// use kvs_consistency::Executor;
+    /// use kvs_core::entity::LocalEntities;
+    /// use kvs_core::env::Env;
+    /// use kvs_core::{RowKind, Store};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    /// let entities = Executor::local(Arc::new(LocalEntities::new(rows)), Env::system());
+    /// entities.feed::<String>("posts/ada").add(&"first post".to_owned()).await?;
+    ///
+    /// let mut copy = entities.load("posts/bob");
+    /// let pages: Vec<_> = entities.rows_of("posts/ada").try_collect().await?;
+    /// for (clustering, value) in pages.into_iter().flatten() {
+    ///     copy.add(clustering, value).await?;
+    /// }
+    /// copy.finish().await?;
+    /// assert_eq!(entities.feed::<String>("posts/bob").len().await?, 1);
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    pub fn rows_of(&self, name: impl Into<Vec<u8>>) -> BoxStream<'static, Vec<Row>> {
+        let entity = self.entity(name);
+        stream::pages((Paging::FIRST, None), move |(mut paging, after)| {
+            let entity = entity.clone();
+            Box::pin(async move {
+                let query = Command::Whole(WholeCommand::Read { after });
+                let page = paging.read(&entity, query, |page: &EntityRows| !page.more).await?;
+                let last = page.rows.last().map(|(clustering, _)| clustering.clone());
+                let next = last.filter(|_| page.more).map(|last| (paging, Some(last)));
+                let rows = page.rows.into_iter().map(|(clustering, value)| (clustering.0, value.0));
+                let rows: Vec<Row> = rows.collect();
+                Ok((if rows.is_empty() { Vec::new() } else { vec![rows] }, next))
+            })
+        })
+    }
+
+    /// Begins to put rows that [`rows_of`](Self::rows_of) gave in the place of whatever the entity `name` is.
+    pub fn load(&self, name: impl Into<Vec<u8>>) -> EntityLoader {
+        let (entity, rows) = (self.entity(name), Vec::new());
+        EntityLoader { entity, header: None, rows, bytes: 0, load: None }
+    }
+}
+
+/// Rows on their way to an entity.
+///
+/// A few take one step. With more the entity has the type `loading` until it is [finished](Self::finish), and takes no
+/// other commands. Loading it again mends one that was broken off, and so does removing it. Of two loads at once the one
+/// that begins later takes the entity over, and the other one fails.
+#[must_use = "the entity is there once it is finished"]
+pub struct EntityLoader {
+    entity: Entity,
+    header: Option<Bytes>,
+    rows: Vec<(Bytes, Bytes)>,
+    bytes: usize,
+    /// The id of this load, once it has begun.
+    load: Option<u64>,
+}
+
+impl EntityLoader {
+    /// Adds a row; the header comes first. What was left by an entity that is gone is left out, and so are results of
+    /// commands.
+    pub async fn add(&mut self, clustering: Vec<u8>, value: Vec<u8>) -> Result<()> {
+        if *clustering == header::CLUSTERING {
+            self.header = Some(Bytes(value));
+            return Ok(());
+        }
+        if self.header.is_none() || clustering.first().is_none_or(|first| *first < FIRST_ROW) {
+            return Ok(());
+        }
+        let bytes = clustering.len() + value.len();
+        if !self.rows.is_empty()
+            && (self.bytes + bytes > BYTES_AT_ONCE || self.rows.len() >= ROWS_AT_ONCE)
+        {
+            self.write_part().await?;
+        }
+        self.bytes += bytes;
+        self.rows.push((Bytes(clustering), Bytes(value)));
+        Ok(())
+    }
+
+    /// Writes what is left; the entity is whole then.
+    pub async fn finish(mut self) -> Result<()> {
+        let Some(header) = self.header.take() else { return Ok(()) };
+        let header = (Bytes(header::CLUSTERING.to_vec()), header);
+        if self.bytes + header.1.0.len() > BYTES_AT_ONCE && !self.rows.is_empty() {
+            self.write_part().await?;
+        }
+        self.rows.push(header);
+        // Mostly there is nothing in its place.
+        if self.load.is_none() && self.put(self.rows.clone()).await? {
+            return Ok(());
+        }
+        self.write_part().await
+    }
+
+    /// Writes the buffered rows. The first call deletes the existing entity.
+    async fn write_part(&mut self) -> Result<()> {
+        let load = match self.load {
+            Some(load) => load,
+            None => self.begin().await?,
+        };
+        (self.load, self.bytes) = (Some(load), 0);
+        let rows = std::mem::take(&mut self.rows);
+        let is_added = self.entity.run(Command::Whole(WholeCommand::Add { load, rows })).await?;
+        if is_added { Ok(()) } else { Err(self.overtaken()) }
+    }
+
+    /// Deletes the existing entity and returns the id of this load.
+    async fn begin(&self) -> Result<u64> {
+        let mut load = None;
+        loop {
+            match self.entity.run(Command::Whole(WholeCommand::Begin { load })).await? {
+                Some((id, true)) => load = Some(id),
+                Some((id, false)) => return Ok(id),
+                None => return Err(self.overtaken()),
+            }
+        }
+    }
+
+    fn overtaken(&self) -> DbaError {
+        let name = self.entity.name().escape_ascii();
+        DbaError::Ring {
+            operation: "loading an entity",
+            reason: format!("another load has taken {name} over, or the entity was removed"),
+            outcome: Outcome::NotApplied,
+            is_retryable: false,
+        }
+    }
+
+    /// Writes the entire entity in one command. Returns `false` if the name is in use.
+    async fn put(&self, rows: Vec<(Bytes, Bytes)>) -> Result<bool> {
+        Ok(self.entity.run(Command::Whole(WholeCommand::Put { rows })).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures_util::TryStreamExt;
+    use kvs_core::entity::LocalEntities;
+    use kvs_core::env::Env;
+    use kvs_core::{CallOptions, RowKind, Store};
+
+    use super::*;
+
+    fn local() -> Executor {
+        let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+        Executor::local(Arc::new(LocalEntities::new(rows)), Env::system())
+    }
+
+    async fn rows(entities: &Executor, name: &str) -> Vec<Row> {
+        entities.rows_of(name).try_concat().await.unwrap()
+    }
+
+    /// A header, and more rows than one step takes.
+    async fn load_large(entities: &Executor, header: &[u8]) -> Result<EntityLoader> {
+        let mut load = entities.load("copy");
+        load.add(Vec::new(), header.to_vec()).await?;
+        for n in 0..=ROWS_AT_ONCE {
+            load.add([&[0xFF], &n.to_be_bytes()[..]].concat(), Vec::new()).await?;
+        }
+        Ok(load)
+    }
+
+    #[tokio::test]
+    async fn a_new_load_replaces_an_interrupted_one() {
+        let entities = local();
+        entities.feed::<String>("small").add(&"one".to_owned()).await.unwrap();
+        let small = rows(&entities, "small").await;
+        drop(load_large(&entities, &small[0].1).await.unwrap());
+        let mut copy = entities.load("copy");
+        for (clustering, value) in small.clone() {
+            copy.add(clustering, value).await.unwrap();
+        }
+        copy.finish().await.unwrap();
+        assert_eq!(rows(&entities, "copy").await, small);
+    }
+
+    #[tokio::test]
+    async fn the_later_of_two_loads_wins() {
+        let entities = local();
+        entities.feed::<String>("small").add(&"one".to_owned()).await.unwrap();
+        let header = rows(&entities, "small").await.swap_remove(0).1;
+        let first = load_large(&entities, &header).await.unwrap();
+        let second = load_large(&entities, &header).await.unwrap();
+        let error = first.finish().await.unwrap_err();
+        assert!(error.to_string().contains("another load has taken copy over"), "{error}");
+        second.finish().await.unwrap();
+        assert_eq!(rows(&entities, "copy").await.len(), ROWS_AT_ONCE + 2);
+
+        // So has a removal.
+        let third = load_large(&entities, &header).await.unwrap();
+        assert!(entities.remove("copy", &CallOptions::default()).await.unwrap());
+        third.finish().await.unwrap_err();
+        assert_eq!(rows(&entities, "copy").await, []);
+    }
+}

@@ -1,0 +1,117 @@
+//! What entities there are.
+
+use std::iter;
+
+use futures_util::future::join_all;
+use kvs_core::codec::Bytes;
+use kvs_core::entity::{EntityName, KeyCount, Names, Place};
+use kvs_core::{BoxStream, Result, stream};
+
+use crate::executor::Executor;
+use crate::registry::{Command, Failure};
+
+/// Names are asked of whoever would own this one. It need not be there.
+const ANY: &[u8] = b"names";
+/// How many names are asked for at a time.
+const PAGE: u32 = 1_024;
+/// Most parts of the store that are asked at once.
+const PARTS_MAX: u32 = 32;
+
+impl Executor {
+    /// The names of all entities that begin with `prefix`, each with its type, as a lazy stream: in order in an
+    /// embedded store, and on a cluster bucket by bucket.
+    ///
+    /// An entity that is there all the while comes once.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use futures_util::TryStreamExt;
+    /// use kvs_consistency::Executor;
+    /// use kvs_core::entity::LocalEntities;
+    /// use kvs_core::env::Env;
+    /// use kvs_core::{RowKind, Store};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+    /// let entities = Executor::local(Arc::new(LocalEntities::new(rows)), Env::system());
+    /// entities.feed::<String>("posts/ada").add(&"first post".to_owned()).await?;
+    /// entities.register::<u64>("visitors").set(&7).await?;
+    ///
+    /// let names: Vec<_> = entities.names("posts/").try_collect().await?;
+    /// assert_eq!((names[0].name.as_slice(), names[0].kind.as_str()), (&b"posts/ada"[..], "feed"));
+    /// assert_eq!(names.len(), 1);
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    pub fn names(&self, prefix: impl AsRef<[u8]>) -> BoxStream<'static, EntityName> {
+        let (this, prefix) = (self.clone(), prefix.as_ref().to_vec());
+        stream::pages((Place::default(), 1), move |(place, parts)| {
+            let (this, prefix) = (this.clone(), prefix.clone());
+            Box::pin(async move {
+                let (names, next, read) = this.names_of_parts(&prefix, place, parts).await?;
+                // Where many parts have no names it is no use to ask several.
+                let parts = if read == parts { (parts * 2).min(PARTS_MAX) } else { read };
+                let next =
+                    next.map(|next| if next.after.is_empty() { (next, parts) } else { (next, 1) });
+                Ok((names, next))
+            })
+        })
+    }
+
+    /// The names from `place` on, with so many parts of the store asked at once; where to go on; and how many answers
+    /// were of use.
+    async fn names_of_parts(
+        &self,
+        prefix: &[u8],
+        place: Place,
+        parts: u32,
+    ) -> Result<(Vec<EntityName>, Option<Place>, u32)> {
+        let others = (1..parts).map(|n| Place::part(place.part.saturating_add(n)));
+        let places: Vec<_> = iter::once(place.clone()).chain(others).collect();
+        let asked = places.iter().map(|place| self.names_from(prefix, place.clone(), PAGE));
+        let (mut names, mut next, mut read) = (Vec::new(), Some(place), 0);
+        for (asked, page) in places.iter().zip(join_all(asked).await) {
+            // A part without names gives those of the next one that has some, which is asked as well.
+            if next.as_ref() == Some(asked) {
+                let page = page?;
+                names.extend(page.names);
+                (next, read) = (page.next, read + 1);
+            }
+        }
+        Ok((names, next, read))
+    }
+
+    /// Counts all entities, and those with a TTL. Reads every entity's header, but transfers no names.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let entities = Executor::local(Arc::new(store), Env::system());
+    /// entities.register::<u64>("visitors").set(&7).await?;
+    /// let count = entities.count().await?;
+    /// assert_eq!((count.keys, count.expiring), (1, 0));
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Fails on a cluster below feature level 2.
+    pub async fn count(&self) -> Result<KeyCount> {
+        let (mut total, mut next) = (KeyCount::default(), Some(Place::default()));
+        while let Some(place) = next {
+            let page: KeyCount = self.entity(ANY).run(Command::Count { place }).await?;
+            total.keys += page.keys;
+            total.expiring += page.expiring;
+            next = page.next;
+        }
+        Ok(total)
+    }
+
+    /// A page of [`names`](Self::names): at most `limit` of them, from `place` on.
+    pub async fn names_from(&self, prefix: &[u8], place: Place, limit: u32) -> Result<Names> {
+        let command = Command::Names { prefix: Bytes(prefix.to_vec()), place, limit };
+        let names = self.entity(ANY).run(command).await;
+        names.map_err(|failure: Failure| failure.for_operation("listing names"))
+    }
+}

@@ -1,0 +1,13 @@
+//! The payloads of the commands that belong to no data type, as they travel between nodes.
+
+pub(crate) mod batch;
+mod changelog;
+mod dump;
+pub(crate) mod lease;
+pub(crate) mod transaction;
+
+pub use batch::Several;
+pub use changelog::{Follower, LedgerCommand, Mark, Marks};
+pub use dump::{EntityRows, WholeCommand};
+pub use lease::LeaseCommand;
+pub use transaction::{Together, Unchanged, Watched};

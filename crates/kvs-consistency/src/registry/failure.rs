@@ -1,0 +1,167 @@
+//! The error of any command.
+//!
+//! Four data types had their own variant before [`Failure::Refused`] existed, and keep it for compatibility. A new data
+//! type adds nothing here.
+
+use kvs_collections::RegisterError;
+use kvs_core::entity::operation::{OperationError, Refusal};
+use kvs_core::file::FileError;
+use kvs_core::{DbaError, Outcome};
+use kvs_sort::LeaderboardError;
+use kvs_sort::table::TableError;
+use thiserror::Error;
+
+/// Why a command failed, whatever it was for.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum Failure {
+    /// The store refused or failed.
+    #[error(transparent)]
+    Dba(#[from] DbaError),
+
+    /// A leaderboard refused a score.
+    #[error(transparent)]
+    Leaderboard(LeaderboardError),
+
+    /// A register refused to count.
+    #[error(transparent)]
+    Register(RegisterError),
+
+    /// A directory refused.
+    #[error(transparent)]
+    File(FileError),
+
+    /// A table refused.
+    #[error(transparent)]
+    Table(TableError),
+
+    /// Any other data type refused the command. [`Refusal::decode`] returns its typed error. Not applied; final.
+    #[error(transparent)]
+    Refused(Refusal),
+}
+
+impl Failure {
+    /// Whether anything may have changed.
+    pub fn outcome(&self) -> Outcome {
+        match self {
+            Self::Dba(error) => error.outcome(),
+            Self::Leaderboard(error) => error.outcome(),
+            Self::Register(error) => error.outcome(),
+            Self::File(error) => error.outcome(),
+            Self::Table(error) => error.outcome(),
+            Self::Refused(_) => Outcome::NotApplied,
+        }
+    }
+
+    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Dba(error) if error.is_conflict())
+    }
+
+    /// Whether the same command may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Dba(error) => error.is_retryable(),
+            Self::Leaderboard(error) => error.is_retryable(),
+            Self::Register(error) => error.is_retryable(),
+            Self::File(error) => error.is_retryable(),
+            Self::Table(error) => error.is_retryable(),
+            Self::Refused(_) => false,
+        }
+    }
+
+    /// Returns whether the command was refused because the entity's owner runs a release that doesn't know it. The
+    /// forwarding node determines this from the protocol version that it negotiated with the owner.
+    pub fn is_unknown_command(&self) -> bool {
+        matches!(self, Self::Dba(DbaError::Unsupported { on: OLDER_OWNER, .. }))
+    }
+
+    /// Creates the failure for which [`is_unknown_command`](Self::is_unknown_command) is true.
+    pub(crate) fn unknown_command() -> Self {
+        DbaError::Unsupported { operation: "this command", on: OLDER_OWNER }.into()
+    }
+
+    /// Creates the failure of a command that can't run where it was sent.
+    pub(crate) fn invalid_command(reason: &str) -> Self {
+        DbaError::decode(COMMAND, reason).into()
+    }
+
+    /// Converts to a [`DbaError`]. If the owner doesn't know the command, the message names `operation`.
+    pub(crate) fn for_operation(self, operation: &'static str) -> DbaError {
+        match self.is_unknown_command() {
+            true => DbaError::Unsupported { operation, on: OLDER_OWNER },
+            false => self.into(),
+        }
+    }
+
+    /// Whether it follows from the command and the entity's rows alone. Such a refusal is an answer
+    /// like others: it is given only by who still owns the entity, and kept with the command's id.
+    pub(crate) fn is_refusal(&self) -> bool {
+        match self {
+            Self::Dba(error) => matches!(
+                error,
+                DbaError::Limit(_)
+                    | DbaError::WrongType { .. }
+                    | DbaError::Encode { .. }
+                    | DbaError::Decode { .. }
+            ),
+            _ => true,
+        }
+    }
+}
+
+impl From<OperationError> for Failure {
+    fn from(error: OperationError) -> Self {
+        match error {
+            OperationError::Dba(error) => Self::Dba(error),
+            OperationError::Refused(refusal) => Self::Refused(refusal),
+        }
+    }
+}
+
+impl From<Failure> for DbaError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Dba(error) => error,
+            failure => Self::Ring {
+                operation: COMMAND,
+                outcome: failure.outcome(),
+                is_retryable: failure.is_retryable(),
+                reason: failure.to_string(),
+            },
+        }
+    }
+}
+
+/// Converts between [`Failure`] and the errors that have their own variant.
+macro_rules! convert {
+    ($($error:ident $variant:ident),*) => {$(
+        impl From<$error> for Failure {
+            fn from(error: $error) -> Self {
+                match error {
+                    $error::Dba(error) => Self::Dba(error),
+                    error => Self::$variant(error),
+                }
+            }
+        }
+
+        impl From<Failure> for $error {
+            fn from(failure: Failure) -> Self {
+                match failure {
+                    Failure::$variant(error) => error,
+                    failure => Self::Dba(failure.into()),
+                }
+            }
+        }
+    )*};
+}
+
+convert!(
+    LeaderboardError Leaderboard, RegisterError Register, FileError File, TableError Table
+);
+
+/// The operation that errors name if no better name is known.
+pub(super) const COMMAND: &str = "command";
+/// The reason in [`Failure::unknown_command`].
+const OLDER_OWNER: &str =
+    "while a node of the cluster has an older release; upgrade all nodes first";

@@ -1,0 +1,147 @@
+//! The registry: the one list of commands and data types.
+//!
+//! Each row below is a variant of [`Command`]. A row of the form `Variant: CommandType { … }` registers a data type, with
+//! the [`DataType`] fields that differ from their defaults. The rest of the crate reaches data types only through this
+//! list and [`Operation`]; only the typed handles name them as well.
+//!
+//! A row's position is its number on the wire, so **add new rows at the end**.
+
+mod dispatch;
+mod failure;
+mod wire_error;
+
+use futures_util::future::BoxFuture;
+use kvs_core::codec::Bytes;
+use kvs_core::entity::Place;
+use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
+
+use crate::protocol::{LeaseCommand, LedgerCommand, Several, Together, WholeCommand};
+use dispatch::registry;
+pub use failure::Failure;
+pub(crate) use wire_error::WireError;
+
+registry! {
+    /// Returns the entity's type as an optional string.
+    TypeOf,
+    /// A feed command.
+    Feed: kvs_feed::FeedCommand { since: Since::FirstRelease },
+    /// A sorted-set command.
+    Sorted: kvs_sort::SortedCommand { since: Since::FirstRelease },
+    /// A leaderboard command.
+    Leaderboard: kvs_sort::LeaderboardCommand { since: Since::FirstRelease },
+    /// A register command.
+    Register: kvs_collections::register::RegisterCommand {
+        since: Since::FirstRelease,
+        is_replaced_by_set: true,
+    },
+    /// A command on a directory of files.
+    Directory: kvs_core::file::DirectoryCommand { since: Since::FirstRelease, is_movable: false },
+    /// Takes a snapshot of the entity for later [`At`](Self::At) queries, and returns its id (`u64`).
+    Hold,
+    /// Runs a query against a snapshot.
+    At {
+        /// The snapshot's id, from [`Hold`](Self::Hold).
+        moment: u64,
+        /// The encoded query. It can't be `Hold` or `At`.
+        query: Bytes,
+    },
+    /// Frees the name if the entity has this type and no rows are left. Returns whether it did.
+    Vacate {
+        /// The expected type.
+        kind: String,
+    },
+    /// Returns a [`Watched`](crate::Watched) token, which later tells whether the entity has changed.
+    Watch,
+    /// A step of a transaction.
+    Together(Together),
+    /// Replaces this entity with another one of the same transaction, as a rename or a copy. Returns whether the source
+    /// exists.
+    Become {
+        /// The source's name.
+        other: Bytes,
+        /// Whether the source is deleted.
+        is_moved: bool,
+    },
+    /// Returns a page of [`Names`](kvs_core::entity::Names). The entity that it is sent to only selects the node.
+    Names {
+        /// The prefix of the names.
+        prefix: Bytes,
+        /// The cursor to start from.
+        place: Place,
+        /// The maximum number of names.
+        limit: u32,
+    },
+    /// A table command.
+    Table: kvs_sort::table::TableCommand { since: Since::SecondRelease },
+    /// A batch of independent commands. The entity that it is sent to only selects the node.
+    Several(Several),
+    /// A hash command.
+    Hash: kvs_collections::hash::HashCommand {
+        since: Since::SecondRelease,
+        is_replaced_by_set: true,
+        has_changelog: true,
+    },
+    /// A command on a bucket's change log.
+    Ledger(LedgerCommand),
+    /// Dumps or restores the rows of an entity of any type.
+    Whole(WholeCommand),
+    /// A step of a remote transaction that holds its locks. Needs feature level 2.
+    Lease(LeaseCommand),
+    /// Counts the entities on a page of [`Names`](Self::Names): a [`KeyCount`](kvs_core::entity::KeyCount). Needs
+    /// feature level 2.
+    Count {
+        /// The cursor to start from.
+        place: Place,
+    },
+    /// Deletes all entities in the bucket that it is sent to, and returns `()`. Needs feature level 2.
+    Flush,
+}
+
+/// What the type-independent code knows about a data type.
+pub(crate) struct DataType {
+    /// The name in the entity's header.
+    pub(crate) name: &'static str,
+    /// The oldest nodes that know the type. Default: feature level 2.
+    pub(crate) since: Since,
+    /// Whether `SET` may overwrite a key of this type, as it does for every Redis type. Default: no.
+    #[expect(dead_code, reason = "`SET` doesn't replace other types yet")]
+    pub(crate) is_replaced_by_set: bool,
+    /// Whether writes are recorded in the change log, for search indexes. Default: no.
+    pub(crate) has_changelog: bool,
+    /// Whether all of its data is in its own rows, so that it can be renamed, copied and overwritten. Default: yes.
+    pub(crate) is_movable: bool,
+    /// [`Operation::lifecycle`], wrapped in a [`Command`].
+    pub(crate) lifecycle: fn(LifecycleStep) -> Option<Command>,
+    /// [`Operation::after_copy`].
+    pub(crate) after_copy: fn(Context<'_>) -> BoxFuture<'_, Result<bool, Failure>>,
+}
+
+impl DataType {
+    /// Returns the type with this name, or `None` if it isn't registered.
+    pub(crate) fn named(name: &str) -> Option<&'static Self> {
+        Self::ALL.iter().find(|data_type| data_type.name == name)
+    }
+
+    /// Returns the defaults for the type whose commands are `O`.
+    const fn of<O: Registered>() -> Self
+    where
+        Failure: From<O::Error>,
+    {
+        Self {
+            name: O::TYPE,
+            since: Since::Level2,
+            is_replaced_by_set: false,
+            has_changelog: false,
+            is_movable: true,
+            lifecycle: |step| O::lifecycle(step).map(O::into_command),
+            after_copy: |context| Box::pin(async move { Ok(O::after_copy(context).await?) }),
+        }
+    }
+}
+
+/// Implemented by [`registry!`] for the commands of each data type.
+trait Registered: Operation {
+    const DATA_TYPE: DataType;
+
+    fn into_command(self) -> Command;
+}

@@ -1,0 +1,159 @@
+//! Transactions on entities whose owner is elsewhere.
+//!
+//! Each step sends all commands so far. The owner runs them from scratch and returns the last one's reply; the final step
+//! applies them. A step is refused if one of the entities has changed since the first one (Kung and Robinson, *On
+//! Optimistic Methods for Concurrency Control*, 1981), so the replies are the ones that the commit makes true.
+//!
+//! To prevent such conflicts, the first step asks the owner to hold the entities' locks under a lease
+//! (`transaction/leases.rs`). Older servers refuse that, and the transaction is then purely optimistic.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use kvs_core::codec::Bytes;
+use kvs_core::env::spawn;
+use kvs_core::limits::at_most;
+use kvs_core::{CallOptions, DbaError, Result, Value};
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
+
+use super::entities::Entities;
+use crate::protocol::lease::{Granted, LeaseCommand};
+use crate::protocol::transaction::{Seen, Together, Unchanged, bytes};
+use crate::registry::Command;
+use crate::reply::Answer;
+use crate::transaction::{Names, OpenTransaction, failed, refused};
+
+/// Most commands: what they cost grows with the square of their number.
+const COMMANDS_MAX: usize = 1_000;
+/// How long releasing a lease is tried. By then it has expired.
+const RELEASE_MAX: Duration = Duration::from_secs(2);
+
+/// Begins a transaction on entities that `entities` leads to.
+pub(crate) async fn begin_remote(
+    entities: Arc<dyn Entities>,
+    names: Names,
+    unchanged: &Unchanged,
+    options: &CallOptions,
+) -> Result<Arc<dyn OpenTransaction>> {
+    let mut options = options.clone();
+    options.command = None;
+    let Some(first) = names.first().cloned() else {
+        return Err(DbaError::encode("transaction", "it names no entity"));
+    };
+    let sent = Together {
+        names: names.iter().map(|name| bytes(name)).collect(),
+        unchanged: unchanged.iter().map(|(name, watched)| (bytes(name), *watched)).collect(),
+        ..Together::default()
+    };
+    let mut remote =
+        Remote { entities, address: first, lease: None, options, state: Mutex::default() };
+    let acquire = Command::Lease(LeaseCommand::Acquire(sent.clone()));
+    let seen: Seen = match remote.ask(acquire).await {
+        Ok(Granted { id, address, seen }) => {
+            (remote.lease, remote.address) = (Some(id), address.0.into());
+            seen
+        }
+        Err(error) if error.is_retryable() => return Err(error),
+        // There are no leases there. If the transaction itself is at fault, this fails too.
+        Err(_) => remote.send(sent.clone()).await?,
+    };
+    remote.state.get_mut().sent = Together { unchanged: seen.watched, ..sent };
+    Ok(Arc::new(remote))
+}
+
+struct Remote {
+    entities: Arc<dyn Entities>,
+    /// The name that steps are sent to.
+    address: Arc<[u8]>,
+    lease: Option<u64>,
+    options: CallOptions,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// What was sent last.
+    sent: Together,
+    /// Why it can't be committed.
+    failed: Option<DbaError>,
+    /// Whether the commit has succeeded, which ends the lease.
+    is_committed: bool,
+}
+
+impl Remote {
+    async fn ask<A: Value>(&self, command: Command) -> Result<A> {
+        Ok(self.entities.run(&self.address, command, &self.options).await?.take()?)
+    }
+
+    async fn send<A: Value>(&self, step: Together) -> Result<A> {
+        let command = match self.lease {
+            Some(id) => Command::Lease(LeaseCommand::Step { id, step }),
+            None => Command::Together(step),
+        };
+        self.ask(command).await
+    }
+
+    async fn next(&self, sent: &mut Together, name: &[u8], command: &Command) -> Result<Answer> {
+        at_most("commands in a remote transaction", sent.commands.len() + 1, COMMANDS_MAX)?;
+        let (mut next, command) = (sent.clone(), (bytes(name), Bytes(command.to_bytes()?)));
+        next.commands.push(command.clone());
+        let seen: Seen = self.send(next).await?;
+        // Not before: who asked may have gone.
+        sent.commands.push(command);
+        let answer = seen
+            .answer
+            .ok_or_else(|| DbaError::decode("reply", "the transaction step returned none"))?;
+        Ok(Answer::from_bytes(answer.0))
+    }
+}
+
+#[async_trait]
+impl OpenTransaction for Remote {
+    async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
+        let mut state = self.state.lock().await;
+        let State { sent, failed, .. } = &mut *state;
+        match failed {
+            Some(error) if error.is_conflict() => return Err(self::failed(error)),
+            Some(_) => return Err(refused("the transaction has ended")),
+            None => {}
+        }
+        let ran = self.next(sent, name, &command).await;
+        if let Err(error) = &ran {
+            *failed = Some(self::failed(error));
+        } else if command.is_query() {
+            // It was answered, and changes nothing.
+            sent.commands.pop();
+        }
+        ran
+    }
+
+    async fn commit(&self) -> Result<()> {
+        let mut state = self.state.lock().await;
+        if let Some(error) = state.failed.replace(refused("the transaction has ended")) {
+            return Err(error);
+        }
+        let sent = std::mem::take(&mut state.sent);
+        self.send::<()>(Together { is_last: true, ..sent }).await?;
+        state.is_committed = true;
+        Ok(())
+    }
+
+    async fn has_conflict(&self) -> bool {
+        self.state.lock().await.failed.as_ref().is_some_and(DbaError::is_conflict)
+    }
+}
+
+impl Drop for Remote {
+    /// Releases the lease in the background. If that fails, it expires.
+    fn drop(&mut self) {
+        let Some(id) = self.lease else { return };
+        if !self.state.get_mut().is_committed && Handle::try_current().is_ok() {
+            let (entities, address) = (self.entities.clone(), self.address.clone());
+            let release = Command::Lease(LeaseCommand::Release { id });
+            let options = CallOptions::default().deadline(RELEASE_MAX);
+            spawn(async move { drop(entities.run(&address, release, &options).await) });
+        }
+    }
+}
