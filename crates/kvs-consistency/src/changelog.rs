@@ -1,22 +1,22 @@
-//! Which hashes have changed, for indexes that follow them.
+//! The change log, which tells search indexes which keys have changed.
 //!
-//! Hashes are in all parts of a store, and the [ledger] of each part has these rows:
+//! It covers the data types that the registry marks with `has_changelog`. Each bucket has its own log, with these rows:
 //!
 //! ```text
 //! ┌────┐
-//! │ F0 │                                          who follows hashes
+//! │ F0 │                                          the subscribed indexes
 //! ├────┼─────────────┬────────────────────────┐
-//! │ F1 │ number: u32 │ XXH3-128 of the name   │   stamp: u64, name: this hash was changed
+//! │ F1 │ number: u32 │ XXH3-128 of the name   │   stamp: u64, name: a dirty key
 //! └────┴─────────────┴────────────────────────┘
 //! ```
 //!
-//! Each change of a hash *marks* it for each follower, in the same step. A hash that is changed often has one mark, with
-//! a stamp that nobody has seen. Whoever has seen a mark deletes it with the turn on the hash, and only if its stamp is
-//! still the same: so no change is missed.
+//! Each write to a key atomically adds a dirty-key entry (a [`Mark`]) for each subscribed index (a [`Follower`]).
+//! Further writes overwrite the entry with a new random stamp. An index acknowledges an entry under the key's lock, and
+//! the entry is deleted only if its stamp is unchanged, so no write is missed.
 //!
-//! Who begins to follow waits until the commands are done that run at that time, as these may not know of it, and then
-//! has all hashes marked that there are. Who ends that waits for them, too, and then deletes all marks that are nobody's:
-//! also those of an index that went without a word, as when an archive is loaded.
+//! Subscribing waits for the commands in flight, which may not have seen the subscription, and then marks all existing
+//! keys as dirty. Unsubscribing also waits for them, and then deletes all entries without a subscriber. That includes
+//! those of an index that never unsubscribed, for example because an archive was restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -36,15 +36,15 @@ use crate::protocol::{Follower, LedgerCommand, Mark, Marks};
 use crate::registry::DataType;
 use crate::reply::Answer;
 
-/// The most that follow hashes.
+/// The maximum number of subscribed indexes.
 const FOLLOWERS_MAX: usize = 64;
-/// The most hashes that one command is about.
+/// The maximum number of entries that one command reads or writes.
 const MARKS_MAX: usize = 1_000;
-/// What the keys of marks begin with.
+/// The first byte of each entry's row key.
 const MARKS: u8 = ledger::ROWS + 1;
 
 impl LedgerCommand {
-    /// Answers a query.
+    /// Runs a query.
     pub(crate) async fn apply(self, rows: Arc<dyn Dba>, name: &[u8]) -> Result<Answer> {
         match self {
             Self::Marked { number } => {
@@ -54,7 +54,7 @@ impl LedgerCommand {
         }
     }
 
-    /// Runs it at the ledger `name`.
+    /// Runs the command on the change log `name`.
     pub(crate) async fn run(
         self,
         store: &dyn EntityStore,
@@ -85,7 +85,7 @@ impl Follower {
         self.prefixes.iter().any(|Bytes(prefix)| name.starts_with(prefix))
     }
 
-    /// What the names of all its hashes begin with.
+    /// Returns the longest common prefix of the subscribed prefixes.
     fn common_prefix(&self) -> &[u8] {
         let Some(Bytes(first)) = self.prefixes.first() else { return &[] };
         let shared = |Bytes(other): &Bytes| {
@@ -116,7 +116,7 @@ fn decode_entry(value: &[u8]) -> Result<Mark> {
     Ok(Mark { stamp: u64::from_be_bytes(*stamp), name: Bytes(name.to_vec()) })
 }
 
-/// Followers as they are stored. One with `true` is none any more: only its marks were left.
+/// The stored list of subscribers. `true` marks one that has unsubscribed and whose entries remained.
 type Stored = Vec<(Follower, bool)>;
 
 async fn followers(rows: &dyn Dba, ledger: &[u8]) -> Result<Vec<Follower>> {
@@ -129,13 +129,13 @@ async fn followers(rows: &dyn Dba, ledger: &[u8]) -> Result<Vec<Follower>> {
         .collect())
 }
 
-/// What stores these followers.
+/// Returns the write that stores `followers`.
 fn put_followers(followers: Vec<Follower>) -> Result<Batch> {
     let stored: Stored = followers.into_iter().map(|follower| (follower, false)).collect();
     Ok(Batch::new().put(FOLLOWERS, stored.to_bytes()?))
 }
 
-/// What changes of these hashes write to ledgers. The caller has the turn on them.
+/// Returns the change log writes that record a change of `names`. The caller must hold their locks.
 pub(crate) async fn writes_for(
     store: &dyn EntityStore,
     names: &BTreeSet<Arc<[u8]>>,
@@ -153,7 +153,7 @@ pub(crate) async fn writes_for(
     Ok(writes.into_iter().collect())
 }
 
-/// Deletes the marks of hashes in one part of a store that were not changed since.
+/// Deletes the given entries of one bucket, except those whose keys have changed again.
 async fn acknowledge(
     store: &dyn EntityStore,
     ledger: Arc<[u8]>,
@@ -179,8 +179,8 @@ async fn acknowledge(
     store.submit_all(turn, vec![(ledger, batch.making_room())], Vec::new()).await
 }
 
-/// Has hashes in one part of a store marked for an index from now on, and some of those that are there from `place` on.
-/// Gives where to go on with them.
+/// Subscribes an index to one bucket, and marks a page of existing keys as dirty, starting at `place`. Returns the
+/// cursor of the next page.
 async fn follow(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
@@ -191,7 +191,7 @@ async fn follow(
 ) -> Result<Option<Place>> {
     let ledger = |scope| Changelog::new(scope, name.clone());
     entity::run(store, name.clone(), options, |scope| ledger(scope).follow(&follower)).await?;
-    // Commands that run now may not know of it.
+    // Commands in flight may not have seen the subscription.
     store.settled().await;
     let Some(place) = place else { return Ok(None) };
     let page = store.names(follower.common_prefix(), &place, MARKS_MAX, options).await?;
@@ -209,7 +209,8 @@ async fn follow(
     Ok(page.next)
 }
 
-/// Ends that, and then deletes some of the marks that are nobody's. To be repeated until there is no more to do.
+/// Unsubscribes an index, or deletes a page of entries without a subscriber. The caller repeats it until it returns
+/// `false`.
 async fn unfollow(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
@@ -221,13 +222,13 @@ async fn unfollow(
         entity::run(store, name.clone(), options, |scope| ledger(scope).unfollow(index));
     let more = unfollowing.await?;
     if more {
-        // Commands that run now may still mark hashes.
+        // Commands in flight may still add entries.
         store.settled().await;
     }
     Ok(more)
 }
 
-/// One ledger.
+/// The change log of one bucket.
 struct Changelog {
     rows: Arc<dyn Dba>,
     name: Arc<[u8]>,
@@ -238,7 +239,7 @@ impl Changelog {
         Self { rows, name }
     }
 
-    /// Adds a follower, in the place of another one for the same index.
+    /// Adds a subscriber, replacing any with the same index or number.
     async fn follow(self, follower: &Follower) -> Result<()> {
         let mut followers = followers(&*self.rows, &self.name).await?;
         if followers.contains(follower) {
@@ -269,7 +270,7 @@ impl Changelog {
         Ok(more)
     }
 
-    /// What deletes some of the marks whose numbers none of the followers has.
+    /// Returns the writes that delete a page of entries that belong to none of `followers`.
     async fn delete_orphans(&self, followers: &[Follower]) -> Result<Batch> {
         let numbers: BTreeSet<u32> = followers.iter().map(|follower| follower.number).collect();
         let (mut from, end) = (vec![MARKS], vec![MARKS + 1]);
@@ -286,7 +287,7 @@ impl Changelog {
         Ok(Batch::new())
     }
 
-    /// Some of the hashes that are marked; `None` if nobody follows them with this number.
+    /// Returns a page of dirty keys, or `None` if no subscriber has this number.
     async fn marked(&self, number: u32) -> Result<Option<Marks>> {
         let followers = followers(&*self.rows, &self.name).await?;
         if !followers.iter().any(|follower| follower.number == number) {

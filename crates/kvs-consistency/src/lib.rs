@@ -1,20 +1,20 @@
-//! Commands of entities: feeds, sorted sets, leaderboards, tables, hashes, registers and directories of files,
-//! wherever they are.
+//! Orders and routes the commands of feeds, sorted sets, leaderboards, tables, hashes, registers and directories of
+//! files.
 //!
-//! An *entity* is a name whose commands run one at a time ([`kvs_core::entity`]). An embedded store has all
-//! entities in its own process; on a cluster, each has one node at a time as its owner. This crate makes both
-//! look the same. It turns each command into a value that can be sent, as in a replicated state machine
-//! (Schneider, *Implementing Fault-Tolerant Services Using the State Machine Approach*, 1990).
+//! An *entity* is a named key whose commands run one at a time ([`kvs_core::entity`]). An embedded store has all
+//! entities in its own process. On a cluster, each entity has one owner node at a time. This crate gives both the same
+//! API by turning each command into a value that can be sent, as in a replicated state machine (Schneider,
+//! *Implementing Fault-Tolerant Services Using the State Machine Approach*, 1990). Each data type defines what its
+//! commands do, in its own crate, by implementing [`Operation`](kvs_core::entity::operation::Operation).
 //!
-//! - A [`Command`] is that value. It has bytes only where it leaves the process.
-//! - [`execute`] runs it at the owner, as the entity's next command, over a
-//!   [scope](kvs_core::entity::Scope) that collects what it writes. [`apply`] is the part that knows
-//!   what commands mean. Only the owner runs a command, and the other replicas get the rows that it wrote.
-//!   So a command may read a clock, or draw a random number.
-//! - An [`Answer`] travels back: a value, or a [`Failure`].
-//! - The handles ([`Feed`], [`SortedSet`], [`Leaderboard`], [`Table`], [`Hash`](struct@Hash), [`Register`], and
-//!   [`Files`](kvs_core::file::Files)) know types, which commands don't: entries, elements and members
-//!   travel encoded. They come from an [`Executor`], which is local or remote.
+//! - A [`Command`] is that value. It is encoded only when it leaves the process.
+//! - [`execute`] runs it at the owner under the entity's lock, over a [scope](kvs_core::entity::Scope) that buffers its
+//!   writes. [`apply`] is the step that calls the data type. Only the owner runs a command, and the other replicas
+//!   receive the rows that it wrote. A command may therefore read the clock or draw random numbers.
+//! - An [`Answer`] is the reply: a value or a [`Failure`].
+//! - The typed handles ([`Feed`], [`SortedSet`], [`Leaderboard`], [`Table`], [`Hash`](struct@Hash), [`Register`] and
+//!   [`Files`](kvs_core::file::Files)) encode the application's values into commands and decode the replies. They come
+//!   from an [`Executor`], which is local or remote.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -34,33 +34,30 @@
 //! ```
 //!
 //! # Local
-//! Commands run in the caller's task, and have no bytes unless they have an id. Queries are commands that
-//! write nothing: they read the committed rows without waiting for anybody. Long lists are read from there by
-//! the handles themselves, and each item is decoded where it lies.
+//! Commands run in the caller's task, and are encoded only if they have an id. Queries, which are commands that write
+//! nothing, read the committed rows and take a lock only if they need a snapshot of several rows. Handles stream long
+//! lists directly from the rows and decode each item in place.
 //!
 //! # Remote
-//! [`NodeEntities`] runs a command at once if its node owns the entity. Otherwise the command's bytes go to
-//! the owner. There [`EntityHandler`] runs them, behind a [`Region`](kvs_sharding::Region) of `kvs-sharding`;
-//! an [`EntityRegion`] is [`Entities`] by itself. The next command of an entity begins as soon as the one
-//! before it is submitted, so many commands are replicated in one round.
+//! [`NodeEntities`] runs a command directly if its node owns the entity, and otherwise forwards it to the owner. There
+//! [`EntityHandler`] runs it, behind a [`Region`](kvs_sharding::Region) of `kvs-sharding`. An [`EntityRegion`] also
+//! implements [`Entities`] itself. An entity's next command starts as soon as the previous one is submitted, so many
+//! commands share one replication round.
 //!
-//! A [`stream`](kvs_core::stream) asks for one page at a time, and each page begins behind the last item of
-//! the one before.
+//! A [`stream`](kvs_core::stream) fetches one page at a time, starting after the last item of the previous page.
 //!
 //! # Sessions
-//! A query with a [`Session`](kvs_core::Session) need not see everything, only what the session has seen: its
-//! own writes, and whatever it has read. [`NodeEntities`] answers such a query from the rows of its own node,
-//! if that is a replica which has as much. Every command and query with the session advances it, wherever
-//! they are run.
+//! A query with a [`Session`](kvs_core::Session) must reflect only what that session has written or read.
+//! [`NodeEntities`] serves such a query from the local replica if that has caught up far enough. Every command and
+//! query advances its session, whichever node runs it.
 //!
 //! # Transactions
-//! A [`Transaction`] has the turns of several entities, and collects what its commands write. All of it is
-//! submitted as one.
+//! A [`Transaction`] holds the locks of several entities, buffers the writes of its commands, and commits them
+//! atomically.
 //!
 //! # Commands with an id
-//! The entity keeps the answer, and a digest of the command. If the same id comes with another command, this
-//! is refused with [`CommandReused`](kvs_core::DbaError::CommandReused), and never gets the first one's
-//! answer.
+//! The entity stores the reply together with a digest of the command, so a retry gets the same reply. A different
+//! command with the same id fails with [`CommandReused`](kvs_core::DbaError::CommandReused).
 
 mod changelog;
 mod command;

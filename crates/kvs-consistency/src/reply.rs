@@ -1,18 +1,18 @@
-//! Answers: values until they travel or are kept.
+//! Replies to commands, and their encoding.
 //!
 //! ```text
 //! ┌────────┬────────────────────────────────┐
-//! │ tag 01 │ the rest of a typed value      │   done; the type is that of the command's answer
+//! │ tag 01 │ the rest of a typed value      │   success; the command defines the type
 //! ├────────┼────────────┬───────────────────┤
-//! │ tag 02 │ version 01 │ postcard WireError│   not done, and why
+//! │ tag 02 │ version 01 │ postcard WireError│   failure
 //! └────────┴────────────┴───────────────────┘
 //! ```
 //!
-//! The answer to a command with an id is kept beside the entity's rows, with a digest of the command:
+//! The reply to a command with an id is stored beside the entity's rows, with a digest of the command:
 //!
 //! ```text
 //! ┌────────┬──────────────────────────────┬────────┐
-//! │ tag 03 │ XXH3-64 of the command's bytes│ answer │
+//! │ tag 03 │ XXH3-64 of the command's bytes│ reply  │
 //! └────────┴──────────────────────────────┴────────┘
 //! ```
 
@@ -31,36 +31,36 @@ const FAILED: u8 = 0x02;
 const STORED: u8 = 0x03;
 const FAILED_VERSION: u8 = 1;
 
-/// The answer to a command: a value, or why there is none.
+/// The reply to a command: a value or a [`Failure`].
 ///
-/// Within a process it is the value itself, which [`take`](Self::take) gives. Its bytes are made when it
-/// leaves the process, or is kept.
+/// Within a process it holds the value itself, which [`take`](Self::take) returns. It is encoded only when it leaves
+/// the process or is stored.
 pub struct Answer(Repr);
 
 enum Repr {
     Value(Output),
     Failed(Box<Failure>),
-    /// Either of them, as it travels.
+    /// An encoded value or failure.
     Bytes(Vec<u8>),
 }
 
 impl Answer {
-    /// The answer that is this value.
+    /// Creates a reply from a value.
     pub(crate) fn value(value: impl Value) -> Self {
         Self(Repr::Value(Output::new(value)))
     }
 
-    /// The answer that the command failed.
+    /// Creates the reply of a command that failed.
     pub fn failed(failure: &Failure) -> Self {
         Self(Repr::Bytes(encode_failure(failure)))
     }
 
-    /// The answer in these bytes, as it came over the network. It is checked as it is read.
+    /// Wraps an encoded reply, such as one from the network. The bytes are validated when they are read.
     pub fn from_bytes(bytes: Vec<u8>) -> Self {
         Self(Repr::Bytes(bytes))
     }
 
-    /// The answer's bytes.
+    /// Returns the encoded reply.
     pub fn into_bytes(self) -> Vec<u8> {
         match self.0 {
             Repr::Bytes(bytes) => bytes,
@@ -78,10 +78,10 @@ impl Answer {
         }
     }
 
-    /// What the command gave.
+    /// Decodes the value.
     ///
     /// # Errors
-    /// Why it failed, or that this is no answer of this type.
+    /// The command's failure, or a decode error if the value is not an `A`.
     pub fn read<A: Value>(&self) -> Result<A, Failure> {
         match &*self.bytes() {
             bytes @ [VALUE, ..] => Ok(A::from_bytes(bytes)?),
@@ -89,10 +89,10 @@ impl Answer {
         }
     }
 
-    /// [`read`](Self::read) that takes the value out, and needs no bytes if it never had any.
+    /// Like [`read`](Self::read), but consumes the reply and avoids encoding a value that is still in memory.
     ///
     /// # Errors
-    /// Those of [`read`](Self::read).
+    /// See [`read`](Self::read).
     pub fn take<A: Value>(self) -> Result<A, Failure> {
         match self.0 {
             Repr::Value(output) => Ok(output.take()?),
@@ -116,7 +116,7 @@ impl Answer {
         Self(Repr::Value(output))
     }
 
-    /// Why there is no value, if there is none.
+    /// Returns the failure, if the command failed.
     pub fn failure(&self) -> Option<Failure> {
         match &self.0 {
             Repr::Value(_) => None,
@@ -154,14 +154,14 @@ impl PartialEq for Answer {
 
 impl Eq for Answer {}
 
-/// The bytes of a failure.
+/// Encodes a failure.
 fn encode_failure(failure: &Failure) -> Vec<u8> {
     let bytes = postcard::to_io(&WireError::from(failure), vec![FAILED, FAILED_VERSION]);
-    // Writing to memory doesn't fail; if it did, the reader would refuse what is left.
+    // Writing to a `Vec` doesn't fail. If it did, the reader would reject the truncated reply.
     bytes.unwrap_or_else(|_| vec![FAILED])
 }
 
-/// What bytes say that are no value.
+/// Decodes a reply that is not a value.
 fn decode_failure(bytes: &[u8]) -> Failure {
     match bytes {
         [FAILED, FAILED_VERSION, body @ ..] => match postcard::take_from_bytes::<WireError>(body) {
@@ -179,7 +179,7 @@ fn invalid(detail: impl ToString) -> DbaError {
     DbaError::decode("reply", detail)
 }
 
-/// An answer as it is kept: with the digest of its command.
+/// A reply stored for deduplication, with the digest of its command.
 pub(crate) struct StoredReply {
     digest: Option<u64>,
     pub(crate) answer: Answer,
@@ -190,10 +190,10 @@ impl StoredReply {
         Self { digest: Some(digest), answer }
     }
 
-    /// The answer to the command on the entity `name` with this digest, and the id in `options`.
+    /// Returns the reply, after checking that it belongs to the command with this digest.
     ///
     /// # Errors
-    /// [`CommandReused`](DbaError::CommandReused) if the id was another command's.
+    /// [`CommandReused`](DbaError::CommandReused) if the id in `options` was used for a different command.
     pub(crate) fn reply_to(
         self,
         name: &[u8],
@@ -209,14 +209,14 @@ impl StoredReply {
         }
     }
 
-    /// Whether it may be the answer to the command with this digest. Of answers that were kept
-    /// without one it isn't known.
+    /// Returns whether the reply may belong to the command with this digest. A reply stored without a digest matches
+    /// any.
     fn matches(&self, digest: u64) -> bool {
         self.digest.is_none_or(|kept| kept == digest)
     }
 }
 
-/// The digest of a command's bytes.
+/// Returns the digest of an encoded command.
 pub(crate) fn digest(command: &[u8]) -> u64 {
     xxh3_64(command)
 }
@@ -233,7 +233,7 @@ impl Value for StoredReply {
 
     fn from_bytes(bytes: &[u8]) -> Result<Self> {
         let [STORED, rest @ ..] = bytes else {
-            // A command that was run without this crate keeps the value alone.
+            // A command that was run without this crate stores only its value.
             let Encoded(value) = Encoded::from_bytes(bytes)?;
             return Ok(Self { digest: None, answer: Answer::from_bytes(value) });
         };

@@ -1,4 +1,4 @@
-//! Entities row by row, whatever they are: to take them out of a store and into another.
+//! Dumps and restores the rows of an entity of any type, at its owner.
 
 use std::ops::Bound;
 
@@ -11,9 +11,9 @@ use crate::protocol::{EntityRows, WholeCommand};
 use crate::registry::{DataType, Failure};
 use crate::reply::Answer;
 
-/// Rows of a page, which also ends after 4 MiB.
+/// The maximum number of rows in a page. A page also ends after 4 MiB.
 const PAGE_ROWS: usize = 1_000;
-/// The first key behind those of the results of commands, which stay where they are.
+/// The lowest clustering key of a data row. The stored replies below it are not dumped.
 pub(crate) const FIRST_ROW: u8 = 0x01;
 
 impl WholeCommand {
@@ -51,7 +51,7 @@ impl WholeCommand {
     }
 }
 
-/// The number of the load that the entity belongs to, if it has one; `None` if it isn't being loaded.
+/// Returns `None` if the entity isn't being loaded, and otherwise the id of the load, if it has one.
 async fn loading(rows: &dyn Dba, name: &[u8]) -> Result<Option<Option<u64>>> {
     match header::load(rows, name, LOADING, &CallOptions::default()).await {
         Err(DbaError::WrongType { .. }) => Ok(None),
@@ -59,13 +59,13 @@ async fn loading(rows: &dyn Dba, name: &[u8]) -> Result<Option<Option<u64>>> {
     }
 }
 
-/// Whether there is neither an entity nor a row of one.
+/// Returns whether the name has neither a header nor any data rows.
 async fn is_vacant(rows: &dyn Dba, name: &[u8]) -> Result<bool> {
     Ok(header::type_of(rows, name).await?.is_none()
         && rows.scan(name, &scan_after(None).limit(1)).await?.is_empty())
 }
 
-/// Removes some rows, has the entity belong to a load, and tells whether there are more rows.
+/// Deletes a page of rows and assigns the entity to `load`. Returns whether more rows remain.
 async fn clear(rows: &dyn Dba, name: &[u8], load: Option<u64>) -> Result<bool> {
     let found = read(rows, name, None).await?;
     let batch = found.rows.into_iter().filter(|(key, _)| !key.0.is_empty());

@@ -32,10 +32,10 @@ const VERSION: u8 = 1;
 const LENGTH: &str = "command length in bytes";
 
 impl Command {
-    /// The command's bytes.
+    /// Encodes the command.
     ///
     /// # Errors
-    /// A command of more than [`COMMAND_BYTES_MAX`] bytes.
+    /// Fails if the result exceeds [`COMMAND_BYTES_MAX`] bytes.
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
         let bytes = postcard::to_io(self, vec![VERSION]);
         let bytes = bytes.map_err(|error| DbaError::encode("command", error))?;
@@ -43,8 +43,8 @@ impl Command {
         Ok(bytes)
     }
 
-    /// Reads a command. Another version, an unknown command, missing or left-over bytes, and more
-    /// than [`COMMAND_BYTES_MAX`] bytes are errors.
+    /// Decodes a command. Fails on an unknown version or command, missing or trailing bytes, or more than
+    /// [`COMMAND_BYTES_MAX`] bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         at_most(LENGTH, bytes.len(), COMMAND_BYTES_MAX)?;
         let invalid = |detail: String| DbaError::decode("command", detail);
@@ -64,12 +64,12 @@ impl Command {
         }
     }
 
-    /// Whether these bytes encode [`Names`](Self::Names) or [`Count`](Self::Count), if they are valid.
+    /// Returns whether an encoded command is [`Names`](Self::Names) or [`Count`](Self::Count), without validating it.
     pub(crate) fn is_listing(bytes: &[u8]) -> bool {
         matches!(bytes, [VERSION, 12 | 19, ..])
     }
 
-    /// Whether these bytes encode a [`Lease`](Self::Lease), if they are valid.
+    /// Returns whether an encoded command is a [`Lease`](Self::Lease), without validating it.
     pub(crate) fn is_lease(bytes: &[u8]) -> bool {
         matches!(bytes, [VERSION, 18, ..])
     }
@@ -137,7 +137,7 @@ impl Command {
         Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" })
     }
 
-    /// Whether the rows of its entity are all that it needs.
+    /// Returns whether the command needs nothing but its entity's rows, and no service of the store.
     pub(crate) fn is_rows_only(&self) -> bool {
         !matches!(
             self,
@@ -164,7 +164,7 @@ impl Command {
     /// Validates the command's size and arguments. On a cluster this applies to every command, forwarded or not.
     pub(crate) fn check(&self) -> Result<()> {
         self.check_operation()?;
-        // Strings of bytes are not looked at, so this costs next to nothing.
+        // Measuring doesn't read byte strings, so it is nearly free.
         let length = postcard::serialize_with_flavor(self, ser_flavors::Size::default());
         let length = length.map_err(|error| DbaError::encode("command", error))?;
         Ok(at_most(LENGTH, 1 + length, COMMAND_BYTES_MAX)?)

@@ -21,7 +21,7 @@ use crate::protocol::{
     Follower, LeaseCommand, LedgerCommand, Mark, Several, Together, Watched, WholeCommand,
 };
 
-/// A command of each kind, and its bytes, which stay as they are.
+/// Returns one command of each kind with its bytes, which must never change.
 fn fixture() -> Vec<(Command, Vec<u8>)> {
     let (eid, limit) = (Eid(300), 16);
     let entry = || Bytes(vec![1, 1, 7]);
@@ -307,7 +307,7 @@ fn wire_format_is_stable() {
 }
 
 proptest! {
-    /// Whatever comes is a command or an error, and what is read is written again.
+    /// Decoding never panics, and a decoded command can be encoded again.
     #[test]
     fn arbitrary_bytes_decode_or_fail(
         kind in 0..32_u8, bytes in prop::collection::vec(any::<u8>(), 0..40),
@@ -316,7 +316,7 @@ proptest! {
         if let Ok(command) = Command::from_bytes(&bytes) {
             let written = command.to_bytes().unwrap();
             let again = Command::from_bytes(&written).unwrap();
-            // Not a number is not itself, but its bytes are.
+            // Compare bytes, because NaN is not equal to itself.
             prop_assert_eq!(again.to_bytes().unwrap(), written);
         }
     }

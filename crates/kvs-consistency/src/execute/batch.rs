@@ -1,4 +1,4 @@
-//! Commands that came in one request.
+//! Runs a batch of independent commands at their owner.
 
 use std::pin::pin;
 
@@ -11,10 +11,10 @@ use crate::protocol::batch::{BYTES_MAX, Several};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 
-/// How many of them run side by side.
+/// The maximum number of a batch's commands that run concurrently.
 const CONCURRENCY: usize = 256;
 
-/// Runs them, side by side.
+/// Runs the commands concurrently and returns their encoded replies in order.
 pub(super) async fn run(
     batch: Several,
     store: &dyn EntityStore,
@@ -40,7 +40,7 @@ pub(super) async fn run(
     answers
 }
 
-/// What one command answers; `None` if it is to be run again, as another node may own the entity by now.
+/// Runs one command. Returns `None` if the sender should retry it, because another node may now own the entity.
 async fn run_one(
     store: &dyn EntityStore,
     name: Vec<u8>,
@@ -81,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    /// Loses each entity before a command on it counts.
+    /// A store that loses ownership of each entity before a command commits.
     struct Losing(LocalEntities);
 
     #[async_trait]

@@ -1,4 +1,4 @@
-//! Running commands where the entity is.
+//! Runs commands at the entity's owner.
 
 mod batch;
 
@@ -16,11 +16,10 @@ use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::transaction;
 
-/// Runs a command on the entity `name`, whose rows are in `scope`, and gives its answer: a value as it
-/// is encoded, of the type that the command says.
+/// Runs a command on the entity `name`, whose rows are in `scope`. Returns the encoded value that the command
+/// documents.
 ///
-/// After an error what the command wrote to `scope` is to be thrown away. `env` is where a new
-/// leaderboard's seed comes from.
+/// After an error, the caller must discard the writes in `scope`. `env` provides the clock and random numbers.
 pub async fn apply(
     command: Command,
     scope: Arc<dyn Dba>,
@@ -31,12 +30,11 @@ pub async fn apply(
     Ok(command.apply(scope, name, &CallOptions::default(), env).await?.into_bytes())
 }
 
-/// Runs an encoded command as the next one of the entity `name` in `store`: what the owner of an
-/// entity does with what is sent to it. Any bytes may be sent; the answer then says what is wrong.
+/// Runs an encoded command on the entity `name` in `store`, as an owner does with a forwarded command. Invalid bytes
+/// produce a failure reply.
 ///
-/// With a command id in `options` the command is applied once. If the id was another command's, this
-/// one is refused. A refusal that follows from the entity's state is confirmed and kept like any
-/// answer.
+/// If `options` has a command id, the command is applied at most once, and a different command with the same id is
+/// refused. A refusal that follows from the entity's state is confirmed and stored like any other reply.
 pub async fn execute(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
@@ -48,8 +46,8 @@ pub async fn execute(
     finish(started).await.unwrap_or_else(Answer::from)
 }
 
-/// [`execute`] up to the point where the command is submitted: the answer counts once the future, if
-/// there is one, is done with `Ok`. See [`entity::start`].
+/// Like [`execute`], but returns once the command is submitted. The reply is valid only after the returned future, if
+/// any, resolves to `Ok`. See [`entity::start`].
 pub async fn start(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
@@ -64,10 +62,10 @@ pub async fn start(
     begin(store, name, &command, digest, options, env).await
 }
 
-/// [`execute`] of a command that has no bytes, and needs none unless it has an id.
+/// Like [`execute`], for a decoded command. It is encoded only if it has an id.
 ///
 /// # Errors
-/// What kept it from being run, or its answer from counting.
+/// Fails if the command couldn't run or commit.
 pub(crate) async fn run(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
@@ -81,7 +79,7 @@ pub(crate) async fn run(
     }
 }
 
-/// [`run`] of a command that [can't start at once](try_start).
+/// The slow path of [`run`], for a command that [can't start immediately](try_start).
 pub(crate) async fn wait_and_run(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
@@ -96,7 +94,7 @@ pub(crate) async fn wait_and_run(
     finish(begin(store, name, command, digest, options, env).await).await
 }
 
-/// Starts a command if nothing has to be waited for, as for most of those that need only a header.
+/// Starts a header-only command if its lock is free and its header is cached. Returns `None` otherwise.
 pub(crate) async fn try_start(
     store: &dyn EntityStore,
     name: &Arc<[u8]>,
@@ -107,7 +105,8 @@ pub(crate) async fn try_start(
     if !command.is_header_only() || options.command.is_some() {
         return None;
     }
-    // A loop of commands that never wait lets other tasks run all the same, and overtakes none that has just done so.
+    // Yield occasionally, so that a loop of commands that never wait doesn't starve other tasks. Every command passes
+    // this point, so none overtakes one that has just yielded.
     consume_budget().await;
     let started = entity::try_start_with_header(store, name, options, |name, header| {
         with_header(name, header, command, 0, env)
@@ -115,7 +114,7 @@ pub(crate) async fn try_start(
     Some(started.map(|(kept, submitted)| (kept.answer, submitted)))
 }
 
-/// The answer, once it counts.
+/// Waits for the commit and returns the reply.
 pub(crate) async fn finish(started: Result<Started<Answer>, Failure>) -> Result<Answer, Failure> {
     let (answer, submitted) = started?;
     if let Some(submitted) = submitted {
@@ -134,11 +133,11 @@ async fn begin(
 ) -> Result<Started<Answer>, Failure> {
     let mut options = options.clone();
     if command.is_query() {
-        // Repeating it does no harm, and its answer is not worth keeping.
+        // A query is safe to repeat, so its reply isn't stored.
         options.command = None;
     }
     if !command.is_header_only() {
-        // Large futures have a place of their own, so that others are small: thousands are under way.
+        // Boxed to keep this future small, because thousands are in flight.
         return Box::pin(with_rows(store, name, command.clone(), digest, &options, env)).await;
     }
     let started = entity::start_with_header(store, name.clone(), &options, |name, header| {
@@ -148,7 +147,7 @@ async fn begin(
     Ok((kept.reply_to(&name, digest, &options)?, submitted))
 }
 
-/// Runs a command that needs the entity's header only.
+/// Runs a command that needs only the entity's header.
 fn with_header(
     name: &[u8],
     header: Option<&[u8]>,

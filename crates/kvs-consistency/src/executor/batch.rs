@@ -1,4 +1,4 @@
-//! Many commands at once, each by itself.
+//! Runs many independent commands, batched by node.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::protocol::batch::{COMMANDS_MAX, CONCURRENCY};
 use crate::registry::{Command, Failure};
 use crate::routing::Entities;
 
-/// Runs commands, and gives their answers in their order. It does as much as is asked for, some hundred commands ahead.
+/// Streams the replies to `commands` in order. The stream is lazy, and runs at most 1,024 commands ahead of its reader.
 pub(crate) fn run_all<A: Value>(
     entities: Arc<dyn Entities>,
     commands: Vec<(Arc<[u8]>, Command)>,
@@ -24,13 +24,13 @@ pub(crate) fn run_all<A: Value>(
     Box::pin(parts.flatten())
 }
 
-/// Runs commands, as many as may be side by side.
+/// Runs one chunk of commands, concurrently where possible.
 async fn run_part<A: Value>(
     entities: Arc<dyn Entities>,
     commands: Vec<(Arc<[u8]>, Command)>,
     options: CallOptions,
 ) -> BoxStream<'static, A, Failure> {
-    // A session has to see each answer before it asks on.
+    // A session must see each reply before its next command.
     let (mut answers, concurrency) = match options.session {
         Some(_) => (Vec::new(), 1),
         None => (entities.run_elsewhere(&commands, &options).await, CONCURRENCY),
@@ -40,10 +40,10 @@ async fn run_part<A: Value>(
     let rest: Vec<_> = rest.map(|(command, _)| command).collect();
     let running = stream::iter(rest).map(move |(name, command)| {
         let (entities, options) = (entities.clone(), options.clone());
-        // It holds up the entity, and goes on while nobody asks for the next answer.
+        // The command holds the entity's lock, so it must progress even while the stream isn't polled.
         uncancelled(async move { entities.run(&name, command, &options).await })
     });
-    // Answers that are there take no room from commands, which share round trips if they are under way together.
+    // Batched replies bypass the concurrency limit, so that more commands are in flight and share round trips.
     let both = (answers.into_iter(), running.buffered(concurrency).boxed());
     Box::pin(stream::unfold(both, |(mut answers, mut running)| async move {
         let answer = match answers.next()? {

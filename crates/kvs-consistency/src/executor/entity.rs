@@ -1,4 +1,4 @@
-//! One entity: what all handles have in common.
+//! The untyped handle that all typed handles are built on.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::routing::Entities;
 
-/// An entity by its name, and the options of the calls that go there.
+/// An entity's name, the router that reaches it, and the options for its calls.
 #[derive(Clone)]
 pub(crate) struct Entity {
     entities: Arc<dyn Entities>,
@@ -34,19 +34,19 @@ impl Entity {
         Self { options, ..self }
     }
 
-    /// The same for commands that are safe to repeat.
+    /// Returns a copy without the command id, for idempotent commands.
     pub(crate) fn without_command(&self) -> Self {
         let mut this = self.clone();
         this.options.command = None;
         this
     }
 
-    /// Runs `command` where the entity is.
+    /// Runs `command` at the entity's owner.
     pub(crate) fn run<A: Value>(
         &self,
         command: Command,
     ) -> impl Future<Output = Result<A, Failure>> {
-        // An `async fn` would keep room for the command, and thousands are under way.
+        // An `async fn` would reserve space for the command in its future, and thousands are in flight.
         self.entities.run(&self.name, command, &self.options).map(|answer| answer?.take())
     }
 
@@ -55,8 +55,8 @@ impl Entity {
         self.entities.run(&self.name, command, &self.options).await
     }
 
-    /// The committed rows, if they are in this process. Lists are read from there, and each item is decoded
-    /// where it lies.
+    /// Returns the committed rows if they are in this process. Lists are streamed from them, and each item is decoded
+    /// in place.
     pub(crate) fn rows(&self) -> Option<Arc<dyn Dba>> {
         self.entities.rows()
     }

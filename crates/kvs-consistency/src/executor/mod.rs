@@ -1,4 +1,4 @@
-//! All entities of a store, by name.
+//! The entry point to all entities of a store.
 
 mod batch;
 mod entity;
@@ -23,16 +23,15 @@ pub(crate) use entity::Entity;
 pub(crate) use paging::Paging;
 pub use transaction::Transaction;
 
-/// Where entities are, and so how their commands run. Hands out the typed handles.
+/// The entry point to a store's entities. It creates typed handles and transactions.
 ///
-/// *Local* entities are in this process: commands run in the caller's task, with nothing encoded but
-/// what is stored, and reads go straight to the rows. The commands of *remote* ones are brought to their
-/// owner, and a read is a query to it, one round trip a page.
+/// A *local* executor runs commands in the caller's task, encodes only what is stored, and reads the rows directly. A
+/// *remote* executor sends each command and query to the entity's owner, with one round trip per page.
 #[derive(Clone)]
 pub struct Executor(Arc<dyn Entities>);
 
 impl Executor {
-    /// Entities in this process.
+    /// Creates an executor for a store in this process.
     pub fn local(store: Arc<dyn EntityStore>, env: Env) -> Self {
         Self(Arc::new(Local::new(store, env)))
     }
@@ -46,13 +45,13 @@ impl Executor {
         Self(Arc::new(local))
     }
 
-    /// Entities that may be elsewhere.
+    /// Creates an executor that sends its commands through `entities`.
     pub fn remote(entities: Arc<dyn Entities>) -> Self {
         Self(entities)
     }
 
-    /// Many commands at once, each by itself, in a stream of what they answer in their order. On a cluster, commands for
-    /// one other node share a request.
+    /// Runs many independent commands and streams their replies in order. On a cluster, the commands for each other
+    /// node are batched.
     pub fn run_all<A: Value>(
         &self,
         commands: Vec<(Arc<[u8]>, Command)>,
@@ -60,12 +59,12 @@ impl Executor {
         run_all(self.0.clone(), commands, CallOptions::default())
     }
 
-    /// What the name is, as in `feed` or `leaderboard`; `None` if it is nothing.
+    /// Returns the type of the entity `name`, such as `feed` or `leaderboard`, or `None` if it doesn't exist.
     pub async fn type_of(&self, name: impl Into<Vec<u8>>) -> Result<Option<String>> {
         Ok(self.entity(name).run(Command::TypeOf).await?)
     }
 
-    /// Waits until nobody else changes these entities, and begins a [`Transaction`] on them.
+    /// Locks the entities `names` and begins a [`Transaction`] on them.
     pub async fn transaction(
         &self,
         names: impl IntoIterator<Item = impl Into<Vec<u8>>>,
@@ -74,8 +73,8 @@ impl Executor {
         self.transaction_if(names, &Unchanged::new(), options).await
     }
 
-    /// [`transaction`](Self::transaction) that begins only if nobody has changed some entities since they were
-    /// [watched](Self::watch). It is about these, too.
+    /// Like [`transaction`](Self::transaction), but fails if an entity in `unchanged` has changed since it was
+    /// [watched](Self::watch). The transaction includes those entities.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -94,7 +93,7 @@ impl Executor {
     /// ```
     ///
     /// # Errors
-    /// [`Changed`](kvs_core::DbaError::Changed) if one of them was changed, or if that isn't known any more.
+    /// [`Changed`](kvs_core::DbaError::Changed) if a watched entity has changed, or if the owner no longer tracks it.
     pub async fn transaction_if(
         &self,
         names: impl IntoIterator<Item = impl Into<Vec<u8>>>,
@@ -110,17 +109,17 @@ impl Executor {
         Ok(Transaction::new(begun))
     }
 
-    /// Notes what is there of an entity before it is read, for a [`transaction_if`](Self::transaction_if) it is
-    /// unchanged.
+    /// Returns a token for the entity's current state, like Redis' `WATCH`. Call it before reading the entity, and pass
+    /// the token to [`transaction_if`](Self::transaction_if).
     pub async fn watch(&self, name: impl Into<Vec<u8>>, options: &CallOptions) -> Result<Watched> {
         Ok(self.entity(name).with(options.clone()).run(Command::Watch).await?)
     }
 
-    /// Puts an entity, or a copy of it, in the place of another one; only in a [`Transaction`], whose
-    /// [`rename`](Transaction::rename) and [`copy`](Transaction::copy) are the same.
+    /// Renames or copies the entity `from` to `to`, replacing any entity there. It works only in a [`Transaction`],
+    /// where [`rename`](Transaction::rename) and [`copy`](Transaction::copy) call it.
     ///
     /// # Errors
-    /// Those of [`Transaction::rename`].
+    /// See [`Transaction::rename`].
     pub async fn put_in_place(
         &self,
         from: &[u8],
@@ -141,7 +140,7 @@ impl Executor {
     }
 }
 
-/// Where commands come in from elsewhere, they go the way of the handles'.
+/// Commands from other processes take the same route as those of the handles.
 #[async_trait]
 impl Entities for Executor {
     async fn execute(

@@ -1,4 +1,4 @@
-//! The pages of a stream, which are all of one moment.
+//! Reads the pages of a stream from one snapshot.
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::PAGE_ITEMS_MAX;
@@ -7,39 +7,39 @@ use kvs_core::{Consistency, Value};
 use super::entity::Entity;
 use crate::registry::{Command, Failure};
 
-/// How a stream reads its next page.
+/// The page size and snapshot of a stream.
 ///
-/// Pages are short at first, for perhaps only one item is wanted, then longer, for who reads on. What fits
-/// into the first one needs nothing else. Otherwise the owner keeps the entity as it is at that time, and all
-/// pages are read from there, the first one anew. Reads that need not see everything leave the owner alone:
-/// each of their pages is of a moment of its own.
+/// The first page is short, because the caller may want only one item, and later pages grow. If everything fits in the
+/// first page, no snapshot is needed. Otherwise the owner takes a snapshot, and all pages are read from it, including
+/// the first one again. Reads with weaker consistency take no snapshot, so each of their pages is consistent only
+/// within itself.
 #[derive(Clone, Copy)]
 pub(crate) struct Paging {
     items: u32,
-    moment: Option<u64>,
+    snapshot: Option<u64>,
 }
 
 impl Paging {
-    pub(crate) const FIRST: Self = Self { items: 16, moment: None };
+    pub(crate) const FIRST: Self = Self { items: 16, snapshot: None };
     const LONGEST: u32 = 1_024;
 
-    /// With a first page for so many items, if one has room for them.
+    /// Starts with a page of `items` items, clamped to the maximum page size.
     pub(crate) fn of(items: usize) -> Self {
         let items = items.clamp(1, PAGE_ITEMS_MAX as usize);
-        Self { items: items as u32, moment: None }
+        Self { items: items as u32, snapshot: None }
     }
 
-    /// How many items the page is to have.
+    /// Returns the size of the next page.
     pub(crate) fn items(self) -> u32 {
         self.items
     }
 
-    /// For the page after this one.
+    /// Returns the state for the following, larger page.
     pub(crate) fn longer(self) -> Self {
         Self { items: (4 * self.items).min(Self::LONGEST), ..self }
     }
 
-    /// The page that `query` asks for; `is_last` says whether there is none after it.
+    /// Runs `query` for one page. `is_last` tells whether a page is the last one.
     pub(crate) async fn read<P: Value>(
         &mut self,
         entity: &Entity,
@@ -50,7 +50,7 @@ impl Paging {
         if !matches!(consistency, Consistency::Linearizable | Consistency::All) {
             return entity.run(query).await;
         }
-        let moment = match self.moment {
+        let moment = match self.snapshot {
             Some(moment) => moment,
             None => {
                 let page = entity.run(query.clone()).await?;
@@ -60,7 +60,7 @@ impl Paging {
                 entity.run(Command::Hold).await?
             }
         };
-        self.moment = Some(moment);
+        self.snapshot = Some(moment);
         entity.run(Command::At { moment, query: Bytes(query.to_bytes()?) }).await
     }
 }

@@ -1,4 +1,4 @@
-//! Handles whose commands are applied in one step.
+//! The public API of transactions.
 
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
@@ -15,26 +15,25 @@ use crate::reply::Answer;
 use crate::routing::Entities;
 use crate::transaction::{OpenTransaction, refused};
 
-/// Most attempts of [`Executor::transact`].
+/// The maximum number of attempts of [`Executor::transact`].
 const ATTEMPTS_MAX: u32 = 100;
 /// The range of the back-off between attempts, in milliseconds. It doubles after each conflict.
 const BACK_OFF_MS_MIN: u64 = 4;
 const BACK_OFF_MS_MAX: u64 = 500;
 
-/// Commands on several entities, of which all are applied when it is [committed](Self::commit), or none.
+/// Commands on several entities that are [committed](Self::commit) atomically.
 ///
-/// It hands out the same handles as the store does ([`Executor`]), for the entities that it names. Their commands
-/// are answered at once, and see what those before them have written; nobody else does until all of it is
-/// committed. A transaction that is dropped changes nothing.
+/// It creates the same handles as an [`Executor`], for the entities that it was begun with. Their commands return
+/// immediately and see the transaction's earlier writes. Other clients see none of the writes until the commit.
+/// Dropping a transaction discards its writes.
 ///
-/// Others wait for these entities meanwhile, as for a lock. So it should be short, and what belongs to it has to
-/// go through its own handles: a command on one of its entities through the store, or another transaction in the
-/// same task, would wait for it, and it for them.
+/// A transaction holds the locks of its entities, so keep it short. Use only its own handles for those entities: a
+/// command through the store's handles, or a second transaction in the same task, would deadlock with it.
 ///
-/// On a cluster of several nodes all its entities have to be in one bucket ([`Apart`](kvs_core::DbaError::Apart)). If
-/// another process owns them, it holds the locks for up to 2 seconds between commands and 10 seconds in total. After that,
-/// after a failover, and on a cluster below feature level 2, a concurrent change makes the transaction fail with a
-/// [conflict](kvs_core::DbaError::is_conflict). [`Executor::transact`] retries those.
+/// On a cluster of several nodes, all its entities must be in one bucket ([`Apart`](kvs_core::DbaError::Apart)). If
+/// another process owns them, that process holds the locks for up to 2 seconds between commands and 10 seconds in
+/// total. After that, after a failover, and on a cluster below feature level 2, a concurrent change makes the
+/// transaction fail with a [conflict](kvs_core::DbaError::is_conflict). [`Executor::transact`] retries those.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -63,8 +62,8 @@ impl Transaction {
         Self { entities, open }
     }
 
-    /// Gives an entity another name, in the place of what has that name; `false` if there is none. Entities of
-    /// many thousand rows have no room in one transaction.
+    /// Renames an entity, replacing any entity named `to`. Returns `false` if `from` doesn't exist. An entity of many
+    /// thousands of rows exceeds the size limit of a transaction.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -87,19 +86,19 @@ impl Transaction {
         self.entities.put_in_place(from.as_ref(), to, true).await
     }
 
-    /// [`rename`](Self::rename) that leaves the entity there, too.
+    /// Like [`rename`](Self::rename), but keeps the source.
     ///
     /// # Errors
-    /// Those of [`rename`](Self::rename).
+    /// See [`rename`](Self::rename).
     pub async fn copy(&self, from: impl AsRef<[u8]>, to: impl Into<Vec<u8>>) -> Result<bool> {
         self.entities.put_in_place(from.as_ref(), to, false).await
     }
 
-    /// Applies all commands in one step. Those that were refused, as by an entity of another type, have changed
-    /// nothing, and keep nothing from being applied.
+    /// Applies all commands atomically. A command that was refused, for example because of a wrong type, has written
+    /// nothing and doesn't prevent the commit.
     ///
     /// # Errors
-    /// The store's. If one of the commands could not be run for such a reason, nothing is applied.
+    /// Fails if the store fails. If the store failed during an earlier command, nothing is applied.
     pub async fn commit(self) -> Result<()> {
         self.open.commit().await
     }
@@ -172,7 +171,7 @@ impl Deref for Transaction {
     }
 }
 
-/// What the handles of a transaction hold of it, so that it is over when it is dropped.
+/// The router of a transaction's handles. Its reference is weak, so dropping the [`Transaction`] ends it.
 struct Handles(Weak<dyn OpenTransaction>);
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! Directories of files, as entities.
+//! Routes the commands of directories of files.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::registry::Command;
 use crate::routing::Entities;
 
 impl Executor {
-    /// The files in the directory `name`, with their chunks in `chunks`.
+    /// Returns a handle to the directory `name`, whose files keep their chunks in `chunks`.
     pub fn files(&self, name: impl Into<Vec<u8>>, chunks: Arc<dyn Dba>, env: Env) -> Files {
         Files::over(Arc::new(EntityDirectories(self.router())), chunks, name, env)
     }

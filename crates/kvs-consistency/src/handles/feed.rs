@@ -13,17 +13,16 @@ use crate::limits::checked_limit;
 use crate::registry::Command;
 
 impl Executor {
-    /// The feed `name` of entries of type `T`.
+    /// Returns a handle to the feed `name`, with entries of type `T`.
     pub fn feed<T: Value>(&self, name: impl Into<Vec<u8>>) -> Feed<T> {
         Feed::new(self.entity(name))
     }
 }
 
-/// A feed of entries of type `T`, newest first. See [`kvs_feed`] for what a feed is.
+/// A feed of entries of type `T`, newest first. See [`kvs_feed`] for the data model.
 ///
-/// Changes of one feed are applied one at a time, in one order, from however many tasks they come;
-/// changes of different feeds don't wait for each other. On an embedded store reads don't wait at
-/// all.
+/// Writes to one feed are applied one at a time, in a single order, from any number of tasks. Writes to different feeds
+/// don't wait for each other. In an embedded store, point reads and streams take no lock.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -57,45 +56,42 @@ impl<T: Value> Feed<T> {
         Self { entity, entries: PhantomData }
     }
 
-    /// The same feed with options for its calls: a deadline, a session, or the id of a command.
+    /// Returns the handle with options for its calls: a deadline, a session or a command id.
     ///
-    /// A command with an id is applied once however often it is repeated; use such a handle for
-    /// that one command.
+    /// A command with an id is applied once, however often it is retried. Use such a handle for that one command only.
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { entity: self.entity.with(options), ..self }
     }
 
-    /// Adds an entry as the newest and gives its number: 1, 2, 3, …
+    /// Adds an entry and returns its id: 1, 2, 3, …
     pub async fn add(&self, value: &T) -> Result<Eid> {
         self.run(FeedCommand::Add { entry: Bytes(value.to_bytes()?) }).await
     }
 
-    /// Adds many entries in this order, the last one as the newest, and gives their numbers. All are added in
-    /// one step, or none: so loading is faster by far than with [`add`](Self::add).
+    /// Adds entries atomically, oldest first, and returns their ids. This is much faster than calling
+    /// [`add`](Self::add) for each.
     ///
-    /// While a cluster is upgraded, an owner of an older release refuses it.
+    /// During a rolling upgrade, an owner that runs the first release refuses it.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if there are more than 5,000, or if they have more than 16 MiB
-    /// together.
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than 5,000 entries, or more than 16 MiB in total.
     pub async fn add_all(&self, values: &[T]) -> Result<Vec<Eid>> {
         let entries = values.iter().map(|value| Ok(Bytes(value.to_bytes()?)));
         let entries = entries.collect::<Result<_>>()?;
         self.run(FeedCommand::AddAll { entries }).await
     }
 
-    /// The entry with this number; `None` if it was removed or never added.
+    /// Returns the entry with this id, or `None` if it was removed or never added.
     pub async fn get(&self, eid: Eid) -> Result<Option<Entry<T>>> {
         self.entry(FeedCommand::Get { eid }).await
     }
 
-    /// Up to `limit` entries, newest first, beginning with `from` or else with the newest: those that
-    /// were there at one moment.
+    /// Returns up to `limit` entries from one snapshot, newest first, starting at `from` or at the newest entry.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if `limit` is above 10,000, or if so many entries have more
-    /// than 16 MiB together; it then says how many have not.
+    /// [`Limit`](kvs_core::DbaError::Limit) if `limit` is above 10,000, or if the entries exceed 16 MiB. In the latter
+    /// case the error says how many fit.
     pub async fn page(&self, from: Option<Eid>, limit: usize) -> Result<Vec<Entry<T>>> {
         let query = FeedCommand::Page { from, limit: checked_limit(limit)? };
         let page: FeedPage = self.run(query).await?;
@@ -105,14 +101,12 @@ impl<T: Value> Feed<T> {
         page.entries.into_iter().take(limit).map(FeedEntry::decode).collect()
     }
 
-    /// All entries, newest first, beginning with `from` or else with the newest; lazily, a page of at
-    /// most 1,024 entries or 16 MiB at a time.
+    /// Streams all entries, newest first, starting at `from` or at the newest entry. It fetches pages of at most 1,024
+    /// entries or 16 MiB.
     ///
-    /// On a cluster they are those that were there at one moment, whatever is added and removed while the
-    /// stream runs. It ends with an error, and is to be begun anew, if the feed's owner changes meanwhile, if
-    /// nothing is read from it for a minute, or if too much changes (64 MiB). In an embedded store, and with
-    /// a session, none that is added while the stream runs is in it; of those that are removed meanwhile some
-    /// may be.
+    /// On a cluster, the stream reads one snapshot. It fails, and must be restarted, if the feed's owner changes, if it
+    /// isn't read for a minute, or if concurrent writes replace more than 64 MiB. In an embedded store, and with a
+    /// session, it contains no entries that are added while it runs, and may contain some that are removed.
     pub fn all(&self, from: Option<Eid>) -> BoxStream<'static, Entry<T>> {
         if let Some(rows) = self.entity.rows() {
             let feed = kvs_feed::Feed::new(rows, self.entity.name());
@@ -131,16 +125,16 @@ impl<T: Value> Feed<T> {
         })
     }
 
-    /// The entries newer than `after`, oldest first, and then each new one as it comes. Without `after` it begins
-    /// with the oldest entry there is.
+    /// Streams the entries newer than `after`, oldest first, and then each new entry as it is added. Without `after`,
+    /// it starts at the oldest entry.
     ///
-    /// Each entry is in the stream once, unless it is removed before the stream comes to it. The stream never ends by
-    /// itself: it goes on when the feed gets another owner, or when a connection was lost. It ends with an error that
-    /// would come again, as if an entry is of another type. If the feed is removed as a whole, its numbers begin with 1
-    /// again, and so does the stream, if it looks before the new feed is as long as the old one was.
+    /// Each entry appears once, unless it is removed before the stream reaches it. The stream continues across
+    /// failovers and lost connections. It ends only with a permanent error, such as an entry of another type. If the
+    /// feed is deleted, its ids restart at 1. So does the stream, provided that it reads the new feed before that is as
+    /// long as the old one.
     ///
-    /// In an embedded store a write wakes the stream. Elsewhere the owner is asked for news, each half second if
-    /// there are none, whatever consistency the options ask for.
+    /// In an embedded store, a write wakes the stream. Otherwise it polls the owner at least twice a second, with
+    /// linearizable reads regardless of the options.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -153,7 +147,7 @@ impl<T: Value> Feed<T> {
     /// # let kvs = Executor::local(Arc::new(store), Env::system());
     /// let posts = kvs.feed::<String>("posts/ada");
     /// posts.add(&"old".to_owned()).await?;
-    /// // Show what there is, and then what comes after that.
+    /// // Show the existing entries, then follow the new ones.
     /// let shown = posts.page(None, 10).await?;
     /// let mut news = posts.watch(shown.first().map(|newest| newest.eid));
     /// posts.add(&"new".to_owned()).await?;
@@ -164,12 +158,12 @@ impl<T: Value> Feed<T> {
         watch(self.entity.clone(), after.unwrap_or(Eid(0)))
     }
 
-    /// The newest entry.
+    /// Returns the newest entry.
     pub async fn head(&self) -> Result<Option<Entry<T>>> {
         self.first_from(None).await
     }
 
-    /// The next older entry after `eid`.
+    /// Returns the next older entry after `eid`.
     pub async fn next(&self, eid: Eid) -> Result<Option<Entry<T>>> {
         match eid.0.checked_sub(1) {
             Some(older) => self.first_from(Some(Eid(older))).await,
@@ -177,40 +171,40 @@ impl<T: Value> Feed<T> {
         }
     }
 
-    /// The next newer entry before `eid`.
+    /// Returns the next newer entry before `eid`.
     pub async fn prev(&self, eid: Eid) -> Result<Option<Entry<T>>> {
         self.entry(FeedCommand::Prev { eid }).await
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     pub async fn len(&self) -> Result<u64> {
         self.run(FeedCommand::Len).await
     }
 
-    /// Whether there are no entries.
+    /// Returns whether the feed has no entries.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
     }
 
-    /// Removes an entry; `false` if it was not there. Its number is not used again.
+    /// Removes an entry and returns whether it existed. Its id is not reused.
     pub async fn remove(&self, eid: Eid) -> Result<bool> {
         self.run(FeedCommand::Remove { eid }).await
     }
 
-    /// Removes all entries older than `eid`, and gives their number.
+    /// Removes all entries older than `eid`, and returns their number.
     pub async fn remove_after(&self, eid: Eid) -> Result<u64> {
         self.run(FeedCommand::RemoveAfter { eid }).await
     }
 
-    /// Removes all entries, and gives their number.
+    /// Removes all entries and returns their number.
     pub async fn clear(&self) -> Result<u64> {
         self.run(FeedCommand::Clear).await
     }
 
-    /// Deletes what removed entries left behind, and gives their number. Nothing changes for
-    /// readers, and other commands get their turns in between.
+    /// Deletes the rows of removed entries and returns their number. Readers see no change, and other commands run
+    /// between its steps.
     ///
-    /// It is many commands, so it takes no command id; calling it again does no harm.
+    /// It runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
         let this = Self::new(self.entity.without_command());
         let mut entries = 0;

@@ -1,4 +1,4 @@
-//! Hashes: values by the names of their fields.
+//! Hashes.
 
 use std::marker::PhantomData;
 
@@ -15,18 +15,18 @@ use crate::limits::checked_limit;
 use crate::registry::{Command, Failure};
 
 impl Executor {
-    /// The hash `name` with values of type `V`.
+    /// Returns a handle to the hash `name`, with values of type `V`.
     pub fn hash<V: Value>(&self, name: impl Into<Vec<u8>>) -> Hash<V> {
         Hash::new(self.entity(name))
     }
 }
 
-/// How many fields a list of them begins with: most hashes have fewer, and are read at once.
+/// The size of a stream's first page. Most hashes have fewer fields, and are read in one query.
 const FIRST_PAGE: usize = 1_024;
 
-/// A hash: fields with values of type `V`, as Redis has it. It has no order.
+/// An unordered map from fields to values of type `V`, like a Redis hash.
 ///
-/// A field is named by up to 1,013 bytes. A hash is there as long as it has fields.
+/// A field has up to 1,013 bytes. A hash exists as long as it has at least one field.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -54,28 +54,28 @@ impl<V> Clone for Hash<V> {
 }
 
 impl<V: Value> Hash<V> {
-    /// What [`Executor::type_of`](crate::Executor::type_of) calls it.
+    /// The type name that [`Executor::type_of`] returns for a hash.
     pub const TYPE: &'static str = HashCommand::TYPE;
 
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, values: PhantomData }
     }
 
-    /// The same hash with options for its calls; see [`Feed::with`](crate::Feed::with).
+    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { entity: self.entity.with(options), ..self }
     }
 
-    /// The value of a field; `None` if there is no such field.
+    /// Returns the value of a field, or `None` if the field doesn't exist.
     pub async fn get(&self, field: impl AsRef<[u8]>) -> Result<Option<V>> {
         Ok(self.get_all([field]).await?.pop().flatten())
     }
 
-    /// The values of many fields, in their order, as of one moment.
+    /// Returns the values of `fields` in order, from one snapshot.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if they have more than 16 MiB together.
+    /// [`Limit`](kvs_core::DbaError::Limit) if the values exceed 16 MiB in total.
     pub async fn get_all(
         &self,
         fields: impl IntoIterator<Item = impl AsRef<[u8]>>,
@@ -86,34 +86,33 @@ impl<V: Value> Hash<V> {
         values.map(|value| value.map(|Bytes(value)| V::from_bytes(&value)).transpose()).collect()
     }
 
-    /// Whether there is such a field.
+    /// Returns whether the field exists.
     pub async fn contains(&self, field: impl AsRef<[u8]>) -> Result<bool> {
         let found: Vec<Option<Bytes>> =
             self.run(HashCommand::Get { fields: names([field]) }).await?;
         Ok(found.iter().any(Option::is_some))
     }
 
-    /// How many fields there are.
+    /// Returns the number of fields.
     pub async fn len(&self) -> Result<u64> {
         Ok(self.run(HashCommand::Len).await?)
     }
 
-    /// Whether there is no field, and so no hash.
+    /// Returns whether the hash has no fields, which means that it doesn't exist.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
     }
 
-    /// Sets a field, and tells whether it is new.
+    /// Sets a field and returns whether it is new.
     pub async fn put(&self, field: impl AsRef<[u8]>, value: &V) -> Result<bool> {
         let fields = vec![(name(field), Bytes(value.to_bytes()?))];
         Ok(self.run::<u64>(HashCommand::Put { fields }).await? > 0)
     }
 
-    /// Sets many fields in one step, and gives how many of them are new.
+    /// Sets fields atomically and returns the number of new ones.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if there are more than 5,000, or if they have more than 16 MiB
-    /// together.
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than 5,000 fields, or more than 16 MiB in total.
     pub async fn put_all(
         &self,
         fields: impl IntoIterator<Item = (impl AsRef<[u8]>, V)>,
@@ -126,8 +125,8 @@ impl<V: Value> Hash<V> {
         Ok(self.run(HashCommand::Put { fields }).await?)
     }
 
-    /// Puts `new` in place of `expected` in a field, and tells whether that was its value; `None` stands for no
-    /// field. See [`Register::compare_and_set`](crate::Register::compare_and_set).
+    /// Sets a field to `new` if its value is `expected`, and returns whether it was. `None` stands for a missing field.
+    /// See [`Register::compare_and_set`](crate::Register::compare_and_set).
     pub async fn compare_and_set(
         &self,
         field: impl AsRef<[u8]>,
@@ -140,15 +139,15 @@ impl<V: Value> Hash<V> {
         Ok(self.run(HashCommand::CompareAndSet { field, expected, new }).await?)
     }
 
-    /// Removes a field; `false` if there was none.
+    /// Removes a field and returns whether it existed.
     pub async fn remove(&self, field: impl AsRef<[u8]>) -> Result<bool> {
         Ok(self.remove_all([field]).await? > 0)
     }
 
-    /// Removes many fields in one step, and gives how many there were.
+    /// Removes fields atomically and returns how many existed.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if there are more than 5,000.
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than 5,000 fields.
     pub async fn remove_all(
         &self,
         fields: impl IntoIterator<Item = impl AsRef<[u8]>>,
@@ -156,21 +155,21 @@ impl<V: Value> Hash<V> {
         Ok(self.run(HashCommand::Delete { fields: names(fields) }).await?)
     }
 
-    /// All fields with their values, in no particular order; lazily, a page at a time.
+    /// Streams all fields with their values in no particular order, a page at a time.
     ///
-    /// On a cluster they are those that were there at one moment; see [`Feed::all`](crate::Feed::all). In an
-    /// embedded store, and with a session, those of a page are, and each field that stays is in the stream once.
+    /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, and with
+    /// a session, each page is a snapshot, and each field that exists throughout appears once.
     pub fn all(&self) -> BoxStream<'static, (Vec<u8>, V)> {
         self.list(true, |(Bytes(field), Bytes(value))| Ok((field, V::from_bytes(&value)?)))
     }
 
-    /// The names of all fields, as lazily.
+    /// Like [`all`](Self::all), but without the values.
     pub fn fields(&self) -> BoxStream<'static, Vec<u8>> {
         self.list(false, |(Bytes(field), _)| Ok(field))
     }
 
-    /// Some `limit` fields with their values as of one moment, and where the others begin; `None` if there are none.
-    /// The first page begins at 0. Whoever reads all pages gets each field that is there all the while.
+    /// Returns about `limit` fields with their values from one snapshot, and the cursor of the next page, if any. The
+    /// first page has the cursor 0. As with `HSCAN`, a full scan returns every field that exists throughout.
     ///
     /// # Errors
     /// [`Limit`](kvs_core::DbaError::Limit) if `limit` is above 10,000.
@@ -182,11 +181,11 @@ impl<V: Value> Hash<V> {
         Ok((fields.collect::<Result<_>>()?, page.next))
     }
 
-    /// Removes the hash, and gives how many fields it had. All are gone at one moment; what a large one leaves behind
-    /// is deleted after that, 5,000 rows at a time.
+    /// Deletes the hash and returns the number of fields that it had. All fields disappear atomically. The remaining
+    /// rows of a large hash are then deleted 5,000 at a time.
     ///
     /// # Errors
-    /// [`Halfway`](DbaError::Halfway) if all is gone but what it left behind.
+    /// [`Halfway`](DbaError::Halfway) if the hash is deleted but some of its rows remain.
     pub async fn clear(&self) -> Result<u64> {
         let first: HashCleared = self.run(HashCommand::Clear { after: None }).await?;
         let (mut after, entity) = (first.after, self.entity.without_command());
@@ -201,17 +200,17 @@ impl<V: Value> Hash<V> {
         Ok(first.fields)
     }
 
-    /// Changes when the hash ends as a whole, on a condition, and tells whether that was done: not if there is none.
-    /// Changes of its fields leave the end as it is.
+    /// Changes the hash's expiry time if `condition` holds. Returns `false` if it doesn't, or if the hash doesn't
+    /// exist. Writes to fields keep the expiry time.
     ///
     /// # Errors
-    /// Those of [`Register::expire`](crate::Register::expire).
+    /// See [`Register::expire`](crate::Register::expire).
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         let expired = self.run(HashCommand::Expire { expiry, condition }).await;
         expired.map_err(|failure| failure.for_operation(EXPIRING))
     }
 
-    /// How long the hash lasts; `None` if there is none.
+    /// Returns the hash's TTL, or `None` if the hash doesn't exist.
     pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
         Ok(self.run(HashCommand::Lifetime).await?)
     }
@@ -251,20 +250,20 @@ impl<V: Value> Hash<V> {
 }
 
 impl Hash<i64> {
-    /// Adds `by` to the number in a field, 0 if there is none, and gives the sum.
+    /// Adds `by` to the integer in a field, which counts as 0 if missing, and returns the sum.
     ///
     /// # Errors
-    /// Those of [`Counter::increment`](crate::Counter::increment).
+    /// See [`Counter::increment`](crate::Counter::increment).
     pub async fn increment(&self, field: impl AsRef<[u8]>, by: i64) -> Result<i64, RegisterError> {
         self.add(field, by, Integers::Encoded).await
     }
 }
 
 impl Hash<Raw> {
-    /// [`increment`](Hash::<i64>::increment) of a number in decimal digits, the way Redis clients write them.
+    /// Like [`increment`](Hash::<i64>::increment), for an integer in decimal digits, as Redis clients write it.
     ///
     /// # Errors
-    /// Those of [`Counter::increment`](crate::Counter::increment).
+    /// See [`Counter::increment`](crate::Counter::increment).
     pub async fn increment_decimal(
         &self,
         field: impl AsRef<[u8]>,

@@ -13,7 +13,7 @@ use crate::limits::checked_limit;
 use crate::registry::{Command, Failure};
 
 impl Executor {
-    /// The leaderboard `name` of members of type `M`.
+    /// Returns a handle to the leaderboard `name`, with members of type `M`.
     pub fn leaderboard<M>(&self, name: impl Into<Vec<u8>>) -> Leaderboard<M>
     where
         M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -24,8 +24,8 @@ impl Executor {
 
 /// A leaderboard of members of type `M`, highest score first. See [`kvs_sort`] for how it works.
 ///
-/// Changes of one board are applied one at a time; different boards don't wait for each other. A
-/// rank costs about the same among a thousand members and among a million.
+/// Writes to one board are applied one at a time. Different boards don't wait for each other. A rank lookup costs about
+/// the same for a thousand members as for a million.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -43,7 +43,7 @@ impl Executor {
 /// # Ok::<(), kvs_sort::LeaderboardError>(()) }).unwrap();
 /// ```
 ///
-/// A member is named by a `Q`, which is an `M` unless [`by`](Self::by) says otherwise.
+/// Methods take a member as a `&Q`. `Q` is `M` unless it is changed with [`by`](Self::by).
 pub struct Leaderboard<M, Q: ?Sized = M> {
     entity: Entity,
     members: PhantomData<fn(&Q) -> M>,
@@ -55,9 +55,9 @@ impl<M, Q: ?Sized> Clone for Leaderboard<M, Q> {
     }
 }
 
-type Lines = Vec<Standing<OrderedBytes>>;
+type Entries = Vec<Standing<OrderedBytes>>;
 
-/// Where a stream of the table goes on.
+/// The position at which a stream of standings continues.
 enum Cursor {
     From(u64),
     Below(Standing<OrderedBytes>),
@@ -72,14 +72,14 @@ where
         Self { entity, members: PhantomData }
     }
 
-    /// The same board with options for its calls; see [`Feed::with`](crate::Feed::with).
+    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { entity: self.entity.with(options), ..self }
     }
 
-    /// The same board with members named by a borrowed form of theirs, as by `&str` instead of `&String`.
-    /// One call doesn't take both, for then the type of `&"ann".into()` would be unknown.
+    /// Returns a handle whose methods take a borrowed form of the member, such as `&str` instead of `&String`. The
+    /// methods don't accept both, because the type of `&"ann".into()` couldn't be inferred then.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -98,14 +98,14 @@ where
         Leaderboard::new(self.entity)
     }
 
-    /// Sets a member's score, which has to be finite, and gives the one before.
+    /// Sets a member's score, which must be finite, and returns the previous one.
     pub async fn set(&self, member: &Q, score: f64) -> Result<Option<f64>, LeaderboardError> {
         let member = OrderedBytes(ordered::to_key_of::<M, Q>(member)?);
         Ok(self.run(LeaderboardCommand::Set { member, score }).await?)
     }
 
-    /// Sets the scores of many members, and gives how many of them had none. If a member comes twice, its last
-    /// score counts. All are set in one step, or none; see [`Feed::add_all`](crate::Feed::add_all).
+    /// Sets scores atomically and returns the number of new members. If a member appears twice, its last score wins.
+    /// See [`Feed::add_all`](crate::Feed::add_all).
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -123,7 +123,7 @@ where
     /// ```
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if there are more than 1,000.
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than 1,000 scores.
     pub async fn set_all(&self, scores: &[(M, f64)]) -> Result<u64, LeaderboardError> {
         let scores = scores
             .iter()
@@ -132,71 +132,71 @@ where
         Ok(self.run(LeaderboardCommand::SetAll { scores }).await?)
     }
 
-    /// Adds to a member's score (0 if there is none), and gives the sum, which has to be finite.
+    /// Adds to a member's score, which counts as 0 if missing. Returns the new score, which must be finite.
     pub async fn add(&self, member: &Q, delta: f64) -> Result<f64, LeaderboardError> {
         let member = OrderedBytes(ordered::to_key_of::<M, Q>(member)?);
         Ok(self.run(LeaderboardCommand::Add { member, delta }).await?)
     }
 
-    /// Removes a member, and gives its score; `None` if it was not there.
+    /// Removes a member and returns its score, or `None` if it wasn't on the board.
     pub async fn remove(&self, member: &Q) -> Result<Option<f64>> {
         let member = OrderedBytes::new(member)?;
         Ok(self.run(LeaderboardCommand::Remove { member }).await?)
     }
 
-    /// A member's score.
+    /// Returns a member's score.
     pub async fn score(&self, member: &Q) -> Result<Option<f64>> {
         let member = OrderedBytes::new(member)?;
         Ok(self.run(LeaderboardCommand::Score { member }).await?)
     }
 
-    /// A member's place: 1 is the best. Equal scores are in the order of their members.
+    /// Returns a member's rank; 1 is the best. Ties are ordered by member.
     pub async fn rank(&self, member: &Q) -> Result<Option<u64>> {
         let member = OrderedBytes::new(member)?;
         Ok(self.run(LeaderboardCommand::Rank { member }).await?)
     }
 
-    /// The best `n`. On a cluster they are at most 10,000, as of one moment; for more there are the
-    /// [`standings`](Self::standings).
+    /// Returns the best `n` entries. On a cluster they come from one snapshot and `n` is at most 10,000; use
+    /// [`standings`](Self::standings) for more.
     pub async fn top(&self, n: usize) -> Result<Vec<Standing<M>>> {
         if let Some(board) = self.rows::<M>() {
             return board.top(n).await;
         }
-        let lines: Lines =
+        let entries: Entries =
             self.run(LeaderboardCommand::From { rank: 1, limit: checked_limit(n)? }).await?;
-        lines.into_iter().take(n).map(decode).collect()
+        entries.into_iter().take(n).map(decode).collect()
     }
 
-    /// A member with the `n` above it and the `n` below it; empty if it is not there. On a cluster
-    /// `n` is at most [`AROUND_MAX`](crate::AROUND_MAX).
+    /// Returns a member's entry with the `n` entries above and below it, or nothing if the member isn't on the board.
+    /// On a cluster `n` is at most [`AROUND_MAX`](crate::AROUND_MAX).
     pub async fn around(&self, member: &Q, n: usize) -> Result<Vec<Standing<M>>> {
         let member = OrderedBytes::new(member)?;
-        let lines: Lines = match self.rows() {
+        let entries: Entries = match self.rows() {
             Some(board) => board.around(&member, n).await?,
             None => {
                 let n = u32::try_from(n).unwrap_or(u32::MAX);
                 self.run(LeaderboardCommand::Around { member, n }).await?
             }
         };
-        lines.into_iter().map(decode).collect()
+        entries.into_iter().map(decode).collect()
     }
 
-    /// Who has this place.
+    /// Returns the entry at this rank.
     pub async fn at(&self, rank: u64) -> Result<Option<Standing<M>>> {
         if rank == 0 {
             return Ok(None);
         }
-        let lines: Lines = self.run(LeaderboardCommand::From { rank, limit: 1 }).await?;
-        lines.into_iter().next().map(decode).transpose()
+        let entries: Entries = self.run(LeaderboardCommand::From { rank, limit: 1 }).await?;
+        entries.into_iter().next().map(decode).transpose()
     }
 
-    /// The whole table from the top; lazily, a page at a time. On a cluster it is that of one moment; see
+    /// Streams all entries from the top, a page at a time. On a cluster, the stream reads one snapshot; see
     /// [`Feed::all`](crate::Feed::all).
     pub fn standings(&self) -> BoxStream<'static, Standing<M>> {
         self.standings_from(1)
     }
 
-    /// The table from a place on; lazily, a page at a time.
+    /// Streams the entries starting at `rank`, a page at a time.
     pub fn standings_from(&self, rank: u64) -> BoxStream<'static, Standing<M>> {
         if let Some(board) = self.rows::<M>() {
             return board.standings_from(rank);
@@ -206,37 +206,37 @@ where
             let entity = entity.clone();
             Box::pin(async move {
                 let limit = paging.items();
-                let is_last = |lines: &Lines| (lines.len() as u64) < u64::from(limit);
+                let is_last = |entries: &Entries| (entries.len() as u64) < u64::from(limit);
                 let query = match cursor {
                     Cursor::From(rank) => LeaderboardCommand::From { rank, limit },
                     Cursor::Below(line) => LeaderboardCommand::Below { line, limit },
                 };
-                let lines = paging.read(&entity, Command::Leaderboard(query), is_last).await?;
-                let last = lines.last().filter(|_| !is_last(&lines)).cloned();
+                let entries = paging.read(&entity, Command::Leaderboard(query), is_last).await?;
+                let last = entries.last().filter(|_| !is_last(&entries)).cloned();
                 let next = last.map(|last| (Cursor::Below(last), paging.longer()));
-                Ok((lines.into_iter().map(decode), next))
+                Ok((entries.into_iter().map(decode), next))
             })
         })
     }
 
-    /// How many members there are.
+    /// Returns the number of members.
     pub async fn len(&self) -> Result<u64> {
         Ok(self.run(LeaderboardCommand::Len).await?)
     }
 
-    /// Whether there are no members.
+    /// Returns whether the board has no members.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
     }
 
-    /// Removes all members, and gives their number. One small write, however many there are.
+    /// Removes all members and returns their number. This is one small write, regardless of the board's size.
     pub async fn clear(&self) -> Result<u64> {
         Ok(self.run(LeaderboardCommand::Clear).await?)
     }
 
-    /// Deletes what cleared members left behind, and gives the number of rows.
+    /// Deletes the rows of cleared members and returns their number.
     ///
-    /// It is many commands, so it takes no command id; calling it again does no harm.
+    /// It runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
         let this = Self::new(self.entity.without_command());
         let mut removed = 0;
@@ -249,7 +249,8 @@ where
         }
     }
 
-    /// The board as its rows, if they are in this process: lists of any length are read from there.
+    /// Returns direct access to the board's rows if they are in this process. Lists read from there have no length
+    /// limit.
     fn rows<T>(&self) -> Option<kvs_sort::Leaderboard<T>>
     where
         T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -263,7 +264,7 @@ where
     }
 }
 
-fn decode<M: DeserializeOwned>(line: Standing<OrderedBytes>) -> Result<Standing<M>> {
-    let Standing { rank, member, score } = line;
+fn decode<M: DeserializeOwned>(entry: Standing<OrderedBytes>) -> Result<Standing<M>> {
+    let Standing { rank, member, score } = entry;
     Ok(Standing { rank, member: member.decode()?, score })
 }

@@ -1,4 +1,4 @@
-//! Typed handles: they make commands of what is asked, and types of what is answered.
+//! Typed handles, which encode an application's values into commands and decode the replies.
 
 mod directories;
 mod feed;

@@ -1,7 +1,7 @@
-//! Registers: single values that are changed in one order.
+//! Registers: single values whose writes have one order.
 //!
-//! A record of the ring takes writes from everywhere, and the last one wins. A register is an entity:
-//! its commands run one after another, so a value can depend on the one before it.
+//! A record in the ring accepts writes on any replica, and the last write wins. A register is an entity: its commands
+//! run one at a time, so a new value can depend on the previous one.
 
 use std::marker::PhantomData;
 
@@ -15,20 +15,20 @@ use crate::executor::{Entity, Executor};
 use crate::registry::{Command, Failure};
 
 impl Executor {
-    /// The register `name` of a value of type `T`.
+    /// Returns a handle to the register `name`, with a value of type `T`.
     pub fn register<T: Value>(&self, name: impl Into<Vec<u8>>) -> Register<T> {
         Register::new(self.entity(name))
     }
 }
 
-/// What an owner of an older release may not know how to do.
+/// The operation that an error names if an older owner can't change expiry times.
 pub(super) const EXPIRING: &str = "setting a TTL";
 
-/// A single value of type `T`, or none, whose changes have one order.
+/// A single optional value of type `T`, whose writes have one order.
 ///
-/// A value has at most 16 MiB less ten bytes, encoded. To compare values is to compare their encoded
-/// bytes: a [`Versioned`](kvs_core::Versioned) value that an older version of the type wrote is not
-/// the same as what it migrates to, until it is set again.
+/// An encoded value has at most 16 MiB minus ten bytes. Values are compared by their encoded bytes. A
+/// [`Versioned`](kvs_core::Versioned) value that an older schema version wrote therefore differs from its migrated form
+/// until it is set again.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -56,7 +56,7 @@ impl<T> Clone for Register<T> {
     }
 }
 
-/// A register that counts: [`Register::increment`].
+/// A register that holds an integer; see [`Register::increment`].
 pub type Counter = Register<i64>;
 
 impl<T: Value> Register<T> {
@@ -64,45 +64,45 @@ impl<T: Value> Register<T> {
         Self { entity, value: PhantomData }
     }
 
-    /// The same register with options for its calls; see [`Feed::with`](crate::Feed::with).
+    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { entity: self.entity.with(options), ..self }
     }
 
-    /// The value; `None` if there is none.
+    /// Returns the value, if there is one.
     pub async fn get(&self) -> Result<Option<T>> {
         let value: Option<Bytes> = self.run(RegisterCommand::Get).await?;
         value.map(|Bytes(bytes)| T::from_bytes(&bytes)).transpose()
     }
 
-    /// Whether there is a value.
+    /// Returns whether there is a value.
     pub async fn exists(&self) -> Result<bool> {
         Ok(self.run(RegisterCommand::Exists).await?)
     }
 
-    /// Sets the value, which doesn't end.
+    /// Sets the value and removes its TTL.
     pub async fn set(&self, value: &T) -> Result<()> {
         self.set_if(value, Condition::Always).await.map(drop)
     }
 
-    /// Sets the value on a condition, and tells whether it was met.
+    /// Sets the value if `condition` holds, and returns whether it did.
     pub async fn set_if(&self, value: &T, condition: Condition) -> Result<bool> {
         self.set_until(value, condition, Expiry::Never).await
     }
 
-    /// Sets the value, and gives the one before.
+    /// Sets the value and returns the previous one.
     pub async fn replace(&self, value: &T) -> Result<Option<T>> {
         Ok(self.replace_if(value, Condition::Always).await?.1)
     }
 
-    /// Sets the value on a condition; tells whether it was met, and gives the value before.
+    /// Sets the value if `condition` holds. Returns whether it did, and the previous value.
     pub async fn replace_if(&self, value: &T, condition: Condition) -> Result<(bool, Option<T>)> {
         self.replace_until(value, condition, Expiry::Never).await
     }
 
-    /// Sets the value on a condition, and when it ends; tells whether the condition was met. From its end on the
-    /// value is absent, and the name is free for any type.
+    /// Sets the value and its expiry time if `condition` holds, and returns whether it did. Once the value has expired,
+    /// it is absent and the name is free for any type.
     ///
     /// ```
     /// # use std::{sync::Arc, time::Duration};
@@ -121,7 +121,7 @@ impl<T: Value> Register<T> {
         Ok(self.change(value, condition, expiry, false).await?.applied)
     }
 
-    /// [`set_until`](Self::set_until) that also gives the value before.
+    /// Like [`set_until`](Self::set_until), but also returns the previous value.
     pub async fn replace_until(
         &self,
         value: &T,
@@ -132,17 +132,17 @@ impl<T: Value> Register<T> {
         Ok((change.applied, decode(change.before)?))
     }
 
-    /// Changes when the value ends, on a condition, and tells whether that was done: not if there is no value.
+    /// Changes the expiry time if `condition` holds. Returns `false` if it doesn't, or if there is no value.
     ///
     /// # Errors
-    /// [`Unsupported`](DbaError::Unsupported) if the owner has an older release that doesn't know the condition.
+    /// [`Unsupported`](DbaError::Unsupported) if the owner runs a release without TTLs.
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
         let command = RegisterCommand::Expire { expiry, condition, returning: false };
         let change: Result<RegisterChange, _> = self.run(command).await;
         Ok(change.map_err(|failure| failure.for_operation(EXPIRING))?.applied)
     }
 
-    /// Gives the value, and changes when it ends.
+    /// Returns the value and changes its expiry time.
     pub async fn get_and_expire(&self, expiry: Expiry) -> Result<Option<T>> {
         let condition = ExpiryCondition::Always;
         let command = RegisterCommand::Expire { expiry, condition, returning: true };
@@ -150,43 +150,47 @@ impl<T: Value> Register<T> {
         decode(change.before)
     }
 
-    /// How long the value lasts; `None` if there is none.
+    /// Returns the value's TTL, or `None` if there is no value.
     pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
         Ok(self.run(RegisterCommand::Lifetime).await?)
     }
 
-    /// Removes the value; `false` if there was none. The name is free for any type then.
+    /// Removes the value and returns whether there was one. The name is then free for any type.
     pub async fn delete(&self) -> Result<bool> {
         Ok(self.remove(false).await?.applied)
     }
 
-    /// Removes the value, and gives it.
+    /// Removes the value and returns it.
     pub async fn take(&self) -> Result<Option<T>> {
         decode(self.remove(true).await?.before)
     }
 
-    /// Puts `new` in place of `expected`, to end when that would have, and tells whether that was the value; `None` stands for
-    /// no value. If it was not, nothing is changed. On a cluster both have at most 16 MiB together.
+    /// Sets the value to `new` if it is `expected`, and returns whether it was. `None` stands for no value. The TTL is
+    /// kept. On a cluster, both values together have at most 16 MiB.
     ///
     /// # Errors
-    /// [`Encode`](DbaError::Encode) if `expected` can't be compared: a `HashMap` or `HashSet` in it has another
-    /// order in each copy. A `BTreeMap` or `BTreeSet` has not.
+    /// [`Encode`](DbaError::Encode) if `expected` has no stable encoding, as when it contains a `HashMap` or `HashSet`.
+    /// Use a `BTreeMap` or `BTreeSet` instead.
     pub async fn compare_and_set(&self, expected: Option<&T>, new: Option<&T>) -> Result<bool> {
         let expected = expected.map(T::to_bytes).transpose()?;
         let new = new.map(T::to_bytes).transpose()?;
-        let is_set = self.put_in_place(expected.clone(), new).await?;
+        let is_set = self.compare_and_set_bytes(expected.clone(), new).await?;
         if let Some(expected) = expected
             && !is_set
             && T::from_bytes(&expected)?.to_bytes()? != expected
         {
-            let detail = "it can't be compared, as its bytes differ each time; is there a `HashMap` or `HashSet` in \
-                          it? A `BTreeMap` or `BTreeSet` has one order";
+            let detail = "it can't be compared, because its encoding isn't stable; replace any `HashMap` or `HashSet` in \
+                          it with a `BTreeMap` or `BTreeSet`";
             return Err(DbaError::encode(std::any::type_name::<T>(), detail));
         }
         Ok(is_set)
     }
 
-    async fn put_in_place(&self, expected: Option<Vec<u8>>, new: Option<Vec<u8>>) -> Result<bool> {
+    async fn compare_and_set_bytes(
+        &self,
+        expected: Option<Vec<u8>>,
+        new: Option<Vec<u8>>,
+    ) -> Result<bool> {
         let (expected, new) = (expected.map(Bytes), new.map(Bytes));
         Ok(self.run(RegisterCommand::CompareAndSet { expected, new }).await?)
     }
@@ -201,7 +205,7 @@ impl<T: Value> Register<T> {
         let value = Bytes(value.to_bytes()?);
         Ok(self
             .run(match expiry {
-                // All releases know this one.
+                // Every release knows `Set`.
                 Expiry::Never => RegisterCommand::Set { value, condition, returning },
                 expiry => RegisterCommand::SetUntil { value, condition, returning, expiry },
             })
@@ -222,35 +226,34 @@ impl<T: Value> Register<T> {
 }
 
 impl Counter {
-    /// Adds `by` to the number, 0 if there is none, and gives the sum.
+    /// Adds `by` to the integer, which counts as 0 if missing, and returns the sum.
     ///
-    /// Not to be repeated blindly if the outcome is unknown: as a command with an id it is added
-    /// once.
+    /// Don't retry it after an unknown outcome unless it has a command id, which makes it apply once.
     ///
     /// # Errors
-    /// [`Overflow`](RegisterError::Overflow) if the sum passes the range of an `i64`,
-    /// [`NotAnInteger`](RegisterError::NotAnInteger) if the register holds something else.
+    /// [`Overflow`](RegisterError::Overflow) if the sum doesn't fit in an `i64`, and
+    /// [`NotAnInteger`](RegisterError::NotAnInteger) if the register holds another kind of value.
     pub async fn increment(&self, by: i64) -> Result<i64, RegisterError> {
         self.add(by, Integers::Encoded).await
     }
 }
 
 impl Register<Raw> {
-    /// [`Counter::increment`] of a number in decimal digits, the way Redis clients write them.
+    /// Like [`Counter::increment`], for an integer in decimal digits, as Redis clients write it.
     ///
     /// # Errors
-    /// Those of [`Counter::increment`].
+    /// See [`Counter::increment`].
     pub async fn increment_decimal(&self, by: i64) -> Result<i64, RegisterError> {
         self.add(by, Integers::Decimal).await
     }
 }
 
-/// The value before a change, which is done.
+/// Decodes the previous value after a write that has already been applied.
 fn decode<T: Value>(before: Option<Bytes>) -> Result<Option<T>> {
     let value = before.map(|Bytes(bytes)| T::from_bytes(&bytes)).transpose();
     value.map_err(|error| DbaError::Ring {
         operation: "command",
-        reason: format!("the value was changed, and the one before can't be read: {error}"),
+        reason: format!("the value was changed, but the previous one can't be decoded: {error}"),
         outcome: Outcome::Unknown,
         is_retryable: false,
     })

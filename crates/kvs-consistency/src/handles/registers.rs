@@ -1,4 +1,4 @@
-//! Many registers at once.
+//! Batched access to many registers.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use crate::registry::Command;
 use crate::routing::Entities;
 
 impl Executor {
-    /// Many registers at once.
+    /// Returns a handle for reading and writing many registers in batches.
     pub fn registers<T: Value>(&self) -> Registers<T> {
         Registers::new(self.router())
     }
 }
 
-/// Many [registers](crate::Register) at once, each by itself. On a cluster, commands for one other node share a
-/// request.
+/// Reads and writes many [registers](crate::Register), each independently. On a cluster, the commands for each other
+/// node are batched.
 ///
-/// What is given is a stream with one item for each name, in the order of the names. It does as much as is asked
-/// for, some hundred names ahead.
+/// Each method returns a stream with one item per name, in order. The stream is lazy, and runs at most 1,024 names
+/// ahead of its reader.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -51,14 +51,14 @@ impl<T: Value> Registers<T> {
         Self { entities, options: CallOptions::default(), value: PhantomData }
     }
 
-    /// The same with options for each command. A command id is not used.
+    /// Returns the handle with options for each command. A command id is ignored.
     #[must_use]
     pub fn with(self, mut options: CallOptions) -> Self {
         options.command = None;
         Self { options, ..self }
     }
 
-    /// The values; `None` where there is none.
+    /// Streams the values, with `None` for each missing one.
     pub fn get(
         &self,
         names: impl IntoIterator<Item = impl Into<Vec<u8>>>,
@@ -68,7 +68,7 @@ impl<T: Value> Registers<T> {
         Box::pin(values.map(|value| value?.map(|Bytes(it)| T::from_bytes(&it)).transpose()))
     }
 
-    /// Whether there are values.
+    /// Streams whether each register has a value.
     pub fn exist(
         &self,
         names: impl IntoIterator<Item = impl Into<Vec<u8>>>,
@@ -76,10 +76,10 @@ impl<T: Value> Registers<T> {
         self.run(names.into_iter().map(|name| (name.into(), RegisterCommand::Exists)))
     }
 
-    /// Sets values, which don't end.
+    /// Sets values and removes their TTLs.
     ///
     /// # Errors
-    /// A value that can't be encoded. Nothing is set then.
+    /// Fails if a value can't be encoded. Nothing is set then.
     pub fn set(
         &self,
         values: impl IntoIterator<Item = (impl Into<Vec<u8>>, T)>,
@@ -94,7 +94,7 @@ impl<T: Value> Registers<T> {
         Ok(Box::pin(changes.map(|change| change.map(drop))))
     }
 
-    /// Removes the values, and tells where there was one.
+    /// Removes the values, and streams whether each one existed.
     pub fn delete(
         &self,
         names: impl IntoIterator<Item = impl Into<Vec<u8>>>,

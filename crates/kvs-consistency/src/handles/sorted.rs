@@ -14,7 +14,7 @@ use crate::limits::checked_limit;
 use crate::registry::Command;
 
 impl Executor {
-    /// The sorted set `name` of elements of type `T`.
+    /// Returns a handle to the sorted set `name`, with elements of type `T`.
     pub fn sorted<T>(&self, name: impl Into<Vec<u8>>) -> SortedSet<T>
     where
         T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -25,7 +25,7 @@ impl Executor {
 
 /// A sorted set of elements of type `T`, in their natural order. See [`kvs_sort`] for how it works.
 ///
-/// Changes of one set are applied one at a time; different sets don't wait for each other.
+/// Writes to one set are applied one at a time. Different sets don't wait for each other.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Executor {
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
 ///
-/// An element is named by a `Q`, which is a `T` unless [`by`](Self::by) says otherwise.
+/// Methods take an element as a `&Q`. `Q` is `T` unless it is changed with [`by`](Self::by).
 pub struct SortedSet<T, Q: ?Sized = T> {
     entity: Entity,
     elements: PhantomData<fn(&Q) -> T>,
@@ -66,14 +66,14 @@ where
         Self { entity, elements: PhantomData }
     }
 
-    /// The same set with options for its calls; see [`Feed::with`](crate::Feed::with).
+    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { entity: self.entity.with(options), ..self }
     }
 
-    /// The same set with elements named by a borrowed form of theirs, as by `&str` instead of `&String`.
-    /// One call doesn't take both, for then the type of `&"ann".into()` would be unknown.
+    /// Returns a handle whose methods take a borrowed form of the element, such as `&str` instead of `&String`. The
+    /// methods don't accept both, because the type of `&"ann".into()` couldn't be inferred then.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -92,55 +92,53 @@ where
         SortedSet::new(self.entity)
     }
 
-    /// Adds an element; `false` if it was there.
+    /// Adds an element and returns whether it is new.
     pub async fn insert(&self, element: &Q) -> Result<bool> {
         let element = OrderedBytes(ordered::to_key_of::<T, Q>(element)?);
         self.run(SortedCommand::Insert { element }).await
     }
 
-    /// Adds many elements, and gives how many of them were not there. All are added in one step, or none; see
-    /// [`Feed::add_all`](crate::Feed::add_all).
+    /// Adds elements atomically and returns the number of new ones. See [`Feed::add_all`](crate::Feed::add_all).
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if there are more than 5,000, or if they have more than 16 MiB
-    /// together.
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than 5,000 elements, or more than 16 MiB in total.
     pub async fn insert_all(&self, elements: &[T]) -> Result<u64> {
         let elements = elements.iter().map(|element| Ok(OrderedBytes(ordered::to_key(element)?)));
         let elements = elements.collect::<Result<_>>()?;
         self.run(SortedCommand::InsertAll { elements }).await
     }
 
-    /// Removes an element; `false` if it was not there.
+    /// Removes an element and returns whether it existed.
     pub async fn remove(&self, element: &Q) -> Result<bool> {
         self.run(SortedCommand::Remove { element: OrderedBytes::new(element)? }).await
     }
 
-    /// Whether the element is there.
+    /// Returns whether the set contains the element.
     pub async fn contains(&self, element: &Q) -> Result<bool> {
         self.run(SortedCommand::Contains { element: OrderedBytes::new(element)? }).await
     }
 
-    /// How many elements there are.
+    /// Returns the number of elements.
     pub async fn len(&self) -> Result<u64> {
         self.run(SortedCommand::Len).await
     }
 
-    /// Whether there are no elements.
+    /// Returns whether the set has no elements.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
     }
 
-    /// The lowest element.
+    /// Returns the lowest element.
     pub async fn first(&self) -> Result<Option<T>> {
         Ok(self.page(.., Order::Ascending, 1).await?.pop())
     }
 
-    /// The highest element.
+    /// Returns the highest element.
     pub async fn last(&self) -> Result<Option<T>> {
         Ok(self.page(.., Order::Descending, 1).await?.pop())
     }
 
-    /// The first `limit` elements within `bounds` in this order: those that were there at one moment.
+    /// Returns the first `limit` elements within `bounds` in the given order, from one snapshot.
     ///
     /// # Errors
     /// [`Limit`](kvs_core::DbaError::Limit) if `limit` is above 10,000.
@@ -160,38 +158,38 @@ where
         page.elements.iter().take(limit).map(OrderedBytes::decode).collect()
     }
 
-    /// All elements from the lowest up; lazily, a page at a time.
+    /// Streams all elements in ascending order, a page at a time.
     ///
-    /// On a cluster they are those that were there at one moment; see [`Feed::all`](crate::Feed::all). In an
-    /// embedded store, and with a session, each element that stays is in it once; of those that are added or
-    /// removed while the stream runs some may be.
+    /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, and with
+    /// a session, each element that exists throughout appears once, and concurrently added or removed elements may
+    /// appear.
     pub fn flatten(&self) -> BoxStream<'static, T> {
         self.range(..)
     }
 
-    /// All elements from the highest down; lazily, a page at a time.
+    /// Streams all elements in descending order, a page at a time.
     pub fn descending(&self) -> BoxStream<'static, T> {
         self.range_descending(..)
     }
 
-    /// The elements within `bounds` from the lowest up; lazily, a page at a time.
+    /// Streams the elements within `bounds` in ascending order, a page at a time.
     pub fn range(&self, bounds: impl RangeBounds<T>) -> BoxStream<'static, T> {
         self.list(bounds, Order::Ascending)
     }
 
-    /// The elements within `bounds` from the highest down; lazily, a page at a time.
+    /// Streams the elements within `bounds` in descending order, a page at a time.
     pub fn range_descending(&self, bounds: impl RangeBounds<T>) -> BoxStream<'static, T> {
         self.list(bounds, Order::Descending)
     }
 
-    /// Removes all elements, and gives their number. One small write, however many there are.
+    /// Removes all elements and returns their number. This is one small write, regardless of the set's size.
     pub async fn clear(&self) -> Result<u64> {
         self.run(SortedCommand::Clear).await
     }
 
-    /// Deletes what cleared elements left behind, and gives the number of rows.
+    /// Deletes the rows of cleared elements and returns their number.
     ///
-    /// It is many commands, so it takes no command id; calling it again does no harm.
+    /// It runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
         let this = Self::new(self.entity.without_command());
         let mut removed = 0;

@@ -1,4 +1,4 @@
-//! Whole entities, row by row: out of a store, and into another.
+//! Dump and restore of entities of any type.
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::header;
@@ -9,16 +9,16 @@ use crate::executor::{Entity, Executor, Paging};
 use crate::protocol::{EntityRows, WholeCommand};
 use crate::registry::Command;
 
-/// Rows are written once they have so many bytes, or are so many.
+/// The buffered rows are written when they reach either limit.
 const BYTES_AT_ONCE: usize = 4 << 20;
 const ROWS_AT_ONCE: usize = 5_000;
 
-/// Clustering key and value of a row.
+/// A row's clustering key and value.
 type Row = (Vec<u8>, Vec<u8>);
 
 impl Executor {
-    /// All rows of the entity `name` as of one moment, whatever it is, in pages of at most 1,000 rows or some 4 MiB;
-    /// the first row says what it is. Nothing if there is no such entity.
+    /// Streams all rows of the entity `name` from one snapshot, in pages of at most 1,000 rows or about 4 MiB. The
+    /// first row is the header. The stream is empty if the entity doesn't exist.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -58,19 +58,19 @@ impl Executor {
         })
     }
 
-    /// Begins to put rows that [`rows_of`](Self::rows_of) gave in the place of whatever the entity `name` is.
+    /// Starts restoring rows from [`rows_of`](Self::rows_of) as the entity `name`, replacing any existing entity.
     pub fn load(&self, name: impl Into<Vec<u8>>) -> EntityLoader {
         let (entity, rows) = (self.entity(name), Vec::new());
         EntityLoader { entity, header: None, rows, bytes: 0, load: None }
     }
 }
 
-/// Rows on their way to an entity.
+/// Restores an entity from its rows.
 ///
-/// A few take one step. With more the entity has the type `loading` until it is [finished](Self::finish), and takes no
-/// other commands. Loading it again mends one that was broken off, and so does removing it. Of two loads at once the one
-/// that begins later takes the entity over, and the other one fails.
-#[must_use = "the entity is there once it is finished"]
+/// A small entity is written atomically. A large one has the type `loading` and refuses other commands until the load
+/// is [finished](Self::finish). To recover from an interrupted load, load the entity again or remove it. If two loads
+/// overlap, the later one wins and the earlier one fails.
+#[must_use = "the entity exists only after `finish`"]
 pub struct EntityLoader {
     entity: Entity,
     header: Option<Bytes>,
@@ -81,8 +81,7 @@ pub struct EntityLoader {
 }
 
 impl EntityLoader {
-    /// Adds a row; the header comes first. What was left by an entity that is gone is left out, and so are results of
-    /// commands.
+    /// Adds a row. The header must come first. Leftover rows without a header and stored replies are skipped.
     pub async fn add(&mut self, clustering: Vec<u8>, value: Vec<u8>) -> Result<()> {
         if *clustering == header::CLUSTERING {
             self.header = Some(Bytes(value));
@@ -102,7 +101,7 @@ impl EntityLoader {
         Ok(())
     }
 
-    /// Writes what is left; the entity is whole then.
+    /// Writes the remaining rows and the header, which makes the entity visible.
     pub async fn finish(mut self) -> Result<()> {
         let Some(header) = self.header.take() else { return Ok(()) };
         let header = (Bytes(header::CLUSTERING.to_vec()), header);
@@ -110,7 +109,7 @@ impl EntityLoader {
             self.write_part().await?;
         }
         self.rows.push(header);
-        // Mostly there is nothing in its place.
+        // Usually the name is free.
         if self.load.is_none() && self.put(self.rows.clone()).await? {
             return Ok(());
         }
@@ -177,7 +176,7 @@ mod tests {
         entities.rows_of(name).try_concat().await.unwrap()
     }
 
-    /// A header, and more rows than one step takes.
+    /// Starts a load with more rows than fit in one command.
     async fn load_large(entities: &Executor, header: &[u8]) -> Result<EntityLoader> {
         let mut load = entities.load("copy");
         load.add(Vec::new(), header.to_vec()).await?;
@@ -213,7 +212,7 @@ mod tests {
         second.finish().await.unwrap();
         assert_eq!(rows(&entities, "copy").await.len(), ROWS_AT_ONCE + 2);
 
-        // So has a removal.
+        // A removal also supersedes a load.
         let third = load_large(&entities, &header).await.unwrap();
         assert!(entities.remove("copy", &CallOptions::default()).await.unwrap());
         third.finish().await.unwrap_err();

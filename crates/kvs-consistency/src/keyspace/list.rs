@@ -1,4 +1,4 @@
-//! What entities there are.
+//! Listing and counting entities.
 
 use std::iter;
 
@@ -10,18 +10,18 @@ use kvs_core::{BoxStream, Result, stream};
 use crate::executor::Executor;
 use crate::registry::{Command, Failure};
 
-/// Names are asked of whoever would own this one. It need not be there.
+/// The name that listing commands are addressed to. The entity need not exist.
 const ANY: &[u8] = b"names";
-/// How many names are asked for at a time.
+/// The number of names per request.
 const PAGE: u32 = 1_024;
-/// Most parts of the store that are asked at once.
+/// The maximum number of buckets that are queried concurrently.
 const PARTS_MAX: u32 = 32;
 
 impl Executor {
-    /// The names of all entities that begin with `prefix`, each with its type, as a lazy stream: in order in an
-    /// embedded store, and on a cluster bucket by bucket.
+    /// Streams the name and type of each entity whose name starts with `prefix`: in order in an embedded store, and
+    /// bucket by bucket on a cluster.
     ///
-    /// An entity that is there all the while comes once.
+    /// An entity that exists throughout the scan appears exactly once.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -48,7 +48,7 @@ impl Executor {
             let (this, prefix) = (this.clone(), prefix.clone());
             Box::pin(async move {
                 let (names, next, read) = this.names_of_parts(&prefix, place, parts).await?;
-                // Where many parts have no names it is no use to ask several.
+                // Concurrent requests are wasted if many buckets are empty.
                 let parts = if read == parts { (parts * 2).min(PARTS_MAX) } else { read };
                 let next =
                     next.map(|next| if next.after.is_empty() { (next, parts) } else { (next, 1) });
@@ -57,8 +57,8 @@ impl Executor {
         })
     }
 
-    /// The names from `place` on, with so many parts of the store asked at once; where to go on; and how many answers
-    /// were of use.
+    /// Queries `parts` buckets concurrently, starting at `place`. Returns the names, the next cursor, and the number of
+    /// replies that were used.
     async fn names_of_parts(
         &self,
         prefix: &[u8],
@@ -70,7 +70,7 @@ impl Executor {
         let asked = places.iter().map(|place| self.names_from(prefix, place.clone(), PAGE));
         let (mut names, mut next, mut read) = (Vec::new(), Some(place), 0);
         for (asked, page) in places.iter().zip(join_all(asked).await) {
-            // A part without names gives those of the next one that has some, which is asked as well.
+            // An empty bucket returns the names of the next non-empty one, which was queried as well.
             if next.as_ref() == Some(asked) {
                 let page = page?;
                 names.extend(page.names);
@@ -108,7 +108,7 @@ impl Executor {
         Ok(total)
     }
 
-    /// A page of [`names`](Self::names): at most `limit` of them, from `place` on.
+    /// Returns one page of [`names`](Self::names): at most `limit` of them, starting at the cursor `place`.
     pub async fn names_from(&self, prefix: &[u8], place: Place, limit: u32) -> Result<Names> {
         let command = Command::Names { prefix: Bytes(prefix.to_vec()), place, limit };
         let names = self.entity(ANY).run(command).await;

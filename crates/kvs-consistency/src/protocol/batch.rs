@@ -1,21 +1,21 @@
-//! Commands on many entities of one node in one request, each as if it had come alone.
+//! Batches: independent commands for one node, sent in one request.
 
 use kvs_core::codec::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Most commands of one request.
+/// The maximum number of commands in a batch.
 pub(crate) const COMMANDS_MAX: usize = 1_024;
-/// How many commands are under way that don't share a request.
+/// The maximum number of unbatched commands in flight.
 pub(crate) const CONCURRENCY: usize = 64;
-/// A request takes no more commands once they have this many bytes, and so do answers to queries.
+/// The size limit of a batch's commands, and of the replies to a batch of queries.
 pub(crate) const BYTES_MAX: usize = 4 << 20;
 
-/// Commands, each for the entity that it names. They are answered with a list of answers in their order, without
-/// those that this node has not run.
+/// A batch of independent commands. The reply lists their replies in order, with `None` for each command that the node
+/// didn't run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Several {
-    /// Whether all of them only read.
+    /// Whether all commands only read.
     pub(crate) is_query: bool,
-    /// Names, and the bytes of the commands.
+    /// Entity names with their encoded commands.
     pub(crate) commands: Vec<(Bytes, Bytes)>,
 }

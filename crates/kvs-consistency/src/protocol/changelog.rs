@@ -1,72 +1,72 @@
-//! What can be asked of the [ledger](kvs_core::entity::ledger) of a part of a store.
+//! Commands on a bucket's change log.
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::Place;
 use serde::{Deserialize, Serialize};
 
-/// A command or query of a ledger, about the hashes in its part of the store. Repeating one does no harm.
+/// A command or query on a bucket's change log, which records changed hashes for search indexes. All are idempotent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum LedgerCommand {
-    /// Has hashes marked for an index with each change from now on, and some of those that are there already. Answered
-    /// with where to go on with these: an optional [`Place`].
+    /// Subscribes an index to all later writes, and marks a page of existing keys as dirty. Returns the cursor of the
+    /// next page as an optional [`Place`].
     Follow {
-        /// The index.
+        /// The subscription.
         follower: Follower,
-        /// From where on hashes are marked that are there; none are if it isn't said.
+        /// The cursor of the existing keys to mark; `None` marks none.
         place: Option<Place>,
     },
-    /// Ends that, and deletes some marks; answered with whether there is more to do.
+    /// Unsubscribes an index and deletes a page of its entries. Returns whether to repeat the command.
     Unfollow {
-        /// The index.
+        /// The index's name.
         index: String,
     },
-    /// Asks which hashes are marked: optional [`Marks`](crate::Marks), none if nobody follows with this number.
+    /// Returns a page of dirty keys as optional [`Marks`]; `None` if no subscription has this number.
     Marked {
-        /// The number of the marks.
+        /// The subscription's number.
         number: u32,
     },
-    /// Deletes marks, unless their hashes were changed since.
+    /// Acknowledges dirty keys: deletes their entries, unless the keys have changed again.
     Seen {
-        /// The number of the marks.
+        /// The subscription's number.
         number: u32,
-        /// The marks.
+        /// The entries to acknowledge.
         marks: Vec<Mark>,
     },
 }
 
 impl LedgerCommand {
-    /// Whether it only reads.
+    /// Returns whether the command only reads.
     pub fn is_query(&self) -> bool {
         matches!(self, Self::Marked { .. })
     }
 }
 
-/// An index that follows hashes.
+/// A search index's subscription to the change log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Follower {
-    /// The name of the index.
+    /// The index's name.
     pub index: String,
-    /// That of its marks.
+    /// The subscription's number, which is part of each entry's row key.
     pub number: u32,
-    /// What the names of the hashes begin with.
+    /// The key prefixes that the index covers.
     pub prefixes: Vec<Bytes>,
 }
 
-/// A hash that was changed.
+/// A change log entry: a dirty key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
-    /// Another one after each change.
+    /// A random value that changes with each write.
     pub stamp: u64,
-    /// The hash's name.
+    /// The key's name.
     pub name: Bytes,
 }
 
-/// Some hashes that were changed, and whether there are more.
+/// A page of dirty keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marks {
-    /// The hashes.
+    /// The entries.
     pub marks: Vec<Mark>,
-    /// Whether there are others.
+    /// Whether more entries exist.
     pub more: bool,
 }

@@ -3,38 +3,38 @@
 use kvs_core::codec::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// A command about all rows of an entity.
+/// A command that dumps or restores the rows of an entity.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum WholeCommand {
-    /// Asks for rows: [`EntityRows`].
+    /// Returns a page of [`EntityRows`].
     Read {
-        /// Behind which clustering key; `None` for the header and the first ones.
+        /// The clustering key to start after; `None` starts with the header.
         after: Option<Bytes>,
     },
-    /// Begins a load without a number: removes some of the rows that are there; answered with whether there are more.
-    /// For removals, and for owners that don't know [`Begin`](Self::Begin).
+    /// Starts a load without an id, and deletes a page of existing rows. Returns whether more remain. Used to remove an
+    /// entity whose load was interrupted.
     Clear,
-    /// Adds rows, if there is no entity or one that is being loaded without a number; answered with whether that is so.
-    /// The header ends the loading.
+    /// Adds rows if the name is free or has a load without an id. Returns whether it did. Writing the header ends the
+    /// load.
     Write {
         /// Clustering keys and values.
         rows: Vec<(Bytes, Bytes)>,
     },
-    /// Puts a whole entity, if there is none, nor one that is being loaded; answered with whether that is so.
+    /// Writes a complete entity if the name is free. Returns whether it did.
     Put {
-        /// Clustering keys and values, the header among them.
+        /// Clustering keys and values, including the header.
         rows: Vec<(Bytes, Bytes)>,
     },
-    /// Begins a load in the place of whatever is there, or goes on with that: removes some of the rows that are there.
-    /// Answered with the load's number (`u64`) and whether there are more; `None` if it is the load's entity no longer.
+    /// Starts or continues a load that replaces the entity, and deletes a page of existing rows. Returns the load's id
+    /// (`u64`) and whether more rows remain, or `None` if this load has been superseded.
     Begin {
-        /// The load's number; `None` to begin.
+        /// The load's id; `None` starts a new load.
         load: Option<u64>,
     },
-    /// Adds rows, if the entity is still the load's; answered with whether that is so. The header ends the loading.
+    /// Adds rows unless the load has been superseded. Returns whether it did. Writing the header ends the load.
     Add {
-        /// The load's number.
+        /// The load's id.
         load: u64,
         /// Clustering keys and values.
         rows: Vec<(Bytes, Bytes)>,
@@ -46,7 +46,7 @@ pub enum WholeCommand {
 pub struct EntityRows {
     /// Clustering keys and values.
     pub rows: Vec<(Bytes, Bytes)>,
-    /// Whether there are more.
+    /// Whether more rows follow.
     pub more: bool,
 }
 

@@ -3,7 +3,7 @@
 use kvs_core::codec::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::transaction::{Seen, Together};
+use super::transaction::{StepReply, Together};
 
 /// A step of a remote transaction that holds the locks of its entities.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub enum LeaseCommand {
 }
 
 impl LeaseCommand {
-    /// Whether it changes no data, which holds for all but the commit.
+    /// Returns whether the command changes no data, which holds for all but the commit.
     pub fn is_query(&self) -> bool {
         match self {
             Self::Acquire(step) | Self::Step { step, .. } => !step.is_last,
@@ -34,7 +34,8 @@ impl LeaseCommand {
         }
     }
 
-    /// Whether its sender holds locks. It must then never queue behind requests that may be waiting for those locks.
+    /// Returns whether the sender holds locks. The command must then never queue behind requests that may be waiting
+    /// for those locks.
     pub fn holds_locks(&self) -> bool {
         !matches!(self, Self::Acquire(_))
     }
@@ -47,5 +48,5 @@ pub(crate) struct Granted {
     /// The name to send further steps to. The first entity's own mailbox may be blocked by a command that waits for
     /// the locks.
     pub(crate) address: Bytes,
-    pub(crate) seen: Seen,
+    pub(crate) seen: StepReply,
 }

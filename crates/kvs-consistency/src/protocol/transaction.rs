@@ -1,43 +1,43 @@
-//! Commands on several entities, as they travel.
+//! The messages of a remote transaction.
 
 use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// What was there of an entity when it was [watched](crate::Executor::watch).
+/// A token for an entity's state at the time it was [watched](crate::Executor::watch).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watched {
     pub(crate) number: u64,
     pub(crate) exists: bool,
 }
 
-/// Entities that have to be as they were when they were watched.
+/// Watched entities that must not have changed.
 pub type Unchanged = Vec<(Arc<[u8]>, Watched)>;
 
-/// Commands on several entities, as they travel. It is sent to the first entity by name.
+/// A step of a remote transaction. It is sent to the entity with the lowest name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Together {
     /// The names of the entities.
     pub(crate) names: Vec<Bytes>,
-    /// What has to be unchanged.
+    /// The entities that must not have changed.
     pub(crate) unchanged: Vec<(Bytes, Watched)>,
-    /// Names, and the bytes of the commands.
+    /// All commands so far, encoded, each with its entity's name.
     pub(crate) commands: Vec<(Bytes, Bytes)>,
-    /// Whether they are applied. Else it is asked what the last one answers.
+    /// Whether this step commits. Otherwise it only returns the reply to the last command.
     pub(crate) is_last: bool,
 }
 
-/// The answer to all but the last step.
+/// The reply to a step that doesn't commit.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Seen {
-    /// The last command's, if there is one.
+pub(crate) struct StepReply {
+    /// The reply to the last command, if there is one.
     pub(crate) answer: Option<Bytes>,
-    /// What is there of all entities.
+    /// A watch token for each entity.
     pub(crate) watched: Vec<(Bytes, Watched)>,
 }
 
-/// A name as it travels.
+/// Converts a name to its wire form.
 pub(crate) fn bytes(name: &[u8]) -> Bytes {
     Bytes(name.to_vec())
 }

@@ -11,7 +11,7 @@ use kvs_sort::LeaderboardError;
 use kvs_sort::table::TableError;
 use thiserror::Error;
 
-/// Why a command failed, whatever it was for.
+/// The error of a command on any data type.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Failure {
@@ -23,15 +23,15 @@ pub enum Failure {
     #[error(transparent)]
     Leaderboard(LeaderboardError),
 
-    /// A register refused to count.
+    /// A register or hash refused an increment.
     #[error(transparent)]
     Register(RegisterError),
 
-    /// A directory refused.
+    /// A directory refused the command.
     #[error(transparent)]
     File(FileError),
 
-    /// A table refused.
+    /// A table refused the command.
     #[error(transparent)]
     Table(TableError),
 
@@ -41,7 +41,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Whether anything may have changed.
+    /// Returns whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Dba(error) => error.outcome(),
@@ -53,12 +53,12 @@ impl Failure {
         }
     }
 
-    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
     pub fn is_conflict(&self) -> bool {
         matches!(self, Self::Dba(error) if error.is_conflict())
     }
 
-    /// Whether the same command may succeed later.
+    /// Returns whether a retry may succeed.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Dba(error) => error.is_retryable(),
@@ -94,8 +94,8 @@ impl Failure {
         }
     }
 
-    /// Whether it follows from the command and the entity's rows alone. Such a refusal is an answer
-    /// like others: it is given only by who still owns the entity, and kept with the command's id.
+    /// Returns whether the failure follows from the command and the entity's rows alone. Such a refusal is treated like
+    /// any reply: the node confirms that it still owns the entity, and stores the refusal under the command's id.
     pub(crate) fn is_refusal(&self) -> bool {
         match self {
             Self::Dba(error) => matches!(

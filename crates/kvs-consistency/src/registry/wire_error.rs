@@ -20,10 +20,10 @@ use super::failure::{COMMAND, Failure};
 /// What a decode error from the owner is reported as.
 const READ_BY_OWNER: &str = "data at the entity's owner";
 
-/// A failure as it travels. New ones come at the end.
+/// A serializable [`Failure`]. Add new variants at the end.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum WireError {
-    /// Any that has no other form.
+    /// Any failure without a variant of its own.
     Other {
         reason: String,
         is_unknown: bool,
@@ -220,7 +220,7 @@ impl WireError {
         }
     }
 
-    /// The failure as it was, as far as it has a form of its own.
+    /// Converts back to a [`Failure`]. [`Other`](Self::Other) keeps only its message, outcome and retryability.
     pub(crate) fn into_failure(self) -> Failure {
         let error = match self {
             Self::Refused(refusal) => return Failure::Refused(refusal),
@@ -290,12 +290,11 @@ impl WireError {
     }
 }
 
-/// How many interner of errors are learned from other nodes, and how long they may be. A release has far fewer.
+/// The maximum number and length of interned strings. A release uses far fewer.
 const STRINGS_MAX: usize = 256;
 const STRING_BYTES_MAX: usize = 128;
 
-/// Interner that other nodes have told. Errors name what they are about by a part of the program, which these
-/// become.
+/// Interns strings from other nodes, because some error fields are `&'static str`.
 struct Interner(BTreeSet<&'static str>);
 
 static INTERNED: Mutex<Interner> = Mutex::new(Interner(BTreeSet::new()));

@@ -1,4 +1,4 @@
-//! What brings commands to their entities.
+//! The trait that routes commands to their entities.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,14 +11,14 @@ use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::OpenTransaction;
 
-/// Entities that may be elsewhere: brings commands to their owners.
+/// Routes commands to the owners of their entities, which may be in another process.
 #[async_trait]
 pub trait Entities: Send + Sync + 'static {
-    /// Has the owner of the entity `name` [execute](crate::execute) a command, and gives the answer.
+    /// Has the owner of the entity `name` [execute](crate::execute) an encoded command, and returns the reply.
     ///
     /// # Errors
-    /// Whatever kept the command from its owner, or the answer from coming back. That the command
-    /// failed where it ran is an answer.
+    /// Fails if the command didn't reach the owner or the reply was lost. A command that failed at the owner returns
+    /// `Ok` with a failure reply.
     async fn execute(
         &self,
         name: &Arc<[u8]>,
@@ -26,11 +26,11 @@ pub trait Entities: Send + Sync + 'static {
         options: &CallOptions,
     ) -> Result<Answer>;
 
-    /// [`execute`](Self::execute) of a command that has no bytes yet. By default it gets them; who can run
-    /// it in this process does without.
+    /// Like [`execute`](Self::execute), for a decoded command. The default encodes it; implementations that run it in
+    /// this process avoid that.
     ///
     /// # Errors
-    /// Those of [`execute`](Self::execute).
+    /// See [`execute`](Self::execute).
     async fn run(
         &self,
         name: &Arc<[u8]>,
@@ -40,9 +40,9 @@ pub trait Entities: Send + Sync + 'static {
         self.execute(name, command.to_bytes()?, options).await
     }
 
-    /// Has other nodes run commands of their entities, those of one node in one request. Gives the answers in the
-    /// order of the commands; `None`, or nothing at the end, for those that are still to be [run](Self::run). This
-    /// node may answer queries of its own entities meanwhile.
+    /// Sends the commands that other nodes own, in one batch per node. Returns the replies in the order of the
+    /// commands. The caller must still [run](Self::run) each command whose reply is `None` or missing at the end.
+    /// Queries on this node's own entities may be answered concurrently.
     async fn run_elsewhere(
         &self,
         _commands: &[(Arc<[u8]>, Command)],
@@ -51,10 +51,11 @@ pub trait Entities: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Begins a [transaction](crate::Executor::transaction) on entities of this process; `None` if they are elsewhere.
+    /// Begins a [transaction](crate::Executor::transaction) in this process. Returns `None` if another process owns the
+    /// entities.
     ///
     /// # Errors
-    /// Those of [`Executor::transaction_if`](crate::Executor::transaction_if).
+    /// See [`Executor::transaction_if`](crate::Executor::transaction_if).
     async fn begin(
         &self,
         _names: &BTreeSet<Arc<[u8]>>,
@@ -64,18 +65,18 @@ pub trait Entities: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// The [ledgers](kvs_core::entity::ledger) of all parts of the store, if they are known here.
+    /// Returns the names of all buckets' change logs, if this process knows them.
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
         Vec::new()
     }
 
-    /// The ledger of the part of the store that the entity `name` is in, if that is known here.
+    /// Returns the name of the change log for the bucket of the entity `name`, if this process knows it.
     fn ledger(&self, _name: &[u8]) -> Option<Arc<[u8]>> {
         None
     }
 
-    /// The committed rows of all entities, if they are in this process: long lists are read straight from
-    /// there.
+    /// Returns the committed rows of all entities, if they are in this process. Handles stream long lists directly from
+    /// them.
     fn rows(&self) -> Option<Arc<dyn Dba>> {
         None
     }

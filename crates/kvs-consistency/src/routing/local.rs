@@ -1,4 +1,4 @@
-//! Entities in this process.
+//! Routing for an embedded store.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,12 +17,13 @@ use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 
-/// Entities in a store of this process. Commands run in the caller's task; queries don't wait for a turn,
-/// unless they read many rows as of one moment.
+/// Runs commands on a store in this process, in the caller's task. A query takes the entity's lock only if it needs a
+/// snapshot of several rows.
 pub(crate) struct Local {
     pub(crate) store: Arc<dyn EntityStore>,
     pub(crate) env: Env,
-    /// The garbage collector, once there may be garbage. It stops with this, so that it keeps no store open.
+    /// The garbage collector, started once there may be garbage. It stops on drop, so that it doesn't keep the store
+    /// open.
     gc: Mutex<Option<Background>>,
 }
 
@@ -63,7 +64,7 @@ impl Entities for Local {
         }
         let answer = match command.access() != Access::ReadRow {
             true => execute::run(&*self.store, name.clone(), &command, options, &self.env).await,
-            // As in `execute`, large futures have a place of their own.
+            // Boxed to keep this future small.
             false => Box::pin(command.apply(self.store.rows(), name, options, &self.env)).await,
         };
         Ok(answer.unwrap_or_else(Answer::from))

@@ -1,8 +1,7 @@
-//! Where entities are, and how commands get there.
+//! Routes commands to the owners of their entities.
 //!
-//! Whoever has a command [runs](Entities::run) it: in this process ([`Local`]), at its owner
-//! among the nodes of a cluster ([`NodeEntities`]), or over a connection of a program's own. A command is a
-//! value until it leaves the process.
+//! [`Entities::run`] runs a command in an embedded store ([`Local`]), at its owner in a cluster ([`NodeEntities`]), or
+//! over an application's own connection. A command is encoded only when it leaves the process.
 
 mod entities;
 mod local;

@@ -1,4 +1,4 @@
-//! Entities of a cluster, at one of its nodes.
+//! Routing on a node of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,18 +25,18 @@ use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::transaction::{self, OpenTransaction};
 
-/// How often a query is run anew because a command has changed its entity meanwhile. Then it goes to the
+/// The number of attempts to serve a query locally while writes keep changing its entity. Then the query goes to the
 /// owner.
 const VIEWS_MAX: usize = 3;
-/// Most requests for a lease that a node has in flight. Well below the calls that it may have in flight to another node,
-/// so that waiting transactions leave capacity for the ones that they wait for.
+/// The maximum number of lease requests that a node has in flight. Well below the calls that it may have in flight to
+/// another node, so that waiting transactions leave capacity for the ones that they wait for.
 const ACQUIRING_MAX: usize = 32;
 
-/// Entities of a cluster, at one of its nodes.
+/// Routes commands from one node of a cluster to their owners.
 ///
-/// Commands go to their owner. If that is this node, they run at once, and have no bytes. Queries are
-/// answered by this node without a turn, whoever the owner is, if it has what they have to see: all that there
-/// is, or less if they may ([`Consistency`]).
+/// If this node is the owner, a command runs directly, without being encoded. A query is served from the local replica
+/// without a lock, even if another node is the owner, provided that the replica is fresh enough for the query's
+/// [`Consistency`].
 pub struct NodeEntities {
     region: EntityRegion,
     store: Arc<dyn EntityStore>,
@@ -46,8 +46,7 @@ pub struct NodeEntities {
 }
 
 impl NodeEntities {
-    /// Entities behind `region`, of which `store` has those of this node. Hashes that have ended there are collected in the
-    /// background.
+    /// Creates the router for the node with this `region` and local `store`, and starts the store's garbage collector.
     pub fn new(region: EntityRegion, store: Arc<dyn EntityStore>, env: Env) -> Self {
         let pause = |pause| async move {
             sleep(pause).await;
@@ -58,7 +57,7 @@ impl NodeEntities {
         Self { region, store, env, acquiring, _gc: Background::run(gc) }
     }
 
-    /// Answers a query from the rows of this node; `None` if they won't do.
+    /// Serves a query from the local replica. Returns `None` if it must go to the owner.
     async fn query(
         &self,
         name: &[u8],
@@ -78,11 +77,11 @@ impl NodeEntities {
                 return Ok(Some(applied.map_or_else(Answer::from, |(answer, _)| answer)));
             }
         }
-        // As in `execute`, large futures have a place of their own.
+        // Boxed to keep this future small.
         Box::pin(self.query_rows(name, query, options)).await
     }
 
-    /// The same for a query that needs more than a header.
+    /// Like [`query`](Self::query), for a query that needs more than the header.
     async fn query_rows(
         &self,
         name: &[u8],
@@ -104,7 +103,7 @@ impl NodeEntities {
         Ok(None)
     }
 
-    /// Has one other node run the commands at these indexes, and gives the answers with their indexes.
+    /// Sends the commands at `indexes` to their common owner in one batch. Returns each reply with its index.
     async fn send_batch(
         &self,
         commands: &[(Arc<[u8]>, Command)],
@@ -115,7 +114,7 @@ impl NodeEntities {
         let (mut sent, mut bytes) = (Vec::new(), 0);
         for index in indexes {
             let Some((name, command)) = commands.get(index) else { continue };
-            // What is wrong with a command is said when it is run by itself.
+            // An invalid command reports its error when it is run individually.
             let Ok(encoded) =
                 command.check_level(&*self.store, name).and_then(|()| command.to_bytes())
             else {
@@ -129,7 +128,7 @@ impl NodeEntities {
             batch.commands.push((Bytes(name.to_vec()), Bytes(encoded)));
             sent.push(index);
         }
-        // Each command is then refused by itself.
+        // Each command is then refused individually.
         if !batch.is_query && self.store.check_writable().is_err() {
             return Vec::new();
         }
@@ -143,7 +142,7 @@ impl NodeEntities {
                     answers.into_iter().map(|it| it.map(|Bytes(it)| Answer::from_bytes(it)));
                 sent.into_iter().zip(answers).collect()
             }
-            // They may have been run.
+            // The commands may have been applied, so they must not be retried.
             Err(Failure::Dba(error)) if !is_query && error.outcome() == Outcome::Unknown => {
                 let failed = Answer::failed(&Failure::Dba(error));
                 sent.into_iter().map(|index| (index, Some(failed.clone()))).collect()
@@ -152,7 +151,7 @@ impl NodeEntities {
         }
     }
 
-    /// Answers the [first](first_replies) of the commands that are of this node's entities, if all are queries.
+    /// If all commands are queries, serves the [first](first_replies) of those whose entities this node owns.
     async fn query_local(
         &self,
         commands: &[(Arc<[u8]>, Command)],
@@ -172,7 +171,7 @@ impl NodeEntities {
         indexes.into_iter().zip(answers.into_iter().map(Some)).collect()
     }
 
-    /// Asks the owner of the next part of the store that has entities.
+    /// Fetches a page of names from the owner of the next non-empty bucket.
     async fn names(
         &self,
         prefix: Bytes,
@@ -308,7 +307,7 @@ impl Entities for NodeEntities {
             Err(Failure::Dba(error)) if is_safe_to_retry(&error, &command, &options) => error,
             ran => return Ok(ran.unwrap_or_else(Answer::from)),
         };
-        // The region finds out whose the entity is by now, and tries as long as there is sense in it.
+        // The region finds the current owner, and retries while that is safe and the deadline allows.
         options.deadline = Some(until.saturating_duration_since(Instant::now()));
         let is_query = command.is_query();
         self.forward(name, command, &options).await.map_err(|last| {
@@ -357,7 +356,7 @@ impl Entities for NodeEntities {
         }
         let (store, env) = (self.store.clone(), self.env.clone());
         match transaction::begin(store, env, names.clone(), unchanged, options).await {
-            // Whoever owns them by now is found on the way there.
+            // The remote path finds the current owner.
             Err(DbaError::NotOwner { .. }) => Ok(None),
             begun => begun.map(Some),
         }
@@ -372,8 +371,8 @@ impl Entities for NodeEntities {
     }
 }
 
-/// Takes answers until they are as long as those of another node may be, or one has failed: the next ones might take as
-/// long to fail.
+/// Collects replies up to the size limit of a batch, or up to the first failure, because the following commands might
+/// take as long to fail.
 async fn first_replies(mut running: BoxStream<'_, Answer>) -> Vec<Answer> {
     let (mut answers, mut bytes) = (Vec::new(), 0);
     while let Some(answer) = running.next().await {
@@ -387,7 +386,7 @@ async fn first_replies(mut running: BoxStream<'_, Answer>) -> Vec<Answer> {
     answers
 }
 
-/// Whether a command that came to nothing here may be tried again, here or elsewhere.
+/// Returns whether a command that failed on this node can be retried, here or on another node.
 fn is_safe_to_retry(error: &DbaError, command: &Command, options: &CallOptions) -> bool {
     match kvs_sharding::Failure::of_store(error) {
         None => false,
@@ -398,9 +397,9 @@ fn is_safe_to_retry(error: &DbaError, command: &Command, options: &CallOptions) 
     }
 }
 
-/// No later refusal takes back what an earlier try may have done.
+/// Reports an unknown outcome: an earlier attempt may have been applied, whatever the last one returned.
 fn outcome_unknown(last: DbaError) -> DbaError {
-    // That the last one has changed nothing would be misleading here.
+    // Drop the last error's claim that nothing was changed.
     let last = match last {
         DbaError::Ring { reason, .. } => reason,
         last => last.to_string(),

@@ -1,4 +1,4 @@
-//! Entities behind a region of sharding.
+//! Routing through a region of `kvs-sharding`.
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use crate::transaction::Leases;
 /// The name of the region of all entities.
 pub const REGION: &str = "entities";
 
-/// The region of all entities: encoded commands go in, encoded answers come out.
+/// The region of all entities. Its messages are encoded commands, and its replies are encoded [`Answer`]s.
 pub type EntityRegion = Region<Raw, Raw>;
 
-/// Runs the commands of entities where their owner is: the handler of an [`EntityRegion`].
+/// The handler of an [`EntityRegion`], which runs forwarded commands at their owner.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -46,7 +46,7 @@ pub struct EntityHandler {
 }
 
 impl EntityHandler {
-    /// Commands run on the entities in `store`.
+    /// Creates a handler that runs commands on `store`.
     pub fn new(store: Arc<dyn EntityStore>, env: Env) -> Self {
         Self { store, env, leases: Leases::default() }
     }
@@ -114,7 +114,7 @@ impl Handler for EntityHandler {
     }
 }
 
-/// The reply that says why a command failed; or, if that is for sharding to act on, what it is told.
+/// Encodes a failure as a reply, or returns it as an error if the region should act on it, for example by rerouting.
 fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
     let for_sharding = match &failure {
         Failure::Dba(error) => kvs_sharding::Failure::of_store(error),
@@ -126,8 +126,7 @@ fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
     }
 }
 
-/// Everything is read at the owner, which is as fresh as any session asks for. A session advances with
-/// what it reads and writes there.
+/// All reads go to the owner, which is fresh enough for any session. Each reply advances the command's session.
 #[async_trait]
 impl Entities for EntityRegion {
     async fn execute(

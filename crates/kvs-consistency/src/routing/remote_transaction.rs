@@ -1,4 +1,4 @@
-//! Transactions on entities whose owner is elsewhere.
+//! The client side of a transaction whose entities another process owns.
 //!
 //! Each step sends all commands so far. The owner runs them from scratch and returns the last one's reply; the final step
 //! applies them. A step is refused if one of the entities has changed since the first one (Kung and Robinson, *On
@@ -20,17 +20,17 @@ use tokio::sync::Mutex;
 
 use super::entities::Entities;
 use crate::protocol::lease::{Granted, LeaseCommand};
-use crate::protocol::transaction::{Seen, Together, Unchanged, bytes};
+use crate::protocol::transaction::{StepReply, Together, Unchanged, bytes};
 use crate::registry::Command;
 use crate::reply::Answer;
 use crate::transaction::{Names, OpenTransaction, failed, refused};
 
-/// Most commands: what they cost grows with the square of their number.
+/// The maximum number of commands. Their total cost is quadratic in their number.
 const COMMANDS_MAX: usize = 1_000;
-/// How long releasing a lease is tried. By then it has expired.
+/// The deadline for releasing a lease. By then it has expired.
 const RELEASE_MAX: Duration = Duration::from_secs(2);
 
-/// Begins a transaction on entities that `entities` leads to.
+/// Begins a transaction whose steps are sent through `entities`.
 pub(crate) async fn begin_remote(
     entities: Arc<dyn Entities>,
     names: Names,
@@ -50,13 +50,13 @@ pub(crate) async fn begin_remote(
     let mut remote =
         Remote { entities, address: first, lease: None, options, state: Mutex::default() };
     let acquire = Command::Lease(LeaseCommand::Acquire(sent.clone()));
-    let seen: Seen = match remote.ask(acquire).await {
+    let seen: StepReply = match remote.ask(acquire).await {
         Ok(Granted { id, address, seen }) => {
             (remote.lease, remote.address) = (Some(id), address.0.into());
             seen
         }
         Err(error) if error.is_retryable() => return Err(error),
-        // There are no leases there. If the transaction itself is at fault, this fails too.
+        // The owner grants no leases. If the transaction itself is invalid, this fails too.
         Err(_) => remote.send(sent.clone()).await?,
     };
     remote.state.get_mut().sent = Together { unchanged: seen.watched, ..sent };
@@ -74,9 +74,9 @@ struct Remote {
 
 #[derive(Default)]
 struct State {
-    /// What was sent last.
+    /// The last step that was sent.
     sent: Together,
-    /// Why it can't be committed.
+    /// The reason why the transaction can't commit.
     failed: Option<DbaError>,
     /// Whether the commit has succeeded, which ends the lease.
     is_committed: bool,
@@ -99,8 +99,8 @@ impl Remote {
         at_most("commands in a remote transaction", sent.commands.len() + 1, COMMANDS_MAX)?;
         let (mut next, command) = (sent.clone(), (bytes(name), Bytes(command.to_bytes()?)));
         next.commands.push(command.clone());
-        let seen: Seen = self.send(next).await?;
-        // Not before: who asked may have gone.
+        let seen: StepReply = self.send(next).await?;
+        // Recorded only now, because the caller may have cancelled the call.
         sent.commands.push(command);
         let answer = seen
             .answer
@@ -123,7 +123,7 @@ impl OpenTransaction for Remote {
         if let Err(error) = &ran {
             *failed = Some(self::failed(error));
         } else if command.is_query() {
-            // It was answered, and changes nothing.
+            // A query changes nothing, so later steps needn't repeat it.
             sent.commands.pop();
         }
         ran

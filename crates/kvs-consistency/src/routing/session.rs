@@ -1,12 +1,12 @@
-//! Commands of sessions, as they travel to the owner, and what they bring back.
+//! The wire format of a command that belongs to a session, and of its reply.
 //!
 //! ```text
 //!            ┌──────┬─────────────┐             ┌──────┬──────────────┬───────────────────┬────────────┐
-//! message    │  02  │ the command │   reply     │  04  │ length (u32) │ the session's     │ the answer │
+//! message    │  02  │ the command │   reply     │  04  │ length (u32) │ the session       │ the reply  │
 //!            └──────┴─────────────┘             └──────┴──────────────┴───────────────────┴────────────┘
 //! ```
 //!
-//! The session in the reply has seen what the command read and wrote, and nothing else.
+//! The session in the reply covers exactly what the command read and wrote.
 
 use kvs_core::{DbaError, Result, Session};
 
@@ -15,13 +15,13 @@ use crate::reply::Answer;
 const IN_SESSION: u8 = 0x02;
 const SEEN: u8 = 0x04;
 
-/// The message that says that a command is part of a session.
+/// Wraps an encoded command to say that it belongs to a session.
 pub(crate) fn message(mut command: Vec<u8>) -> Vec<u8> {
     command.insert(0, IN_SESSION);
     command
 }
 
-/// The command in a message, and what its session is to be told if it is part of one.
+/// Unwraps a message. If it belongs to a session, also returns an empty session to record the command's position in.
 pub(crate) fn command(message: &[u8]) -> (&[u8], Option<Session>) {
     match message {
         [IN_SESSION, command @ ..] => (command, Some(Session::new())),
@@ -29,16 +29,16 @@ pub(crate) fn command(message: &[u8]) -> (&[u8], Option<Session>) {
     }
 }
 
-/// The reply with an answer, and with what the session of the command has seen by it.
+/// Encodes a reply together with the session's new position.
 pub(crate) fn reply(answer: Answer, seen: Option<&Session>) -> Vec<u8> {
     let answer = answer.into_bytes();
-    // Without the session's bytes the reply is no less true.
+    // The reply is still correct without the session.
     let Some(seen) = seen.and_then(|seen| seen.to_bytes().ok()) else { return answer };
     let length = u32::try_from(seen.len()).unwrap_or(u32::MAX);
     [&[SEEN][..], &length.to_be_bytes(), &seen, &answer].concat()
 }
 
-/// The answer in a reply. The session of its command has then seen what that has.
+/// Decodes a reply, and advances `session` to the position in it.
 pub(crate) fn answer(reply: Vec<u8>, session: Option<&Session>) -> Result<Answer> {
     let [SEEN, rest @ ..] = reply.as_slice() else { return Ok(Answer::from_bytes(reply)) };
     let truncated = || DbaError::decode("reply", "it is truncated");

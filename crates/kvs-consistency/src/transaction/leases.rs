@@ -23,7 +23,7 @@ use crate::reply::{Answer, digest};
 const IDLE_MAX: Duration = Duration::from_secs(2);
 /// How long a lease lasts in total.
 const AGE_MAX: Duration = Duration::from_secs(10);
-/// Most leases of a node. Further transactions run optimistically.
+/// The maximum number of leases on a node. Further transactions run optimistically.
 const LEASES_MAX: usize = 65_536;
 
 /// The leases of one node, by id.

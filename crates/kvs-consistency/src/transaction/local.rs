@@ -1,4 +1,4 @@
-//! Transactions on entities of this process.
+//! Transactions on entities that this process owns.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::protocol::transaction::Unchanged;
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 
-/// Begins a transaction on entities of `store`, which have to be here.
+/// Begins a transaction on entities that `store` owns.
 pub(crate) async fn begin(
     store: Arc<dyn EntityStore>,
     env: Env,
@@ -38,7 +38,7 @@ struct Local {
 
 enum State {
     Open(Open),
-    /// One of its commands could not be run.
+    /// One of its commands couldn't run.
     Failed(DbaError),
     Over,
 }
@@ -73,7 +73,7 @@ impl OpenTransaction for Local {
     }
 }
 
-/// The error of a transaction in which a command could not be run. A conflict keeps its form.
+/// Returns the error of a transaction after one of its commands failed with `error`. A conflict stays a conflict.
 pub(crate) fn failed(error: &DbaError) -> DbaError {
     if let DbaError::Changed { name } = error {
         return DbaError::Changed { name: name.clone() };

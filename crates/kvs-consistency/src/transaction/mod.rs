@@ -1,4 +1,4 @@
-//! Commands on several entities in one step, where these are.
+//! The owner's side of transactions.
 
 mod leases;
 mod local;
@@ -20,25 +20,25 @@ pub(crate) use open::check_movable;
 use open::{Open, Opened};
 pub(crate) use step::start;
 
-/// The names of a transaction's entities, in the order in which it waits for them.
+/// The names of a transaction's entities, in lock order.
 pub(crate) type Names = BTreeSet<Arc<[u8]>>;
 
-/// A transaction that has begun. Dropping it changes nothing.
+/// An open transaction. Dropping it discards its writes.
 #[async_trait]
 pub trait OpenTransaction: Send + Sync + 'static {
-    /// Runs a command on one of its entities. That it was refused is an answer.
+    /// Runs a command on one of the transaction's entities. A refused command returns `Ok` with a failure reply.
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer>;
 
-    /// Applies all that its commands have written, in one step.
+    /// Applies the writes of all commands atomically.
     async fn commit(&self) -> Result<()>;
 
-    /// Whether one of its commands has met a [conflict](DbaError::is_conflict).
+    /// Returns whether one of its commands has hit a [conflict](DbaError::is_conflict).
     async fn has_conflict(&self) -> bool {
         false
     }
 }
 
-/// What is there of an entity, for [`Watch`](Command::Watch).
+/// Returns the watch token of an entity, for [`Command::Watch`].
 pub(crate) async fn watch(
     store: &dyn EntityStore,
     name: Arc<[u8]>,
@@ -49,14 +49,14 @@ pub(crate) async fn watch(
         return Err(refused("the transaction was already applied"));
     };
     let watched = open.watch(store).await?;
-    if let Some(confirmed) = open.forget(store) {
+    if let Some(confirmed) = open.discard(store) {
         confirmed.await?;
     }
     let watched = watched.into_iter().next().map(|(_, watched)| watched);
     watched.ok_or_else(|| refused("there is no such entity"))
 }
 
-/// The error for what can't be a part of a transaction.
+/// Creates the error for a command that the transaction can't run.
 pub(crate) fn refused(reason: impl Into<String>) -> DbaError {
     DbaError::Ring {
         operation: "a command of a transaction",

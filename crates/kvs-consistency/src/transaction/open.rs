@@ -1,8 +1,7 @@
-//! Transactions where their entities are.
+//! The state of an open transaction at the owner.
 //!
-//! They have the turns of all their entities from the beginning to the end, so nothing can get in between. Each
-//! entity has a scope, which collects what the commands write there, and each command a scope of its own over it:
-//! what a refused command has written is thrown away with that.
+//! A transaction holds the locks of all its entities from beginning to end. Each entity has a scope that buffers its
+//! writes. Each command runs in a nested scope, which is discarded if the command is refused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,29 +18,29 @@ use crate::protocol::transaction::{Unchanged, Watched};
 use crate::registry::{Command, DataType, Failure};
 use crate::reply::Answer;
 
-/// A transaction that has begun.
+/// An open transaction.
 pub(crate) struct Open {
     turn: Turn,
     scopes: BTreeMap<Arc<[u8]>, Arc<Scope>>,
-    /// Those that were hashes, or are ones now, and were changed.
+    /// The entities whose changes must be recorded in the change log.
     logged: Names,
-    /// What the commands have written, each row as it was written last.
+    /// The number and size of the buffered writes. A rewritten row counts once.
     ops: usize,
     bytes: usize,
 }
 
-/// What came of beginning one.
+/// The result of beginning a transaction.
 pub(crate) enum Opened {
     Open(Open),
-    /// It was applied before; this was its result.
+    /// A transaction with this command id was already applied, with this result.
     Done(Vec<u8>),
 }
 
 impl Open {
-    /// Waits until nobody else changes the entities `names` of `store`.
+    /// Locks the entities `names` of `store`.
     ///
     /// # Errors
-    /// [`DbaError::Changed`] if one of `unchanged` was changed since, as far as is known.
+    /// [`DbaError::Changed`] if an entity in `unchanged` has changed, or may have.
     pub(crate) async fn begin(
         store: &dyn EntityStore,
         names: Names,
@@ -85,7 +84,7 @@ impl Open {
         })
     }
 
-    /// What is there of all its entities.
+    /// Returns a watch token for each entity.
     pub(crate) async fn watch(&mut self, store: &dyn EntityStore) -> Result<Unchanged> {
         let mut watched = Unchanged::new();
         for (name, scope) in &self.scopes {
@@ -98,10 +97,10 @@ impl Open {
         Ok(watched)
     }
 
-    /// Runs a command. That it was refused is an answer.
+    /// Runs a command. A refused command returns `Ok` with a failure reply.
     ///
     /// # Errors
-    /// It could not be run; then nothing of the transaction may be applied.
+    /// Fails if the command couldn't run. The transaction must then not commit.
     pub(crate) async fn run(
         &mut self,
         name: &Arc<[u8]>,
@@ -110,7 +109,7 @@ impl Open {
     ) -> Result<Answer> {
         let outer = self.scope(name)?.clone();
         let command = match command {
-            // The transaction is one moment.
+            // A transaction already reads one snapshot.
             Command::Hold => return Ok(Answer::value(0_u64)),
             Command::At { query, .. } => Command::from_bytes(&query.0)?,
             command => command,
@@ -149,7 +148,7 @@ impl Open {
         Ok(())
     }
 
-    /// Puts the entity `from`, or a copy of it, in the place of `to`; `false` if there is none.
+    /// Replaces `to` with `from` or a copy of it. Returns `false` if `from` doesn't exist.
     async fn copy_or_move(
         &mut self,
         from: &[u8],
@@ -160,7 +159,7 @@ impl Open {
         let (source, target) = (self.scope(from)?.clone(), self.scope(to)?.clone());
         let Some(copy) = whole::copied(&*source, from).await? else { return Ok(false) };
         if from != to {
-            // Who follows hashes finds out whether they are some.
+            // Logged whatever the type; the index checks it.
             self.logged.insert(to.into());
             let scope = Arc::new(Scope::new(to, target.clone()));
             scope.add(whole::removed(&*target, to).await?);
@@ -180,14 +179,14 @@ impl Open {
         self.turn
     }
 
-    /// Throws away what was written. What was read counts once the future, if there is one, is done.
-    pub(crate) fn forget(mut self, store: &dyn EntityStore) -> Submitted {
+    /// Discards the writes. The reads are valid once the returned future, if any, succeeds.
+    pub(crate) fn discard(mut self, store: &dyn EntityStore) -> Submitted {
         self.scopes.clear();
         self.submitted(store, Vec::new(), Vec::new())
     }
 
-    /// Hands over what was written. The future, if there is one, gives the outcome. `result` is kept if the
-    /// transaction has a command id.
+    /// Submits the writes. The returned future, if any, gives the outcome. `result` is stored if the transaction has a
+    /// command id.
     pub(crate) async fn submit(
         self,
         store: &dyn EntityStore,

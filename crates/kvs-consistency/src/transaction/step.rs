@@ -1,4 +1,4 @@
-//! Transactions of other nodes on entities of this one, step by step.
+//! Runs the steps of a remote transaction at the owner.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use kvs_core::{CallOptions, EntityStore, Result, Value};
 
 use super::Names;
 use super::open::{Open, Opened};
-use crate::protocol::transaction::{Seen, Together, bytes};
+use crate::protocol::transaction::{StepReply, Together, bytes};
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply};
 
@@ -19,10 +19,10 @@ fn name(bytes: &Bytes) -> Arc<[u8]> {
 
 /// The result of a step.
 pub(super) enum Stepped {
-    /// It was the commit.
+    /// The step was the commit.
     Last(Started<Answer>),
     /// More steps follow. The transaction still holds its locks.
-    Open(Seen, Open),
+    Open(StepReply, Open),
 }
 
 impl Stepped {
@@ -30,7 +30,7 @@ impl Stepped {
     pub(super) fn unlock(self, store: &dyn EntityStore) -> Started<Answer> {
         match self {
             Self::Last(started) => started,
-            Self::Open(seen, open) => (Answer::value(seen), open.forget(store)),
+            Self::Open(seen, open) => (Answer::value(seen), open.discard(store)),
         }
     }
 }
@@ -83,5 +83,5 @@ pub(super) async fn run_step(
     let watched = open.watch(store).await?;
     let watched = watched.iter().map(|(name, watched)| (bytes(name), *watched)).collect();
     let answer = last.map(|answer| Bytes(answer.into_bytes()));
-    Ok(Stepped::Open(Seen { answer, watched }, open))
+    Ok(Stepped::Open(StepReply { answer, watched }, open))
 }

@@ -21,12 +21,13 @@ use crate::registry::{Command, Failure};
 pub use query::{TableQuery, TableRow};
 
 impl Executor {
-    /// The table `name` of records of type `V` by keys of type `K`, with at least these indexes. It is made if it isn't
-    /// there. An index that it doesn't have yet is built before the handle is there, while others go on.
+    /// Returns a handle to the table `name`, with keys of type `K`, records of type `V` and at least these indexes. It
+    /// creates the table if necessary, and builds missing indexes before it returns. Other clients can use the table
+    /// during the build.
     ///
     /// # Errors
-    /// [`Declaration`](TableError::Declaration) if the table has one of the indexes otherwise, or if its records don't
-    /// allow one.
+    /// [`Declaration`](TableError::Declaration) if the table has one of the indexes with a different definition, or if
+    /// its records violate one.
     pub async fn table<K, V>(
         &self,
         name: impl Into<Vec<u8>>,
@@ -39,7 +40,7 @@ impl Executor {
         Table::declared(self.entity(name), indexes).await
     }
 
-    /// The table `name`, whatever its indexes. If there is none, its calls say so.
+    /// Returns a handle to the table `name` without declaring it. If the table doesn't exist, the handle's calls fail.
     pub fn existing_table<K, V>(&self, name: impl Into<Vec<u8>>) -> Table<K, V>
     where
         K: Serialize + DeserializeOwned + Send + Sync + 'static,
@@ -49,11 +50,11 @@ impl Executor {
     }
 }
 
-/// A table of records of type `V` with keys of type `K`, which indexes find by their fields.
+/// A table of records of type `V` with keys of type `K`, and secondary indexes on their fields.
 ///
-/// A record is any type that `serde` makes a JSON object of; see [`Record`]. A key is a number, a text, a boolean, or a
-/// tuple of these. Changes of one table are applied one at a time, each with all that it changes in the indexes; different
-/// tables don't wait for each other.
+/// A record is any type that `serde` serializes as a JSON object; see [`Record`]. A key is a number, a string, a
+/// boolean, or a tuple of these. Writes to one table are applied one at a time, each atomically with its index updates.
+/// Different tables don't wait for each other.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -93,14 +94,14 @@ where
     K: Serialize + DeserializeOwned + Send + Sync + 'static,
     V: Record,
 {
-    /// The type of tables, as [`Executor::type_of`](crate::Executor::type_of) gives it.
+    /// The type name that [`Executor::type_of`] returns for a table.
     pub const TYPE: &'static str = kvs_sort::table::Table::TYPE;
 
     pub(crate) fn new(entity: Entity) -> Self {
         Self { entity, types: PhantomData }
     }
 
-    /// Declares the table, and builds those indexes that it doesn't have.
+    /// Declares the table and builds its missing indexes.
     pub(crate) async fn declared(entity: Entity, indexes: &Indexes) -> Result<Self, TableError> {
         let this = Self::new(entity);
         loop {
@@ -113,7 +114,7 @@ where
             loop {
                 match this.run(TableCommand::Build).await? {
                     Built::More => {}
-                    // Somebody else may have built it, or dropped it: that is found out by declaring it again.
+                    // Another client may have built or dropped the index. Declaring it again finds out which.
                     Built::All => break,
                     Built::Dropped { index, problem } if indexes.has(&index) => {
                         let name = this.entity.name().escape_ascii().to_string();
@@ -126,17 +127,17 @@ where
         }
     }
 
-    /// The same table with options for its calls; see [`Feed::with`](crate::Feed::with).
+    /// Returns the handle with options for its calls; see [`Feed::with`](crate::Feed::with).
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { entity: self.entity.with(options), ..self }
     }
 
-    /// Puts a record, in the place of the one that has its key; `true` if the key is new.
+    /// Inserts or replaces a record, and returns whether the key is new.
     ///
     /// # Errors
-    /// [`Record`](TableError::Record) if the record can't be kept, as when a field of an index is a list or too long,
-    /// and [`NotUnique`](TableError::NotUnique) if another record is in its way.
+    /// [`Record`](TableError::Record) if the record can't be stored, for example because an indexed field is a list or
+    /// too long. [`NotUnique`](TableError::NotUnique) if it violates a unique index.
     pub async fn put<Q>(&self, key: &Q, record: &V) -> Result<bool, TableError>
     where
         Q: KeyOf<K> + Sync + ?Sized,
@@ -144,12 +145,12 @@ where
         Ok(self.put_encoded(vec![(TableKey::new(key)?, encode(record)?)]).await? == 1)
     }
 
-    /// Puts many records, and gives how many keys are new. All are put in one step, or none; see
+    /// Inserts or replaces records atomically, and returns the number of new keys. See
     /// [`Feed::add_all`](crate::Feed::add_all).
     ///
     /// # Errors
-    /// Those of [`put`](Self::put), and [`Limit`](kvs_core::DbaError::Limit) if there are more than 250, or if they have
-    /// more than 16 MiB together.
+    /// The errors of [`put`](Self::put), and [`Limit`](kvs_core::DbaError::Limit) for more than 250 records, or more
+    /// than 16 MiB in total.
     pub async fn put_all(&self, records: &[(K, V)]) -> Result<u64, TableError> {
         let records =
             records.iter().map(|(key, record)| Ok((TableKey::new(key)?, encode(record)?)));
@@ -160,7 +161,7 @@ where
         self.run(TableCommand::Put { records }).await
     }
 
-    /// The record with this key.
+    /// Returns the record with this key.
     pub async fn get<Q>(&self, key: &Q) -> Result<Option<V>, TableError>
     where
         Q: KeyOf<K> + Sync + ?Sized,
@@ -170,7 +171,7 @@ where
         Ok(record.as_ref().map(decode).transpose()?)
     }
 
-    /// Deletes a record; `false` if it was not there.
+    /// Deletes a record and returns whether it existed.
     pub async fn delete<Q>(&self, key: &Q) -> Result<bool, TableError>
     where
         Q: KeyOf<K> + Sync + ?Sized,
@@ -180,38 +181,39 @@ where
         Ok(deleted == 1)
     }
 
-    /// Asks for records by the index on these fields; see [`TableQuery`].
+    /// Starts a query on the index with these fields; see [`TableQuery`].
     pub fn find(&self, fields: impl IntoIterator<Item = impl Into<String>>) -> TableQuery<K, V> {
         TableQuery::new(self.entity.clone(), Find::by(fields))
     }
 
-    /// Asks for records by their keys alone, which are what [`range`](TableQuery::range) is about then.
+    /// Starts a query in key order. [`range`](TableQuery::range) then applies to the key.
     pub fn all(&self) -> TableQuery<K, V> {
         TableQuery::new(self.entity.clone(), Find::all())
     }
 
-    /// What the table is: its indexes, and how many records it has of each schema version.
+    /// Returns the table's indexes and its number of records per schema version.
     pub async fn info(&self) -> Result<TableInfo, TableError> {
         self.run(TableCommand::Info).await
     }
 
-    /// How many records there are.
+    /// Returns the number of records.
     pub async fn len(&self) -> Result<u64, TableError> {
         Ok(self.info().await?.len())
     }
 
-    /// Whether there are no records.
+    /// Returns whether the table has no records.
     pub async fn is_empty(&self) -> Result<bool, TableError> {
         Ok(self.len().await? == 0)
     }
 
-    /// How many records there are of each schema version. All are read as `V`, if that is
-    /// [`Versioned`](kvs_core::Versioned).
+    /// Returns the number of records per schema version. If `V` is [`Versioned`](kvs_core::Versioned), all of them can
+    /// be read as `V`.
     pub async fn versions(&self) -> Result<BTreeMap<u32, u64>, TableError> {
         Ok(self.info().await?.versions)
     }
 
-    /// Drops the index on these fields, and then its rows, a few thousand at a time; `false` if there is none.
+    /// Drops the index on these fields, and then deletes its rows a few thousand at a time. Returns whether the index
+    /// existed.
     pub async fn drop_index(
         &self,
         fields: impl IntoIterator<Item = impl Into<String>>,
@@ -222,14 +224,15 @@ where
         Ok(dropped)
     }
 
-    /// Deletes all records, and gives their number. One small write, however many there are. The indexes stay.
+    /// Deletes all records and returns their number. This is one small write, regardless of the table's size. The
+    /// indexes stay declared.
     pub async fn clear(&self) -> Result<u64, TableError> {
         self.run(TableCommand::Clear).await
     }
 
-    /// Deletes what cleared records and dropped indexes left behind, and gives the number of rows.
+    /// Deletes the rows of cleared records and dropped indexes, and returns their number.
     ///
-    /// It is many commands, so it takes no command id; calling it again does no harm.
+    /// It runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64, TableError> {
         let this = Self::new(self.entity.without_command());
         let mut removed = 0;
@@ -242,7 +245,7 @@ where
         }
     }
 
-    /// Looks at all rows: whether the indexes are what the records say. Others may go on meanwhile.
+    /// Scans the table and checks that the indexes match the records. Other clients can use the table during the check.
     pub async fn verify(&self) -> Result<Checked, TableError> {
         let mut all = Checked::default();
         loop {
@@ -256,19 +259,19 @@ where
     }
 
     async fn run<A: Value>(&self, command: TableCommand) -> Result<A, TableError> {
-        self.entity.run(Command::Table(command)).await.map_err(failed)
+        self.entity.run(Command::Table(command)).await.map_err(table_error)
     }
 }
 
-/// The error of a table. An owner of an older release doesn't know what it is asked.
-fn failed(failure: Failure) -> TableError {
+/// Converts a failure to a [`TableError`], naming tables if an older owner doesn't know them.
+fn table_error(failure: Failure) -> TableError {
     match failure.is_unknown_command() {
         true => TableError::Dba(failure.for_operation("a table")),
         false => failure.into(),
     }
 }
 
-/// A record's stored bytes.
+/// Returns a record's stored bytes.
 fn encode<V: Record>(record: &V) -> Result<Bytes> {
     record.to_record()?.to_bytes().map(Bytes)
 }

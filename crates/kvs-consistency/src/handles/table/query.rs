@@ -1,4 +1,4 @@
-//! Asking a table.
+//! Table queries.
 
 use std::future::IntoFuture;
 use std::marker::PhantomData;
@@ -11,14 +11,14 @@ use kvs_sort::table::{Find, FoundRecords, TableCommand, TableError, TableKey};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{decode, failed};
+use super::{decode, table_error};
 use crate::executor::{Entity, Paging};
 use crate::registry::Command;
 
-/// Asks for records of a table, when it is awaited or [streamed](Self::stream).
+/// A query on a table. It runs when it is awaited or [streamed](Self::stream).
 ///
-/// An index on several fields is asked for values that the first ones are [equal](Self::equal) to, and then for a
-/// [range](Self::range) of the next one. What is found is in the order of the rest.
+/// On a composite index, give [`equal`](Self::equal) values for the leading fields, and then optionally a
+/// [`range`](Self::range) for the next one. The results are ordered by the remaining fields.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -48,10 +48,10 @@ use crate::registry::Command;
 /// assert!(matches.all().limit(0).page().await?.0.is_empty());
 /// # Ok::<(), kvs_sort::table::TableError>(()) }).unwrap();
 /// ```
-#[must_use = "it is asked when it is awaited, or when its stream is read"]
+#[must_use = "a query does nothing unless it is awaited or streamed"]
 pub struct TableQuery<K, V> {
     entity: Entity,
-    /// Or the value in it that can't be asked for.
+    /// The query, or the error from an argument that couldn't be encoded.
     find: Result<Find>,
     limit: Option<usize>,
     types: PhantomData<fn() -> (K, V)>,
@@ -75,27 +75,28 @@ where
         Self { entity, find: Ok(find), limit: None, types: PhantomData }
     }
 
-    /// Only records whose next field is equal to `value`. 5 is equal to 5.0.
+    /// Matches only records whose next index field equals `value`. 5 equals 5.0.
     pub fn equal(self, value: impl Serialize) -> Self {
         self.with(|find| find.equal(&value))
     }
 
-    /// Only records whose next field is within these bounds, and of the same kind: `80..` are numbers.
+    /// Matches only records whose next index field is within `bounds` and has the same JSON type: `80..` matches only
+    /// numbers.
     pub fn range<T: Serialize>(self, bounds: impl RangeBounds<T>) -> Self {
         self.with(|find| find.range(bounds))
     }
 
-    /// From the highest down.
+    /// Returns the results in descending order.
     pub fn descending(self) -> Self {
         self.with(|find| Ok(find.descending()))
     }
 
-    /// At most so many records.
+    /// Returns at most `limit` records.
     pub fn limit(self, limit: usize) -> Self {
         Self { limit: Some(limit), ..self }
     }
 
-    /// Begins behind a [page](Self::page) of the same query, where that said.
+    /// Continues from the cursor that [`page`](Self::page) returned for the same query.
     pub fn after(self, next: Vec<u8>) -> Self {
         self.with(|find| Ok(find.after(Bytes(next))))
     }
@@ -104,23 +105,24 @@ where
         Self { find: self.find.and_then(change), ..self }
     }
 
-    /// A page of records as of one moment, and what to go on [after](Self::after); `None` at the end. It has as many
-    /// records as the [limit](Self::limit) says, up to 10,000, or 4 MiB of them. The one after a full page may be empty.
+    /// Returns a page of records from one snapshot, and the cursor for [`after`](Self::after), or `None` at the end. A
+    /// page has up to [`limit`](Self::limit) records, and at most 10,000 records or 4 MiB. The page after a full one
+    /// may be empty.
     pub async fn page(self) -> Result<(Vec<TableRow<K, V>>, Option<Vec<u8>>), TableError> {
         if self.limit == Some(0) {
             return Ok((Vec::new(), None));
         }
         let find = self.find?.limit(Paging::of(self.limit.unwrap_or(usize::MAX)).items());
         let page = self.entity.run(Command::Table(TableCommand::Find(find))).await;
-        let FoundRecords { records, next } = page.map_err(failed)?;
+        let FoundRecords { records, next } = page.map_err(table_error)?;
         let records = records.into_iter().map(row).collect::<Result<_, _>>()?;
         Ok((records, next.map(|Bytes(next)| next)))
     }
 
-    /// The records one by one, a page of at most 1,024 of them or 4 MiB in memory at a time.
+    /// Streams the records, fetching pages of at most 1,024 records or 4 MiB.
     ///
-    /// On a cluster they are those of one moment; see [`Feed::all`](crate::Feed::all). In an embedded store each page
-    /// is.
+    /// On a cluster, the stream reads one snapshot; see [`Feed::all`](crate::Feed::all). In an embedded store, each
+    /// page is a snapshot.
     pub fn stream(self) -> BoxStream<'static, TableRow<K, V>, TableError> {
         let Self { entity, find, limit, .. } = self;
         let paging = limit.map_or(Paging::FIRST, Paging::of);
@@ -136,7 +138,7 @@ where
                     Some(_) => entity.run(query).await,
                     None => paging.read(&entity, query, is_last).await,
                 };
-                let page: FoundRecords = page.map_err(failed)?;
+                let page: FoundRecords = page.map_err(table_error)?;
                 let more = left.saturating_sub(page.records.len());
                 let next = page.next.filter(|_| more > 0);
                 let next = next.map(|after| (Ok(find.after(after)), paging.longer(), more));
@@ -154,7 +156,7 @@ where
     Ok(TableRow { key: key.decode()?, record: decode(&record)? })
 }
 
-/// All records that were asked for, in memory.
+/// Collects all matching records in memory.
 impl<K, V> IntoFuture for TableQuery<K, V>
 where
     K: DeserializeOwned + Send + 'static,

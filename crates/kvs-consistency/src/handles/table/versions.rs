@@ -1,4 +1,4 @@
-//! Records whose type has a history.
+//! Schema migration of a table's records.
 
 use kvs_core::codec::Bytes;
 use kvs_core::{Result, Schema, Versioned, env};
@@ -14,11 +14,11 @@ where
     K: Serialize + DeserializeOwned + Send + Sync + 'static,
     T: Schema,
 {
-    /// Rewrites records of older schema versions as `T`, and gives their number.
+    /// Rewrites the records of older schema versions as `T`, and returns their number.
     ///
-    /// Nobody has to wait for it: older records are read as `T` anyway. A record that is changed meanwhile is left as it
-    /// is. It is many small commands, one after another, and rests after each as long as that took; after a crash it goes
-    /// on where it was.
+    /// Readers needn't wait for it, because older records are migrated on read. A record that is written concurrently
+    /// is left alone. The upgrade runs as many small commands, and pauses after each for as long as that took. After a
+    /// crash, calling it again upgrades the remaining records.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -60,8 +60,8 @@ where
     /// ```
     ///
     /// # Errors
-    /// [`Record`](TableError::Record) if an older record can't be read, or if the new one can't be kept. Those before it
-    /// are done.
+    /// [`Record`](TableError::Record) if an old record can't be read, or its new form can't be stored. Earlier records
+    /// stay upgraded.
     pub async fn upgrade(&self) -> Result<u64, TableError> {
         let this = Self::new(self.entity.without_command());
         let (mut upgraded, mut after) = (0, None);
@@ -89,7 +89,7 @@ where
                 return Ok(upgraded);
             }
             if is_upgraded {
-                // Without a thread for it there is no rest, which harms nobody.
+                // If no timer thread can be started, skipping the pause is harmless.
                 env::after(began.elapsed()).await.ok();
             }
         }
