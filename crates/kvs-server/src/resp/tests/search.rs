@@ -47,26 +47,29 @@ async fn invalid_requests_are_rejected() {
     let mut raw = Raw::connect(&listening).await;
     raw.says("SEARCH.CREATE notes TEXT text\r\n", "+OK\r\n").await;
     for (request, reply) in [
-        ("SEARCH.CREATE notes KEYWORD text", "-ERR the index has other fields: text: text"),
+        (
+            "SEARCH.CREATE notes KEYWORD text",
+            "-ERR the index already exists with different fields: text: text",
+        ),
         (
             "SEARCH.CREATE others TEXT text:klingon",
             "-ERR the language \"klingon\" is not known; there are arabic",
         ),
-        (
-            "SEARCH.CREATE others",
-            "-ERR the field \"\" is not possible: an index has 1 to 256 fields",
-        ),
-        ("SEARCH.PUT none 1 {}", "-ERR there is no such index"),
+        ("SEARCH.CREATE others", "-ERR invalid field \"\": an index must have 1 to 256 fields"),
+        ("SEARCH.PUT none 1 {}", "-ERR no such index"),
         ("SEARCH.PUT notes 1 {", "-ERR { is not valid JSON"),
-        ("SEARCH.PUT notes 1 [1]", "-ERR the document \"1\" can't be indexed: it is no object"),
+        (
+            "SEARCH.PUT notes 1 [1]",
+            "-ERR the document \"1\" can't be indexed: it is not a JSON object",
+        ),
         ("SEARCH.PUT notes 1 {} 2", "-ERR syntax error"),
         (
             "SEARCH.QUERY notes 'a AND'",
-            "-ERR the query can't be read at character 3: there is nothing behind AND",
+            "-ERR invalid query at character 3: there is nothing after AND",
         ),
         (
             "SEARCH.QUERY notes a SORT text",
-            "-ERR the field \"text\" is not possible: only these can be sorted by: ",
+            "-ERR invalid field \"text\": only these fields can be sorted by: ",
         ),
         ("SEARCH.QUERY notes a LIMIT 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("SEARCH.EXEC notes x", "-ERR"),
