@@ -1,15 +1,15 @@
-//! Timing two sides in turn.
+//! Times two implementations in alternating rounds.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use crate::Result;
 
-/// How many turns each side takes at most. They are short beside a merge in the background, so that it slows
-/// both sides.
+/// Maximum number of rounds per side. Rounds are short compared with a background compaction, so that it slows both
+/// sides.
 const ROUNDS_MAX: u64 = 200;
 
-/// Operations and the time they took.
+/// A number of operations and their total duration.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Speed {
     operations: u64,
@@ -21,7 +21,7 @@ impl Speed {
         Self { operations, took }
     }
 
-    /// Both together, one after the other.
+    /// Adds another measurement to this one.
     pub(crate) fn join(&mut self, other: Self) {
         self.operations += other.operations;
         self.took += other.took;
@@ -31,7 +31,6 @@ impl Speed {
         self.operations
     }
 
-    /// Operations per second.
     pub(crate) fn per_second(self) -> f64 {
         self.operations as f64 / self.took.as_secs_f64()
     }
@@ -45,7 +44,7 @@ impl Speed {
     }
 }
 
-/// Times two sides on the operations `0..n`, in turns.
+/// Times both sides on the operations `0..n`, in alternating rounds.
 pub(crate) fn in_turns(
     n: u64,
     mut one: impl FnMut(Range<u64>) -> Result,
@@ -55,7 +54,7 @@ pub(crate) fn in_turns(
     let rounds = n.min(ROUNDS_MAX);
     for round in 0..rounds {
         let operations = n * round / rounds..n * (round + 1) / rounds;
-        // Whoever goes second finds the machine as the first one left it; take turns at that too.
+        // The second side inherits the first one's caches and background work, so alternate the order too.
         if round % 2 == 0 {
             speeds.0.add(operations.clone(), &mut one)?;
             speeds.1.add(operations, &mut other)?;

@@ -1,6 +1,6 @@
-//! Peak memory of loading.
+//! Peak memory use during a bulk load.
 //!
-//! Each load has a process of its own: the peak is the process's.
+//! The kernel reports the peak per process, so each load runs in a child process.
 #![expect(clippy::print_stdout, reason = "the parent process reads it")]
 
 use std::process::Command;
@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::raw::{self, Engine};
 use crate::{Result, embedded};
 
-/// Loads `keys` keys by `engine` and prints the peak of this process's resident memory, in bytes.
+/// Loads `keys` keys into `engine`, and prints this process's peak resident set size in bytes.
 pub(crate) fn load(engine: Engine, keys: u64) -> Result {
     let folder = tempfile::tempdir()?;
     embedded::load(engine, folder.path(), keys)?;
@@ -16,7 +16,7 @@ pub(crate) fn load(engine: Engine, keys: u64) -> Result {
     Ok(())
 }
 
-/// The peak memory of loading `keys` keys by `engine`, in bytes.
+/// Runs [`load`] in a child process, and returns its peak memory in bytes.
 pub(crate) fn peak_of_load(engine: Engine, keys: u64) -> Result<u64> {
     let this = std::env::current_exe()?;
     let output =

@@ -11,10 +11,10 @@ use crate::Result;
 
 const NODES: [u32; 5] = [3, 5, 10, 30, 100];
 const QUORUM: Quorum = Quorum { n: 3, w: 2, r: 2 };
-/// What none of the figures is to be above.
+/// The upper bound that every ratio should meet.
 const GOAL: f64 = 1.10;
 
-/// How to show it.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
     /// Prints JSON lines instead of a table.
@@ -22,7 +22,7 @@ pub(crate) struct Settings {
     json: bool,
 }
 
-/// Plans rings of 1024 buckets and 3 replicas, nodes joining one by one, and prints their figures.
+/// Plans rings with 1,024 buckets and 3 replicas, adding nodes one by one, and prints their statistics.
 pub(crate) fn run(settings: &Settings) -> Result {
     let measured = figures::measure(&NODES, Hashing::default(), VIRTUAL_NODES_DEFAULT, QUORUM)?;
     if settings.json {

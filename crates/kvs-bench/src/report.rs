@@ -1,4 +1,4 @@
-//! What was measured, as a table or as JSON lines.
+//! Prints results as a table or as JSON lines.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "the output of a command")]
 
 use comfy_table::{CellAlignment, Table};
@@ -14,11 +14,11 @@ pub(crate) struct Line {
     engine: String,
     what: String,
     unit: &'static str,
-    /// What ours is compared with, and its figure.
+    /// The name and value of the baseline.
     reference: Option<(String, f64)>,
     ours: f64,
     ratio: Option<f64>,
-    /// The ratio that is to be reached.
+    /// The target ratio.
     target: Option<f64>,
 }
 
@@ -34,7 +34,7 @@ impl Report {
         Self { engine: engine.to_owned(), json, lines: Vec::new() }
     }
 
-    /// Our speed against another's, and the ratio that is to be reached.
+    /// Records a throughput, its baseline and the target ratio.
     pub(crate) fn compare(
         &mut self,
         what: &str,
@@ -46,13 +46,13 @@ impl Report {
         self.add(what, "operations/s", reference, ours.per_second(), target);
     }
 
-    /// Memory, in bytes.
+    /// Records memory use, given in bytes.
     pub(crate) fn memory(&mut self, what: &str, raw: u64, ours: u64) {
         let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
         self.add(what, "MiB", Some(("raw".to_owned(), mib(raw))), mib(ours), None);
     }
 
-    /// Any figure.
+    /// Records a value in any unit.
     pub(crate) fn add(
         &mut self,
         what: &str,
@@ -75,7 +75,7 @@ impl Report {
         self.lines.push(line);
     }
 
-    /// Prints what `measure` adds, also what it added before something failed.
+    /// Runs `measure` and prints its results, including those recorded before a failure.
     pub(crate) fn fill(
         mut self,
         runtime: &Runtime,
@@ -116,7 +116,7 @@ impl Report {
     }
 }
 
-/// Says what went wrong.
+/// Prints an error to stderr.
 pub(crate) fn fail(error: &dyn std::error::Error) {
     eprintln!("kvs-bench: {error}");
 }

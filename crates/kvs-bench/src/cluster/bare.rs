@@ -1,7 +1,8 @@
-//! The least that a server on RocksDB can do for a write: sockets, one write for the requests that came together, a reply.
+//! A minimal write-only server on RocksDB: it reads requests, writes those that arrived together in one batch, and
+//! replies.
 //!
-//! It has the runtime of a node and RocksDB's options, and nothing else of it: it reads nothing, and knows no types, owners or
-//! limits. So it shows what is left of Redis' rate before any code of `kvs` runs.
+//! It uses a node's runtime and RocksDB options, but does no reads and has no types, owners or limits. Its throughput
+//! is therefore an upper bound for `kvs`.
 
 use std::mem;
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ use super::process::{Server, free_address};
 use crate::Result;
 use crate::raw::{self, Engine, Pair, Synced};
 
-/// Such a server, which ends when this is dropped.
+/// The minimal server as a child process, killed on drop.
 pub(super) struct BareServer {
     pub(super) address: SocketAddr,
     _server: Server,
@@ -36,13 +37,13 @@ impl BareServer {
     }
 }
 
-/// Answers `SET` and `FEED.ADD` at `address`, for ever.
+/// Serves `SET` and `FEED.ADD` at `address` until the process is killed.
 pub(crate) fn serve(address: SocketAddr, folder: &Path) -> Result {
     let store = Arc::new(Store::open(folder)?);
     Runtime::new()?.block_on(async {
         let listener = TcpListener::bind(address).await?;
         loop {
-            // After an error the connection ends, and with it the benchmark.
+            // An error closes the connection, which fails the benchmark.
             kvs::env::spawn(answer(listener.accept().await?.0, store.clone()));
         }
     })
@@ -58,7 +59,7 @@ async fn answer(mut stream: TcpStream, store: Arc<Store>) -> Result {
             (rest, count) = (next, count + 1);
         }
         input.drain(..input.len() - rest.len());
-        // Other connections add theirs first.
+        // Let other connections add their rows to the batch.
         yield_now().await;
         store.write()?;
         stream.write_all(&b"+OK\r\n".repeat(count)).await?;
@@ -66,7 +67,8 @@ async fn answer(mut stream: TcpStream, store: Arc<Store>) -> Result {
     Ok(())
 }
 
-/// The first request, if it is whole, and what follows it. It has three words, which are lines.
+/// Parses the first request if it is complete, and returns it with the remaining input. A request must have three
+/// arguments without line breaks.
 fn request(input: &str) -> Option<([&str; 3], &str)> {
     let mut lines = input.splitn(8, '\n').skip(1);
     let mut word = || lines.nth(1).map(str::trim_ascii_end);
@@ -85,7 +87,7 @@ impl Store {
         Ok(Self { engine, unwritten: Mutex::default(), entries: AtomicU64::new(0) })
     }
 
-    /// Notes the rows of a command: one for a string; for a feed the entry, newest first, and the header.
+    /// Buffers a command's rows: one for a string, or a feed's entry (keyed newest first) and header.
     fn add(&self, [command, key, value]: [&str; 3]) {
         let mut rows = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
         if command == "SET" {
@@ -96,7 +98,7 @@ impl Store {
         rows.push((key.into(), number.into()));
     }
 
-    /// Returns when all that was added before is written, by whomever.
+    /// Returns once all rows buffered so far have been written, by this or another connection.
     fn write(&self) -> Result {
         let engine = self.engine.lock().unwrap_or_else(PoisonError::into_inner);
         let rows = mem::take(&mut *self.unwritten.lock().unwrap_or_else(PoisonError::into_inner));

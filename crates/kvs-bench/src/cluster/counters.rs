@@ -1,4 +1,4 @@
-//! What the nodes count of their work for entities: round trips, and requests while nothing is asked for.
+//! The nodes' own entity counters: commands per replication round, and requests between idle nodes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,12 +11,12 @@ use super::load::{self, Keys, Load, Operation};
 use crate::Result;
 use crate::report::Report;
 
-/// How long after the last command nodes still tell each other what became of it.
+/// How long after the last command nodes still exchange its commit state.
 const REST: Duration = Duration::from_secs(30);
-/// How long idle nodes are watched.
+/// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// Reports how many commands share a round trip to a majority, and what idle nodes send.
+/// Reports the number of commands per quorum round trip, and the requests that idle nodes send.
 pub(super) async fn measure(nodes: &Processes, time: Duration, report: &mut Report) -> Result {
     let load = Load { operation: Operation::Put, keys: Keys::Among(1), clients: 64, time };
     let before = counted(nodes.addresses()).await?;
@@ -41,7 +41,7 @@ fn grown(name: &str, before: &Counters, after: &Counters) -> Result<f64> {
     Ok(of(after)? - of(before)?)
 }
 
-/// The counters of `INFO entities`, those of all nodes together.
+/// Returns the counters of `INFO entities`, summed over all nodes.
 async fn counted(addresses: &[SocketAddr]) -> Result<Counters> {
     let mut counters = Counters::new();
     for address in addresses {

@@ -1,6 +1,6 @@
-//! Clients of etcd: its gRPC calls `Put` and `Range`, over HTTP/2.
+//! An etcd client for the gRPC calls `Put` and `Range`.
 //!
-//! Two messages of two fields each don't need a code generator.
+//! The two request messages have at most two fields, so they are encoded by hand.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use super::load::{Client, Target};
 use crate::Result;
 
-/// Clients of etcd's nodes.
+/// The client addresses of an etcd cluster.
 pub(super) struct Etcd(pub(super) Vec<SocketAddr>);
 
 #[async_trait]
@@ -35,7 +35,7 @@ struct EtcdClient {
 }
 
 impl EtcdClient {
-    /// Calls a method of the service `KV` and gives the answer's message.
+    /// Calls a method of the `KV` service and returns the response message.
     async fn call(&mut self, method: &str, message: Vec<u8>) -> Result<Vec<u8>> {
         let request = Request::post(format!("http://{}/etcdserverpb.KV/{method}", self.address))
             .header("content-type", "application/grpc")
@@ -61,7 +61,7 @@ impl EtcdClient {
     }
 }
 
-/// A field of bytes, shorter than 128, as protobuf writes it.
+/// Encodes a protobuf `bytes` field that is shorter than 128 bytes.
 fn field(number: u8, bytes: &[u8]) -> Result<Vec<u8>> {
     Ok([&[number << 3 | 2, u8::try_from(bytes.len())?], bytes].concat())
 }
@@ -75,7 +75,7 @@ impl Client for EtcdClient {
 
     async fn get(&mut self, key: &[u8]) -> Result {
         let answer = self.call("Range", field(1, key)?).await?;
-        // An answer with a key and its value is longer than the value.
+        // Only a response that contains the 100-byte value is this long.
         if answer.len() > 100 { Ok(()) } else { Err("no such key".into()) }
     }
 }

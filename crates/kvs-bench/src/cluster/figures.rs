@@ -1,10 +1,10 @@
-//! What a load measured.
+//! Throughput and latency results.
 
 use std::time::Duration;
 
 use crate::report::Report;
 
-/// Requests, and how long each took.
+/// The latency of each request, and the total duration.
 #[derive(Clone, Default)]
 pub(super) struct Figures {
     pub(super) latencies: Vec<Duration>,
@@ -21,14 +21,14 @@ impl Figures {
         self.latencies.len() as f64 / self.took.as_secs_f64()
     }
 
-    /// The latency in milliseconds that `part` of the requests stayed within.
+    /// Returns the latency at a quantile between 0 and 1, in milliseconds.
     pub(super) fn percentile(sorted: &[Duration], part: f64) -> f64 {
         let index = ((sorted.len() as f64 * part) as usize).min(sorted.len().saturating_sub(1));
         sorted.get(index).map_or(f64::NAN, |latency| latency.as_secs_f64() * 1e3)
     }
 }
 
-/// Adds the figures of all sides under one load to the report, compared with etcd's if it took part.
+/// Reports the results of all systems under one load, relative to etcd if it was measured.
 pub(super) fn report<'a>(
     report: &mut Report,
     what: &str,
@@ -55,5 +55,5 @@ pub(super) fn report<'a>(
     }
 }
 
-/// The side that others are compared with.
+/// The name of the baseline system.
 pub(super) const ETCD: &str = "etcd";

@@ -1,4 +1,4 @@
-//! How the cost of a put grows: with buckets, keys in a bucket, and nodes.
+//! How put throughput scales with the number of buckets, keys per bucket, and nodes.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
 
-/// Puts that are timed.
+/// The number of timed puts.
 const PUTS: u64 = 20_000;
 
-/// Measures one node with more and more buckets and keys, then more and more nodes.
+/// Measures one node with increasing numbers of buckets and keys, and then clusters of increasing size.
 pub(super) async fn measure(report: &mut Report) -> Result {
     let mut first = None;
     for buckets in [1, 1_024, 65_536] {
@@ -67,7 +67,7 @@ pub(super) async fn measure(report: &mut Report) -> Result {
     Ok(())
 }
 
-/// Puts per second, one at a time, on one node with `buckets` buckets that hold `keys` keys.
+/// Returns the sequential puts per second on one node with `buckets` buckets and `keys` existing keys.
 async fn puts(buckets: u32, keys: u64) -> Result<f64> {
     let folder = tempfile::tempdir()?;
     let mut config = ClusterConfig::new(folder.path(), free_address()?);

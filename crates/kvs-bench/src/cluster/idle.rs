@@ -1,4 +1,4 @@
-//! What a cluster costs that does nothing.
+//! The CPU and memory use of an idle cluster.
 
 use std::fs;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
 
-/// How long the nodes settle, and how long they are watched.
+/// The warm-up time, and the duration of the measurement.
 const SETTLE: Duration = Duration::from_secs(3);
 const WATCH: Duration = Duration::from_secs(10);
-/// What is to be stayed under: percent of a core for all three, and MiB a node.
+/// The upper bounds: percent of one core for all three nodes, and MiB per node.
 const CPU_GOAL: f64 = 2.0;
 const MEMORY_GOAL: f64 = 100.0;
 
-/// Watches three idle nodes.
+/// Measures three idle nodes.
 pub(super) async fn measure(processes: &Processes, report: &mut Report) -> Result {
     tokio::time::sleep(SETTLE).await;
     let (start, before) = (now(), processes.processor_seconds()?);

@@ -8,10 +8,10 @@ use super::kvs::{Durability, Processes};
 use crate::Result;
 use crate::measure::now;
 
-/// How long documents may take to be found everywhere.
+/// Maximum time for documents to become searchable on every node.
 const FOUND_MAX: Duration = Duration::from_secs(60);
 
-/// Three nodes, and a client of them.
+/// A three-node cluster and a client.
 pub(crate) struct Nodes {
     pub(crate) kvs: Kvs,
     processes: Processes,
@@ -25,7 +25,7 @@ impl Nodes {
         Ok(Self { kvs: Kvs::connect(addresses, None).await?, processes })
     }
 
-    /// How long it takes until each node finds all `documents` of an index.
+    /// Returns the time until every node's copy of `index` has all `documents`.
     pub(crate) async fn found(&self, index: &str, documents: u64) -> Result<Duration> {
         let began = now();
         for address in self.processes.addresses() {

@@ -1,4 +1,4 @@
-//! Three nodes of `kvs`: as servers, and with one of them in this process.
+//! The `kvs` clusters under test: server processes, optionally with one node embedded in this process.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,19 +15,19 @@ use super::resp::Resp;
 use crate::Result;
 use crate::measure::now;
 
-/// How long owners may read without asking others, where they may.
+/// The read lease of clusters that use one.
 const READ_LEASE: &str = "2s";
-/// How long nodes that join may hold writes back.
+/// Maximum time for a new cluster to accept writes.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 
-/// How durable acknowledged puts are.
+/// The value of `--durability`.
 #[derive(Clone, Copy)]
 pub(super) enum Durability {
     Interval,
     Always,
 }
 
-/// A cluster of servers.
+/// A cluster of server processes.
 pub(super) struct Processes {
     nodes: Vec<Node>,
     resp: Vec<SocketAddr>,
@@ -38,30 +38,30 @@ impl Processes {
         Self::of(3, durability).await.map(|(processes, _)| processes)
     }
 
-    /// A single server, with all cores for itself.
+    /// Starts a single node, which may use all cores.
     pub(super) async fn single() -> Result<Self> {
         Self::of(1, Durability::Interval).await.map(|(processes, _)| processes)
     }
 
-    /// The same without metrics.
+    /// Starts a single node with metrics disabled.
     pub(super) async fn without_metrics() -> Result<Self> {
         let flags = ["--metrics", "false"];
         Self::with(1, Durability::Interval, &flags).await.map(|(processes, _)| processes)
     }
 
-    /// A single server on this backend.
+    /// Starts a single node on this backend.
     pub(super) async fn single_on(backend: &str) -> Result<Self> {
         let flags = ["--backend", backend];
         Self::with(1, Durability::Interval, &flags).await.map(|(processes, _)| processes)
     }
 
-    /// Three servers with read leases: owners of entities read without asking others.
+    /// Starts three nodes with read leases, so that owners serve reads without contacting other replicas.
     pub(super) async fn leased() -> Result<Self> {
         let flags = ["--read-lease", READ_LEASE];
         Self::with(3, Durability::Interval, &flags).await.map(|(processes, _)| processes)
     }
 
-    /// Starts `nodes` servers; gives the address to join at, too.
+    /// Starts `nodes` servers. Also returns the address at which another node can join.
     pub(super) async fn of(nodes: usize, durability: Durability) -> Result<(Self, String)> {
         Self::with(nodes, durability, &[]).await
     }
@@ -86,7 +86,7 @@ impl Processes {
         Ok((processes, founder.map(|rpc| rpc.to_string()).unwrap_or_default()))
     }
 
-    /// Waits until every server takes writes, which are held back while nodes join. Nobody joins later.
+    /// Waits until every server accepts writes, which are refused while nodes join.
     pub(super) async fn settled(&self) -> Result {
         let clients = self.clients();
         for n in 0..self.nodes.len() {
@@ -102,7 +102,7 @@ impl Processes {
         Ok(())
     }
 
-    /// The processor time that all servers have taken together.
+    /// Returns the total CPU time of all servers.
     pub(super) fn processor_seconds(&self) -> Result<f64> {
         self.servers().map(Server::processor_seconds).sum()
     }
@@ -119,17 +119,17 @@ impl Processes {
         Resp::ring(self.resp.clone())
     }
 
-    /// Where the servers listen for clients.
+    /// Returns the servers' Redis addresses.
     pub(super) fn addresses(&self) -> &[SocketAddr] {
         &self.resp
     }
 
-    /// Clients of feeds.
+    /// Returns clients that use feeds.
     pub(super) fn feeds(&self) -> Resp {
         Resp::feeds(self.resp.clone())
     }
 
-    /// Kills the `n`-th server, as by `kill -9`; gives the addresses of the others.
+    /// Kills the `n`-th server with SIGKILL, and returns the addresses of the others.
     pub(super) fn kill(&mut self, n: usize) -> Vec<SocketAddr> {
         drop(self.nodes.remove(n));
         self.resp.remove(n);
@@ -137,7 +137,7 @@ impl Processes {
     }
 }
 
-/// A cluster of two servers and this process.
+/// A cluster of two server processes and a node embedded in this process.
 pub(super) struct Library {
     kvs: Kvs,
     _others: Processes,
@@ -158,7 +158,7 @@ impl Library {
     }
 }
 
-/// Clients of records in this process.
+/// Clients that use the embedded node's records.
 pub(super) struct Records(pub(super) Arc<dyn Dba>);
 
 #[async_trait]

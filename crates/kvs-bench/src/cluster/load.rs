@@ -1,4 +1,4 @@
-//! Clients that put or get for a while.
+//! A closed-loop load of puts or gets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,6 @@ use super::figures::Figures;
 use crate::Result;
 use crate::measure::now;
 
-/// What a client does.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operation {
     Put,
@@ -26,14 +25,14 @@ impl Operation {
     }
 }
 
-/// Something that clients can be of.
+/// A system under test.
 #[async_trait]
 pub(super) trait Target: Send + Sync {
-    /// The `n`-th client, with a connection of its own.
+    /// Creates the `n`-th client, with its own connection.
     async fn client(&self, n: usize) -> Result<Box<dyn Client>>;
 }
 
-/// A client, with one request at a time.
+/// A client with one request in flight.
 #[async_trait]
 pub(super) trait Client: Send {
     async fn put(&mut self, key: &[u8], value: &[u8]) -> Result;
@@ -41,16 +40,16 @@ pub(super) trait Client: Send {
     async fn get(&mut self, key: &[u8]) -> Result;
 }
 
-/// Which keys a load is about.
+/// The key distribution of a load.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Keys {
-    /// Each put has a key of its own; gets ask for keys that were put before.
+    /// Each put writes a new key, and gets read preloaded keys.
     Own,
     /// Puts and gets are spread evenly over this many keys.
     Among(u64),
 }
 
-/// What clients do.
+/// A workload.
 #[derive(Clone, Copy)]
 pub(super) struct Load {
     pub(super) operation: Operation,
@@ -59,14 +58,14 @@ pub(super) struct Load {
     pub(super) time: Duration,
 }
 
-/// Keys that gets ask for; they were put before.
+/// The number of keys that are preloaded for gets.
 const KEYS: u64 = 10_000;
 
-/// Counts puts over all rounds, so that each has a key of its own.
+/// Counts puts over all rounds, so that no key is written twice.
 static PUTS: AtomicU64 = AtomicU64::new(KEYS);
 
 impl Keys {
-    /// The key of the `n`-th put.
+    /// Returns the key of the `n`-th put.
     fn put(self, n: u64) -> Vec<u8> {
         match self {
             Self::Own => key(n),
@@ -74,7 +73,7 @@ impl Keys {
         }
     }
 
-    /// How many keys there are to get.
+    /// Returns the number of keys that gets choose from.
     fn filled(self) -> u64 {
         match self {
             Self::Own => KEYS,
@@ -87,7 +86,7 @@ fn key(n: u64) -> Vec<u8> {
     format!("key/{n:012}").into_bytes()
 }
 
-/// Lets clients of `target` work.
+/// Runs `load` against `target`.
 pub(super) async fn run(target: &dyn Target, load: Load) -> Result<Figures> {
     if load.operation == Operation::Get {
         fill(target, load.keys).await?;
@@ -130,7 +129,7 @@ async fn work(
                 client.put(&keys.put(n), &value).await?;
             }
             Operation::Get => {
-                // A linear congruential generator (Knuth's constants); any spread will do.
+                // A linear congruential generator with Knuth's constants; its quality doesn't matter here.
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                 client.get(&key((seed >> 33) % keys.filled())).await?;
             }
@@ -139,7 +138,7 @@ async fn work(
     }
 }
 
-/// Puts what gets ask for, unless it is there.
+/// Preloads the keys that gets will read, unless they already exist.
 async fn fill(target: &dyn Target, keys: Keys) -> Result {
     let last = keys.filled() - 1;
     let mut client = target.client(0).await?;

@@ -1,4 +1,4 @@
-//! What a node tells at `/metrics`: as it was a second ago at most.
+//! Scrapes a node's `/metrics`, which are at most a second old.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use tokio::time::timeout;
 
 use crate::Result;
 
-/// How long an answer may take.
+/// The request timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// The most bytes of an answer that are read.
+/// Maximum size of a response.
 const ANSWER_BYTES_MAX: u64 = 4 << 20;
 
-/// The metrics of a node at one moment, in Prometheus' text format.
+/// A snapshot of a node's metrics, in the Prometheus text format.
 pub(super) struct Metrics(String);
 
 impl Metrics {
@@ -29,13 +29,13 @@ impl Metrics {
         }
     }
 
-    /// The sum of all series of a metric that have `label`, as in `reason="move"`, or of all if it is empty; 0 if there
-    /// are none yet.
+    /// Sums the series of a metric that have `label`, such as `reason="move"`. An empty `label` matches every series.
+    /// Returns 0 if there are none.
     pub(super) fn sum(&self, name: &str, label: &str) -> f64 {
         self.series(name).filter(|(labels, _)| labels.contains(label)).map(|(_, value)| value).sum()
     }
 
-    /// The labels of each series of a metric, and its value.
+    /// Iterates over the labels and value of each series of a metric.
     pub(super) fn series(&self, name: &str) -> impl Iterator<Item = (&str, f64)> {
         self.0.lines().filter_map(move |line| {
             let (series, value) = line.rsplit_once(' ')?;

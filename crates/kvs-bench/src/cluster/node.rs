@@ -1,4 +1,4 @@
-//! One server of `kvs`, with a folder of its own.
+//! One `kvs` server process with a temporary data directory.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -8,14 +8,14 @@ use tempfile::TempDir;
 use super::process::{self, Server, free_address};
 use crate::Result;
 
-/// A server that ends, and its folder with it, when this is dropped.
+/// A server. Dropping it kills the process and deletes its directory.
 pub(super) struct Node {
     pub(super) server: Server,
     pub(super) places: Places,
     pub(super) folder: TempDir,
 }
 
-/// Where a server listens.
+/// The listen addresses of a server.
 #[derive(Clone, Copy)]
 pub(super) struct Places {
     pub(super) rpc: SocketAddr,
@@ -24,15 +24,14 @@ pub(super) struct Places {
 }
 
 impl Places {
-    /// Those that are free, as far as one can know.
+    /// Picks ports that are currently free.
     pub(super) fn free() -> Result<Self> {
         Ok(Self { rpc: free_address()?, resp: free_address()?, http: free_address()? })
     }
 }
 
 impl Node {
-    /// Starts a server that joins the cluster of whoever listens at `member`, or founds one, and waits until it serves
-    /// clients.
+    /// Starts a server that joins `member`'s cluster or bootstraps a new one, and waits until it accepts clients.
     pub(super) async fn start(
         places: Places,
         member: Option<SocketAddr>,
@@ -55,7 +54,7 @@ impl Node {
     }
 }
 
-/// The quorum of a server that stays alone: it has all cores for itself.
+/// The quorum of a single node, which may use all cores.
 pub(super) const ALONE: &str = "1,1,1";
-/// That of a cluster of three and more.
+/// The quorum of a cluster of three or more nodes.
 pub(super) const THREE_COPIES: &str = "3,2,2";

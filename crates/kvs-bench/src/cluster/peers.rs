@@ -1,4 +1,4 @@
-//! Other systems, where they are installed.
+//! Starts the systems that kvs is compared with, if they are installed.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -10,7 +10,7 @@ use super::process::{self, Server, free_address};
 use super::resp::Resp;
 use crate::Result;
 
-/// Installs the peers from Debian's packages.
+/// Installs etcd and Redis from Debian's packages.
 pub(super) fn install() -> Result {
     let status = Command::new("apt-get")
         .args(["install", "--yes", "--no-install-recommends", "etcd-server", "redis-server"])
@@ -22,24 +22,23 @@ fn is_installed(program: &str) -> bool {
     Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success())
 }
 
-/// A peer that runs.
+/// The running processes of another system.
 pub(super) struct Peer {
     _servers: Vec<Server>,
     _folder: TempDir,
     addresses: Vec<SocketAddr>,
 }
 
-/// Three nodes of etcd, which syncs each put.
+/// A three-node etcd cluster, which syncs each put.
 pub(super) struct EtcdCluster(Peer);
 
-/// One server of Redis that syncs once a second.
+/// A Redis server that syncs once a second.
 pub(super) struct RedisServer(Peer);
 
-/// One server of Kvrocks.
+/// A Kvrocks server.
 pub(super) struct Kvrocks(Peer);
 
 impl Kvrocks {
-    /// Where it listens.
     pub(super) fn address(&self) -> Result<SocketAddr> {
         Ok(*self.0.addresses.first().ok_or("no address")?)
     }
@@ -56,12 +55,11 @@ impl RedisServer {
         Resp::redis(self.0.addresses.clone())
     }
 
-    /// Where it listens.
     pub(super) fn address(&self) -> Result<SocketAddr> {
         Ok(*self.0.addresses.first().ok_or("no address")?)
     }
 
-    /// Clients of streams.
+    /// Returns clients that use streams.
     pub(super) fn streams(&self) -> Resp {
         Resp::streams(self.0.addresses.clone())
     }
@@ -89,7 +87,7 @@ pub(super) async fn etcd() -> Result<Option<EtcdCluster>> {
         process::share_cores(&mut command, "GOMAXPROCS");
         children.push(command);
     }
-    // A node listens to clients once there is a majority: all have to be on their way.
+    // An etcd node serves clients only once it has a quorum, so start all nodes concurrently.
     let starts = children.iter_mut().zip(&nodes);
     let starts = starts.map(|(command, (_, client, _))| Server::start(command, *client));
     let servers = futures_util::future::try_join_all(starts).await?;

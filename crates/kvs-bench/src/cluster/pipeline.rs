@@ -1,5 +1,5 @@
-//! A client that costs little, since it shares the cores with the server: its requests are ready-made, and of
-//! the replies it looks at the lengths only.
+//! A lightweight pipelining client. It shares the cores with the server, so it pre-encodes its requests and only skips
+//! over the replies.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,38 +12,38 @@ use tokio::net::TcpStream;
 use crate::Result;
 use crate::measure::{Speed, now};
 
-/// The words of a command, [`KEY`] and [`VALUE`] among them.
+/// The arguments of a command, which can include placeholders such as [`KEY`] and [`VALUE`].
 pub(super) type Words = &'static [&'static str];
 
-/// Stands for a key, another one each time.
+/// A placeholder for a key that changes with each command.
 pub(super) const KEY: &str = "{key}";
-/// Stands for a number below [`KEYS`], another one each time.
+/// A placeholder for a number below [`KEYS`] that changes with each command.
 pub(super) const NUMBER: &str = "{number}";
-/// Stands for a value of 100 bytes.
+/// A placeholder for a constant 100-byte value.
 pub(super) const VALUE: &str = "{value}";
-/// Stands for a value of as many random bytes, another one each time.
+/// A placeholder for a random 100-byte value that changes with each command.
 pub(super) const RANDOM_VALUE: &str = "{random value}";
 /// The length of values.
 pub(super) const VALUE_BYTES: usize = 100;
-/// How many keys there are.
+/// The number of distinct keys.
 pub(super) const KEYS: u64 = 100_000;
 
-/// From one key to the next, so that each has its turn, and none comes beside the one before.
+/// The stride between consecutive keys. It visits every key, and never two adjacent ones in a row.
 const STEP: u64 = 61_803;
-/// After so many numbers they begin anew, so not together with the keys.
+/// The period of the numbers, which differs from that of the keys.
 const PRIME: u64 = 99_991;
-/// How many digits a key has.
+/// The number of digits in a key.
 const DIGITS: usize = 12;
 
-/// A connection that sends so many commands, waits for their replies, and begins anew.
+/// A connection that repeatedly sends one pipeline and waits for its replies.
 pub(super) struct Connection {
     stream: TcpStream,
     requests: Vec<u8>,
-    /// Where the digits of keys end in them.
+    /// The offsets in `requests` at which keys end.
     keys: Vec<usize>,
-    /// The same for numbers.
+    /// The offsets at which numbers end.
     numbers: Vec<usize>,
-    /// The same for random values.
+    /// The offsets at which random values end.
     random_values: Vec<usize>,
     commands: u64,
     replies: Vec<u8>,
@@ -51,7 +51,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// A connection for `commands` at a time, each with the next key by the count of `turns`.
+    /// Opens a connection whose pipeline has `commands` commands. Connections share `sequence` to pick their keys.
     pub(super) async fn open(
         address: SocketAddr,
         words: &[&str],
@@ -86,14 +86,14 @@ impl Connection {
         Ok(Self { stream, requests, keys, numbers, random_values, commands, replies, turns })
     }
 
-    /// Sends all commands once, and waits for the replies.
+    /// Sends the pipeline once and waits for the replies.
     pub(super) async fn round(&mut self) -> Result {
         let turns = self.turns.clone();
         let next_key = || turns.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
         self.round_with(next_key).await.map(drop)
     }
 
-    /// The same with keys of the caller's choice. Returns the bytes of the replies.
+    /// Like [`round`](Self::round), with the caller's keys. Returns the total size of the replies.
     pub(super) async fn round_with(&mut self, next_key: impl Fn() -> u64) -> Result<u64> {
         for end in &self.keys {
             write_digits(&mut self.requests, *end, next_key());
@@ -107,7 +107,7 @@ impl Connection {
             }
         }
         for end in &self.numbers {
-            // Not by the turns: a key would get the number that it has.
+            // Use a separate counter, or each key would always get the same number.
             static NUMBERS: AtomicU64 = AtomicU64::new(0);
             let number = NUMBERS.fetch_add(STEP, Ordering::Relaxed) % PRIME;
             write_digits(&mut self.requests, *end, number);
@@ -126,13 +126,13 @@ impl Connection {
     }
 }
 
-/// A pseudo-random number for each `n`: two rounds of multiplicative hashing.
+/// Hashes `n` with two rounds of multiplicative hashing.
 pub(super) fn mix(n: u64) -> u64 {
     let round = |n: u64| (n ^ (n >> 32)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     round(round(n)).rotate_left(32)
 }
 
-/// Puts a number in the place of the digits before `end`.
+/// Overwrites the digits before `end` with `number`.
 fn write_digits(requests: &mut [u8], end: usize, mut number: u64) {
     for digit in requests.iter_mut().take(end).rev().take(DIGITS) {
         *digit = b'0' + (number % 10) as u8;
@@ -140,7 +140,7 @@ fn write_digits(requests: &mut [u8], end: usize, mut number: u64) {
     }
 }
 
-/// Steps over the replies that are whole, as many as are `missing`; gives their length.
+/// Skips up to `missing` complete replies, and returns their total length.
 fn take(replies: &[u8], missing: &mut u64) -> Result<usize> {
     let mut taken = 0;
     while *missing > 0 {
@@ -151,9 +151,9 @@ fn take(replies: &[u8], missing: &mut u64) -> Result<usize> {
         let mut length = end + 1;
         match line.chars().next() {
             Some('-') => return Err(line.into()),
-            // Null has no length.
+            // A null bulk string has no payload.
             Some('$') => length += usize::try_from(number()).map_or(0, |bytes| bytes + 2),
-            // Its items follow like replies.
+            // Count an array's elements as further replies.
             Some('*') => *missing += u64::try_from(number()).unwrap_or(0),
             _ => {}
         }
@@ -166,7 +166,7 @@ fn take(replies: &[u8], missing: &mut u64) -> Result<usize> {
     Ok(taken)
 }
 
-/// What clients do: each sends so many commands at a time.
+/// A workload in which each client sends pipelines of `depth` commands.
 #[derive(Clone, Copy)]
 pub(super) struct Load<'a> {
     pub(super) words: &'a [&'a str],
@@ -175,7 +175,7 @@ pub(super) struct Load<'a> {
     pub(super) time: Duration,
 }
 
-/// Lets clients of the server at `address` work.
+/// Runs `load` against the server at `address`.
 pub(super) async fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
     let turns = Arc::new(AtomicU64::new(0));
     let mut connections = Vec::new();

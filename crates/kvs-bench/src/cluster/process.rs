@@ -1,4 +1,4 @@
-//! Servers as processes.
+//! Server child processes.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -9,16 +9,16 @@ use std::time::Duration;
 use crate::Result;
 use crate::measure::now;
 
-/// A process that is killed when this is dropped.
+/// A child process, killed on drop.
 pub(super) struct Server(Child);
 
-/// How long a server may take to listen.
+/// Maximum time for a server to start listening.
 const START_MAX: Duration = Duration::from_secs(60);
-/// Linux counts processor time in hundredths of a second, whatever its own tick.
+/// Linux reports CPU time in hundredths of a second, regardless of the kernel's tick rate.
 const TICKS_PER_SECOND: f64 = 100.0;
 
 impl Server {
-    /// Starts `command` and waits until somebody listens at `address`.
+    /// Starts `command` and waits until `address` accepts connections.
     pub(super) async fn start(command: &mut Command, address: SocketAddr) -> Result<Self> {
         let name = command.get_program().to_string_lossy().into_owned();
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
@@ -40,11 +40,11 @@ impl Server {
         self.0.id()
     }
 
-    /// The processor time that it has taken.
+    /// Returns the CPU time that the process has used.
     pub(super) fn processor_seconds(&self) -> Result<f64> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()))?;
         let (_, fields) = stat.rsplit_once(") ").ok_or("no fields in stat")?;
-        // The first of them is field 3; user and system time are fields 14 and 15.
+        // `fields` starts at field 3; user and system time are fields 14 and 15.
         let times = fields.split(' ').skip(11).take(2).map(str::parse::<u64>);
         Ok(times.sum::<std::result::Result<u64, _>>()? as f64 / TICKS_PER_SECOND)
     }
@@ -57,8 +57,8 @@ impl Drop for Server {
     }
 }
 
-/// Gives a node its share of the cores as threads, at least one, by the `variable` that it reads, unless the
-/// environment sets that. Every system is given the same.
+/// Limits a node to a third of the cores (at least one thread) through the environment `variable`, unless that is
+/// already set. Every system gets the same limit.
 pub(super) fn share_cores(command: &mut Command, variable: &str) {
     if std::env::var_os(variable).is_none() {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -66,12 +66,12 @@ pub(super) fn share_cores(command: &mut Command, variable: &str) {
     }
 }
 
-/// An address that nobody listens at, as far as one can know.
+/// Returns a loopback address whose port is currently free.
 pub(super) fn free_address() -> Result<SocketAddr> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }
 
-/// The program `kvs`, which is built beside this one.
+/// Returns the path of the `kvs` binary, which is next to this one.
 pub(super) fn kvs() -> Result<PathBuf> {
     let path = std::env::current_exe()?.with_file_name("kvs");
     if !Path::exists(&path) {

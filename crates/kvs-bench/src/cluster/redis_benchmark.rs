@@ -1,4 +1,4 @@
-//! Redis' own benchmark as the client. It takes about as much processor time for a command as Redis does.
+//! Uses `redis-benchmark` as the client. It needs about as much CPU time per command as Redis itself.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -8,10 +8,10 @@ use super::pipeline::{KEY, KEYS, Load, NUMBER, VALUE};
 use crate::Result;
 use crate::measure::{Speed, now};
 
-/// How many commands each client sends in the first run, which shows how many fill the time.
+/// Commands per client in a calibration run, which estimates how many commands fill the remaining time.
 const FIRST: usize = 64;
 
-/// Lets clients of the server at `address` work.
+/// Runs `load` against the server at `address`.
 pub(super) fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
     let (start, first) = (now(), (FIRST * load.clients) as u64);
     let mut speed = send(address, load, first)?;
@@ -21,7 +21,7 @@ pub(super) fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
     Ok(speed)
 }
 
-/// Sends so many commands, with random keys.
+/// Sends this many commands with random keys.
 fn send(address: SocketAddr, load: Load<'_>, commands: u64) -> Result<Speed> {
     let (host, port, Load { clients, at_once, .. }) = (address.ip(), address.port(), load);
     let flags =
@@ -42,7 +42,7 @@ fn send(address: SocketAddr, load: Load<'_>, commands: u64) -> Result<Speed> {
     Ok(Speed::new(commands, Duration::try_from_secs_f64(commands as f64 / rate)?))
 }
 
-/// Commands a second: the second field of the last line.
+/// Parses the commands per second, which are the second field of the last line.
 fn rate(csv: &[u8]) -> Option<f64> {
     str::from_utf8(csv).ok()?.lines().last()?.split(',').nth(1)?.trim_matches('"').parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Clients of the Redis protocol.
+//! Redis protocol clients.
 
 use std::net::SocketAddr;
 
@@ -8,40 +8,40 @@ use redis::aio::MultiplexedConnection;
 use super::load::{Client, Target};
 use crate::Result;
 
-/// Clients of servers of the Redis protocol.
+/// A set of Redis protocol servers, and the commands to send them.
 pub(super) struct Resp {
     addresses: Vec<SocketAddr>,
     commands: Commands,
 }
 
-/// What puts and gets are.
+/// The commands that implement a put and a get.
 #[derive(Clone, Copy)]
 struct Commands {
     put: &'static str,
-    /// What stands between the key and the value.
+    /// The arguments between the key and the value of a put.
     between: &'static [&'static str],
     get: &'static str,
-    /// What follows the key.
+    /// The arguments after the key of a get.
     after: &'static [&'static str],
 }
 
 impl Resp {
-    /// Clients of a ring.
+    /// Uses kvs records.
     pub(super) fn ring(addresses: Vec<SocketAddr>) -> Self {
         Self::of(addresses, ("RING.PUT", &[]), ("RING.GET", &[]))
     }
 
-    /// Clients of Redis.
+    /// Uses Redis strings.
     pub(super) fn redis(addresses: Vec<SocketAddr>) -> Self {
         Self::of(addresses, ("SET", &[]), ("GET", &[]))
     }
 
-    /// Clients that put entries into feeds, and get the newest.
+    /// Appends to feeds, and reads their newest entries.
     pub(super) fn feeds(addresses: Vec<SocketAddr>) -> Self {
         Self::of(addresses, ("FEED.ADD", &[]), ("FEED.HEAD", &[]))
     }
 
-    /// Clients that put entries into streams of Redis, and get the newest.
+    /// Appends to Redis streams, and reads their newest entries.
     pub(super) fn streams(addresses: Vec<SocketAddr>) -> Self {
         let newest = &["+", "-", "COUNT", "1"];
         Self::of(addresses, ("XADD", &["*", "value"]), ("XREVRANGE", newest))

@@ -1,4 +1,4 @@
-//! One server with many more keys than its cache holds, beside Kvrocks, which also keeps Redis' data in RocksDB.
+//! One node with far more keys than fit in its cache, against Kvrocks, which also stores Redis data in RocksDB.
 //!
 //! Each server is filled with new keys in scattered order. At each size, `SET` is the rate of the last fifth of the load,
 //! and `GET` reads existing keys at random. The servers run one after the other, because the compactions of one would slow
@@ -19,10 +19,10 @@ use crate::Result;
 use crate::measure::{Speed, now};
 use crate::report::Report;
 
-/// What to measure.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// One JSON value a line instead of tables.
+    /// Prints JSON lines instead of tables.
     #[arg(long)]
     json: bool,
     /// The numbers of keys at which to measure. 50 million incompressible values take about 8 GB of temporary files.
@@ -36,21 +36,22 @@ pub(crate) struct Settings {
     #[arg(long, value_delimiter = ',', default_value = "rocksdb")]
     #[arg(value_parser = ["rocksdb", "fjall"])]
     backend: Vec<String>,
-    /// How many keys are read at each size, unless there are fewer. As many are read before, to warm the caches.
+    /// The number of reads at each size, capped at the number of keys. The same number of untimed reads warms the
+    /// caches first.
     #[arg(long, default_value = "500000", value_parser = value_parser!(u64).range(1..))]
     gets: u64,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Values {
-    /// One repeated byte, so that a table holds millions of keys.
+    /// One repeated byte, so that an SSTable holds millions of keys.
     Small,
     /// Random bytes.
     Incompressible,
 }
 
 impl Values {
-    /// The name in the report, and the placeholder in a command.
+    /// Returns the name for the report and the placeholder for commands.
     fn name_and_word(self) -> (&'static str, &'static str) {
         match self {
             Self::Small => ("small", VALUE),
@@ -77,7 +78,7 @@ struct Rates {
 
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
-    // One thread for all clients, as the server needs the others.
+    // One thread for all clients, which leaves the other cores to the server.
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let report = Report::new("scale", settings.json);
     report.fill(&runtime, async |report| measure(settings, report).await)
@@ -124,12 +125,12 @@ struct Server {
     address: SocketAddr,
     /// The placeholder of its values.
     value: &'static str,
-    /// How many keys it holds.
+    /// The current number of keys.
     keys: u64,
 }
 
 impl Server {
-    /// Adds keys until there are `size`, and measures there.
+    /// Adds keys until there are `size`, and measures the rates at that size.
     async fn grow_to(&mut self, size: u64, gets: u64) -> Result<Rates> {
         let (set, get) = (["SET", KEY, self.value], ["GET", KEY]);
         let measured_from = (size - size / 5).max(self.keys);
@@ -170,7 +171,7 @@ impl Server {
     }
 }
 
-/// The digits of the `n`-th key.
+/// Returns the numeric part of the `n`-th key.
 fn key(n: u64) -> u64 {
     (u128::from(n) * KEY_STEP % u128::from(KEY_SPACE)) as u64
 }

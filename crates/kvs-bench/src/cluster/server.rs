@@ -1,7 +1,7 @@
-//! One server beside one of Redis, both syncing once a second: what a command costs.
+//! One node against one Redis server, command by command. Both sync once a second.
 //!
-//! Redis keeps everything in memory, on one machine. The clients share the cores with the server whose turn it
-//! is, as they do for whoever tries it out.
+//! Redis keeps all data in memory. The clients share the cores with the server under test, as they do in a typical
+//! local trial.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,28 +16,28 @@ use crate::Result;
 use crate::measure::Speed;
 use crate::report::Report;
 
-/// What to measure.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// One JSON value a line instead of tables.
+    /// Prints JSON lines instead of tables.
     #[arg(long)]
     json: bool,
     /// Installs etcd and Redis from Debian's packages if they are missing.
     #[arg(long)]
     install_peers: bool,
-    /// How long each round takes; there are six of each.
+    /// The duration of each of the six rounds.
     #[arg(long, default_value = "1", value_name = "SECONDS")]
     seconds: u64,
-    /// Who sends the commands.
+    /// The load generator.
     #[arg(long, default_value = "built-in")]
     client: Client,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Client {
-    /// One that costs little.
+    /// A lightweight built-in client.
     BuiltIn,
-    /// That of Redis, which has to be installed.
+    /// `redis-benchmark`, which must be installed.
     RedisBenchmark,
 }
 
@@ -45,26 +45,26 @@ impl Client {
     async fn run(self, address: SocketAddr, load: Load<'_>) -> Result<Speed> {
         match self {
             Self::BuiltIn => pipeline::run(address, load).await,
-            // Nothing else is under way on this thread.
+            // Blocking is fine, because nothing else runs on this thread.
             Self::RedisBenchmark => redis_benchmark::run(address, load),
         }
     }
 }
 
-/// How many turns each side has.
+/// The number of rounds per server.
 const ROUNDS: u32 = 6;
-/// How many clients there are.
+/// The number of concurrent clients.
 const CLIENTS: usize = 50;
-/// How many commands each of them sends at a time.
+/// The pipeline depths to measure.
 const AT_ONCE: [usize; 2] = [1, 16];
-/// The same for whoever sets all keys before.
+/// The pipeline depth of the initial load.
 const FILL_AT_ONCE: usize = 1_000;
-/// How many rounds servers with and without metrics have: the difference is small.
+/// The number of rounds for the metrics overhead, which is small and needs more samples.
 const METRICS_ROUNDS: u32 = 10;
-/// How many keys an `MGET` asks for.
+/// The number of keys per `MGET`.
 const MGET_KEYS: usize = 1_000;
 
-/// A command of ours, that of Redis beside it, and the ratios that are to be reached for each of [`AT_ONCE`].
+/// A kvs command, its Redis equivalent, and the target ratio for each of [`DEPTHS`].
 struct Case {
     name: &'static str,
     ours: Words,
@@ -79,7 +79,8 @@ const INCR: Words = &["INCR", "counter"];
 const ADD: Words = &["FEED.ADD", KEY, VALUE];
 const XADD: Words = &["XADD", KEY, "*", "value", VALUE];
 
-/// A `PING` shows what sockets and the protocol take of the others. Adds have keys of their own: a stream is no string.
+/// `PING` shows the cost of the sockets and the protocol alone. Each case runs on fresh servers, because a key can't be
+/// both a stream and a string.
 const CASES: [Case; 7] = [
     Case { name: "PING", ours: PING, theirs: PING, goals: [None, None] },
     Case { name: "SET", ours: SET, theirs: SET, goals: [Some(0.9), Some(0.5)] },
@@ -105,7 +106,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
     if settings.install_peers {
         peers::install()?;
     }
-    // One thread for all clients, as the servers need the others.
+    // One thread for all clients, which leaves the other cores to the servers.
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let report = Report::new("one server", settings.json);
     report.fill(&runtime, async |report| measure(settings, report).await)
@@ -114,7 +115,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
     let time = Duration::from_secs(settings.seconds);
     for case in CASES {
-        // A server for each, since feeds and strings can't share their names.
+        // A fresh server for each case, because feeds and strings can't share keys.
         let mut servers = Servers::start(kvs::Processes::single().await?).await?;
         if case.ours == GET {
             servers.fill().await?;
@@ -146,7 +147,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     mget("three nodes with read leases", leased, settings, report).await
 }
 
-/// How long it takes to read many keys at once.
+/// Measures the latency of a large `MGET`.
 async fn mget(of: &str, nodes: kvs::Processes, settings: &Settings, report: &mut Report) -> Result {
     let time = Duration::from_secs(settings.seconds);
     let servers = Servers::start(nodes).await?;
@@ -163,7 +164,7 @@ async fn mget(of: &str, nodes: kvs::Processes, settings: &Settings, report: &mut
     Ok(())
 }
 
-/// What it costs to keep metrics: the processor time of a command, beside a server that keeps none.
+/// Measures the overhead of metrics, as CPU time per command with and without them.
 async fn metrics(time: Duration, report: &mut Report) -> Result {
     let sides = [kvs::Processes::without_metrics().await?, kvs::Processes::single().await?];
     for side in &sides {
@@ -175,7 +176,7 @@ async fn metrics(time: Duration, report: &mut Report) -> Result {
         let mut figures = [(0.0, 0); 2];
         for round in 0..METRICS_ROUNDS {
             let mut turns: Vec<_> = sides.iter().zip(&mut figures).collect();
-            // Whoever goes second has merges of the first one beside it.
+            // The second server runs during the first one's compactions, so alternate the order.
             if round % 2 == 1 {
                 turns.reverse();
             }
@@ -194,7 +195,7 @@ async fn metrics(time: Duration, report: &mut Report) -> Result {
     Ok(())
 }
 
-/// How fast the [`Servers`] were.
+/// The throughput of each of the [`Servers`].
 #[derive(Default)]
 struct Speeds {
     ours: Speed,
@@ -202,7 +203,7 @@ struct Speeds {
     bare: Option<Speed>,
 }
 
-/// All sides: Redis if it is installed, and a bare server for writes.
+/// The servers in a comparison: kvs, Redis if it is installed, and the minimal server for writes.
 struct Servers {
     kvs: kvs::Processes,
     redis: Option<peers::RedisServer>,
@@ -223,7 +224,7 @@ impl Servers {
         self.redis.as_ref().map(peers::RedisServer::address).transpose()
     }
 
-    /// Sets every key once, on both.
+    /// Sets every key once, on kvs and on Redis.
     async fn fill(&self) -> Result {
         for address in [Some(self.ours()?), self.theirs()?].into_iter().flatten() {
             fill(address).await?;
@@ -231,7 +232,7 @@ impl Servers {
         Ok(())
     }
 
-    /// Has all of them work in turns.
+    /// Runs the load on each server in alternating rounds.
     async fn compare(&self, client: Client, ours: Load<'_>, theirs: Load<'_>) -> Result<Speeds> {
         let mut speeds = Speeds::default();
         for _ in 0..ROUNDS {

@@ -17,7 +17,7 @@ use crate::measure::in_turns;
 use crate::raw::{self, Engine, Raw};
 use crate::report::Report;
 
-/// Elements of the sorted sets.
+/// The number of elements in each sorted set.
 const ELEMENTS: u64 = 100_000;
 
 /// Measures feeds of `n` entries, and sorted sets.
@@ -29,7 +29,7 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
     sorted_sets(runtime, &*raw, &kvs, report)
 }
 
-/// An entry of some 100 bytes.
+/// A feed entry of about 100 bytes.
 #[derive(Serialize, Deserialize)]
 struct Post {
     player: u64,
@@ -96,10 +96,10 @@ fn feeds(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, n: u64, report: &mut Repor
     Ok(())
 }
 
-/// How often whole feeds and sets are read.
+/// The number of full scans of each feed and set.
 const READINGS: u64 = 20;
 
-/// The sum of `0..n` shows that every row was read.
+/// Checks that `sum` is the sum of `0..n`, which shows that every row was read.
 fn check(sum: u64, n: u64) -> Result {
     if sum == n * (n - 1) / 2 { Ok(()) } else { Err(format!("read a sum of {sum}").into()) }
 }
@@ -120,7 +120,7 @@ fn sorted_sets(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, report: &mut Report)
     let (theirs, ours) = in_turns(ELEMENTS, random, insert("ascending", |i| i))?;
     report.compare("sorted insert, ascending", ("random order", theirs), ours, Some(1.0));
 
-    // The same rows that the two sets have written, so that both sides read from as many tables.
+    // Write the same rows as the two sets did, so that both sides read from the same number of SSTables.
     let header = Envelope::new(&[0x07; 20]).encode();
     let insert_raw = |set: &[u8], element: u64| -> Result {
         let row = [&[0x10, 0x00], ordered::to_bytes(&element)?.as_slice()].concat();
@@ -164,7 +164,7 @@ fn sorted_sets(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, report: &mut Report)
     Ok(())
 }
 
-/// Ascending numbers in random order.
+/// Maps consecutive numbers to a pseudo-random order.
 fn spread(i: u64) -> u64 {
     i.wrapping_mul(0x9E37_79B9_7F4A_7C15)
 }

@@ -1,4 +1,4 @@
-//! Leaderboards, against puts into the bare engine.
+//! Leaderboards, against puts into the raw engine.
 
 use std::ops::Range;
 
@@ -13,19 +13,19 @@ use crate::measure::{in_turns, now};
 use crate::raw::{self, Engine};
 use crate::report::Report;
 
-/// Members of the small leaderboard; the large one has as many as there are keys.
+/// The size of the small leaderboard. The large one has `--keys` members.
 const FEW_MEMBERS: u64 = 1_000;
-/// Updates and ranks that are timed.
+/// The number of timed operations of each kind.
 const QUESTIONS: u64 = 200_000;
-/// Scores are below this.
+/// The exclusive upper bound of scores.
 const SCORES: u64 = 1 << 40;
 
-/// Measures leaderboards of a few and of `n` members.
+/// Measures a small leaderboard and one with `n` members.
 pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut Report) -> Result {
     let (raw_folder, folder) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let raw = raw::open(Engine::under(backend), raw_folder.path())?;
     let kvs = open(runtime, backend, folder.path())?;
-    // Each side goes on with what it has.
+    // The baseline keeps its data between comparisons, as the leaderboards do.
     let mut keys = 0;
     let mut compare = |what: &str, operations, ours: &dyn Fn(Range<u64>) -> Result, goal| {
         let put = |range: Range<u64>| load_raw(&*raw, keys + range.start..keys + range.end);
@@ -75,7 +75,7 @@ impl<'a> Board<'a> {
         Self { runtime, board: kvs.leaderboard(name), members }
     }
 
-    /// Sets the scores of new members, many at a time.
+    /// Adds new members in batches.
     fn load(&self, members: Range<u64>) -> Result {
         let scores: Vec<_> = members.map(|it| (it, shuffled(it, SCORES) as f64)).collect();
         self.runtime.block_on(async {
@@ -86,7 +86,7 @@ impl<'a> Board<'a> {
         })
     }
 
-    /// Sets the scores of members who have one.
+    /// Changes the scores of existing members.
     fn update(&self, questions: Range<u64>) -> Result {
         self.runtime.block_on(async {
             for i in questions {

@@ -1,4 +1,4 @@
-//! The embedded store against the bare engines.
+//! The embedded store against the raw storage engines.
 
 mod features;
 mod leaderboards;
@@ -15,19 +15,19 @@ use crate::raw::{self, Engine};
 use crate::report::Report;
 use crate::{Result, memory};
 
-/// What to measure.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// One JSON value a line instead of tables.
+    /// Prints JSON lines instead of tables.
     #[arg(long)]
     json: bool,
-    /// Only this engine.
+    /// Measures only this backend.
     #[arg(long)]
     backend: Option<Chosen>,
-    /// Only this part.
+    /// Runs only this part of the benchmark.
     #[arg(long)]
     only: Option<Part>,
-    /// How many keys the large measurements use.
+    /// The number of keys in the large measurements.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(2_000..))]
     keys: u64,
 }
@@ -38,7 +38,7 @@ enum Chosen {
     Fjall,
 }
 
-/// What can be measured alone.
+/// A part of the benchmark that can run separately.
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
 enum Part {
     /// Puts, gets and batches.
@@ -48,7 +48,7 @@ enum Part {
     Leaderboards,
     /// Tables with indexes.
     Tables,
-    /// The memory that loading takes.
+    /// Peak memory during a bulk load.
     Memory,
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
     Ok(())
 }
 
-/// Loads `keys` keys by `engine`, for the memory that it takes.
+/// Loads `keys` keys into `engine`, for the memory measurement.
 pub(crate) fn load(engine: Engine, folder: &Path, keys: u64) -> Result {
     if matches!(engine, Engine::RawRocksdb | Engine::RawFjall) {
         return rows::load_raw(&*raw::open(engine, folder)?, 0..keys);

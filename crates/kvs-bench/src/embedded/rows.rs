@@ -38,7 +38,7 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
     let (theirs, ours) = in_turns(n, get_raw, get)?;
     report.compare("get", ("raw get", theirs), ours, Some(0.95));
 
-    // Sixteen bytes in all, as partition and clustering key: a batch stays in one partition.
+    // A batch must stay in one partition, so the 16 key bytes are split into partition and clustering key.
     let batch_raw = |batches: Range<u64>| {
         batches.into_iter().try_for_each(|batch| {
             let partition = partition(batch);
@@ -64,7 +64,7 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
     Ok(())
 }
 
-/// Puts keys into a bare engine.
+/// Puts keys into a raw engine.
 pub(super) fn load_raw(raw: &dyn Raw, keys: Range<u64>) -> Result {
     keys.into_iter().try_for_each(|i| raw.put(&key(i), &value(i)))
 }
@@ -79,12 +79,12 @@ pub(super) fn load(runtime: &Runtime, records: &dyn Dba, keys: Range<u64>) -> Re
     })
 }
 
-/// Eight bytes, a name as people give them.
+/// Returns a printable 8-byte partition key, like those that applications use.
 fn partition(batch: u64) -> Vec<u8> {
     format!("{batch:08}").into_bytes()
 }
 
-/// Sixteen bytes, spread over the key space, without zeros in front.
+/// Returns a 16-byte key. Keys are spread uniformly, with no common prefix.
 fn key(i: u64) -> Vec<u8> {
     let spread = mixed(i);
     [spread.to_be_bytes(), mixed(spread).to_be_bytes()].concat()
@@ -93,18 +93,18 @@ fn key(i: u64) -> Vec<u8> {
 fn value(i: u64) -> [u8; 100] {
     let mut value = [0; 100];
     for (n, byte) in value.iter_mut().enumerate() {
-        // Half of it random: neither nothing nor everything can be compressed.
+        // Half of the value is random, so it is partly compressible.
         *byte = if n < 50 { (mixed(i + n as u64) & 0xFF) as u8 } else { b'.' };
     }
     value
 }
 
-/// The `i`-th of `0..n` in some other order.
+/// Maps `i` to a pseudo-random number in `0..n`.
 pub(super) fn shuffled(i: u64, n: u64) -> u64 {
     mixed(i) % n
 }
 
-/// The finaliser of SplitMix64: a permutation of the numbers.
+/// The SplitMix64 finalizer, a bijection on `u64`.
 fn mixed(i: u64) -> u64 {
     let z = i.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

@@ -1,4 +1,4 @@
-//! Tables with indexes, against the same without, and against reading records by their keys.
+//! Indexed tables: writes against a table without indexes, and queries against reads by key.
 
 use std::ops::Range;
 
@@ -11,13 +11,13 @@ use crate::Result;
 use crate::measure::in_turns;
 use crate::report::Report;
 
-/// Records that are found at a time.
+/// The number of records that each query returns.
 const FOUND: u64 = 10;
-/// Reads by key that may take as long.
+/// The baseline for one query, in reads by key.
 const GETS: u64 = 15;
-/// Questions that are timed.
+/// The number of timed queries.
 const QUESTIONS: u64 = 20_000;
-/// Records that are put at a time while loading.
+/// The batch size of the initial load.
 const AT_ONCE: usize = 250;
 
 /// Measures tables of `n` records.
@@ -54,7 +54,7 @@ impl<'a> Players<'a> {
         Ok(Self { runtime, table: runtime.block_on(kvs.table(name, indexes))?, records })
     }
 
-    /// A player, one of ten of a team.
+    /// Builds a player record. Each team has ten players.
     fn player(&self, number: u64) -> (u64, JsonRecord) {
         let (team, rating) = (number / FOUND, shuffled(number, 100));
         let text = format!(

@@ -1,4 +1,4 @@
-//! fjall.
+//! The fjall baseline.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The bare engines, as one would use them without `kvs`.
+//! The storage engines used directly, as baselines.
 
 mod fjall;
 mod rocksdb;
@@ -13,12 +13,12 @@ use kvs::Backend;
 use crate::Result;
 pub(crate) use synced::Synced;
 
-/// What is measured.
+/// A storage engine, with or without kvs.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Engine {
-    /// RocksDB, bare.
+    /// RocksDB without kvs.
     RawRocksdb,
-    /// fjall, bare.
+    /// fjall without kvs.
     RawFjall,
     /// kvs on RocksDB.
     Rocksdb,
@@ -27,18 +27,18 @@ pub(crate) enum Engine {
 }
 
 impl Engine {
-    /// The bare engine under a backend.
+    /// Returns the raw engine that a backend uses.
     pub(crate) fn under(backend: Backend) -> Self {
         if backend == Backend::Fjall { Self::RawFjall } else { Self::RawRocksdb }
     }
 
-    /// kvs on a backend.
+    /// Returns kvs on a backend.
     pub(crate) fn on(backend: Backend) -> Self {
         if backend == Backend::Fjall { Self::Fjall } else { Self::Rocksdb }
     }
 }
 
-/// The engine's name on the command line.
+/// Returns the engine's name on the command line.
 pub(crate) fn name(engine: Engine) -> &'static str {
     match engine {
         Engine::RawRocksdb => "raw-rocksdb",
@@ -51,21 +51,21 @@ pub(crate) fn name(engine: Engine) -> &'static str {
 /// A key and its value.
 pub(crate) type Pair = (Vec<u8>, Vec<u8>);
 
-/// The loops of the benchmark, written straight on a library, with the options that `kvs` gives it.
+/// The benchmarked operations, implemented directly on an engine with the options that `kvs` uses.
 pub(crate) trait Raw: Send + Sync {
     /// Sets one key.
     fn put(&self, key: &[u8], value: &[u8]) -> Result;
-    /// Reads one key; gives the length of its value.
+    /// Reads one key and returns the length of its value.
     fn get(&self, key: &[u8]) -> Result<usize>;
     /// Sets several keys atomically.
     fn batch(&self, pairs: &[Pair]) -> Result;
     /// Visits all rows whose keys begin with `prefix`, in order.
     fn each(&self, prefix: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> Result) -> Result;
-    /// Has all that was written survive a loss of power.
+    /// Makes all earlier writes durable.
     fn sync(&self) -> Result;
 }
 
-/// Opens a bare engine, which is synced once a second from then on, as `kvs` syncs its own.
+/// Opens a raw engine. It is synced once a second, as `kvs` does by default.
 pub(crate) fn open(engine: Engine, folder: &Path) -> Result<Synced> {
     let engine: Arc<dyn Raw> = match engine {
         Engine::RawRocksdb | Engine::Rocksdb => Arc::new(rocksdb::open(folder)?),

@@ -1,4 +1,4 @@
-//! RocksDB.
+//! The RocksDB baseline.
 
 use std::path::Path;
 

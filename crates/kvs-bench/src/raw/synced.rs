@@ -1,4 +1,4 @@
-//! Syncing a bare engine in the background.
+//! Background syncing for a raw engine.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use super::Raw;
 
-/// As long as `kvs` waits between two syncs.
+/// The default sync interval of `kvs`.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A bare engine that is synced once a second as long as this lives.
+/// A raw engine that is synced once a second until it is dropped.
 pub(crate) struct Synced {
     engine: Arc<dyn Raw>,
-    /// Dropped first: that ends the thread.
+    /// Dropping the sender stops the thread.
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -48,7 +48,7 @@ impl Drop for Synced {
     fn drop(&mut self) {
         self.stop = None;
         if let Some(thread) = self.thread.take() {
-            // It has said what went wrong.
+            // The thread reports its own errors.
             let _ = thread.join();
         }
     }

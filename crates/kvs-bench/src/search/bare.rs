@@ -1,4 +1,4 @@
-//! tantivy on a folder of its own, as one would use it.
+//! The baseline: tantivy used directly, on its own directory.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::corpus::Document;
 use crate::Result;
 use crate::measure::now;
 
-/// What may be gathered in memory before a segment is written.
+/// The indexing buffer, which is flushed to a segment when it is full.
 const BUFFER_BYTES: usize = 50 << 20;
 
 struct Fields {
@@ -75,7 +75,7 @@ impl Bare {
         Ok(Self { fields, writer, reader: reader(&index)?, folder })
     }
 
-    /// Indexes these documents, each in place of the one with its key.
+    /// Indexes these documents, replacing any with the same keys.
     pub(super) fn put(&mut self, numbers: Range<u64>) -> Result {
         let writer = self.writer.as_mut().ok_or("there is no writer")?;
         let fields = &self.fields;
@@ -95,7 +95,7 @@ impl Bare {
         Ok(self.reader.reload()?)
     }
 
-    /// Ends all merges.
+    /// Waits for all segment merges.
     pub(super) fn merge(&mut self) -> Result {
         if let Some(writer) = self.writer.take() {
             writer.wait_merging_threads()?;
@@ -105,12 +105,12 @@ impl Bare {
         Ok(self.reader.reload()?)
     }
 
-    /// Reads the ten best documents, and gives the number of all.
+    /// Reads the top ten documents, and returns the total number of matches.
     pub(super) fn find(&self, query: &str) -> Result<u64> {
         find(&self.reader, &self.fields, query)
     }
 
-    /// How long the first query takes of somebody who opens the folder.
+    /// Returns the time to open the index and run one query.
     pub(super) fn first(&self, query: &str) -> Result<Duration> {
         let began = now();
         let index = Index::open_in_dir(self.folder.path())?;
@@ -119,7 +119,7 @@ impl Bare {
         Ok(began.elapsed())
     }
 
-    /// How large the folder is once everything is merged that is to be.
+    /// Returns the size of the directory after all merges.
     pub(super) fn bytes(&mut self) -> Result<u64> {
         self.merge()?;
         let mut bytes = 0;

@@ -1,11 +1,11 @@
-//! Documents that are the same in every run.
+//! A deterministic corpus of documents and queries.
 
 use serde::{Deserialize, Serialize};
 
-/// How many words the language has.
+/// The size of the vocabulary.
 const WORDS: u64 = 20_000;
 
-/// A report of a match, of some 400 bytes.
+/// A match report of about 400 bytes.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Document {
     number: u64,
@@ -16,11 +16,11 @@ pub(super) struct Document {
     pub(super) goals: i64,
 }
 
-/// Numbers that look random.
+/// A SplitMix64 generator.
 struct Dice(u64);
 
 impl Dice {
-    /// One below `end`.
+    /// Returns a number below `end`.
     fn roll(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -28,7 +28,7 @@ impl Dice {
         (mixed ^ (mixed >> 31)) % end
     }
 
-    /// A word; some are much more frequent than others.
+    /// Returns a word from a skewed distribution.
     fn word(&mut self) -> String {
         let most = self.roll(WORDS) + 1;
         word(self.roll(most))
@@ -66,7 +66,7 @@ impl Document {
     }
 }
 
-/// Queries that find few and many.
+/// Returns queries of varying selectivity.
 pub(super) fn queries() -> Vec<String> {
     let mut dice = Dice(7);
     let mut queries = Vec::new();

@@ -1,4 +1,4 @@
-//! Full-text indexes in a store against tantivy alone, on a folder of its own.
+//! Full-text indexes in a store, against plain tantivy on its own directory.
 
 mod bare;
 mod corpus;
@@ -17,28 +17,28 @@ use crate::report::Report;
 use bare::Bare;
 use corpus::Document;
 
-/// What to measure.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// One JSON value a line instead of a table.
+    /// Prints JSON lines instead of a table.
     #[arg(long)]
     json: bool,
-    /// How many documents there are.
+    /// The number of documents.
     #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(10_000..))]
     documents: u64,
-    /// Without the cluster.
+    /// Skips the cluster measurements.
     #[arg(long)]
     quick: bool,
 }
 
-/// How many documents are put at a time.
+/// The number of documents per batch.
 const PART: u64 = 10_000;
-/// How many single documents are changed.
+/// The number of single-document updates.
 const UPDATES: u64 = 100;
-/// How often each query is asked.
+/// The number of times that each query runs.
 const ROUNDS: u64 = 20;
 
-/// What ours is compared with.
+/// The name of the baseline.
 const THEIRS: &str = "tantivy";
 
 /// Runs the benchmark.
@@ -92,7 +92,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     }
     compare(report, "commit of one update, p50", &mut theirs, &mut ours, 50, 1.0);
 
-    // Once without looking, so that both sides have read what they need.
+    // Round 0 is not timed; it warms both sides' caches.
     let queries = corpus::queries();
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for round in 0..=ROUNDS {
@@ -149,7 +149,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     Ok(())
 }
 
-/// Reports times at a percentile, in microseconds; the goal is how much of theirs ours may be.
+/// Reports a latency percentile in microseconds. `goal` is the highest acceptable ratio to the baseline.
 fn compare(
     report: &mut Report,
     what: &str,

@@ -1,4 +1,4 @@
-//! What nodes send each other to find out whether their replicas are equal, as they do once a minute.
+//! The network traffic of anti-entropy, which runs once a minute.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,17 +16,17 @@ use crate::cluster::node;
 use crate::measure::now;
 use crate::report::Report;
 
-/// Bytes of a pair of nodes for equal replicas, in KiB.
+/// The traffic limit for a pair of nodes with identical replicas, in KiB.
 const EQUAL_MAX: f64 = 64.0;
-/// How many records are made to differ.
+/// The number of records that are made to diverge.
 const DIFFERENT: u64 = 100;
-/// How long a round may take to come, and to end.
+/// Maximum time for a round to start and finish.
 const ROUND_MAX: Duration = Duration::from_secs(300);
-/// A round is over if nothing more was compared for so long.
+/// A round is considered finished after this long without progress.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Measures what goes between the last two nodes, neither of which leads. The last one goes on in this process: only from
-/// within can records be changed that the others then lack.
+/// Measures the traffic between the last two nodes, neither of which is the leader. The last node is restarted inside
+/// this process, because only the library can write to a single replica.
 pub(super) async fn measure(mut ring: Ring, rows: &Rows, report: &mut Report) -> Result {
     let node::Node { server, places, folder } = ring.0.pop().ok_or("no node")?;
     drop(server);
@@ -34,7 +34,7 @@ pub(super) async fn measure(mut ring: Ring, rows: &Rows, report: &mut Report) ->
     let last = kvs.node().ok_or("no node")?;
     let other = ring.0.last().ok_or("no node")?.places.http;
 
-    // The first time they read from disk what is in memory later.
+    // Skip the first round, which loads the digests from disk.
     round(other).await?;
     let equal = traffic_of_round(other, last).await?;
     let reference = Some(("at most".to_owned(), EQUAL_MAX));
@@ -48,7 +48,7 @@ pub(super) async fn measure(mut ring: Ring, rows: &Rows, report: &mut Report) ->
     Ok(())
 }
 
-/// Changes records here that the others don't hear of.
+/// Writes records to this node's replica only.
 async fn differ(node: &Node, rows: &Rows) -> Result {
     let coordinator = node.ring().coordinator();
     let layout = coordinator.layout().ok_or("no layout")?;
@@ -61,7 +61,8 @@ async fn differ(node: &Node, rows: &Rows) -> Result {
     Ok(())
 }
 
-/// The KiB between two nodes from one round of the one at `http` to the next: meanwhile the other one has had its own.
+/// Returns the KiB exchanged by two nodes between two rounds of the node at `http`. That interval includes one round of
+/// the other node.
 async fn traffic_of_round(http: SocketAddr, other: &Node) -> Result<f64> {
     let peer = format!("peer=\"{}\"", other.id());
     let traffic = |metrics: &Metrics| {
@@ -76,7 +77,7 @@ fn kib(bytes: f64) -> f64 {
     bytes / 1024.0
 }
 
-/// Waits until a node has compared its replicas with the others once more; gives its metrics.
+/// Waits for a node's next anti-entropy round to finish, and returns its metrics.
 async fn round(http: SocketAddr) -> Result<Metrics> {
     let compared = |metrics: &Metrics| metrics.sum("kvs_ring_compared_buckets_total", "");
     let until = now() + ROUND_MAX;

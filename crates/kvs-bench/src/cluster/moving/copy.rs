@@ -1,5 +1,4 @@
-//! What can't be avoided: the same rows go once through a connection, into a bare RocksDB, and are synced as they are at
-//! a node.
+//! The baseline for a rebalance: the same rows are sent over one connection into raw RocksDB, and synced as on a node.
 
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,12 +10,12 @@ use crate::Result;
 use crate::measure::now;
 use crate::raw::{self, Engine};
 
-/// Rows that are written together: a MiB of them.
+/// Rows per write batch, about 1 MiB.
 const BATCH: u64 = 500;
-/// Bytes that are sent and received at a time.
+/// The size of the send and receive buffers.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// How long the copy takes.
+/// Copies the rows and returns the duration.
 pub(super) fn copy(rows: &Rows) -> Result<Duration> {
     let folder = tempfile::tempdir()?;
     let db = raw::open(Engine::RawRocksdb, folder.path())?;

@@ -1,4 +1,4 @@
-//! Seven empty nodes, started at once, form a ring.
+//! The time that seven empty nodes, started together, take to form a ring.
 
 use futures_util::future::try_join_all;
 
@@ -9,7 +9,7 @@ use crate::measure::now;
 use crate::report::Report;
 
 const NODES: usize = 7;
-/// In how many milliseconds.
+/// The time limit, in milliseconds.
 const MAX: f64 = 10_000.0;
 
 pub(super) async fn measure(report: &mut Report) -> Result {

@@ -1,4 +1,4 @@
-//! The third node gets its data: as fast as it can, beside clients, and in a single bucket.
+//! A third node joins: unthrottled, under client load, and with all data in one bucket.
 
 use std::time::Duration;
 
@@ -14,18 +14,18 @@ use crate::cluster::metrics::Metrics;
 use crate::cluster::node::{Node, Places};
 use crate::report::Report;
 
-/// As much as goes, in the words of `--transfer-rate`.
+/// The flags that disable the transfer rate limit.
 const UNTHROTTLED: &[&str] = &["--transfer-rate", "0"];
-/// The metrics of a node may be so old.
+/// The maximum age of a node's metrics.
 const LOOK: Duration = Duration::from_secs(1);
-/// How long clients are measured before anything moves.
+/// How long the baseline latency is measured before the join.
 const BEFORE: Duration = Duration::from_secs(20);
-/// What a node may take beside caches and write buffers, in MiB.
+/// The limit on a node's memory growth, excluding caches and write buffers, in MiB.
 const MEMORY_MAX: f64 = 64.0;
-/// How many milliseconds a bucket may need its old and its new replicas.
+/// The limit on the time that a bucket spends in its joint configuration of old and new replicas, in milliseconds.
 const JOINT_MAX: f64 = 5_000.0;
 
-/// Joins as fast as it goes, beside a copy of the same rows; and leaves again.
+/// Measures an unthrottled join against a plain copy of the same rows, and then removes the node again.
 pub(super) async fn unthrottled(ring: &mut Ring, rows: &Rows, report: &mut Report) -> Result {
     let copied = {
         let rows = rows.clone();
@@ -45,7 +45,7 @@ pub(super) async fn unthrottled(ring: &mut Ring, rows: &Rows, report: &mut Repor
     ring.leave().await
 }
 
-/// Joins with the default rate, beside clients.
+/// Measures a join at the default transfer rate, and its effect on client latency.
 pub(super) async fn beside_clients(ring: &mut Ring, rows: &Rows, report: &mut Report) -> Result {
     let requests = Requests::begin(ring, rows).await?;
     sleep(BEFORE).await;
@@ -64,14 +64,14 @@ pub(super) async fn beside_clients(ring: &mut Ring, rows: &Rows, report: &mut Re
     Ok(())
 }
 
-/// Joins a ring whose rows are all in one bucket.
+/// Measures the memory of a join when all rows are in one bucket.
 pub(super) async fn of_one_bucket(ring: &mut Ring, report: &mut Report) -> Result {
     let (_, memory) = join(ring).await?;
     report_memory("memory of a node, one bucket", memory, report);
     Ok(())
 }
 
-/// Joins as fast as it goes; gives how long that took, and the memory that it took.
+/// Adds a node without throttling. Returns the duration and the largest memory growth in MiB.
 async fn join(ring: &mut Ring) -> Result<(Duration, f64)> {
     let places = Places::free()?;
     let members = ring.0.iter().map(|node| node.places.http);
@@ -80,7 +80,7 @@ async fn join(ring: &mut Ring) -> Result<(Duration, f64)> {
     Ok((took, watch.growth_mib()))
 }
 
-/// The memory of a node that holds nothing.
+/// Returns the memory use of an empty node.
 async fn of_an_empty_node() -> Result<f64> {
     let node = Node::start(Places::free()?, None, &[]).await?;
     sleep(LOOK).await;
@@ -91,13 +91,13 @@ fn report_memory(what: &str, mib: f64, report: &mut Report) {
     report.add(what, "MiB", Some(("at most".to_owned(), MEMORY_MAX)), mib, None);
 }
 
-/// What the newest node has counted, up to now.
+/// Returns the up-to-date metrics of the newest node.
 async fn metrics_of_last(ring: &Ring) -> Result<Metrics> {
     sleep(LOOK).await;
     Metrics::of(ring.0.last().ok_or("no node")?.places.http).await
 }
 
-/// For how many seconds buckets were joint at most: the bound of the histogram that none is above.
+/// Returns the longest joint configuration in seconds, rounded up to a histogram bound.
 fn longest(metrics: &Metrics) -> Result<f64> {
     let all = metrics.sum("kvs_ring_joint_duration_seconds_count", "");
     let bounds = metrics.series("kvs_ring_joint_duration_seconds_bucket");

@@ -1,4 +1,4 @@
-//! Memory that nodes take beside that of their storage engines.
+//! The memory that nodes use outside their storage engines.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use crate::Result;
 use crate::cluster::metrics::Metrics;
 
-/// How often nodes are asked; they look no oftener themselves.
+/// The polling interval, which matches how often nodes refresh these metrics.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// The bytes that a node holds, without write buffers and caches.
+/// Returns a node's resident bytes, excluding write buffers and caches.
 pub(super) async fn beside_engine(http: SocketAddr) -> Result<f64> {
     let metrics = Metrics::of(http).await?;
     let of = |name| metrics.sum(name, "");
@@ -22,18 +22,18 @@ pub(super) async fn beside_engine(http: SocketAddr) -> Result<f64> {
     Ok(of("kvs_process_resident_memory_bytes") - engine)
 }
 
-/// Watches nodes until it is dropped.
+/// Samples the memory of nodes until it is dropped.
 pub(super) struct Watch {
     seen: Arc<Mutex<Seen>>,
     _watching: Background,
 }
 
-/// The bytes of each node: at first, and at most.
+/// The initial and peak bytes of each node.
 type Seen = BTreeMap<SocketAddr, (f64, f64)>;
 
 impl Watch {
-    /// Watches members, and one that is about to start. Its data comes before it answers: it begins with what it holds
-    /// while it is `empty`.
+    /// Starts sampling `members` and the node `next`, which is about to start. That node receives data before it serves
+    /// metrics, so its initial value is `empty`.
     pub(super) fn begin(members: Vec<SocketAddr>, next: SocketAddr, empty: f64) -> Self {
         let nodes: Vec<_> = members.into_iter().chain([next]).collect();
         let seen = Arc::new(Mutex::new(Seen::from([(next, (empty, empty))])));
@@ -52,7 +52,7 @@ impl Watch {
         Self { seen, _watching: watching }
     }
 
-    /// By how many MiB the memory of a node has grown, the one that took most.
+    /// Returns the largest memory growth of any node, in MiB.
     pub(super) fn growth_mib(&self) -> f64 {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let growth = seen.values().map(|(first, most)| most - first);

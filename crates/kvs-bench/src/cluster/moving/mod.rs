@@ -1,6 +1,6 @@
-//! A third node joins two that hold data: how long that takes, what it costs, and what clients notice.
+//! A third node joins two that hold data: the duration and cost of the rebalance, and its effect on clients.
 //!
-//! The nodes are processes on loopback with three copies of each record, so the third one gets all rows.
+//! The nodes are processes on loopback. The replication factor is 3, so the new node receives every row.
 
 mod comparing;
 mod copy;
@@ -19,21 +19,21 @@ use crate::report::Report;
 use ring::Ring;
 use rows::Rows;
 
-/// What to measure.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// One JSON value a line instead of a table.
+    /// Prints JSON lines instead of a table.
     #[arg(long)]
     json: bool,
-    /// How many keys there are, of 2,000 bytes with their values. The disk needs room for ten times as much.
+    /// The number of records, of 2,000 bytes each. The benchmark needs ten times their size in disk space.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(10_000..))]
     keys: u64,
-    /// Only the nodes that join: no replicas that are compared, no ring of seven.
+    /// Measures only the joins, and skips anti-entropy and the seven-node bootstrap.
     #[arg(long)]
     quick: bool,
 }
 
-/// Of so many keys one has its place in a ring with a single bucket.
+/// The single-bucket ring gets this fraction (1/n) of the keys.
 const LARGE_BUCKET_PART: u64 = 4;
 
 /// Runs the benchmark.
@@ -41,7 +41,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
     let runtime = Builder::new_multi_thread().enable_all().build()?;
     let report = Report::new(&format!("{} keys on the move", settings.keys), settings.json);
     report.fill(&runtime, async |report| {
-        // What is under way is dropped, and processes and folders with it.
+        // On Ctrl-C, dropping the future kills the nodes and deletes their directories.
         tokio::select! {
             biased;
             measured = measure(settings, report) => measured,

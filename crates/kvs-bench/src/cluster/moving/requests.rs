@@ -1,4 +1,4 @@
-//! Clients that read and write, whatever moves meanwhile.
+//! Client load during a rebalance.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,19 +14,19 @@ use crate::cluster::figures::Figures;
 use crate::cluster::load::{Client, Target};
 use crate::measure::now;
 
-/// How many clients there are, each with one request at a time.
+/// The number of clients, each with one request in flight.
 const CLIENTS: usize = 16;
-/// How long a request may be repeated, and the pause before.
+/// The time limit for retries of one request, and the pause between them.
 const REPEAT_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Clients at work.
+/// Running clients.
 pub(super) struct Requests {
     stop: Arc<AtomicBool>,
     clients: Vec<JoinHandle<Result<Latencies>>>,
 }
 
-/// How long each request took.
+/// The latency of each request.
 #[derive(Default)]
 pub(super) struct Latencies {
     gets: Vec<Duration>,
@@ -34,7 +34,7 @@ pub(super) struct Latencies {
 }
 
 impl Requests {
-    /// Each client gets a record and puts another one, in turn.
+    /// Starts the clients. Each alternates between a get and a put.
     pub(super) async fn begin(ring: &Ring, rows: &Rows) -> Result<Self> {
         let (stop, target) = (Arc::new(AtomicBool::new(false)), ring.clients());
         let mut clients = Vec::new();
@@ -47,7 +47,7 @@ impl Requests {
         Ok(Self { stop, clients })
     }
 
-    /// Stops them.
+    /// Stops the clients and returns their sorted latencies.
     pub(super) async fn end(self) -> Result<Latencies> {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = Latencies::default();
@@ -63,7 +63,7 @@ impl Requests {
 }
 
 impl Latencies {
-    /// The p99 of gets and that of puts, in milliseconds.
+    /// Returns the p99 latency of gets and of puts, in milliseconds.
     pub(super) fn p99(&self) -> [(&'static str, f64); 2] {
         [("get", &self.gets), ("put", &self.puts)]
             .map(|(name, sorted)| (name, Figures::percentile(sorted, 0.99)))
@@ -87,8 +87,8 @@ async fn work(
     Ok(latencies)
 }
 
-/// Puts `value`, or gets what there is; gives how long that takes, repeated if need be: where a node joins, or a bucket is
-/// just passed on, it may be refused.
+/// Puts `value`, or gets the key if there is none, and returns the latency including retries. A request can be refused
+/// while a node joins or a bucket is handed over.
 pub(super) async fn request(
     client: &mut dyn Client,
     key: &[u8],

@@ -12,20 +12,20 @@ use crate::cluster::node::{Node, Places, THREE_COPIES};
 use crate::cluster::resp::Resp;
 use crate::measure::now;
 
-/// How often a node is asked whether data has arrived.
+/// The polling interval for the rebalance status.
 const PERIOD: Duration = Duration::from_millis(50);
-/// How long data may take to move.
+/// Maximum duration of a rebalance.
 const MOVE_MAX: Duration = Duration::from_secs(1_200);
-/// How long storage engines may take to merge what was written.
+/// Maximum time to wait for compactions.
 const REST_MAX: Duration = Duration::from_secs(600);
-/// So often in a row they have to be at rest, each second.
+/// The number of consecutive seconds without compactions that counts as idle.
 const RESTS: u32 = 3;
 
-/// The servers of a ring; the first one founded it.
+/// The nodes of a ring. The first one bootstrapped it.
 pub(super) struct Ring(pub(super) Vec<Node>);
 
 impl Ring {
-    /// Two nodes, with a third copy of everything to come.
+    /// Starts two nodes with a replication factor of 3.
     pub(super) async fn found(flags: &[&str]) -> Result<Self> {
         let flags = [&["--quorum", THREE_COPIES], flags].concat();
         let mut ring = Self(vec![Node::start(Places::free()?, None, &flags).await?]);
@@ -33,7 +33,7 @@ impl Ring {
         Ok(ring)
     }
 
-    /// Starts another node; gives how long it takes until that has its share of the data.
+    /// Adds a node, and returns the time until it has its share of the data.
     pub(super) async fn join(&mut self, places: Places, flags: &[&str]) -> Result<Duration> {
         let began = now();
         let member = self.0.first().map(|node| node.places.rpc);
@@ -42,7 +42,7 @@ impl Ring {
         Ok(began.elapsed())
     }
 
-    /// Has the newest node leave, and ends it.
+    /// Decommissions the newest node and stops it.
     pub(super) async fn leave(&mut self) -> Result {
         let (Some(gone), Some(first)) = (self.0.pop(), self.0.first()) else { return Ok(()) };
         let mut leave = redis::cmd("RING.LEAVE");
@@ -53,7 +53,7 @@ impl Ring {
         self.rest().await
     }
 
-    /// Waits until each node says that all are members and up, and no data moves.
+    /// Waits until every node sees all members as up and no rebalance in progress.
     pub(super) async fn settled(&self) -> Result {
         let until = now() + MOVE_MAX;
         for node in &self.0 {
@@ -71,7 +71,7 @@ impl Ring {
         Ok(())
     }
 
-    /// Waits until storage engines have merged what was written, so that it disturbs nothing that is measured.
+    /// Waits for compactions to finish, so that they don't disturb the next measurement.
     pub(super) async fn rest(&self) -> Result {
         let until = now() + REST_MAX;
         let mut rests = 0;
@@ -86,7 +86,7 @@ impl Ring {
         Ok(())
     }
 
-    /// Clients of all nodes.
+    /// Returns clients that are spread over all nodes.
     pub(super) fn clients(&self) -> Resp {
         Resp::ring(self.0.iter().map(|node| node.places.resp).collect())
     }
@@ -98,7 +98,7 @@ async fn ask<T: redis::FromRedisValue>(node: &Node, command: &redis::Cmd) -> Res
     Ok(command.query_async(&mut connection).await?)
 }
 
-/// What counts of `RING.STATUS`.
+/// The relevant fields of `RING.STATUS`.
 #[derive(Deserialize)]
 struct Status {
     moving: Option<IgnoredAny>,

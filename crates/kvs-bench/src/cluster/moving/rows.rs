@@ -1,4 +1,4 @@
-//! The records that move.
+//! The data set of the rebalance benchmark.
 
 use std::sync::Arc;
 
@@ -7,18 +7,17 @@ use super::ring::Ring;
 use crate::Result;
 use crate::cluster::load::Target;
 
-/// Bytes of a key with its value.
+/// The size of a key plus its value.
 pub(super) const ROW_BYTES: usize = 2_000;
-/// Bytes of each key.
 pub(super) const KEY_BYTES: usize = 16;
-/// How many bytes values are cut from.
+/// The size of the random pool that values are sliced from.
 const POOL_BYTES: usize = 1 << 20;
-/// Values of neighbouring keys are so far apart there.
+/// The distance in the pool between the values of consecutive keys.
 const STEP: usize = 7_919;
-/// How many clients put them at first.
+/// The number of clients that load the data.
 const CLIENTS: u64 = 64;
 
-/// Records of one size, which compression doesn't make smaller.
+/// Incompressible records of equal size.
 #[derive(Clone)]
 pub(super) struct Rows {
     count: u64,
@@ -35,7 +34,7 @@ impl Rows {
         self.count
     }
 
-    /// Bytes of all keys and values.
+    /// Returns the total size of all keys and values.
     pub(super) fn bytes(&self) -> u64 {
         self.count * ROW_BYTES as u64
     }
@@ -44,14 +43,14 @@ impl Rows {
         format!("key/{n:0digits$}", digits = KEY_BYTES - 4).into_bytes()
     }
 
-    /// The value of the `n`-th key, or another one of its size for another `n`.
+    /// Returns the value of the `n`-th key.
     pub(super) fn value(&self, n: u64) -> &[u8] {
         let length = ROW_BYTES - KEY_BYTES;
         let start = n as usize * STEP % (POOL_BYTES - length);
         self.pool.get(start..start + length).unwrap_or_default()
     }
 
-    /// Puts each of them once.
+    /// Writes every record once.
     pub(super) async fn fill(&self, ring: &Ring) -> Result {
         let clients = ring.clients();
         let mut tasks = Vec::new();
@@ -73,11 +72,11 @@ impl Rows {
     }
 }
 
-/// Numbers without a pattern that matters here: a linear congruential generator, with Knuth's constants.
+/// A linear congruential generator with Knuth's constants.
 pub(super) struct Numbers(pub(super) u64);
 
 impl Numbers {
-    /// The next one, below `end`.
+    /// Returns the next number below `end`.
     pub(super) fn next(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.0 >> 33) % end
