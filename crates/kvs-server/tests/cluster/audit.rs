@@ -1,4 +1,4 @@
-//! What the log records about clients.
+//! The audit log of client activity.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -52,7 +52,7 @@ fn clients_are_logged_and_cannot_forge_lines() {
 #[test]
 fn a_change_is_logged_when_its_client_disconnects() {
     let cluster = Cluster::start(3, &[]);
-    // Without a quorum the handler is still waiting when the client leaves.
+    // Without a quorum, the handler is still waiting when the client disconnects.
     cluster[1].freeze();
     cluster[2].freeze();
     let mut stream = TcpStream::connect(cluster[0].addresses().http).unwrap();

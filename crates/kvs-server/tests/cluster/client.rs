@@ -1,4 +1,4 @@
-//! Asking a node.
+//! A Redis client for one node.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,20 +7,20 @@ use kvs_check::history::Outcome;
 use redis::{Client as Redis, Cmd, Connection, FromRedisValue, RedisError, cmd};
 use serde_json::Value;
 
-/// How long a node may take to answer, unless told otherwise.
+/// The default reply timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// Why there is no answer.
+/// A failed request.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) text: String,
-    /// Nothing was done, and never will be.
+    /// Whether the request definitely had no effect.
     not_applied: bool,
 }
 
 pub(crate) type Answer<T> = Result<T, Failure>;
 
-/// A client of one node, which connects anew when its connection is gone.
+/// A client of one node, which reconnects after a connection failure.
 pub(crate) struct Client {
     address: SocketAddr,
     answer_max: Duration,
@@ -32,7 +32,7 @@ impl Client {
         Self { address, answer_max: ANSWER_MAX, connection: None }
     }
 
-    /// The same, for which an answer that takes longer is none.
+    /// Sets the reply timeout.
     pub(crate) fn answer_max(self, answer_max: Duration) -> Self {
         Self { answer_max, ..self }
     }
@@ -49,13 +49,13 @@ impl Client {
         self.ask(cmd("RING.GET").arg(key))
     }
 
-    /// The ring as the node sees it.
+    /// Returns the node's `RING.STATUS`.
     pub(crate) fn ring(&mut self) -> Answer<Value> {
         let json: String = self.ask(&cmd("RING.STATUS"))?;
         Ok(serde_json::from_str(&json).unwrap())
     }
 
-    /// Runs a command, and tells whether it was surely not applied if there is no answer.
+    /// Runs a command, and classifies a failure as not applied or unknown.
     pub(crate) fn call<T: FromRedisValue>(&mut self, command: &Cmd) -> Outcome<T> {
         if self.connection.is_none() {
             match self.connect() {
@@ -84,7 +84,7 @@ impl Client {
             Err(error) => error,
         };
         match error.code() {
-            // The connection is of no more use.
+            // An I/O error or a timeout: drop the connection.
             None => {}
             Some("UNAVAILABLE" | "UNKNOWN") => self.connection = Some(connection),
             Some(_) => panic!("{} refuses what it should take: {error}", self.address),

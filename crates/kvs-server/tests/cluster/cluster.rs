@@ -1,4 +1,4 @@
-//! Several nodes.
+//! A cluster of node processes.
 
 use std::net::SocketAddr;
 use std::ops::{Index, IndexMut};
@@ -13,23 +13,23 @@ use crate::links::Links;
 use crate::node::Node;
 use crate::until;
 
-/// Nodes of one cluster at quorum 3,2,2, and their folders.
+/// The nodes of one cluster with the quorum 3,2,2, and their data directories.
 pub(crate) struct Cluster {
-    // Before the folder, which goes when the processes are gone.
+    // Declared first, so that the processes are killed before the directory is deleted.
     nodes: Vec<Node>,
     folder: TempDir,
 }
 
 impl Cluster {
-    /// Starts so many nodes and waits until they have formed a cluster.
+    /// Starts `count` nodes and waits until they have formed a cluster.
     pub(crate) fn start(count: usize, flags: &[&str]) -> Self {
         Self::start_with(TempDir::new().unwrap(), count, |_, _| {
             flags.iter().map(ToString::to_string).collect()
         })
     }
 
-    /// The same in a folder that is there already, and with the flags that `flags` gives for the
-    /// folder and the number of a node.
+    /// Starts a cluster in an existing directory. `flags` gets that directory and a node's index, and returns the
+    /// node's flags.
     pub(crate) fn start_with(
         folder: TempDir,
         count: usize,
@@ -42,7 +42,7 @@ impl Cluster {
         Self::found(folder, nodes)
     }
 
-    /// The same with the nodes of another release.
+    /// Starts a cluster with the binary of another release.
     pub(crate) fn start_program(program: &Path, count: usize) -> Self {
         let folder = TempDir::new().unwrap();
         let mut nodes = nodes(folder.path(), count);
@@ -52,7 +52,7 @@ impl Cluster {
         Self::found(folder, nodes)
     }
 
-    /// The same with links that can be cut.
+    /// Starts a cluster whose links can be cut.
     pub(crate) fn start_linked(count: usize) -> (Self, Links) {
         let links = Links::new(count);
         let folder = TempDir::new().unwrap();
@@ -65,14 +65,14 @@ impl Cluster {
         (Self::form(folder, nodes, links.relay(0)), links)
     }
 
-    /// Has the first one found a cluster, and the others join it.
+    /// Bootstraps a cluster on the first node, and joins the others to it.
     fn found(folder: TempDir, mut nodes: Vec<Node>) -> Self {
         nodes[0].start();
         let founder = nodes[0].addresses().rpc;
         Self::form(folder, nodes, founder)
     }
 
-    /// Has the others join the first one.
+    /// Joins the other nodes to the first one, which is already running.
     fn form(folder: TempDir, mut nodes: Vec<Node>, founder: SocketAddr) -> Self {
         for node in &mut nodes[1..] {
             node.flags.extend(["--join".to_owned(), founder.to_string()]);
@@ -86,7 +86,7 @@ impl Cluster {
         cluster
     }
 
-    /// Where its nodes have their folders.
+    /// Returns the parent of the nodes' data directories.
     pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -99,12 +99,12 @@ impl Cluster {
         &mut self.nodes
     }
 
-    /// Where the nodes serve clients.
+    /// Returns the nodes' Redis addresses.
     pub(crate) fn doors(&self) -> Vec<SocketAddr> {
         self.nodes.iter().map(|node| node.addresses().resp).collect()
     }
 
-    /// The command line, with any of the nodes to ask.
+    /// Builds a CLI command that can connect to any of the nodes.
     pub(crate) fn command_line(&self, words: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
         command.args(words).env_remove("KVS_DATA_DIR").env_remove("KVS_PASSWORD_FILE");
@@ -114,31 +114,31 @@ impl Cluster {
         command
     }
 
-    /// A node that is to join, and isn't running yet.
+    /// Creates a node that will join this cluster when it is started.
     pub(crate) fn newcomer(&self, name: &str, flags: &[&str]) -> Node {
         let mut node = Node::new(self.folder(), name, flags);
         node.flags.extend(["--join".to_owned(), self[0].addresses().rpc.to_string()]);
         node
     }
 
-    /// Takes in a node that has joined.
+    /// Adds a node that has joined.
     pub(crate) fn add(&mut self, node: Node) {
         self.nodes.push(node);
     }
 
-    /// Gives a node that is none of the cluster's any more.
+    /// Removes a node from this list and returns it.
     pub(crate) fn remove(&mut self, n: usize) -> Node {
         self.nodes.remove(n)
     }
 
-    /// Waits until each node sees all the nodes, and no others, as up.
+    /// Waits until every node sees exactly these members, all of them up.
     #[track_caller]
     pub(crate) fn wait_for_all(&self) {
         let all: Vec<usize> = (0..self.nodes.len()).collect();
         self.wait_for(&all);
     }
 
-    /// Waits until each of these nodes sees exactly these as up, and all other members as down.
+    /// Waits until each node in `up` sees exactly those nodes as up, and all other members as down.
     #[track_caller]
     pub(crate) fn wait_for(&self, up: &[usize]) {
         let expected: Vec<(String, &str)> = self
@@ -163,7 +163,7 @@ impl Cluster {
         }
     }
 
-    /// All nodes run, they are the only members, and they serve.
+    /// Asserts that all nodes are running, are the only members, and serve reads and writes.
     #[track_caller]
     pub(crate) fn is_unharmed(&mut self) {
         for node in &mut self.nodes {
@@ -179,7 +179,7 @@ impl Cluster {
     }
 }
 
-/// What a command that was done has printed.
+/// Asserts that a command succeeded, and returns its standard output.
 #[track_caller]
 pub(crate) fn done(ended: Output) -> String {
     let error = String::from_utf8_lossy(&ended.stderr);
@@ -187,7 +187,7 @@ pub(crate) fn done(ended: Output) -> String {
     String::from_utf8(ended.stdout).unwrap()
 }
 
-/// Nodes that are not running yet.
+/// Creates nodes without starting them.
 fn nodes(folder: &Path, count: usize) -> Vec<Node> {
     (0..count).map(|n| Node::new(folder, &format!("n{n}"), &["--quorum", "3,2,2"])).collect()
 }
@@ -206,7 +206,7 @@ impl IndexMut<usize> for Cluster {
     }
 }
 
-/// The members and their states, by name.
+/// Returns each member's name and state, sorted by name.
 fn states(ring: &Value) -> Vec<(String, &str)> {
     let members = ring["members"].as_array().into_iter().flatten();
     let mut states: Vec<_> = members

@@ -1,4 +1,4 @@
-//! The console, in a browser: the programs in `tests/console`.
+//! Runs the browser tests of the console, which are in `tests/console`.
 
 use std::env;
 use std::fs::{self, File};
@@ -16,13 +16,13 @@ use crate::until;
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/console");
 
-/// What runs a program in a browser; `None`, and a word about it, where there is none.
+/// Returns the command for a browser script. If no browser is installed, reports the skipped test and returns `None`.
 fn browser(program: &str) -> Option<Command> {
     let paths = env::var_os("PATH").unwrap_or_default();
     let browser = env::split_paths(&paths).map(|path| path.join("chromium")).find(|it| it.exists());
     let program = Path::new(PROGRAMS).join(program);
     let (Some(libraries), Some(browser)) = (env::var_os("TEST_LIBRARIES"), browser) else {
-        // Not through `eprintln`, whose output the test harness keeps to itself.
+        // The test harness would capture the output of `eprintln!`.
         let (program, mut stderr) = (program.display(), io::stderr());
         writeln!(stderr, "SKIPPED {program}: `cargo xtask test` installs what it takes").unwrap();
         return None;
@@ -32,7 +32,7 @@ fn browser(program: &str) -> Option<Command> {
     Some(command)
 }
 
-/// Has a program click through the console of a node to its end.
+/// Runs a browser script against a node's console, and asserts that it succeeds.
 #[track_caller]
 fn click(mut program: Command, folder: &Path, node: &Node) {
     let output = folder.join("output");

@@ -1,4 +1,4 @@
-//! A thousand callers of one entity whose owner stands still.
+//! A thousand concurrent clients of one entity whose owner is paused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Write};
@@ -12,13 +12,13 @@ use crate::{PATIENCE, until};
 
 const CALLERS: usize = 1_000;
 const FEED: &str = "cup/crowd";
-/// How much more memory a node may take because of them.
+/// The memory growth that these clients may cause.
 #[cfg(target_os = "linux")]
 const MEMORY_MIB_MAX: u64 = 256;
 
-/// What a caller was told.
+/// The reply that a client received.
 enum Told {
-    /// The number of its entry.
+    /// The id of its entry.
     Added(u64),
     NotApplied,
     Unknown,
@@ -29,7 +29,7 @@ fn a_crowd_before_an_owner_that_stands_still_is_answered() {
     let mut cluster = Cluster::start(3, &[]);
     let doors = cluster.doors();
     let mut told = BTreeMap::new();
-    // One after the other, so that the owner is among them; then more than a majority can do without.
+    // Pause each node in sequence, which includes the owner, and then a majority.
     for frozen in [&[0][..], &[1], &[2], &[0, 1]] {
         let awake: Vec<_> = (0..3).filter(|n| !frozen.contains(n)).collect();
         let doors: Vec<_> = awake.iter().map(|n| doors[*n]).collect();
@@ -38,7 +38,7 @@ fn a_crowd_before_an_owner_that_stands_still_is_answered() {
         frozen.iter().for_each(|n| cluster[*n].freeze());
         let callers = call(&doors, &format!("{frozen:?}"));
         for door in &doors {
-            // Others are served meanwhile.
+            // The node still serves other clients.
             let answer: String = redis::Client::open(format!("redis://{door}"))
                 .and_then(|redis| redis.get_connection_with_timeout(PATIENCE))
                 .and_then(|mut connection| cmd("PING").query(&mut connection))
@@ -59,7 +59,7 @@ fn a_crowd_before_an_owner_that_stands_still_is_answered() {
         told.extend(answers);
         frozen.iter().for_each(|n| cluster[*n].thaw());
         cluster.wait_for_all();
-        // What was under way is done, or comes to nothing.
+        // Wait until the requests in flight have been committed or dropped.
         let mut client = Client::new(doors[0]);
         until(
             || "the feed takes no entries".to_owned(),
@@ -74,7 +74,7 @@ fn a_crowd_before_an_owner_that_stands_still_is_answered() {
     cluster.is_unharmed();
 }
 
-/// Has all of them call at once.
+/// Sends every client's request without waiting for replies.
 fn call(doors: &[SocketAddr], round: &str) -> Vec<(String, TcpStream)> {
     let callers = (0..CALLERS).map(|n| {
         let mut stream = TcpStream::connect(doors[n % doors.len()]).unwrap();
@@ -98,7 +98,7 @@ fn answer(stream: TcpStream) -> Told {
     }
 }
 
-/// All entries, by their numbers.
+/// Returns all entries by id.
 fn entries(door: SocketAddr) -> BTreeMap<u64, String> {
     let mut client = Client::new(door);
     let entries = until(

@@ -1,13 +1,13 @@
-//! Nodes that can't reach each other, while clients reach all of them.
+//! Network partitions between nodes, while clients can reach every node.
 
 use crate::cluster::Cluster;
 use crate::history::{History, all_are_read_through};
 use crate::load::Load;
 
-/// Writes that have to be acknowledged between two events.
+/// The number of acknowledged writes to wait for between two faults.
 const SOME: u64 = 60;
-/// Answers there have to be while some entities have no majority that all clients reach. Calls that
-/// come to nothing take their time.
+/// The number of successful calls to wait for during a partition. It is lower, because calls without a quorum are slow
+/// to fail.
 const FEW: usize = 40;
 
 #[test]
@@ -26,7 +26,7 @@ fn histories(lonely: &[usize], sides: &[([usize; 2], [usize; 3])], odd: &[usize]
     let doors = cluster.doors();
     let history = History::of(&doors, |history| {
         history.goes_on();
-        // One on its own, until all have noticed.
+        // Isolate one node until all others have noticed.
         for &lonely in lonely {
             let others = all_but(lonely);
             links.part(&[lonely], &others);
@@ -37,14 +37,14 @@ fn histories(lonely: &[usize], sides: &[([usize; 2], [usize; 3])], odd: &[usize]
             links.heal();
             history.goes_on();
         }
-        // Two sides: one has most of the replicas of some entities, the other those of others.
+        // Split the cluster, so that each side has a quorum for some of the entities.
         for (some, others) in sides {
             links.part(some, others);
             history.goes_on_for(FEW);
             links.heal();
             history.goes_on();
         }
-        // One that is heard and hears nothing, and one that hears and is not heard.
+        // One-way failures: a node that can only send, and then one that can only receive.
         for &odd in odd {
             links.cut(&all_but(odd), &[odd]);
             history.goes_on_for(FEW);
@@ -54,20 +54,20 @@ fn histories(lonely: &[usize], sides: &[([usize; 2], [usize; 3])], odd: &[usize]
             links.heal();
             history.goes_on();
         }
-        // Some that can't reach each other, though all others reach both.
+        // Partial partitions: some pairs can't reach each other, but the other nodes reach both.
         links.part(&[0], &[1, 2]);
         history.goes_on_for(FEW);
         links.part(&[3], &[4]);
         history.goes_on_for(FEW);
         links.heal();
-        // For moments that nobody notices as such.
+        // Partitions that are too short for the failure detector.
         for n in 0..moments {
             links.part(&[n % 5], &all_but(n % 5));
             history.goes_on_for(10);
             links.heal();
             history.goes_on_for(20);
         }
-        // And everything at once.
+        // A partition, a crash and a pause together.
         links.part(&[0, 1], &[2, 3, 4]);
         cluster[2].kill();
         history.goes_on_for(10);

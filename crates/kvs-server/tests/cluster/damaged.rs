@@ -1,4 +1,4 @@
-//! A disk that alters what was safe on it.
+//! A disk that corrupts synced data.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::until;
 
 const ENTRIES: u64 = 300;
 
-/// Flips a bit in the middle of the largest log in `data`.
+/// Flips a bit in the middle of the largest write-ahead log in `data`.
 fn damage(data: &Path) {
     let files = fs::read_dir(data.join("rocksdb")).unwrap().map(|file| file.unwrap().path());
     let logs = files.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
@@ -25,11 +25,11 @@ fn damage(data: &Path) {
     fs::write(log, bytes).unwrap();
 }
 
-/// One node is away while entries are written, and another one afterwards: all rests on the third.
+/// One node is down during the writes and another one afterwards, so the result depends on the corrupted node.
 #[test]
 fn a_node_gets_back_from_others_what_its_disk_has_lost() {
     let mut cluster = Cluster::start(3, &[]);
-    // What the ring is made of is in tables then, and only entries are in the log.
+    // The restart flushes the ring's metadata to SSTables, so that the write-ahead log holds only the test's writes.
     cluster[1].terminate();
     cluster[1].start();
     cluster.wait_for_all();
@@ -75,13 +75,13 @@ fn a_node_gets_back_from_others_what_its_disk_has_lost() {
     }
 }
 
-/// Nobody else has what is lost.
+/// No other replica has the lost writes.
 #[test]
 fn a_node_alone_does_not_go_on_without_what_its_disk_has_lost() {
     let folder = TempDir::new().unwrap();
     let mut node = Node::new(folder.path(), "n", &[]);
     node.start();
-    // What the ring is made of is in tables after that.
+    // The restart flushes the ring's metadata to SSTables.
     node.terminate();
     node.start();
     let mut client = Client::new(node.addresses().resp);

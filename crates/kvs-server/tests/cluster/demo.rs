@@ -1,4 +1,4 @@
-//! Feeds and leaderboards through the command line.
+//! `kvs demo` on a cluster.
 
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ fn kvs(cluster: &Cluster, words: &[&str]) -> String {
     done(cluster.command_line(words).output().unwrap())
 }
 
-/// Matches that were found, matches that were loaded, entries that were added.
+/// Returns the numbers of matches found, matches loaded and entries added.
 fn loaded(shown: &str) -> [u64; 3] {
     let line: Value = serde_json::from_str(shown.lines().next().unwrap()).unwrap();
     ["found", "loaded", "entries"].map(|field| line[field].as_u64().unwrap())
@@ -20,7 +20,7 @@ fn the_demo_on_a_cluster_loads_once() {
     let mut cluster = Cluster::start(3, &[]);
     let shown = kvs(&cluster, &["demo", "--json"]);
     assert_eq!(loaded(&shown), [6_508, 6_508, 3 * 6_508]);
-    // One node of three is no loss.
+    // The cluster tolerates the loss of one node.
     cluster[0].kill();
     let again = kvs(&cluster, &["demo", "--json"]);
     assert_eq!(loaded(&again), [6_508, 0, 0]);

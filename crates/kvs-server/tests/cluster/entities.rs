@@ -1,4 +1,4 @@
-//! Histories of entities while nodes die and stand still, checked for linearizability.
+//! Linearizability of entities while nodes are killed and paused.
 
 use crate::cluster::Cluster;
 use crate::history::{History, all_are_read_through};

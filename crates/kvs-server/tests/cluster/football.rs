@@ -9,11 +9,11 @@ use crate::cluster::{Cluster, done};
 use crate::until;
 
 const MATCHES: &str = include_str!("../../data/football.json");
-/// How many records are loaded before the node dies.
+/// The number of records to load before the node is killed.
 const SOME: usize = 300;
 
-/// The best of three rounds counts: the machine may be busy with other things for a second, but who waits for a
-/// dead node does so each time.
+/// The best of three rounds counts, because a busy machine can delay one round, whereas waiting for a dead node would
+/// delay all of them.
 #[test]
 fn matches_are_loaded_whichever_node_dies() {
     let mut cluster = Cluster::start(5, &[]);
@@ -26,8 +26,8 @@ fn matches_are_loaded_whichever_node_dies() {
     assert!(slowest.iter().any(|seconds| *seconds < 1.0), "{slowest:?}");
 }
 
-/// Kills a node while matches are loaded, which are others for each node. All of them are read back. Gives
-/// the seconds that the slowest one took, retries included.
+/// Kills a node during a load with fresh keys, and verifies every record. Returns the highest latency in seconds,
+/// including retries.
 fn loaded_beside(cluster: &mut Cluster, victim: usize) -> f64 {
     let folder = cluster.folder();
     let matches = folder.join(format!("matches {victim}.json"));

@@ -1,4 +1,4 @@
-//! What clients of entities did, and whether it could have been done in one order.
+//! Records concurrent operations on entities, and checks that they are linearizable.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,24 +16,24 @@ use redis::{FromRedisValue, cmd};
 use crate::client::Client;
 use crate::until;
 
-/// How many clients call at the same time.
+/// The number of concurrent clients.
 const CLIENTS: u64 = 8;
-/// Answers there have to be between two events.
+/// The number of successful calls to wait for between two faults.
 const SOME: usize = 150;
-/// Between two calls of a client: histories are to be long in time rather than in calls.
+/// The pause between a client's calls, so that a history spans many faults without growing too large to check.
 const PAUSE: Duration = Duration::from_millis(10);
-/// How long a client waits for a node.
+/// The reply timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
 
 const FEED: &str = "cup/feed";
 /// A feed from which entries are removed.
 const WALL: &str = "cup/wall";
-/// How many entries are read at a time.
+/// The `LIMIT` of feed reads.
 const PAGE: u64 = 50;
 const COUNTERS: [&str; 2] = ["cup/visitors", "cup/goals"];
 const REGISTERS: [&str; 2] = ["cup/holder", "cup/referee"];
 
-/// What all clients did.
+/// The operations of all clients.
 pub(crate) struct History {
     start: Instant,
     answers: AtomicUsize,
@@ -49,7 +49,7 @@ impl Default for History {
 }
 
 impl History {
-    /// What clients do through all these nodes while `something` happens.
+    /// Records the operations of clients on these nodes while `scenario` runs.
     pub(crate) fn of(doors: &[SocketAddr], something: impl FnOnce(&Self)) -> Self {
         let history = Self::default();
         thread::scope(|scope| {
@@ -57,7 +57,7 @@ impl History {
                 let caller = Caller::new(number, doors, &history);
                 scope.spawn(move || caller.work());
             }
-            // Whatever happens, the clients have to end.
+            // Stop the clients even if the scenario panics.
             let _stop = Stop(&history);
             something(&history);
         });
@@ -68,13 +68,13 @@ impl History {
         u64::try_from(self.start.elapsed().as_micros()).unwrap()
     }
 
-    /// Waits until there are some more answers.
+    /// Waits for [`CALLS_PER_STEP`] more successful calls.
     #[track_caller]
     pub(crate) fn goes_on(&self) {
         self.goes_on_for(SOME);
     }
 
-    /// Waits until there are so many more answers.
+    /// Waits for `more` successful calls.
     #[track_caller]
     pub(crate) fn goes_on_for(&self, more: usize) {
         let goal = self.answers.load(Ordering::Relaxed) + more;
@@ -85,8 +85,8 @@ impl History {
         );
     }
 
-    /// All nodes show the same feed: entries are numbered 1, 2, 3, …, and each that was acknowledged
-    /// is there once, by its number.
+    /// Asserts that all nodes return the same feed, that its ids are 1, 2, 3, …, and that each acknowledged entry
+    /// appears once, under the id that was returned.
     #[track_caller]
     pub(crate) fn is_what_all_show(&self, doors: &[SocketAddr]) {
         let feeds: Vec<_> = doors.iter().map(|door| shown(door, FEED)).collect();
@@ -108,7 +108,7 @@ impl History {
         }
     }
 
-    /// Each entity's history is that of one order.
+    /// Asserts that each entity's history is linearizable.
     #[track_caller]
     pub(crate) fn is_linearizable(&self) {
         for report in kvs_check::check(&self.records(), Limits::default()).unwrap() {
@@ -121,7 +121,7 @@ impl History {
     }
 }
 
-/// Waits until each of these nodes reads each entity.
+/// Waits until every entity can be read through each of these nodes.
 #[track_caller]
 pub(crate) fn all_are_read_through(doors: &[SocketAddr]) {
     let registers = COUNTERS.iter().chain(&REGISTERS).map(|name| ("GET", *name));
@@ -140,7 +140,7 @@ pub(crate) fn all_are_read_through(doors: &[SocketAddr]) {
     }
 }
 
-/// A feed as a node shows it.
+/// Reads a whole feed through one node, retrying until that succeeds.
 pub(crate) fn shown(door: &SocketAddr, feed: &str) -> Vec<(u64, String)> {
     let mut client = Client::new(*door);
     until(
@@ -152,7 +152,7 @@ pub(crate) fn shown(door: &SocketAddr, feed: &str) -> Vec<(u64, String)> {
     )
 }
 
-/// Has the clients end when it is dropped.
+/// Stops the clients when dropped.
 struct Stop<'a>(&'a History);
 
 impl Drop for Stop<'_> {
@@ -161,14 +161,14 @@ impl Drop for Stop<'_> {
     }
 }
 
-/// A client that goes from node to node.
+/// A client that picks a random node for each call.
 struct Caller<'a> {
     number: u64,
     clients: Vec<Client>,
     at: usize,
-    /// Of a linear congruential generator (Knuth's constants).
+    /// The state of a linear congruential generator with Knuth's constants.
     seed: u64,
-    /// The entry that it added last to the wall.
+    /// The id of this client's latest entry in [`WALL`].
     posted: u64,
     history: &'a History,
 }
@@ -278,7 +278,7 @@ impl<'a> Caller<'a> {
         }
     }
 
-    /// Calls the node whose turn it is, and notes what came of it.
+    /// Sends a command to the current node, and records its outcome.
     fn call<T: FromRedisValue, A>(
         &mut self,
         entity: &str,

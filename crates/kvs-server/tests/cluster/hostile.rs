@@ -1,4 +1,4 @@
-//! Garbage, half messages, giant lengths and dawdlers on every port, while a client works.
+//! Malformed, truncated, oversized and slow input on every port, while well-behaved clients write.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -11,16 +11,16 @@ use crate::load::Load;
 use crate::node::Addresses;
 use crate::secured::write;
 
-/// How much more memory a node may take because of strangers.
+/// The memory growth that this input may cause.
 #[cfg(target_os = "linux")]
 const MEMORY_MIB_MAX: u64 = 256;
-/// How much a node may log because of them.
+/// The log volume that this input may cause.
 const LOG_BYTES_MAX: usize = 4 << 20;
-/// How often each message is sent.
+/// How many times each message is sent.
 const TIMES: usize = 20;
-/// Connections that ask for much, and read nothing of it.
+/// Connections that request large replies and never read them.
 const GLUTTONS: usize = 3;
-/// Connections that say nothing, and stay.
+/// Connections that stay open without sending anything.
 const IDLERS: usize = 50;
 
 #[test]
@@ -43,7 +43,7 @@ fn besieged(mut cluster: Cluster) {
     #[cfg(target_os = "linux")]
     let memory_before = cluster[0].memory_mib();
 
-    // These stay for the whole time.
+    // These connections stay open for the whole test.
     let addresses = cluster[0].addresses().clone();
     let mut guests = Guests::default();
     for (port, messages) in ports(&addresses) {
@@ -60,7 +60,7 @@ fn besieged(mut cluster: Cluster) {
     datagrams(addresses.rpc);
     glutton(&mut guests, addresses.resp);
     load.goes_on(100);
-    // Letter by letter.
+    // Trickle one byte at a time.
     for _ in 0..10 {
         guests.dawdle();
         load.goes_on(5);
@@ -84,7 +84,7 @@ fn besieged(mut cluster: Cluster) {
     }
 }
 
-/// What strangers say, by port.
+/// Returns the malformed messages for each port.
 fn ports(addresses: &Addresses) -> [(SocketAddr, Vec<Vec<u8>>); 3] {
     let noise: Vec<u8> =
         (0..20_000_u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
@@ -92,7 +92,7 @@ fn ports(addresses: &Addresses) -> [(SocketAddr, Vec<Vec<u8>>); 3] {
         noise.clone(),
         vec![0; 5_000],
         vec![255; 5_000],
-        // Lengths of which nothing follows, in either order of bytes.
+        // Length prefixes without a body, in both byte orders.
         vec![0, 0, 0, 200],
         vec![200, 0, 0, 0],
         vec![0x7f, 0xff, 0xff, 0xff],
@@ -106,7 +106,7 @@ fn ports(addresses: &Addresses) -> [(SocketAddr, Vec<Vec<u8>>); 3] {
         b"*2\r\n$3\r\nGET\r\n$16777216\r\nhalf".to_vec(),
         b"*-5\r\n$-5\r\n".to_vec(),
         b"*1\r\n".repeat(50_000),
-        // A line without an end.
+        // An unterminated line.
         vec![b'a'; 2 << 20],
         b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nvalu".to_vec(),
     ];
@@ -122,13 +122,13 @@ fn ports(addresses: &Addresses) -> [(SocketAddr, Vec<Vec<u8>>); 3] {
     [(addresses.rpc, rpc), (addresses.resp, resp), (addresses.http, http)]
 }
 
-/// Connections that are kept.
+/// Misbehaving connections, which are kept open.
 #[derive(Default)]
 struct Guests(Vec<TcpStream>);
 
 impl Guests {
     fn send(&mut self, port: SocketAddr, message: &[u8]) {
-        // They may be turned away, or be cut off halfway.
+        // The node may reject a connection, or close it during the write.
         let Ok(mut stream) = TcpStream::connect_timeout(&port, Duration::from_secs(5)) else {
             return;
         };
@@ -144,7 +144,7 @@ impl Guests {
     }
 }
 
-/// Asks for much and reads nothing of it.
+/// Opens connections that request large replies and never read them.
 fn glutton(guests: &mut Guests, port: SocketAddr) {
     let value = vec![b'v'; 64 << 10];
     let mut stream = TcpStream::connect(port).unwrap();
@@ -165,7 +165,7 @@ fn datagrams(port: SocketAddr) {
         let length = usize::try_from(n * 37 % 1_500).unwrap();
         let bytes: Vec<u8> = (0..length).map(|i| ((i as u32 * n) >> 3) as u8).collect();
         let _ = socket.send_to(&bytes, port);
-        // The first bytes of what is ours.
+        // The same bytes after a plausible first byte.
         let _ = socket.send_to(&[&[(n % 4) as u8], &bytes[..]].concat(), port);
     }
     let _ = socket.send_to(&vec![0; 60_000], port);

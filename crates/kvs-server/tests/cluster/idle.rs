@@ -1,4 +1,4 @@
-//! More clients than files that a node may have open.
+//! More connections than a node's open file limit.
 
 use std::net::TcpStream;
 
@@ -8,10 +8,10 @@ use crate::client::Client;
 use crate::node::Node;
 
 const CLIENTS: usize = 300;
-/// Enough for a few tables.
+/// Enough to flush a few SSTables.
 const RECORDS: usize = 150;
 
-/// Whether the system lets the node raise the limit or not.
+/// Runs with a soft limit, which the node can raise, and with a hard one.
 #[test]
 fn clients_leave_files_for_the_store() {
     for limit in ["-S -n 256", "-n 256"] {
@@ -22,7 +22,7 @@ fn clients_leave_files_for_the_store() {
         let door = node.addresses().resp;
         let mut client = Client::new(door);
         client.put("first", "value").unwrap();
-        // The last ones may be turned away.
+        // The node may reject the last ones.
         let idle: Vec<_> = (0..CLIENTS).map(|_| TcpStream::connect(door).unwrap()).collect();
         let value = "v".repeat(1 << 20);
         for n in 0..RECORDS {

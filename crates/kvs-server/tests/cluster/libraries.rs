@@ -1,4 +1,4 @@
-//! Libraries of other languages, which take the server for one of Redis: the programs in `tests/libraries`.
+//! Runs the programs in `tests/libraries`, which use Redis client libraries of other languages.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/librari
 #[test]
 fn programs_of_other_languages_run_unchanged() {
     let Some(libraries) = std::env::var_os("TEST_LIBRARIES") else {
-        // Not through `eprintln`, whose output the test harness keeps to itself.
+        // The test harness would capture the output of `eprintln!`.
         writeln!(io::stderr(), "SKIPPED {PROGRAMS}: `cargo xtask test` installs what it takes")
             .unwrap();
         return;
@@ -44,19 +44,21 @@ fn programs_of_other_languages_run_unchanged() {
     assert_eq!(count, 9);
 }
 
-/// How a program is run with what is installed; `None` if it is none.
+/// Returns the command that runs a Python or JavaScript program with the installed libraries, or `None` for other
+/// files.
 pub(crate) fn command(program: &Path, libraries: &Path) -> Option<Command> {
     let extension = program.extension().and_then(OsStr::to_str)?;
     let mut command;
     match extension {
         "py" => {
             command = Command::new(libraries.join("bin/python"));
-            // Without its folder among those of the libraries, after which it is named.
+            // `-I` keeps the program's directory off the import path, because each program is named after the library
+            // that it imports.
             command.arg("-I").arg(program);
         }
         "mjs" => {
             command = Command::new(libraries.join("bin/node"));
-            // As if it were in the folder where its libraries are looked for.
+            // Read the program from stdin, so that its imports resolve from the library directory.
             command.arg("--input-type=module").current_dir(libraries);
             command.stdin(File::open(program).unwrap());
         }

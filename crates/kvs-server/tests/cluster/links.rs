@@ -1,13 +1,12 @@
-//! Links between nodes that can be cut, without any help of the operating system.
+//! Network partitions in user space.
 //!
-//! Each node is known to the others by the address of a *relay*, which passes on what is sent there.
-//! A relay knows who sends: datagrams by the address that they come from, connections by the first
-//! bytes on them, in which a node says where it can be reached itself. So each direction of each
-//! link can be cut on its own:
+//! Each node advertises the address of a *relay*, which forwards traffic to it. The relay identifies the sender of a
+//! datagram by its source address, and that of a connection by the advertised address in its handshake. Each direction
+//! of each link can therefore be cut separately. While a link is cut:
 //!
-//! - datagrams on it are lost;
-//! - what connections carry is held back, and goes on when the link is healed, as a network brings
-//!   again what was lost. New connections are made, but nothing comes through.
+//! - its datagrams are dropped;
+//! - its TCP data is held back and delivered after the link heals, as retransmission would do. New connections are
+//!   accepted, but carry no data.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -17,7 +16,7 @@ use std::thread;
 
 use crate::node::own_address;
 
-/// More than the first bytes of a connection, and than any datagram.
+/// Larger than a handshake and than any datagram.
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// The links of a cluster.
@@ -25,22 +24,22 @@ pub(crate) struct Links(Arc<Shared>);
 
 struct Shared {
     places: Vec<Place>,
-    /// From whom to whom nothing gets through.
+    /// The `(from, to)` pairs that are cut.
     cut: Mutex<BTreeSet<(usize, usize)>>,
     changed: Condvar,
 }
 
-/// Where a node is.
+/// The addresses of one node.
 struct Place {
-    /// Where it listens.
+    /// The node's listen address.
     own: SocketAddr,
-    /// Where the others believe it to be.
+    /// The node's advertised address.
     relay: SocketAddr,
     datagrams: UdpSocket,
 }
 
 impl Links {
-    /// Relays for so many nodes.
+    /// Starts a relay for each node.
     pub(crate) fn new(nodes: usize) -> Self {
         let (places, listeners): (Vec<_>, Vec<_>) = (0..nodes).map(|_| Place::new()).unzip();
         let (cut, changed) = Default::default();
@@ -54,29 +53,29 @@ impl Links {
         Self(shared)
     }
 
-    /// Where the node has to listen.
+    /// Returns the address that the node must listen on.
     pub(crate) fn own(&self, node: usize) -> SocketAddr {
         self.0.places[node].own
     }
 
-    /// Where others reach the node.
+    /// Returns the address that the node must advertise.
     pub(crate) fn relay(&self, node: usize) -> SocketAddr {
         self.0.places[node].relay
     }
 
-    /// From now on nothing gets from any of `from` to any of `to`.
+    /// Blocks traffic from each node in `from` to each node in `to`.
     pub(crate) fn cut(&self, from: &[usize], to: &[usize]) {
         let links = from.iter().flat_map(|from| to.iter().map(|to| (*from, *to)));
         self.0.cut.lock().unwrap().extend(links);
     }
 
-    /// The same, in both directions.
+    /// Blocks traffic between two sets of nodes, in both directions.
     pub(crate) fn part(&self, some: &[usize], others: &[usize]) {
         self.cut(some, others);
         self.cut(others, some);
     }
 
-    /// Everything gets through again.
+    /// Restores all links.
     pub(crate) fn heal(&self) {
         self.0.cut.lock().unwrap().clear();
         self.0.changed.notify_all();
@@ -88,12 +87,12 @@ impl Place {
         let listener = TcpListener::bind(own_address()).unwrap();
         let relay = listener.local_addr().unwrap();
         let datagrams = UdpSocket::bind(relay).unwrap();
-        // A free port of an address that nobody else uses.
+        // A free port on an IP address that no other node uses.
         let own = TcpListener::bind(own_address()).unwrap().local_addr().unwrap();
         (Self { own, relay, datagrams }, listener)
     }
 
-    /// How a node that is reached here says so: the address, and the port as postcard has it.
+    /// Returns the relay address as it appears in a handshake: the IP octets, then the port as a postcard varint.
     fn as_said(&self) -> Vec<u8> {
         let (SocketAddr::V4(relay), port) = (self.relay, self.relay.port()) else {
             panic!("{} is not of IPv4", self.relay)
@@ -113,7 +112,7 @@ impl Shared {
         self.cut.lock().unwrap().contains(&(from, to))
     }
 
-    /// Waits until the link is healed, if it is cut.
+    /// Blocks while the link is cut.
     fn wait(&self, from: usize, to: usize) {
         let cut = self.cut.lock().unwrap();
         drop(self.changed.wait_while(cut, |cut| cut.contains(&(from, to))).unwrap());
@@ -122,7 +121,7 @@ impl Shared {
     fn pass_datagrams(&self, to: usize) {
         let mut buffer = vec![0; BUFFER_BYTES];
         loop {
-            // An error is about one that was sent to a node that is gone.
+            // An error here refers to an earlier datagram that was sent to a dead node.
             let Ok((length, sender)) = self.places[to].datagrams.recv_from(&mut buffer) else {
                 continue;
             };
@@ -146,7 +145,7 @@ impl Shared {
         }
     }
 
-    /// Passes on what is said on a connection to the node `to`, and the answers.
+    /// Forwards a connection to the node `to`, in both directions.
     fn join(self: Arc<Self>, mut near: TcpStream, to: usize) -> std::io::Result<()> {
         let mut first = vec![0; BUFFER_BYTES];
         let mut length = 0;
@@ -181,7 +180,7 @@ impl Shared {
             let read = source.read(&mut buffer);
             self.wait(from, to);
             match read {
-                // The other direction may go on.
+                // Half-close, because the other direction may still be in use.
                 Ok(0) => return target.shutdown(Shutdown::Write).unwrap_or_default(),
                 Ok(length) if target.write_all(&buffer[..length]).is_ok() => {}
                 Ok(_) | Err(_) => {

@@ -1,4 +1,4 @@
-//! Writing through all nodes, and checking afterwards.
+//! Writes records through all nodes, and verifies them afterwards.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,23 +11,22 @@ use std::time::Duration;
 use crate::client::Client;
 use crate::until;
 
-/// Keys of each writer. Few, so that most are written several times.
+/// Keys per writer. There are few, so that most are overwritten several times.
 const KEYS: u64 = 150;
 
-/// How long a writer waits for one node. One that stands still does not stop it.
+/// The reply timeout. It is short, so that a paused node doesn't stall a writer.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// What may be read of each key.
+/// The acceptable values of each key.
 #[derive(Default)]
 pub(crate) struct Written(BTreeMap<String, Expected>);
 
-/// What may be read of a key; `None`: that it is deleted.
+/// The acceptable values of a key. `None` means deleted.
 #[derive(Default)]
 struct Expected {
-    /// What was acknowledged last.
+    /// The last acknowledged write.
     acknowledged: Option<String>,
-    /// What was tried without an answer: a node that stood still may do it when it goes on, however
-    /// late.
+    /// Writes without a reply. A paused node may apply one when it resumes, however late that is.
     unanswered: Vec<Option<String>>,
 }
 
@@ -43,7 +42,7 @@ impl From<Option<String>> for Expected {
     }
 }
 
-/// Writers at work.
+/// Running writers.
 pub(crate) struct Load {
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
@@ -51,8 +50,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Starts so many writers. Each has keys of its own, and writes the next one when the one before
-    /// is acknowledged: until then it goes from node to node, with the same value.
+    /// Starts the writers, each on its own keys. A writer retries each write on random nodes until it is acknowledged.
     pub(crate) fn start(writers: u64, doors: &[SocketAddr]) -> Self {
         let stop = Arc::<AtomicBool>::default();
         let acknowledged = Arc::<AtomicU64>::default();
@@ -67,7 +65,7 @@ impl Load {
         Self { stop, acknowledged, writers }
     }
 
-    /// Waits until so many more writes are acknowledged.
+    /// Waits for `more` acknowledged writes.
     #[track_caller]
     pub(crate) fn goes_on(&self, more: u64) {
         let goal = self.acknowledged.load(Ordering::Relaxed) + more;
@@ -82,7 +80,7 @@ impl Load {
         );
     }
 
-    /// Ends it, and gives what was written.
+    /// Stops the writers, and returns what they wrote.
     pub(crate) fn stop(self) -> Written {
         self.stop.store(true, Ordering::Relaxed);
         let written = self.writers.into_iter().flat_map(|writer| writer.join().unwrap().0);
@@ -125,12 +123,12 @@ fn write(
 }
 
 impl Written {
-    /// These values under these keys, whoever has written them.
+    /// Expects these key-value pairs, which were written by other means.
     pub(crate) fn of(written: impl Iterator<Item = (String, String)>) -> Self {
         Self(written.map(|(key, value)| (key, Some(value).into())).collect())
     }
 
-    /// Writes values of so many bytes, each under a key of its own.
+    /// Writes `count` keys with values of `bytes` bytes.
     pub(crate) fn fill(client: &mut Client, prefix: &str, count: u64, bytes: usize) -> Self {
         let value = |n: u64| Some(format!("{n:0bytes$}"));
         let written: BTreeMap<_, Expected> =
@@ -142,13 +140,13 @@ impl Written {
         Self(written)
     }
 
-    /// The same with these as well, which are newer.
+    /// Merges in newer writes.
     pub(crate) fn and(mut self, other: Self) -> Self {
         self.0.extend(other.0);
         self
     }
 
-    /// All of it is there, through each of these nodes.
+    /// Asserts that each of these nodes returns an acceptable value for every key.
     #[track_caller]
     pub(crate) fn is_read_through(&self, doors: &[SocketAddr]) {
         assert!(!self.0.is_empty());
@@ -170,7 +168,7 @@ impl Written {
     }
 }
 
-/// Reads until there is an answer.
+/// Reads a key, retrying until that succeeds.
 fn read(client: &mut Client, key: &str) -> Option<String> {
     let failure = RefCell::default();
     until(
@@ -179,7 +177,7 @@ fn read(client: &mut Client, key: &str) -> Option<String> {
     )
 }
 
-/// Numbers that look random, the same in each run (SplitMix64).
+/// A deterministic SplitMix64 generator.
 struct Random(u64);
 
 impl Random {

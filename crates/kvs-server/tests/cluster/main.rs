@@ -1,22 +1,11 @@
-//! Clusters of real processes: `kvs serve` many times over, on this machine's loopback, killed, frozen,
-//! wiped, drowned in garbage, while clients keep their own list of what was acknowledged.
+//! Tests of real `kvs serve` processes on loopback. Nodes are killed, paused, wiped, partitioned and sent malformed
+//! input, while clients record which writes were acknowledged.
 //!
-//! - [`node`]: a process. [`cluster`]: several of them. [`client`]: asking one. [`load`]: writing
-//!   through all of them, and checking what is there afterwards.
-//! - [`entities`]: histories of feeds, counters and registers under failures, checked ([`history`]).
-//!   [`cuts`]: the same while nodes can't reach each other ([`links`]).
-//! - [`failures`]: what is lost when nodes are, and what takes how long. [`rejoin`]: folders that
-//!   are gone or old. [`growing`]: further nodes, and fewer. [`interrupted`]: leaves, repairs and loads that are killed
-//!   halfway. [`upgrading`]: nodes of the first release. [`voters_lost`]: no majority any more. [`refused`]: nodes that must not join.
-//!   [`hostile`]: garbage on every port. [`secured`]: keys and certificates. [`disk_full`]: no room on
-//!   one replica. [`damaged`]: a disk that loses what was safe. [`demo`]: the command line's feeds and leaderboards. [`football`]: its records, loaded
-//!   while nodes die.
-//!   [`idle`]: more clients than open files. [`starting`]: what is told before the first write.
-//!   [`certificates`]: renewal and expiry. [`audit`]: what the log records about clients.
-//!   [`console`]: in a browser. [`libraries`]: sessions and caches of other languages. [`transactions`]: several keys in one step.
-//!   [`watching`]: news of a feed. [`archives`]: backups. [`tables`]: indexes that are added meanwhile. `search`: full-text indexes.
+//! The harness: [`node`] runs a process, [`cluster`] runs several, and [`client`] talks to one. [`load`] writes records
+//! and verifies them afterwards, [`history`] records entity operations and checks that they are linearizable, and
+//! [`links`] injects network partitions. Every other module is a group of tests.
+//! No test depends on the machine's speed: each polls for its conditions, for up to [`PATIENCE`].
 //!
-//! Nothing here rests on how fast the machine is: conditions are waited for, up to [`PATIENCE`].
 
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 #![allow(
@@ -64,12 +53,12 @@ mod watching;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// How long anything may take that has to happen.
+/// Maximum time to wait for a condition.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// How often it is looked at.
+/// The polling interval.
 const PERIOD: Duration = Duration::from_millis(50);
 
-/// Waits until there is something, and gives it; fails with `problem` if nothing comes.
+/// Polls until `poll` returns a value. Panics with the message from `problem` on timeout.
 #[track_caller]
 fn until<T>(problem: impl Fn() -> String, mut look: impl FnMut() -> Option<T>) -> T {
     let end = Instant::now() + PATIENCE;

@@ -1,4 +1,4 @@
-//! A process.
+//! One `kvs serve` process.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -11,10 +11,10 @@ use std::thread;
 
 use crate::until;
 
-/// How much of a log a failed test shows.
+/// The number of log lines that a failed test prints.
 const LOG_LINES_SHOWN: usize = 40;
 
-/// Where a node listens.
+/// The listen addresses of a node.
 #[derive(Clone, Debug, serde::Deserialize)]
 pub(crate) struct Addresses {
     pub(crate) rpc: SocketAddr,
@@ -22,15 +22,15 @@ pub(crate) struct Addresses {
     pub(crate) http: SocketAddr,
 }
 
-/// A node, running or not. Its process ends when this is dropped.
+/// A node, which may or may not be running. Its process is killed on drop.
 pub(crate) struct Node {
     pub(crate) name: String,
     pub(crate) program: PathBuf,
-    /// What it keeps.
+    /// The data directory.
     pub(crate) data: PathBuf,
-    /// What it is told, beside where it listens.
+    /// The command-line flags, apart from the addresses.
     pub(crate) flags: Vec<String>,
-    /// How many files it may have open, as `ulimit` is told.
+    /// The `ulimit` arguments that limit its open files.
     pub(crate) open_files: Option<&'static str>,
     log: PathBuf,
     addresses: Addresses,
@@ -39,9 +39,9 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// A node that isn't running yet, with its data and its log in `folder`.
+    /// Creates a stopped node with its data and log in `directory`.
     ///
-    /// It has an address of its own, so that nobody takes one of its ports while it is down.
+    /// Each node has its own IP address, so that no other process takes its ports while it is down.
     pub(crate) fn new(folder: &Path, name: &str, flags: &[&str]) -> Self {
         let own = own_address();
         let addresses = Addresses { rpc: own, resp: own, http: own };
@@ -58,7 +58,7 @@ impl Node {
         }
     }
 
-    /// Starts the process, where it was before if it ran before. It may end at once.
+    /// Starts the process without waiting for it. A restarted node reuses its addresses.
     pub(crate) fn spawn(&mut self) {
         assert!(self.child.is_none(), "{} is running", self.name);
         let log = File::options().create(true).append(true).open(&self.log).unwrap();
@@ -73,7 +73,7 @@ impl Node {
             .args(["--rpc-addr", &rpc.to_string()])
             .args(["--resp-addr", &resp.to_string()])
             .args(["--http-addr", &http.to_string()])
-            // Later flags override none of these: each may be given once.
+            // These can't override the flags above, because each flag is accepted only once.
             .args(&self.flags)
             .env_remove("KVS_LOG")
             .stdin(Stdio::null())
@@ -86,7 +86,7 @@ impl Node {
         thread::spawn(move || {
             let mut line = String::new();
             while out.read_line(&mut line).is_ok_and(|length| length > 0) {
-                // Whoever started the node may not want to know.
+                // The receiver may have been dropped.
                 let _ = sender.send(std::mem::take(&mut line));
             }
         });
@@ -94,7 +94,7 @@ impl Node {
         self.first_line = Some(receiver);
     }
 
-    /// Waits until it serves.
+    /// Waits until the node prints its addresses, which it does once it serves.
     #[track_caller]
     pub(crate) fn served(&mut self) -> &Addresses {
         let line = self.first_line.take().expect("started, and not yet waited for");
@@ -121,52 +121,52 @@ impl Node {
         &self.addresses
     }
 
-    /// Has it listen for other nodes somewhere else.
+    /// Sets the listen address for other nodes.
     pub(crate) fn rpc_addr(&mut self, rpc: SocketAddr) {
         self.addresses.rpc = rpc;
     }
 
-    /// Has it tell the others to reach it there, wherever it listens.
+    /// Sets the address that the node advertises to its peers.
     pub(crate) fn reached_at(&mut self, relay: SocketAddr) {
         self.flags.extend(["--advertise-addr".to_owned(), relay.to_string()]);
     }
 
-    /// Has it listen for Redis clients somewhere else.
+    /// Sets the listen address for Redis clients.
     pub(crate) fn resp_addr(&mut self, resp: SocketAddr) {
         self.addresses.resp = resp;
     }
 
-    /// Ends it without a warning.
+    /// Kills the process with SIGKILL.
     pub(crate) fn kill(&mut self) {
         let mut child = self.child.take().expect("it runs");
         child.kill().unwrap();
         child.wait().unwrap();
     }
 
-    /// Has it stand still.
+    /// Pauses the process with SIGSTOP.
     pub(crate) fn freeze(&self) {
         self.signal("-STOP");
     }
 
-    /// Lets it go on.
+    /// Resumes the process with SIGCONT.
     pub(crate) fn thaw(&self) {
         self.signal("-CONT");
     }
 
-    /// Tells it to end, and gives its exit code.
+    /// Sends SIGTERM, and returns the exit code.
     pub(crate) fn terminate(&mut self) -> Option<i32> {
         self.signal("-TERM");
         self.ended().code()
     }
 
-    /// Waits until it has ended by itself.
+    /// Waits for the process to exit.
     #[track_caller]
     pub(crate) fn ended(&mut self) -> ExitStatus {
         let name = self.name.clone();
         until(|| format!("{name} does not end"), || self.try_ended())
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status if the process has exited.
     pub(crate) fn try_ended(&mut self) -> Option<ExitStatus> {
         let ended = self.child.as_mut().expect("it was started").try_wait().unwrap();
         if ended.is_some() {
@@ -175,17 +175,16 @@ impl Node {
         ended
     }
 
-    /// Whether its process is there.
     pub(crate) fn runs(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| child.try_wait().unwrap().is_none())
     }
 
-    /// Takes its disk away.
+    /// Deletes the data directory.
     pub(crate) fn wipe(&self) {
         fs::remove_dir_all(&self.data).unwrap();
     }
 
-    /// All that it has logged, in all its lives.
+    /// Returns the log of all its runs.
     pub(crate) fn log(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).into_owned()
     }
@@ -199,12 +198,12 @@ impl Node {
         );
     }
 
-    /// Sends it SIGHUP.
+    /// Sends SIGHUP.
     pub(crate) fn hang_up(&self) {
         self.signal("-HUP");
     }
 
-    /// The memory it holds, in MiB.
+    /// Returns the resident set size in MiB.
     #[cfg(target_os = "linux")]
     pub(crate) fn memory_mib(&self) -> u64 {
         let id = self.child.as_ref().expect("it runs").id();
@@ -222,7 +221,7 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended already.
+            // The process may already have exited.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -235,12 +234,12 @@ impl Drop for Node {
     }
 }
 
-/// Any port of a loopback address that no other node of this run has.
+/// Returns port 0 of a loopback address that no other node in this test run uses.
 pub(crate) fn own_address() -> SocketAddr {
     static NODES: AtomicU32 = AtomicU32::new(0);
     let node = NODES.fetch_add(1, Ordering::Relaxed);
     if cfg!(target_os = "linux") {
-        // All of 127.0.0.0/8 is there. Processes differ in the second and third part.
+        // Linux routes all of 127.0.0.0/8. The second and third octets separate concurrent test processes.
         let [_, _, high, low] = std::process::id().to_be_bytes();
         let last = u8::try_from(node % 254 + 1).unwrap();
         SocketAddr::from(([127, high | 1, low, last], 0))

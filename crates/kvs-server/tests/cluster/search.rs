@@ -1,4 +1,4 @@
-//! Full-text indexes: written through any node, searched at any, also when the one that writes is killed.
+//! Full-text indexes are written and searched through any node, even when the index writer is killed.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -10,14 +10,14 @@ use serde_json::json;
 use crate::cluster::{Cluster, done};
 use crate::until;
 
-/// Connections to all nodes but one.
+/// Connects to every node except `dead`.
 fn doors(cluster: &Cluster, dead: Option<usize>) -> Vec<Connection> {
     let doors = (0..).zip(cluster.doors()).filter(|(n, _)| Some(*n) != dead);
     let open = |door| Redis::open(format!("redis://{door}")).unwrap().get_connection().unwrap();
     doors.map(|(_, door)| open(door)).collect()
 }
 
-/// How many documents a node finds.
+/// Returns the number of matches that a node reports.
 fn found(door: &mut Connection, query: &str) -> Option<u64> {
     let answer = cmd("SEARCH.QUERY").arg("notes").arg(query).arg("LIMIT").arg(0).query(door);
     let answer: Vec<Value> = answer.ok()?;
@@ -32,7 +32,7 @@ fn an_index_outlives_the_node_that_writes_it() {
     let mut door = doors(&cluster, None).swap_remove(0);
     until(|| "no index is made".to_owned(), || create.query::<String>(&mut door).ok());
 
-    // Several clients at each node, which share the commits of one writer.
+    // Several clients per node, whose writes share the commits of one index writer.
     let put = |door: &mut Connection, number: usize| -> Option<()> {
         let note = json!({ "text": format!("note number{number}"), "number": number }).to_string();
         let key = number.to_string();
@@ -54,7 +54,7 @@ fn an_index_outlives_the_node_that_writes_it() {
         );
     }
 
-    // Whoever the writer is, it is killed.
+    // Kill every node in sequence, which includes the index writer.
     let mut all = 36;
     for dying in 0..3 {
         cluster[dying].kill();
@@ -91,7 +91,7 @@ fn every_node_finds_the_matches_of_the_demo() {
     assert!(answers.first().unwrap().starts_with("14 found\n"), "{answers:?}");
 }
 
-/// The hashes that a node finds by a number.
+/// Returns the keys of the hashes that match `query` on one node.
 fn hashes(door: &mut Connection, query: &str) -> Option<BTreeSet<String>> {
     let mut search = cmd("FT.SEARCH");
     search.arg("hashes").arg(query).arg("NOCONTENT").arg("LIMIT").arg(0).arg(1_000);
@@ -111,7 +111,7 @@ fn every_node_finds_the_hashes_that_were_acknowledged() {
     };
     until(|| "no index is made".to_owned(), || created(&mut door));
 
-    // Clients write all the while that one node after the other is killed.
+    // Kill each node in sequence, and write while it is down.
     let mut expected = BTreeSet::new();
     for dying in 0..3 {
         cluster[dying].kill();
@@ -134,7 +134,7 @@ fn every_node_finds_the_hashes_that_were_acknowledged() {
         cluster[dying].start();
         cluster.wait_for_all();
     }
-    // What goes is found no longer.
+    // Deleted hashes disappear from the index.
     let mut door = doors(&cluster, None).swap_remove(1);
     expected.retain(|name| {
         let is_removed = name.ends_with('7');

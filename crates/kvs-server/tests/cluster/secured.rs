@@ -1,4 +1,4 @@
-//! Clusters whose nodes know each other by a key or by certificates.
+//! Clusters whose nodes authenticate each other with a shared key or with certificates.
 
 use std::fs;
 use std::path::Path;
@@ -49,7 +49,7 @@ fn with_certificates() {
         let certificate = params.signed_by(&own, &authority).unwrap();
         let cert = write(folder, &format!("{n}.pem"), &certificate.pem());
         let own = write(folder, &format!("{n}.key"), &own.serialize_pem());
-        // The key protects the gossip, which has no connections.
+        // Gossip uses UDP rather than TLS, so it still needs the key.
         ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &own, "--cluster-key-file", &key]
             .map(str::to_owned)
             .into()

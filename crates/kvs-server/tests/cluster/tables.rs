@@ -1,4 +1,4 @@
-//! Indexes that are added to a table while it is written, and while nodes and those who add them die.
+//! Indexes are added to a table during writes, while nodes and the indexing client are killed.
 
 use std::io::Write;
 use std::process::{Output, Stdio};
@@ -19,7 +19,7 @@ fn run(cluster: &Cluster, words: &[&str], input: &str) -> Output {
     ended
 }
 
-/// Records with these keys, in each of whose fields is `n`.
+/// Builds records with these keys, whose other fields all equal `n`.
 fn records(keys: impl Iterator<Item = u64>, n: usize) -> String {
     keys.map(|key| format!(r#"{{"id":{key},"a":{n},"b":{n},"c":{n}}}"#)).collect()
 }
@@ -30,7 +30,7 @@ fn an_index_is_what_the_records_say_whoever_dies() {
     run(&cluster, &["table", "create", "t", "--key", "id"], "");
     run(&cluster, &["table", "put", "t", "-"], &records(0..RECORDS, 9));
     for (n, field) in ["a", "b", "c"].into_iter().enumerate() {
-        // One who adds the index is killed at some time, and another one goes on.
+        // The client that builds the index is killed at an arbitrary point, and a second one finishes the job.
         let mut first = cluster.command_line(&["table", "index", "t", field]).spawn().unwrap();
         cluster[n].kill();
         run(&cluster, &["table", "put", "t", "-"], &records((0..RECORDS).step_by(500), n));

@@ -1,4 +1,4 @@
-//! Transactions by way of any node.
+//! Transactions sent to any node.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use redis::{Client as Redis, Connection, FromRedisValue, Pipeline, Value, cmd, p
 
 use crate::cluster::Cluster;
 
-/// Has a transaction executed. Just after its start a node may not have reached all others, and refuses.
+/// Executes a transaction, with retries: a node that has just started may not be connected to its peers yet.
 fn execute<T: FromRedisValue>(step: &Pipeline, door: &mut Connection) -> T {
     for _ in 0..600 {
         match step.query(door) {
@@ -39,7 +39,7 @@ fn every_node_takes_transactions_on_all_keys() {
         assert_eq!(renamed, "OK");
     }
 
-    // What one client watches, another one changes elsewhere.
+    // One client watches a key, and another changes it through a different node.
     for n in 0..3 {
         for is_changed in [false, true] {
             let _: () = cmd("WATCH").arg("goals").query(&mut doors[n]).unwrap();

@@ -1,4 +1,4 @@
-//! Rings of earlier releases, whose nodes are upgraded one after another under load.
+//! Rolling upgrades from earlier releases, under load.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -76,7 +76,7 @@ fn upgrade_from(old: &Path) {
     nothing_is_lost(&mut cluster, load, &history);
 }
 
-/// Asks the first node, which is the first to run the new release.
+/// Runs `kvs ring upgrade` on node 0, which is the first to get the new release.
 fn upgrade(cluster: &Cluster) -> Output {
     crate::starting::ring(cluster.doors()[0], &["upgrade"])
 }

@@ -1,4 +1,4 @@
-//! Watching a feed while its owners die.
+//! `kvs feed watch` while the feed's owners are killed.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
