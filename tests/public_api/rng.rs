@@ -38,7 +38,7 @@ mod coordinator {
     methods! { Coordinator {
         buckets_out_of_reach, buckets_to_recover, compared, comparing, digests_at, estimate_ended,
         handle, hints, id, layout, limit_transfers, new, now_ms, page_at, read, received, receiving,
-        records, recovering, replay_to, replaying, replica, scan, seen_up, state, write,
+        records, recovering, replay_to, replaying, replica, scan, seen_up, send, state, write,
     } }
     variants! { HandleError { Method, Message, .. } }
     variants! { ReplayError { Peer, Replica, Hints, Ring, .. } }
@@ -168,7 +168,7 @@ mod log {
     trait_items! { Owners { owner, learn, call, on_call, lost, bucket_of, ask } }
     trait_items! { RegionHandler { call } }
     fields! { Start { node, incarnation, may_have_lost, is_sound, read_lease } }
-    methods! { Writes { as_bytes, from_bytes, group, new, parts } }
+    methods! { Writes { as_bytes, entity, for_each, from_bytes, group, new, parts } }
 }
 
 mod log_core {

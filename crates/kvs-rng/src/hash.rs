@@ -1,13 +1,12 @@
-//! From partitions to buckets.
+//! Maps partitions to buckets.
 //!
-//! A bucket is the unit of placement: every partition belongs to exactly one, and the layout says
-//! which nodes hold it. The hash is XXH3-64 with seed 0, of which the high `hash_length` bits count;
-//! multiplying them by the number of buckets and shifting the product back maps them to all buckets
-//! in equal ranges, the high bits deciding (Lemire, *Fast Random Integer Generation in an Interval*,
-//! 2019). Neighbouring hashes thus share a bucket, and a bucket is a range of hashes.
+//! A bucket is the unit of placement: every partition belongs to exactly one, and the layout lists its replicas. The
+//! hash is the high `hash_length` bits of XXH3-64 with seed 0. Multiplying it by the number of buckets and shifting the
+//! product right splits the hash space into equal, contiguous ranges, one per bucket (Lemire, *Fast Random Integer
+//! Generation in an Interval*, 2019).
 //!
-//! Names may form [groups](group), as with the hash tags of Redis Cluster: of `{match 7}.score` and
-//! `{match 7}.feed` only `match 7` is hashed, so both are in one bucket.
+//! A name may contain a hash tag, as in Redis Cluster; the API calls it a [`group`]. In `{match 7}.score` and `{match
+//! 7}.feed` only `match 7` is hashed, so both names are in the same bucket.
 //!
 //! ```
 //! use kvs_rng::hash::{Bucket, Hashing};
@@ -24,16 +23,17 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Fewest bits of the hash that may count.
+/// The minimum hash length, in bits.
 pub const HASH_LENGTH_MIN: u8 = 8;
-/// Most bits of the hash that may count: all it has.
+/// The maximum hash length, in bits.
 pub const HASH_LENGTH_MAX: u8 = 64;
-/// Most buckets a cluster may have.
+/// The maximum number of buckets in a cluster.
 pub const BUCKETS_MAX: u32 = 1 << 16;
-/// Beside the hash length in the bytes of a hashing with groups. Releases without groups refuse such a length.
+/// Set in the encoded hash length if hash tags are enabled. The first release has no hash tags, and rejects such a
+/// length.
 const GROUPS: u8 = 0x80;
 
-/// Numbers a bucket, from 0.
+/// A bucket's number, starting at 0.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -46,7 +46,7 @@ impl fmt::Display for Bucket {
     }
 }
 
-/// How partitions map to buckets; fixed for a cluster's life.
+/// The mapping from partitions to buckets. It is fixed when the cluster is bootstrapped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "HashingV1", into = "HashingV1")]
 pub struct Hashing {
@@ -56,8 +56,8 @@ pub struct Hashing {
 }
 
 impl Hashing {
-    /// Uses the high `hash_length` bits (8 to 64) of the hash and this many `buckets` (1 to 65,536,
-    /// and at most 2^`hash_length`, or some bucket could never be hit). It has groups.
+    /// Creates a mapping with hash tags that uses the high `hash_length` bits (8 to 64) of the hash. `buckets` must be
+    /// 1 to 65,536, and at most 2^`hash_length` so that every bucket is reachable.
     pub fn new(hash_length: u8, buckets: u32) -> Result<Self, HashingError> {
         if !(HASH_LENGTH_MIN..=HASH_LENGTH_MAX).contains(&hash_length) {
             return Err(HashingError::HashLength { hash_length });
@@ -71,28 +71,28 @@ impl Hashing {
         Ok(Self { hash_length, buckets, has_groups: true })
     }
 
-    /// The same without groups, as clusters have it that were founded before there were any.
+    /// Disables hash tags, as in clusters that the first release bootstrapped.
     #[cfg(test)]
     pub(crate) fn without_groups(self) -> Self {
         Self { has_groups: false, ..self }
     }
 
-    /// How many bits of the hash count.
+    /// Returns the number of hash bits in use.
     pub fn hash_length(&self) -> u8 {
         self.hash_length
     }
 
-    /// How many buckets there are.
+    /// Returns the number of buckets.
     pub fn buckets(&self) -> u32 {
         self.buckets
     }
 
-    /// Whether all names of a [group] are in one bucket. If not, braces mean nothing.
+    /// Returns whether [hash tags](group) are enabled. If not, braces are ordinary characters.
     pub fn has_groups(&self) -> bool {
         self.has_groups
     }
 
-    /// The bucket of a partition.
+    /// Returns the bucket of a partition.
     pub fn bucket(&self, partition: &[u8]) -> Bucket {
         let group = if self.has_groups { group(partition) } else { None };
         self.bucket_of_hash(xxh3_64(group.unwrap_or(partition)))
@@ -101,20 +101,20 @@ impl Hashing {
     fn bucket_of_hash(&self, hash: u64) -> Bucket {
         let high = u128::from(hash >> (HASH_LENGTH_MAX - self.hash_length));
         let bucket = (high * u128::from(self.buckets)) >> self.hash_length;
-        // Less than `buckets`, for `high` is less than 2^hash_length.
+        // Always less than `buckets`, because `high` is less than 2^hash_length.
         Bucket(u32::try_from(bucket).unwrap_or(self.buckets - 1))
     }
 }
 
 impl Default for Hashing {
-    /// 32 bits, 1024 buckets, with groups.
+    /// Returns 32 bits and 1024 buckets, with hash tags.
     fn default() -> Self {
         Self { hash_length: 32, buckets: 1024, has_groups: true }
     }
 }
 
-/// The group of a name: what is between its first `{` and the first `}` behind that. A name without both,
-/// or with nothing between them, has none. This is the rule of Redis Cluster.
+/// Returns the hash tag of a name: the bytes between its first `{` and the next `}`. As in Redis Cluster, there is no
+/// tag if either brace is missing or nothing is between them.
 ///
 /// ```
 /// use kvs_rng::hash::group;
@@ -124,15 +124,15 @@ impl Default for Hashing {
 /// ```
 pub fn group(name: &[u8]) -> Option<&[u8]> {
     let open = name.iter().position(|byte| *byte == b'{')?;
-    let behind = name.get(open + 1..)?;
-    let close = behind.iter().position(|byte| *byte == b'}')?;
-    behind.get(..close).filter(|group| !group.is_empty())
+    let rest = name.get(open + 1..)?;
+    let close = rest.iter().position(|byte| *byte == b'}')?;
+    rest.get(..close).filter(|group| !group.is_empty())
 }
 
-/// The first version of the bytes.
+/// Version 1 of the encoding.
 #[derive(Serialize, Deserialize)]
 struct HashingV1 {
-    /// With [`GROUPS`], if there are any.
+    /// Includes the [`GROUPS`] flag if hash tags are enabled.
     hash_length: u8,
     buckets: u32,
 }
@@ -153,32 +153,32 @@ impl TryFrom<HashingV1> for Hashing {
     }
 }
 
-/// Numbers that make no hashing. Nothing changed; final.
+/// Invalid hashing parameters. Nothing changed, and a retry won't help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum HashingError {
-    /// Too few or too many bits.
+    /// The hash length is out of range.
     #[error(
         "a hash length of {hash_length} bits is outside of {HASH_LENGTH_MIN} to {HASH_LENGTH_MAX}"
     )]
     HashLength {
-        /// The bits asked for.
+        /// The requested hash length.
         hash_length: u8,
     },
 
-    /// Too few or too many buckets.
+    /// The number of buckets is out of range.
     #[error("{buckets} buckets are outside of 1 to {BUCKETS_MAX}")]
     Buckets {
-        /// The buckets asked for.
+        /// The requested number of buckets.
         buckets: u32,
     },
 
-    /// More buckets than hashes.
+    /// There are more buckets than hash values.
     #[error("{hash_length} bits of hash can't tell {buckets} buckets apart")]
     Unreachable {
-        /// The buckets asked for.
+        /// The requested number of buckets.
         buckets: u32,
-        /// The bits asked for.
+        /// The requested hash length.
         hash_length: u8,
     },
 }
@@ -191,7 +191,7 @@ mod tests {
 
     use super::*;
 
-    /// Where data lies depends on these: they never change.
+    /// Data placement depends on these values, so they must never change.
     #[test]
     fn known_partitions_keep_their_buckets() {
         let cases: [(&[u8], u64, u32); 4] = [
@@ -210,7 +210,7 @@ mod tests {
 
     /// The first four are the examples of Redis Cluster's specification.
     #[test]
-    fn names_of_a_group_share_a_bucket_if_there_are_groups() {
+    fn names_with_the_same_hash_tag_share_a_bucket() {
         let cases = [
             ("{user1000}.following", "user1000"),
             ("foo{}{bar}", "foo{}{bar}"),
@@ -230,9 +230,9 @@ mod tests {
         }
     }
 
-    /// What was founded without groups stays without, and releases that know none refuse the others.
+    /// A cluster without hash tags keeps its encoding, and the first release rejects the encoding with them.
     #[test]
-    fn the_bytes_tell_whether_there_are_groups() {
+    fn the_encoding_records_whether_hash_tags_are_enabled() {
         let hashing = Hashing::default();
         for (hashing, bytes) in
             [(hashing.without_groups(), [32, 0x80, 8]), (hashing, [32 | 0x80, 0x80, 8])]
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_make_no_sense_are_refused() {
+    fn invalid_parameters_are_rejected() {
         let cases = [
             (7, 1, "7 bits is outside of 8 to 64"),
             (65, 1, "65 bits"),

@@ -1,4 +1,4 @@
-//! Who a node is.
+//! Node ids, cluster ids and incarnations.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,19 +7,18 @@ use kvs_core::env::Env;
 use serde::{Deserialize, Serialize};
 use uuid::{Builder, Uuid};
 
-/// Names a node for as long as it keeps its disk: a UUID made when its data folder was. A node whose
-/// disk was wiped is a new node.
+/// A node's UUID, generated when its data directory is created. A node whose disk is wiped gets a new id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(Uuid);
 
-/// Names a cluster: a UUID made when it was founded.
+/// A cluster's UUID, generated when the cluster is bootstrapped.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClusterId(Uuid);
 
-/// How often a node has been started on its disk; of two processes that claim one identity the one
-/// with the higher incarnation is right.
+/// The number of times that a node has started on its data directory. If two processes claim the same node id, the
+/// higher incarnation wins.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -36,7 +35,7 @@ macro_rules! uuid {
                 Self(Builder::from_random_bytes(random).into_uuid())
             }
 
-            /// Its 16 bytes.
+            /// Returns the id's 16 bytes.
             pub fn as_bytes(&self) -> &[u8; 16] {
                 self.0.as_bytes()
             }

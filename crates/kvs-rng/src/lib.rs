@@ -1,31 +1,34 @@
-//! The ring: many nodes, one store.
+//! The cluster layer of `kvs`: a replicated, Dynamo-style key-value store, plus a replicated log per bucket.
 //!
-//! The hash of a partition maps it to one of a fixed number of *buckets*, and consistent hashing gives each
-//! bucket a list of N nodes, its *replicas*. The resulting table is the [`layout`], on which the nodes agree.
-//! A write goes to the replicas of its bucket, and is acknowledged when W of them have it. A read asks R of
-//! them, and with R + W > N it sees every acknowledged write before it (DeCandia et al., *Dynamo: Amazon's
-//! Highly Available Key-value Store*, SOSP 2007). Dotted version vectors tell concurrent writes from later
-//! ones.
+//! A partition's hash selects one of a fixed number of *buckets*, and consistent hashing assigns each bucket to N
+//! nodes, its *replicas*. The resulting placement table is part of the [`layout`], which the nodes agree on through
+//! Raft. The ring stores two kinds of data:
 //!
-//! **The nodes agree on who is in the ring, and only suspect who is up.** The layout changes by consensus
-//! alone. A suspicion sends requests to other replicas, and moves no data.
+//! - **Records** use quorums. A write is acknowledged by W replicas and a read queries R, so with R + W > N a read sees
+//!   every write acknowledged before it (DeCandia et al., *Dynamo: Amazon's Highly Available Key-value Store*, SOSP
+//!   2007). Dotted version vectors detect concurrent writes.
+//! - **Entities** (feeds, sorted sets, tables and others) use a log. One replica *owns* the bucket, orders its
+//!   commands, and commits each one on a majority.
 //!
-//! # The parts
-//! From the bottom up. Each module uses only those above it in this list.
+//! **Only consensus changes the membership.** When the failure detector suspects a node, requests go to other replicas,
+//! but no data moves.
 //!
-//! - [`hash`]: which bucket a partition belongs to.
-//! - [`identity`]: who a node is, for as long as it keeps its disk.
-//! - [`layout`]: members, quorum and the table of buckets, and how it is planned.
-//! - [`peers`]: what the parts that talk to other nodes are given: those nodes, and the layouts.
-//! - [`version`]: which write has seen which, siblings, and how they are resolved.
-//! - [`transport`]: requests and answers between nodes.
-//! - [`membership`]: who seems to be up.
-//! - [`consensus`]: how the layout is agreed.
-//! - [`replica`]: what one node holds.
-//! - [`hints`]: which keys a node that is away has missed.
-//! - [`log`]: the order of all commands on the entities of a bucket, by one owner at a time.
-//! - [`coordinator`]: quorum reads and writes over the replicas; the ring as a store.
-//! - [`node`]: all of these, connected.
+//! # Modules
+//! Start with [`node`], which runs a complete cluster member. Each module depends only on those listed before it.
+//!
+//! - [`hash`]: maps partitions to buckets.
+//! - [`identity`]: node ids, cluster ids and incarnations.
+//! - [`version`]: version vectors, siblings and conflict resolution.
+//! - [`layout`]: members, quorum, placement table and rebalance planner.
+//! - [`peers`]: traits for calling other nodes and for reading the layout.
+//! - [`transport`]: RPC between nodes.
+//! - [`membership`]: gossip and failure detection.
+//! - [`consensus`]: the Raft group that replicates the layout.
+//! - [`replica`]: one node's copy of the records.
+//! - [`hints`]: the keys that unreachable replicas have missed, for hinted handoff.
+//! - [`log`]: the replicated log of each bucket's entities.
+//! - [`coordinator`]: quorum reads and writes, read repair and anti-entropy.
+//! - [`node`]: startup, background tasks and administration.
 
 mod bucket_store;
 mod bytes;

@@ -1,5 +1,6 @@
-//! How fast rows go from one replica to another, so that clients have room beside them: at most so many in a second, and
-//! fewer where a node is so busy that it takes long to store them.
+//! Rate limiting for background transfers between replicas, so that they leave capacity for clients.
+//!
+//! A transfer is limited to a fixed rate, and slows down further if the receiving node is slow to store it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -7,25 +8,25 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Bytes that move in a second unless it is said.
+/// The default transfer rate, in bytes per second.
 pub const TRANSFER_RATE: u64 = 64 << 20;
 
-/// For each moment that it takes to store some, a node rests so many.
-const REST_TIMES: u32 = 5;
-/// The longest rest.
-const REST_MAX: Duration = Duration::from_secs(5);
+/// After storing a page, a node pauses this many times as long as the write took.
+const PAUSE_FACTOR: u32 = 5;
+/// The upper limit for that pause.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Spreads bytes over time, whoever moves them.
+/// A rate limiter that concurrent transfers share.
 pub(crate) struct Throttle {
-    /// Bytes a second; 0 for as many as there are.
+    /// Bytes per second; 0 means unlimited.
     rate: AtomicU64,
-    /// When all that has moved is paid for.
-    paid: Mutex<Option<Instant>>,
+    /// The time at which all bytes so far are within the rate.
+    next_start: Mutex<Option<Instant>>,
 }
 
 impl Default for Throttle {
     fn default() -> Self {
-        Self { rate: AtomicU64::new(TRANSFER_RATE), paid: Mutex::default() }
+        Self { rate: AtomicU64::new(TRANSFER_RATE), next_start: Mutex::default() }
     }
 }
 
@@ -34,30 +35,32 @@ impl Throttle {
         self.rate.store(rate, Ordering::Relaxed);
     }
 
-    /// Waits until there is time for more than these bytes.
-    pub(crate) async fn keep(&self, bytes: usize) {
-        if let Some(until) = self.pay(bytes) {
+    /// Accounts for `bytes`, and waits until the next transfer may start.
+    pub(crate) async fn acquire(&self, bytes: usize) {
+        if let Some(until) = self.reserve(bytes) {
             sleep_until(until).await;
         }
     }
 
-    /// Says from when on there is time for more than these bytes, for others to wait; `None` without a limit.
-    pub(crate) fn pay(&self, bytes: usize) -> Option<Instant> {
+    /// Accounts for `bytes`, and returns when the next transfer may start, or `None` if there is no limit.
+    pub(crate) fn reserve(&self, bytes: usize) -> Option<Instant> {
         let rate = self.rate.load(Ordering::Relaxed);
         if rate == 0 {
             return None;
         }
         let time = Duration::from_secs_f64(bytes as f64 / rate as f64);
-        let mut paid = self.paid.lock().unwrap_or_else(PoisonError::into_inner);
-        let until = paid.map_or_else(Instant::now, |paid| paid.max(Instant::now())) + time;
-        *paid = Some(until);
+        let mut next_start = self.next_start.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = next_start
+            .map_or_else(Instant::now, |next_start| next_start.max(Instant::now()))
+            + time;
+        *next_start = Some(until);
         Some(until)
     }
 
-    /// Rests after something was stored, which took so long.
-    pub(crate) async fn rest(&self, worked: Duration) {
+    /// Pauses in proportion to the time that a write took.
+    pub(crate) async fn back_off(&self, worked: Duration) {
         if self.rate.load(Ordering::Relaxed) > 0 {
-            sleep((worked * REST_TIMES).min(REST_MAX)).await;
+            sleep((worked * PAUSE_FACTOR).min(PAUSE_MAX)).await;
         }
     }
 }
@@ -67,18 +70,18 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn bytes_take_their_time_together() {
-        let (pace, began) = (Throttle::default(), Instant::now());
-        pace.set(1_000);
-        tokio::join!(pace.keep(500), pace.keep(1_500));
+    async fn concurrent_transfers_share_the_rate() {
+        let (throttle, began) = (Throttle::default(), Instant::now());
+        throttle.set(1_000);
+        tokio::join!(throttle.acquire(500), throttle.acquire(1_500));
         assert_eq!(began.elapsed().as_secs(), 2);
-        pace.rest(Duration::from_millis(400)).await;
+        throttle.back_off(Duration::from_millis(400)).await;
         assert_eq!(began.elapsed().as_secs(), 4);
-        pace.rest(Duration::from_secs(3600)).await;
+        throttle.back_off(Duration::from_secs(3600)).await;
         assert_eq!(began.elapsed().as_secs(), 9);
-        pace.set(0);
-        pace.keep(usize::MAX).await;
-        pace.rest(Duration::from_secs(1)).await;
+        throttle.set(0);
+        throttle.acquire(usize::MAX).await;
+        throttle.back_off(Duration::from_secs(1)).await;
         assert_eq!(began.elapsed().as_secs(), 9);
     }
 }

@@ -1,13 +1,13 @@
-//! A value that tasks wait for.
+//! A value whose changes tasks can await.
 //!
-//! Not a `watch` channel of tokio: that wakes its waiters in random order, and a simulation could not
-//! be replayed.
+//! This replaces tokio's `watch` channel, which wakes its waiters in random order and so would make simulations
+//! nondeterministic.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-/// A value that changes, and those who wait for that; they wake in the order in which they came.
+/// A shared value that wakes its waiters in FIFO order when it changes.
 #[derive(Debug, Default)]
 pub(crate) struct WatchCell<T> {
     state: Mutex<State<T>>,
@@ -20,7 +20,7 @@ struct State<T> {
     version: Version,
 }
 
-/// Counts the changes of a value.
+/// The number of updates to a [`WatchCell`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Version(u64);
 
@@ -38,13 +38,13 @@ impl<T: Copy> WatchCell<T> {
         self.state().value
     }
 
-    /// The value, and what to wait for the next one [with](Self::changed).
+    /// Returns the value, and the version to pass to [`changed`](Self::changed).
     pub(crate) fn seen(&self) -> (T, Version) {
         let state = self.state();
         (state.value, state.version)
     }
 
-    /// Changes the value, and wakes all who wait.
+    /// Updates the value and wakes all waiters.
     pub(crate) fn update(&self, change: impl FnOnce(&mut T)) {
         {
             let mut state = self.state();
@@ -54,21 +54,21 @@ impl<T: Copy> WatchCell<T> {
         self.changed.notify_waiters();
     }
 
-    /// Waits until the value has changed since it was `seen`.
+    /// Waits for an update after version `seen`.
     pub(crate) async fn changed(&self, seen: Version) {
         self.wait(|state| state.version != seen).await;
     }
 
-    /// Waits until the value is one that is `wanted`.
+    /// Waits until the value satisfies `wanted`.
     pub(crate) async fn until(&self, wanted: impl Fn(T) -> bool) {
         self.wait(|state| wanted(state.value)).await;
     }
 
-    async fn wait(&self, is_over: impl Fn(&State<T>) -> bool) {
+    async fn wait(&self, is_done: impl Fn(&State<T>) -> bool) {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
-            if is_over(&self.state()) {
+            if is_done(&self.state()) {
                 return;
             }
             changed.await;
@@ -85,13 +85,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn waiters_wake_in_the_order_in_which_they_came() {
-        let (watched, order) = (Arc::new(WatchCell::new(0)), Arc::new(Mutex::new(Vec::new())));
+    async fn waiters_wake_in_fifo_order() {
+        let (cell, order) = (Arc::new(WatchCell::new(0)), Arc::new(Mutex::new(Vec::new())));
         let waiters: Vec<_> = (0..32)
             .map(|n| {
-                let (watched, order) = (watched.clone(), order.clone());
+                let (cell, order) = (cell.clone(), order.clone());
                 spawn(async move {
-                    watched.until(|value| value == 2).await;
+                    cell.until(|value| value == 2).await;
                     order.lock().unwrap().push(n);
                 })
             })
@@ -99,7 +99,7 @@ mod tests {
         for value in 1..=2 {
             tokio::task::yield_now().await;
             assert!(order.lock().unwrap().is_empty());
-            watched.update(|it| *it = value);
+            cell.update(|it| *it = value);
         }
         for waiter in waiters {
             waiter.await.unwrap();
@@ -108,12 +108,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_back_is_a_change() {
-        let watched = WatchCell::new('a');
-        let (value, seen) = watched.seen();
-        watched.update(|it| *it = 'b');
-        watched.update(|it| *it = 'a');
-        watched.changed(seen).await;
-        assert_eq!(watched.get(), value);
+    async fn restoring_the_old_value_counts_as_a_change() {
+        let cell = WatchCell::new('a');
+        let (value, seen) = cell.seen();
+        cell.update(|it| *it = 'b');
+        cell.update(|it| *it = 'a');
+        cell.changed(seen).await;
+        assert_eq!(cell.get(), value);
     }
 }

@@ -1,11 +1,11 @@
-//! Holding writes back for a moment, while the layout changes.
+//! Blocks writes briefly while the layout changes.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Until when nothing is written.
+/// The deadline until which writes are rejected.
 #[derive(Default)]
 pub(crate) struct WriteFreeze(Mutex<Option<Instant>>);
 
@@ -14,15 +14,15 @@ impl WriteFreeze {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = until;
     }
 
-    /// Holds writes back for `time`, or until it is [ended](Self::end), if nothing was written before, as
-    /// `is_empty` finds out; says whether that is so.
+    /// Blocks writes for `time`, or until [`end`](Self::end), if `is_empty` resolves to `true`. Returns the result of
+    /// `is_empty`.
     pub(crate) async fn begin_if<E>(
         &self,
         time: Duration,
         is_empty: impl Future<Output = Result<bool, E>>,
     ) -> Result<bool, E> {
         self.set(Some(Instant::now() + time));
-        // What began before is seen here; what begins after is refused.
+        // The check sees writes that started earlier; later ones are rejected.
         let is_empty = is_empty.await;
         if !matches!(is_empty, Ok(true)) {
             self.end();
@@ -30,7 +30,7 @@ impl WriteFreeze {
         is_empty
     }
 
-    /// Holds writes back for `time`, or until it is [ended](Self::end).
+    /// Blocks writes for `time`, or until [`end`](Self::end).
     pub(crate) fn begin(&self, time: Duration) {
         self.set(Some(Instant::now() + time));
     }
@@ -39,7 +39,7 @@ impl WriteFreeze {
         self.set(None);
     }
 
-    /// Whether writes are held back at present.
+    /// Returns whether writes are currently blocked.
     pub(crate) fn is_on(&self) -> bool {
         let until = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         until.is_some_and(|until| Instant::now() < until)

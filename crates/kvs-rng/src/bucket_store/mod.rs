@@ -1,4 +1,4 @@
-//! What it is to hold data of buckets: records and entities have one life cycle at a node.
+//! The interface through which a node manages its two kinds of storage, records and entities.
 
 mod freeze;
 mod removal;
@@ -20,20 +20,19 @@ use crate::layout::Layout;
 pub(crate) use freeze::WriteFreeze;
 pub(crate) use removal::{Removal, delete_page};
 
-/// All that a node holds, in the order in which it ends.
+/// A node's bucket stores, in shutdown order.
 pub(crate) type BucketStores = Arc<[Box<dyn BucketStore>]>;
 
-/// Why a holder can't do what it is asked.
+/// An error from a [`BucketStore`].
 pub(crate) type BucketStoreError = Box<dyn Error + Send + Sync>;
 
-/// Holds the data of one kind at a node, records or entities: its part of each bucket that the layout gives to
-/// the node.
+/// Stores one kind of data, records or entities, for the buckets that the layout assigns to this node.
 #[async_trait]
 pub(crate) trait BucketStore: Send + Sync {
-    /// The methods that other nodes call of it.
+    /// Returns the RPC methods that this store handles.
     fn methods(&self) -> Range<u16>;
 
-    /// Takes a request of another node, for one of its methods. Any bytes may come.
+    /// Handles a peer's request for one of those methods. `body` is untrusted.
     async fn handle(
         &self,
         from: NodeId,
@@ -41,42 +40,44 @@ pub(crate) trait BucketStore: Send + Sync {
         body: &[u8],
     ) -> Result<Vec<u8>, BucketStoreError>;
 
-    /// Says that this node takes the place of one whose disk is lost, and has nothing of what that one
-    /// acknowledged. Written and synced; to be said before anybody counts on this node.
+    /// Durably records that this node replaces one whose disk was lost, and so lacks the writes that it acknowledged.
+    /// Must be called before this node counts towards any quorum.
     async fn begin_with_nothing(&self) -> Result<(), DbaError>;
 
-    /// Gets back from other nodes what this one may lack, until the handle is dropped.
+    /// Starts recovering missing data from other nodes, until the handle is dropped.
     fn recovering(&self) -> Background;
 
-    /// Whether nothing is held at all; if so, nothing is written for `time`, or until
-    /// [`release`](Self::release). For changes of the layout that data must not slip into.
+    /// Returns whether the store is empty. If so, blocks writes for `time` or until [`release`](Self::release), so that
+    /// none slips in before a layout change that moves no data.
     async fn freeze_if_empty(&self, time: Duration) -> Result<bool, BucketStoreError>;
 
-    /// Lets writes go on.
+    /// Unblocks writes.
     fn release(&self);
 
-    /// Waits until all writes have ended that were begun at this node before.
+    /// Waits for all writes that are in flight on this node.
     async fn writes_ended(&self);
 
-    /// Whether it has all that it ever acknowledged, as far as it can tell.
+    /// Returns whether the store, as far as it knows, still has every write that it acknowledged.
     fn is_whole(&self) -> bool;
 
-    /// The buckets of which anything is held.
+    /// Returns the buckets that have any data here.
     async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, BucketStoreError>;
 
-    /// Removes some of what is held of a bucket; says whether nothing is left, and has synced that then. Nobody takes part
-    /// in the bucket here meanwhile, as it has left this node, or that is about to enter `layout`, in which it comes back.
+    /// Deletes part of a bucket's data. Returns `true` once all of it is deleted and synced.
+    ///
+    /// The bucket must be inactive here: either it has moved away, or it returns in `layout`, which the node is about
+    /// to apply.
     async fn forget(&self, bucket: Bucket, layout: &Layout) -> Result<bool, BucketStoreError>;
 
-    /// There is a new layout.
+    /// Called after the node has applied a new layout.
     fn layout_changed(&self) {}
 
-    /// A node that was away is there again.
+    /// Called when a node that was down is up again.
     fn seen_up(&self, node: NodeId);
 
-    /// Whether the last write failed, as on a full disk.
+    /// Returns whether the last write failed, for example on a full disk.
     fn is_failing(&self) -> bool;
 
-    /// Ends in good order: nothing is taken any more, and what was written stays.
+    /// Shuts down cleanly: rejects further requests and persists what was written.
     async fn close(&self) -> Result<(), BucketStoreError>;
 }

@@ -1,4 +1,4 @@
-//! Removing many rows, some at a time.
+//! Deletes large key ranges in batches.
 
 use std::ops::{Bound, RangeBounds};
 
@@ -7,7 +7,7 @@ use kvs_core::store::StoredRows;
 use kvs_core::{Order, Range, Result};
 use tokio::sync::Mutex;
 
-/// Rows that are removed at a time, and bytes of them.
+/// The limits of one batch, in rows and bytes.
 const ROWS: usize = 4_096;
 const BYTES: usize = 4 << 20;
 
@@ -64,7 +64,7 @@ mod tests {
         assert!(removal.step(&raw, range()).await.unwrap());
         put(0..1).await;
         assert!(removal.step(&raw, range()).await.unwrap());
-        assert!(raw.get(key(0)).await.unwrap().is_some(), "the step began behind it");
+        assert!(raw.get(key(0)).await.unwrap().is_some(), "the step resumed after this key");
         assert!(removal.step(&raw, range()).await.unwrap());
         assert_eq!(raw.get(key(0)).await.unwrap(), None);
         assert!(!removal.step(&raw, range()).await.unwrap());

@@ -216,10 +216,25 @@ impl Coordinator {
         Ok(Held { held: Found { found: read_items(items)?, next }, is_whole })
     }
 
+    /// Sends `items` of one bucket to `node`, in messages of at most 16 MiB. A key that is larger is sent by itself.
+    ///
+    /// The items must have been read under the current layout: older ones could bring back garbage-collected records.
+    ///
+    /// # Errors
+    /// The node was unreachable or rejected a message. It may have stored some of the items.
+    pub async fn send(
+        &self,
+        node: NodeId,
+        bucket: Bucket,
+        items: &[Item],
+    ) -> Result<(), PeerError> {
+        self.send_since(node, bucket, self.since(bucket), items).await.map_err(peer_error)
+    }
+
     /// Brings `items` of one bucket, which were read when it was as it has been `since`, to `node`, in messages of at most
     /// 16 MiB; one key that has more goes alone. After an error some may be stored there; none are if the bucket has
     /// changed.
-    pub(super) async fn send(
+    pub(super) async fn send_since(
         &self,
         node: NodeId,
         bucket: Bucket,

@@ -108,7 +108,7 @@ impl Coordinator {
             let Hinted { layout, items, looked_at } = self.hinted(node, hints).await?;
             for (bucket, items) in items {
                 let since = layout.records_since(bucket);
-                match self.send(node, bucket, since, &items).await {
+                match self.send_since(node, bucket, since, &items).await {
                     Ok(()) => {}
                     Err(Failure::Layout { mine }) if mine > since && tries < LAYOUT_TRIES => {
                         tries += 1;

@@ -222,15 +222,15 @@ impl Coordinator {
         match reason {
             Reason::Recovery => {}
             _ if is_joint => {
-                self.inner.pace.pay(bytes);
+                self.inner.pace.reserve(bytes);
             }
-            _ => self.inner.pace.keep(bytes).await,
+            _ => self.inner.pace.acquire(bytes).await,
         }
         let stay = self.stay(bucket, layout.records_since(bucket)).await?;
         let began = Instant::now();
         let stored = self.replica().store_under(stay, bucket, items).await?;
         if reason != Reason::Recovery && !is_joint {
-            self.inner.pace.rest(began.elapsed()).await;
+            self.inner.pace.back_off(began.elapsed()).await;
         }
         // Of some keys there may have been older versions.
         let newer = count.saturating_sub(stored.more.len()).max(1);

@@ -70,7 +70,7 @@ impl Coordinator {
             if items.is_empty() {
                 continue;
             }
-            match self.send(node, bucket, since, &items).await {
+            match self.send_since(node, bucket, since, &items).await {
                 Ok(()) => self.inner.meters.repaired.increment(items.len() as u64),
                 Err(error) => {
                     tracing::debug!(%node, %bucket, %error, "a stale replica was not repaired");

@@ -73,7 +73,7 @@ impl Coordinator {
         let mut tries = 0;
         while let Some((layout, anew)) = self.held_anew(bucket, items).await {
             let since = layout.records_since(bucket);
-            match self.send(node, bucket, since, &anew).await {
+            match self.send_since(node, bucket, since, &anew).await {
                 Err(Failure::Layout { mine }) if mine > since && tries < LAYOUT_TRIES => {
                     tries += 1;
                     self.fetch_layout(node).await;

@@ -23,7 +23,7 @@ use super::methods::{self, faults};
 use super::service::Inbox;
 use crate::consensus::{Admission, Denial};
 use crate::identity::NodeId;
-use crate::layout::{Change, Layout, Level, Member};
+use crate::layout::{Change, Layout, Member};
 use crate::transport::handshake::{Cause, HandshakeError};
 use crate::transport::{CallError, Channel, ConnectError};
 
@@ -57,15 +57,15 @@ impl Admission for Gate {
             | Change::Keep { .. }
             | Change::Resume { .. }
             | Change::Renew { .. } => Ok(false),
-            Change::Stop(saver) => self.check_stopping(layout, saver).await.map(|()| false),
+            Change::Stop(_) => self.check_releases(layout, change).await.map(|()| false),
             Change::Join(member) => {
                 self.check_reached(member).await?;
                 self.has_to_move(layout, change).await
             }
             Change::Update(member) => {
                 let mut others = layout.members().values().filter(|other| other.id != member.id);
-                if let Some(bucket_store) = others.find(|other| other.address == member.address) {
-                    self.check_gone(bucket_store.id, member).await?;
+                if let Some(previous) = others.find(|other| other.address == member.address) {
+                    self.check_gone(previous.id, member).await?;
                 }
                 let is_placed =
                     |held: &Member| (&held.zone, held.weight) == (&member.zone, member.weight);
@@ -104,19 +104,19 @@ impl Gate {
     }
 
     /// Asks nodes what every one answers, if only that it doesn't know the question; gives what they say, in their order.
-    async fn greet<'a>(
+    pub(super) async fn probe<'a>(
         &self,
         members: impl Iterator<Item = &'a Member>,
     ) -> Vec<Result<Vec<u8>, CallError>> {
         let how = (Channel::Control, methods::ARRIVALS);
-        let greeted =
+        let probes =
             members.map(|it| self.line.call(it.id, it.address, how, Vec::new(), ASK_TIMEOUT));
-        join_all(greeted).await
+        join_all(probes).await
     }
 
     /// Refuses for now a newcomer that isn't where it says: as a member it would hold data that nobody gets.
     async fn check_reached(&self, member: &Member) -> Result<(), Denial> {
-        match self.greet([member].into_iter()).await.pop() {
+        match self.probe([member].into_iter()).await.pop() {
             // One that is starting has answered, too.
             Some(Err(error @ (CallError::NotSent { .. } | CallError::Lost { .. }))) => {
                 let Member { name, address, .. } = member;
@@ -180,58 +180,25 @@ impl Gate {
             return Ok(false);
         }
         check_serves(layout, change)?;
-        if layout.level() == Level::BASE && !layout.has_moved() {
-            self.check_releases(layout, change).await?;
-        }
+        self.check_releases(layout, change).await?;
         Ok(true)
     }
 
     /// Whether all members say that they hold nothing. They write nothing for a while then, and aren't asked in vain.
     async fn is_empty(&self, layout: &Layout) -> bool {
         let others = layout.members().values().filter(|member| member.id != self.node);
-        let greeted = self.greet(others).await;
+        let probes = self.probe(others).await;
         let may_answer = |said: &Result<_, CallError>| match said {
             Ok(_) => true,
             // An older release.
             Err(CallError::Fault { fault, .. }) => fault.code == faults::NO_METHOD,
             Err(_) => false,
         };
-        if !greeted.iter().all(may_answer) {
+        if !probes.iter().all(may_answer) {
             return false;
         }
         let asked = layout.members().values().map(|member| self.ask(member, layout.version()));
         join_all(asked).await.iter().all(|answer| matches!(answer.as_deref(), Ok([EMPTY])))
-    }
-
-    /// Refuses if a member or the newcomer doesn't know how data moves.
-    async fn check_releases(&self, layout: &Layout, change: &Change) -> Result<(), Denial> {
-        let newcomer = match change {
-            Change::Join(member) => Some(member),
-            _ => None,
-        };
-        let others = layout.members().values().filter(|member| member.id != self.node);
-        let asked: Vec<&Member> = others.chain(newcomer).collect();
-        let answers = self.greet(asked.iter().copied()).await;
-        for (Member { id, name, .. }, answer) in asked.iter().zip(answers) {
-            match answer {
-                Ok(_) => {}
-                Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
-                    return Err(Denial::Refused(format!(
-                        "the ring holds data, and {name} runs an older release, which can't move it: \
-                         update that node first"
-                    )));
-                }
-                // Who is gone for good can't be asked.
-                Err(_) if *change == Change::Leave(*id) => {}
-                Err(error) => {
-                    return Err(Denial::NotNow(format!(
-                        "{name} has to be up the first time that data moves, and can't be asked: {error}. Start it, or \
-                         remove it if it is gone for good (`kvs ring remove`)"
-                    )));
-                }
-            }
-        }
-        Ok(())
     }
 }
 

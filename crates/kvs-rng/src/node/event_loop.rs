@@ -5,44 +5,17 @@ use std::time::Duration;
 
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::compat;
 use super::layouts::Published;
 use super::peer_incarnations::PeerIncarnations;
 use crate::bucket_store::BucketStores;
 use crate::identity::NodeId;
-use crate::layout::{Layout, Level};
 use crate::membership::{Advert, Membership};
 use crate::peers::Layouts;
 use crate::transport::Transport;
 
 /// How often the parts are looked at.
 const PERIOD: Duration = Duration::from_millis(200);
-
-/// The first protocol version that supports [`Level::V2`].
-const PROTOCOL_OF_LEVEL_2: u16 = 6;
-/// At the base level the layout's contents decide. These are the first protocol versions that can read a layout with groups,
-/// after a rebalance, after garbage collection, and after a write pause.
-const PROTOCOL_OF_GROUPS: u16 = 2;
-const PROTOCOL_OF_MOVES: u16 = 3;
-const PROTOCOL_OF_COLLECTIONS: u16 = 4;
-const PROTOCOL_OF_STOPS: u16 = 5;
-
-/// The lowest protocol version that a node of this layout has to speak.
-pub(super) fn protocol_of(layout: &Layout) -> u16 {
-    if layout.level() >= Level::V2 {
-        return PROTOCOL_OF_LEVEL_2;
-    }
-    if layout.has_stopped() {
-        return PROTOCOL_OF_STOPS;
-    }
-    if layout.has_collected() {
-        return PROTOCOL_OF_COLLECTIONS;
-    }
-    match (layout.has_moved(), layout.hashing().has_groups()) {
-        (true, _) => PROTOCOL_OF_MOVES,
-        (false, true) => PROTOCOL_OF_GROUPS,
-        (false, false) => 1,
-    }
-}
 
 /// Looks at membership and layout, for ever.
 pub(super) async fn keep(
@@ -66,7 +39,7 @@ pub(super) async fn keep(
         let Some(layout) = layouts.current() else { continue };
         if told != Some(layout.version()) {
             told = Some(layout.version());
-            transport.set_protocol_min(protocol_of(&layout));
+            transport.set_protocol_min(compat::protocol_min(&layout));
             let advert =
                 Advert { layout_version: layout.version(), layout_digest: layout.digest() };
             membership.advertise(advert);

@@ -20,8 +20,6 @@ use crate::consensus::{Consensus, ProposeError};
 use crate::layout::Change;
 use crate::transport::Fault;
 
-/// The protocol version of the first release.
-pub(super) const FIRST_PROTOCOL: u16 = 1;
 /// How long another version is waited for: longer than asking all and agreeing on a join usually takes.
 const FREEZE: Duration = Duration::from_secs(10);
 /// How often it is looked whether writes are held back.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
+use super::compat;
 use super::gc_messages::{Answer, Question, Said};
 use super::layouts::Published;
 use super::link::Line;
@@ -111,7 +112,7 @@ impl Collector {
     async fn collection(&mut self, layout: &Layout) -> Option<Change> {
         let estimates = self.ask_all(layout, Question::Estimate).await;
         // Releases that don't know how to collect can't read such a layout. After the first one there are none.
-        if !layout.has_collected() && estimates.len() < layout.members().len() {
+        if compat::allows_first_release(layout) && estimates.len() < layout.members().len() {
             return None;
         }
         let mut marks = VersionVector::default();

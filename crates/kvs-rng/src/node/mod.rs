@@ -35,6 +35,7 @@ mod address_change;
 mod admission;
 mod backup;
 mod bucket_cleanup;
+mod compat;
 mod config;
 mod error;
 mod event_loop;

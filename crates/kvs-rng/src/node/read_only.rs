@@ -14,14 +14,14 @@ use std::time::Duration;
 use futures_util::future::{join, join_all, try_join_all};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::admission::{ASK_TIMEOUT, Gate};
+use super::admission::ASK_TIMEOUT;
 use super::layouts::Published;
 use super::link::Line;
-use super::methods::{self, faults};
+use super::methods;
 use super::service::{Inbox, part};
 use super::{Node, refused};
 use crate::bucket_store::BucketStores;
-use crate::consensus::{Consensus, Denial, ProposeError};
+use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member, ReplicaSet, Saver};
 use crate::peers::Layouts;
@@ -130,34 +130,6 @@ impl Node {
     fn others<'a>(&self, layout: &'a Layout) -> impl Iterator<Item = &'a Member> + use<'a> {
         let me = self.id;
         layout.members().values().filter(move |member| member.id != me)
-    }
-}
-
-impl Gate {
-    /// Refuses to stop writing if a member can't, or may be of a release that can't.
-    pub(super) async fn check_stopping(
-        &self,
-        layout: &Layout,
-        saver: &Saver,
-    ) -> Result<(), Denial> {
-        if layout.has_stopped() {
-            return Ok(());
-        }
-        let others = layout.members().values().filter(|member| member.id != self.node);
-        let asked = others.map(|member| async move {
-            let name = &member.name;
-            match ask(&self.line, member, ASK_TIMEOUT).await {
-                Ok(_) if !saver.absent.contains(&member.id) => Ok(()),
-                Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => Err(format!(
-                    "{name} runs an older release, which can't stop writing while the ring is saved: update it first"
-                )),
-                _ => Err(format!(
-                    "{name} has to be up the first time that writing stops while a ring is saved, and can't be asked: start \
-                     it, or remove it if it is gone for good"
-                )),
-            }
-        });
-        try_join_all(asked).await.map(drop).map_err(Denial::Refused)
     }
 }
 

@@ -12,7 +12,7 @@ use super::peer_incarnations::PeerIncarnations;
 use super::relay::{self, Relay};
 use super::ring_clock::RingClock;
 use super::upgrade::Release;
-use super::{freeze, gc_messages, read_only, removal};
+use super::{compat, freeze, gc_messages, read_only, removal};
 use crate::bucket_store::BucketStores;
 use crate::consensus::Consensus;
 use crate::coordinator::Coordinator;
@@ -44,7 +44,7 @@ impl Service for Inbox {
         match method {
             methods::CONSENSUS => Ok(part(&self.consensus)?.handle(from.node, &body).await),
             methods::FREEZE => {
-                let is_timed = from.protocol == freeze::FIRST_PROTOCOL;
+                let is_timed = from.protocol == compat::FIRST_RELEASE;
                 freeze::freeze(self, is_timed, &body).await
             }
             methods::ARRIVALS => methods::encode(&Arrivals::of(self).await?),

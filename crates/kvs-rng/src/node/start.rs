@@ -27,8 +27,8 @@ use super::seeds::Seeds;
 use super::service::Inbox;
 use super::stale_directory::Witnesses;
 use super::{
-    Node, admission, bucket_cleanup, event_loop, freeze, idle_sync, join, open_ports, read_only,
-    upgrade,
+    Node, admission, bucket_cleanup, compat, event_loop, freeze, idle_sync, join, open_ports,
+    read_only, upgrade,
 };
 use crate::bucket_store::BucketStores;
 use crate::consensus::{self, Consensus, FoundError};
@@ -256,7 +256,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     layouts.enter().await;
     check_cluster(&config, &persona, &layout)?;
     transport.set_cluster(layout.cluster());
-    transport.set_protocol_min(event_loop::protocol_of(&layout));
+    transport.set_protocol_min(compat::protocol_min(&layout));
     if persona.cluster.is_none() {
         persona.cluster = Some(layout.cluster());
         persona.save(store).await?;

@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use kvs_core::env::net::{BoxByteStream, Datagrams, Listener, Network, Sockets};
-use kvs_rng::layout::Level;
 
-use crate::support::{Machine, all_up, cluster_with, config, kept_waiting, until};
+use crate::support::{
+    Machine, all_up, as_first_release, cluster_with, config, kept_waiting, until,
+};
 
 /// The sockets of the system, where names stand for what a test says.
 #[derive(Default)]
@@ -90,10 +91,10 @@ async fn one_that_is_not_there_yet_is_waited_for() {
     all_up(&[founder, joiner.await.unwrap()]).await;
 }
 
-/// At the base level every member is asked for its release. While one is down, the newcomer waits and the ring keeps serving.
+/// In a ring of the first release, every member is asked for its release. While one is down, the newcomer waits and the ring keeps serving.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_can_not_join_holds_nobody_up() {
-    let mut machines = cluster_with(3, (3, 2, 2), |_, config| config.level = Level::BASE).await;
+    let mut machines = cluster_with(3, (3, 2, 2), |_, config| as_first_release(config)).await;
     machines[2].kill().await;
     let newcomer = config("newcomer", &[machines[0].config.listen]);
     let _newcomer = kept_waiting(newcomer).await;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use kvs_core::engine::WriteSet;
 use kvs_core::env::Background;
 use kvs_core::{Dba, DbaError, Key, Order, RowKind, Store, prefix_end};
-use kvs_rng::layout::Quorum;
+use kvs_rng::layout::{Level, Quorum};
 use kvs_rng::node::{Node, NodeConfig, NodeError};
 use kvs_rng::replica::{Condition, ReplicaError};
 use kvs_rng::version::{LastWriteWins, Resolver};
@@ -30,6 +30,12 @@ pub(crate) fn config(name: &str, seeds: &[SocketAddr]) -> NodeConfig {
     config.join = seeds.iter().map(SocketAddr::to_string).collect();
     config.boot_id = Some("first boot".to_owned());
     config
+}
+
+/// Bootstraps the ring as the first release did: at the base level, and without hash tags.
+pub(crate) fn as_first_release(config: &mut NodeConfig) {
+    config.level = Level::BASE;
+    config.hashing = Some(postcard::from_bytes(&[32, 0x80, 8]).unwrap());
 }
 
 impl Machine {

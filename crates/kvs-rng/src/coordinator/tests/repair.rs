@@ -108,7 +108,7 @@ async fn buckets_can_be_paged_and_sent() {
     // Two of them don't fit into one message.
     let stores = cluster.calls(message::STORE);
     let since = cluster.layout.since(bucket);
-    reader.send(cluster.ids[2], bucket, since, &items).await.unwrap();
+    reader.send_since(cluster.ids[2], bucket, since, &items).await.unwrap();
     assert_eq!(cluster.calls(message::STORE), stores + 10);
     assert_eq!(cluster.held(2, &items[9].key).await, items[9].versions);
 }

@@ -160,6 +160,30 @@ impl Writes {
         })
     }
 
+    /// Returns the entity's name. For writes to several entities, use [`parts`](Self::parts).
+    ///
+    /// # Errors
+    /// The writes don't belong to exactly one entity.
+    pub fn entity(&self) -> Result<&[u8]> {
+        self.only_part()?.entity()
+    }
+
+    /// Calls `each` with every row in order: its clustering key, and its value or `None` for a delete.
+    ///
+    /// # Errors
+    /// The writes don't belong to exactly one entity.
+    pub fn for_each<'a>(&'a self, each: impl FnMut(&'a [u8], Option<&'a [u8]>)) -> Result<()> {
+        self.only_part()?.for_each(each)
+    }
+
+    fn only_part(&self) -> Result<Part<'_>> {
+        let mut parts = self.parts();
+        match (parts.next(), parts.next()) {
+            (Some(part), None) => Ok(part),
+            _ => Err(DbaError::decode(WHAT, "they don't belong to exactly one entity")),
+        }
+    }
+
     /// The writes to this entity, if there are any.
     pub(crate) fn to(&self, entity: &[u8]) -> Option<Part<'_>> {
         self.parts().find(|part| part.entity().is_ok_and(|name| name == entity))

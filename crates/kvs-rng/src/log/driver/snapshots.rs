@@ -78,7 +78,8 @@ impl Driver {
             _ if bucket.is_dead() => {}
             Ok(Some((rows, last))) => {
                 if is_paced {
-                    self.pace.pay(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
+                    self.throttle
+                        .reserve(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
                 }
                 let message = Message::Install { epoch, layout, position, page, last };
                 self.send(bucket, to, message, rows);
@@ -100,7 +101,7 @@ impl Driver {
 
     /// Waits until the pages before are paid for. The time in which `to` has to answer begins after that.
     async fn wait_for_turn(&self, bucket: &BucketLog, to: NodeId) {
-        let Some(turn) = self.pace.pay(0) else { return };
+        let Some(turn) = self.pace.reserve(0) else { return };
         if let Some(asked) = bucket.lock().asked.get_mut(&to) {
             *asked = turn;
         }
