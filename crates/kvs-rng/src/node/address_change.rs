@@ -1,7 +1,7 @@
-//! Nodes that come back at other addresses: this one, or the others, or all of them.
+//! Handles nodes that restart at a different address.
 //!
-//! Nodes find each other by gossip, which knows them by their ids. It begins at the addresses of the
-//! layout; if nobody is there any more, at those that the node was told to join.
+//! Gossip identifies nodes by id, so it can find one that has moved. It starts from the addresses in the layout, and
+//! falls back to the `join` addresses if no member is there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,16 +18,16 @@ use crate::layout::{Change, Member, WEIGHT_DEFAULT};
 use crate::membership::Membership;
 use crate::peers::Layouts;
 
-/// How long a node that starts waits until the cluster knows its address: an election may have to come
-/// first. After that it serves all the same, and goes on trying.
+/// How long a starting node waits for the cluster to record its address, which may need an election. After that, the
+/// node starts serving and retries in the background.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long each further try takes, and the pause after it.
+/// The timeout of each retry, and the pause between retries.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long others have to show up before the addresses are looked at again.
-const LOOK_PAUSE: Duration = Duration::from_secs(5);
+/// How long to wait for a member to appear before resolving the seeds again.
+const RESOLVE_PAUSE: Duration = Duration::from_secs(5);
 
-/// Looks for the other members at the addresses to join, until one of them is seen: it knows the rest.
+/// Feeds the `join` addresses to gossip until one other member is seen. Gossip learns the rest from that member.
 pub(super) async fn find_others(
     mut seeds: Seeds,
     membership: Arc<Membership>,
@@ -42,14 +42,14 @@ pub(super) async fn find_others(
             let is_member = |id| layout.as_ref().is_some_and(|layout| layout.member(id).is_some());
             seen.keys().any(|id| *id != me && is_member(*id))
         });
-        if timeout(LOOK_PAUSE, is_found).await.is_ok() {
+        if timeout(RESOLVE_PAUSE, is_found).await.is_ok() {
             return;
         }
     }
 }
 
-/// What the cluster is to know of this node: where it is, and what it is called. Its zone and weight stay
-/// as they were when it joined: they decide where data is.
+/// Records this node's current address and name in the layout. Its zone and weight are not updated, because they
+/// determine data placement.
 pub(super) struct Announcement {
     pub(super) consensus: Arc<Consensus>,
     pub(super) layouts: Arc<Published>,
@@ -57,79 +57,78 @@ pub(super) struct Announcement {
 }
 
 impl Announcement {
-    /// Tells the cluster, if it knows something else. If nobody takes note of it in time, gives a task
-    /// that goes on telling.
+    /// Updates the layout if it is out of date. If that times out, returns a background task that retries.
     ///
     /// # Errors
-    /// The cluster won't have it.
-    pub(super) async fn tell(self) -> Result<Option<Background>, NodeError> {
-        self.warn_of_ignored();
-        let is_known = self.tell_within(FIRST_TIMEOUT).await.map_err(NodeError::Update)?;
-        Ok((!is_known).then(|| Background::run(self.tell_on())))
+    /// The cluster rejected the update.
+    pub(super) async fn announce(self) -> Result<Option<Background>, NodeError> {
+        self.warn_if_placement_ignored();
+        let is_known = self.try_announce(FIRST_TIMEOUT).await.map_err(NodeError::Update)?;
+        Ok((!is_known).then(|| Background::run(self.retry())))
     }
 
-    async fn tell_on(self) {
+    async fn retry(self) {
         loop {
-            match self.tell_within(TIMEOUT).await {
+            match self.try_announce(TIMEOUT).await {
                 Ok(true) => return,
                 Ok(false) => sleep(PAUSE).await,
                 Err(error) => {
                     let (node, address) = (self.me.id, self.me.address);
-                    tracing::error!(%node, %address, %error, "the cluster does not take over where \
-                        this node is: restart it at an address that no other node has");
+                    tracing::error!(%node, %address, %error, "the cluster rejected this node's new \
+                 address; restart it at an address that no other node uses");
                     return;
                 }
             }
         }
     }
 
-    /// Says whether the cluster knows now.
-    async fn tell_within(&self, time: Duration) -> Result<bool, ProposeError> {
-        if self.news().is_none() {
+    /// Returns whether the layout is now up to date.
+    async fn try_announce(&self, time: Duration) -> Result<bool, ProposeError> {
+        if self.pending_update().is_none() {
             return Ok(true);
         }
-        // What was changed of this node while it was away is to stay.
+        // Don't overwrite changes that were made to this member while it was down.
         self.layouts.fetch_newest(self.me.id).await;
-        let Some(change) = self.news() else { return Ok(true) };
+        let Some(change) = self.pending_update() else { return Ok(true) };
         match self.consensus.propose(&change, time).await {
             Ok(_) => Ok(true),
-            // It may have been told meanwhile, by an earlier try or by who has taken the address. Or the node has left.
+            // An earlier attempt or the node that took the old address may have made the update, or this node has left.
             Err(ProposeError::Refused { layout: Some(layout), .. })
-                if layout.member(self.me.id).is_none_or(|held| self.is_known(held)) =>
+                if layout.member(self.me.id).is_none_or(|recorded| self.is_known(recorded)) =>
             {
                 Ok(true)
             }
             Err(error @ (ProposeError::Refused { .. } | ProposeError::Stopped(_))) => Err(error),
             Err(error) => {
                 tracing::warn!(node = %self.me.id, address = %self.me.address, %error,
-                    "the cluster does not know yet where this node is: tried again");
+                    "could not announce this node's address; retrying");
                 Ok(false)
             }
         }
     }
 
-    /// Warns if this node was given another zone or weight than the ring has it with.
-    fn warn_of_ignored(&self) {
+    /// Warns if this node's configured zone or weight differs from the layout's.
+    fn warn_if_placement_ignored(&self) {
         let Some(layout) = self.layouts.current() else { return };
         let me = &self.me;
-        let is_ignored = |held: &&Member| {
-            me.weight != WEIGHT_DEFAULT && me.weight != held.weight
-                || !me.zone.is_empty() && me.zone != held.zone
+        let is_ignored = |recorded: &&Member| {
+            me.weight != WEIGHT_DEFAULT && me.weight != recorded.weight
+                || !me.zone.is_empty() && me.zone != recorded.zone
         };
         if let Some(Member { weight, zone, .. }) = layout.member(me.id).filter(is_ignored) {
-            tracing::warn!(node = %me.id, weight, zone, "the zone and the weight of this node are those of its ring; \
-                its settings count when it joins, and `kvs ring place` changes them");
+            tracing::warn!(node = %me.id, weight, zone, "the configured zone and weight are ignored, because they \
+                 apply only when a node joins; change them with `kvs ring place`");
         }
     }
 
-    fn news(&self) -> Option<Change> {
+    fn pending_update(&self) -> Option<Change> {
         let layout = self.layouts.newest()?;
-        let held = layout.member(self.me.id).filter(|held| !self.is_known(held))?;
+        let recorded = layout.member(self.me.id).filter(|recorded| !self.is_known(recorded))?;
         let Member { address, name, .. } = self.me.clone();
-        Some(Change::Update(Member { address, name, ..held.clone() }))
+        Some(Change::Update(Member { address, name, ..recorded.clone() }))
     }
 
-    fn is_known(&self, held: &Member) -> bool {
-        (held.address, &held.name) == (self.me.address, &self.me.name)
+    fn is_known(&self, recorded: &Member) -> bool {
+        (recorded.address, &recorded.name) == (self.me.address, &self.me.name)
     }
 }

@@ -1,4 +1,4 @@
-//! Buckets that have left this node: what it holds of them goes.
+//! Deletes the local data of buckets that have moved to other nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,34 +11,34 @@ use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::peers::Layouts;
 
-/// How often it is looked whether there are any.
+/// How often to check for such buckets.
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// Removes what has left, for ever.
+/// Runs the cleanup until the node stops.
 pub(super) async fn remove(node: NodeId, layouts: Arc<Published>, bucket_stores: BucketStores) {
-    let mut looked_at = 0;
+    let mut cleaned_version = 0;
     loop {
         sleep(PERIOD).await;
-        // Who is no member any more keeps all that it has.
+        // A node that has left the ring keeps its data.
         let Some(layout) =
             layouts.current().filter(|it| it.has_moved() && it.member(node).is_some())
         else {
             continue;
         };
-        if layout.version() == looked_at {
+        if layout.version() == cleaned_version {
             continue;
         }
         match remove_once(node, &layouts, &layout, &bucket_stores).await {
-            Ok(true) => looked_at = layout.version(),
+            Ok(true) => cleaned_version = layout.version(),
             Ok(false) => {}
             Err(error) => {
-                tracing::warn!(%node, %error, "buckets that have left this node can't be removed yet");
+                tracing::warn!(%node, %error, "could not delete the buckets that moved away; retrying");
             }
         }
     }
 }
 
-/// Says whether nothing is left to be removed under this layout.
+/// Returns whether the cleanup for this layout is complete.
 async fn remove_once(
     node: NodeId,
     layouts: &Published,
@@ -46,11 +46,11 @@ async fn remove_once(
     bucket_stores: &BucketStores,
 ) -> Result<bool, BucketStoreError> {
     for bucket_store in bucket_stores.iter() {
-        let held = bucket_store.buckets_held().await?;
-        let gone = held.into_iter().filter(|bucket| !layout.is_holder(*bucket, node));
+        let stored = bucket_store.buckets_held().await?;
+        let gone = stored.into_iter().filter(|bucket| !layout.is_holder(*bucket, node));
         for bucket in gone {
             loop {
-                // No layout is entered meanwhile in which it comes back.
+                // Block layout changes, since a new layout could return the bucket to this node.
                 let _unchanged = layouts.unchanged().await;
                 if layouts.current().is_none_or(|now| now.version() != layout.version()) {
                     return Ok(false);
@@ -59,7 +59,7 @@ async fn remove_once(
                     break;
                 }
             }
-            tracing::debug!(%node, %bucket, "a bucket that has left this node is removed");
+            tracing::debug!(%node, %bucket, "deleted a bucket that moved away");
         }
     }
     Ok(true)

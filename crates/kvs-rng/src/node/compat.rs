@@ -8,7 +8,7 @@
 //! that they run a later release. Once the layout records such a feature, the handshake rejects the first release, and
 //! none of the checks here run again.
 
-use super::admission::Gate;
+use super::admission::AdmissionControl;
 use super::methods::faults;
 use crate::consensus::Denial;
 use crate::layout::{Change, Layout, Level, Member};
@@ -39,7 +39,7 @@ pub(super) fn protocol_min(layout: &Layout) -> u16 {
     }
 }
 
-impl Gate {
+impl AdmissionControl {
     /// Rejects a rebalance or a write-blocking backup if a member or the joining node may run the first release.
     pub(super) async fn check_releases(
         &self,

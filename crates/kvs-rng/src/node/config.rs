@@ -1,4 +1,4 @@
-//! What a node is told at its start.
+//! Node configuration.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -19,99 +19,96 @@ use crate::transport::Security;
 use crate::transport::secure::noise::{ClusterKeys, KeyError};
 use crate::version::{LastWriteWins, Resolver};
 
-/// How long leases may be that a node grants, if it grants any.
+/// The valid range of [`NodeConfig::read_lease`], other than zero.
 pub const READ_LEASE: RangeInclusive<Duration> =
     Duration::from_millis(100)..=Duration::from_secs(60);
 
-/// How a [`Node`](super::Node) is to be.
+/// The configuration of a [`Node`](super::Node).
 ///
-/// What is marked *when founding* belongs to the cluster: the founder's values hold for its life, and
-/// a node that joins takes them over. Given there all the same, they must be the cluster's.
+/// Settings marked *bootstrap* are cluster-wide. The first node fixes them, and joining nodes adopt them. If a joining
+/// node sets one, the value must match the cluster's.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct NodeConfig {
-    /// Has no effect: the node asks its store [whether it is durable](kvs_core::Store::is_durable). Then a loss of power
-    /// takes nothing that the node acknowledged; after one it only reads from its peers what it had minted last, and
-    /// mints again then.
+    /// Ignored: the node asks its store [whether it is durable](kvs_core::Store::is_durable). A durable store loses no
+    /// acknowledged write in a power failure. Afterwards the node only fetches the versions that it assigned last from
+    /// its peers, and then resumes coordinating writes.
     pub durable: bool,
-    /// The network. Default the operating system's.
+    /// The network. Default: the operating system's sockets.
     pub network: Arc<dyn Network>,
-    /// Time and randomness. Default the operating system's.
+    /// The clock and random number generator. Default: the operating system's.
     pub env: Env,
-    /// The node's name, for people.
+    /// The node's display name.
     pub name: String,
-    /// The cluster's name; nodes of other names are refused. Default `kvs`.
+    /// The cluster's name. Nodes with a different one are rejected. Default `kvs`.
     pub cluster_name: String,
-    /// Where to listen for other nodes: TCP, and UDP on the same port.
+    /// The address for traffic between nodes: TCP, and UDP on the same port.
     pub listen: SocketAddr,
-    /// Where others reach this node, if not at `listen`.
+    /// The address at which other nodes reach this one, if it differs from `listen`.
     pub advertise: Option<SocketAddr>,
-    /// Members of the cluster to join, as `host:port`: any of them that can be reached. None: found a
-    /// cluster. A node that is part of one already looks there for the others if they have all moved.
+    /// Seed members, as `host:port`; one reachable seed is enough. If empty, the node bootstraps a new cluster. An
+    /// existing member uses the seeds only to find peers that have changed their addresses.
     pub join: Vec<String>,
-    /// Replicas, and how many of them a write and a read need; *when founding*, default 1,1,1.
+    /// The replication factor and the write and read quorums. *Bootstrap*, default 1,1,1.
     pub quorum: Option<Quorum>,
-    /// Whether a quorum is taken in which a read may miss a write. Default false.
+    /// Whether to accept a quorum in which a read may miss a write. Default false.
     pub allow_weak_quorum: bool,
-    /// How partitions map to buckets; *when founding*, default 32 bits and 1,024 buckets.
+    /// The mapping from partitions to buckets. *Bootstrap*, default 32 bits and 1,024 buckets.
     pub hashing: Option<Hashing>,
-    /// Places of each node on the ring; *when founding*, default 128.
+    /// The number of virtual nodes per member. *Bootstrap*, default 128.
     pub virtual_nodes: Option<u32>,
-    /// The feature level of a ring that this node founds; ignored otherwise. Default [`Level::LATEST`]. Only at
-    /// [`Level::BASE`] can nodes of older releases join.
+    /// The feature level of a ring that this node bootstraps; ignored otherwise. Default [`Level::LATEST`]. Older
+    /// releases can join only at [`Level::BASE`].
     pub level: Level,
-    /// The zone the node is in; replicas are spread over zones. Default none.
+    /// The node's zone. Replicas are spread across zones. Default none.
     pub zone: String,
-    /// Its share of the data, compared with that of others. Default 100.
+    /// The node's share of the data, relative to the other nodes' weights. Default 100.
     pub weight: u32,
-    /// Makes one value of those that were written at the same time, when a record is read: the same on all
-    /// nodes. Default [`LastWriteWins`].
+    /// Resolves concurrent versions of a record on read. It must be the same on all nodes. Default [`LastWriteWins`].
     pub resolver: Arc<dyn Resolver>,
     /// How long an operation may wait for replicas. Default 3 s.
     pub gather_timeout: Duration,
-    /// How long a connection to another node may be silent before it is given up: about the same on all nodes.
-    /// Default 2 s.
+    /// The idle timeout of a connection to another node. Use about the same value on all nodes. Default 2 s.
     pub keep_alive: Duration,
-    /// For how long this node grants *leases* to the owners of entities: for so long it lets nobody take
-    /// over from them. An owner with the leases of a majority answers reads without asking anybody; in
-    /// return, a bucket whose owner is gone waits for them to run out. Zero: no leases, neither granted nor
-    /// asked for; else 100 ms to a minute. Best the same at all nodes, but safe if it isn't. Default zero.
+    /// The duration of the read leases that this node grants to bucket owners. While a lease is valid, the node rejects
+    /// take-overs. An owner with leases from a majority serves reads locally, but a failover has to wait for the leases
+    /// to expire.
+    ///
+    /// Zero neither grants nor requests leases; otherwise 100 ms to a minute. Different values on different nodes are
+    /// safe. Default zero.
     pub read_lease: Duration,
-    /// Most bytes of records that the node takes over in a second from other nodes, as they move or are compared, and most
-    /// bytes of entities that it sends to new replicas; 0 for as many as there are. Default 64 MiB.
+    /// The rate limit in bytes per second for records that this node pulls during a rebalance or anti-entropy, and for
+    /// entities that it sends to new replicas. 0 means unlimited. Default 64 MiB.
     pub transfer_rate: u64,
-    /// When deleted and expired records are worth to be removed for good; what counts is the setting of the node that leads
-    /// the consensus on the layout.
+    /// When to garbage-collect deleted and expired records. The layout leader's setting applies.
     pub collections: CollectionPace,
-    /// How much each log of entities holds, for tests and simulations; its `lease` is not looked at. Default
+    /// The size limits of each entity log, for tests and simulations. Its `lease` is ignored. Default
     /// [`Limits::DEFAULT`].
     pub log_limits: Limits,
-    /// Whether the node may listen without protection where other machines reach it: whoever does can read
-    /// and write everything. For a network that lets in nobody else. Default false.
+    /// Whether the node may listen on a non-loopback address without authentication. Anyone who can connect can then
+    /// read and write all data, so use it only on a trusted network. Default false.
     pub allow_unprotected: bool,
-    /// How connections are protected; see [`protect`](Self::protect). Default not at all, which only does for
-    /// addresses of this machine.
+    /// Authentication and encryption of connections; see [`protect`](Self::protect). Default none, which is allowed
+    /// only on loopback.
     pub security: Security,
-    /// The keys that protect gossip, the first of them for sending; see
-    /// [`protect`](Self::protect).
+    /// The keys that protect gossip. The first one is used for sending; see [`protect`](Self::protect).
     pub gossip_keys: Vec<GossipKey>,
-    /// Names the present boot of the machine, if it is known: what was not synced before it is lost.
+    /// Identifies the machine's current boot, if known. After a reboot, unsynced writes are assumed lost.
     pub boot_id: Option<String>,
-    /// The pace of the failure detector.
+    /// The timing of the failure detector.
     pub timing: Timing,
-    /// The pace of the consensus on the layout.
+    /// The timing of the layout's Raft group.
     pub consensus: ConsensusConfig,
-    /// How long the store may take no writes, for another reason than a full disk, until this node's part in
-    /// the consensus ends and the node has to be started again. An engine that has met a full disk takes some
-    /// seconds to recover. Default a minute.
+    /// How long the store may reject writes, for any reason but a full disk, before the node's Raft instance stops and
+    /// the node needs a restart. An engine takes a few seconds to recover from a full disk. Default a minute.
     pub disk_patience: Duration,
-    /// After how much silence of whoever saves the ring it takes writes again, for tests and simulations; what counts is the
-    /// setting of the node that leads the consensus on the layout. Default 30 s.
+    /// How long a backup may go without a heartbeat before the ring unblocks writes and drops its snapshot, for tests
+    /// and simulations. For writes, the layout leader's setting applies. Default 30 s.
     pub saver_silence: Duration,
 }
 
 impl NodeConfig {
-    /// The defaults: a node without a cluster key, that founds a cluster of its own.
+    /// Returns the defaults: a node without a cluster key that bootstraps a new cluster.
     pub fn new(name: impl Into<String>, listen: SocketAddr) -> Self {
         Self {
             durable: false,
@@ -150,7 +147,7 @@ impl NodeConfig {
     /// Protects connections and gossip with a key that all nodes share.
     ///
     /// # Errors
-    /// A key that is too short.
+    /// The key is too short.
     pub fn protect(&mut self, key: &[u8]) -> Result<(), KeyError> {
         self.security = Security::Noise(ClusterKeys::new([key])?);
         self.gossip_keys = vec![GossipKey::derive(key)];

@@ -1,4 +1,4 @@
-//! Why a node can't serve.
+//! Startup errors.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,134 +18,136 @@ use crate::transport::handshake::HandshakeError;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum NodeError {
-    /// The store failed or holds what can't be read. Nothing was started.
+    /// The store failed, or contains data that can't be decoded. Nothing was started.
     #[error(transparent)]
     Store(#[from] DbaError),
-    /// The store is an embedded one with records of its own, which a node would neither show nor keep
-    /// safe. Nothing changed; final.
+    /// The store contains an embedded store's records, which a node would neither serve nor replicate. Nothing changed;
+    /// not retryable.
     #[error(
-        "the data folder holds the records of an embedded store, and can't be a node's: start the \
-         node on an empty folder; to take the records along, save them to an archive and load that \
-         into the cluster"
+        "the data directory belongs to an embedded store, which a node can't use: start the node on \
+                 an empty directory; to migrate the data, save it to an archive and load that into the \
+                 cluster"
     )]
     Embedded,
-    /// The store is not that of a node that is or was a member of a cluster. Nothing changed; final.
-    #[error("the data folder holds no node that is a member of a cluster")]
+    /// The store has never belonged to a cluster member. Nothing changed; not retryable.
+    #[error("the data directory doesn't belong to a cluster member")]
     NoNode,
-    /// The disk has lost who the node is, with other writes that were synced. Final.
+    /// The disk lost synced writes, including the node's identity. Not retryable.
     #[error(
-        "the data folder lacks writes that were synced, and among them who this node is: start a new node \
-         on an empty folder, and let it take the place of this one"
+        "the data directory has lost synced writes, including the node's identity: replace this node \
+                 with a new one on an empty directory"
     )]
     LostIdentity,
-    /// The disk has lost writes that were synced, and no other node has a copy. Final until the folder is
-    /// put back, or its file `LOST` is deleted.
+    /// The disk lost synced writes, and no other replica exists. The node won't start until the directory is restored
+    /// or its `LOST` file is deleted.
     #[error(
-        "the data folder lacks writes that were synced, and the cluster keeps no second copy: put the \
-         folder back from a backup, or delete its file LOST to go on with what is left"
+        "the data directory has lost synced writes, and the cluster has no other replica: restore the \
+                 directory from a backup, or delete its file LOST to continue with the remaining data"
     )]
     LostAlone,
-    /// The store failed as this node was to go by the layout that it holds. May be tried again.
-    #[error("the layout could not be entered: {0}")]
+    /// The store failed while the node was applying its stored layout. Retryable.
+    #[error("the layout could not be applied: {0}")]
     Entering(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The node could not be made the only voter on the layout.
+    /// The node could not be made the only voter of the layout's Raft group.
     #[error(transparent)]
     Recover(#[from] RecoverError),
-    /// The node would listen without protection where other machines reach it. Nothing changed; final.
+    /// The node would listen on a non-loopback address without authentication. Nothing changed; not retryable.
     #[error(
         "{0}: give all nodes the same key (`NodeConfig::protect`), or listen on 127.0.0.1; \
          `allow_unprotected` allows it"
     )]
     Exposed(#[from] Exposed),
-    /// Leases of that length are of no use. Nothing changed; final.
-    #[error("a lease on reads of {found:?} is none of 100 ms to a minute")]
+    /// The read lease is out of range. Nothing changed; not retryable.
+    #[error("the read lease must be between 100 ms and a minute, not {found:?}")]
     ReadLease {
-        /// The length.
+        /// The configured duration.
         found: Duration,
     },
-    /// The data folder is of a node of a cluster with another name. Nothing changed; final.
+    /// The data directory belongs to a cluster with a different name. Nothing changed; not retryable.
     #[error(
-        "the data folder is of a node of the cluster {found:?}, not of {expected:?}; \
-         start it with that name, or on an empty folder"
+        "the data directory belongs to the cluster {found:?}, not {expected:?}; \
+                 start the node with that cluster name, or on an empty directory"
     )]
     OtherCluster {
-        /// The name in the folder.
+        /// The name in the directory.
         found: String,
-        /// The name that was given.
+        /// The configured name.
         expected: String,
     },
-    /// The layout in the data folder is of another cluster than the node: the folder was mixed from
-    /// two. Nothing changed; final.
-    #[error("the data folder is of the cluster {expected}, but its layout is of {found}")]
+    /// The stored layout and the stored identity belong to different clusters, so two directories were mixed. Nothing
+    /// changed; not retryable.
+    #[error("the data directory belongs to cluster {expected}, but its layout belongs to {found}")]
     MixedFolder {
-        /// The cluster of the layout.
+        /// The layout's cluster.
         found: ClusterId,
-        /// The cluster of the node.
+        /// The node's cluster.
         expected: ClusterId,
     },
-    /// The node was removed from the cluster, or the layout it finds does not have it. Final: start it
-    /// on an empty data folder, as a new node.
-    #[error("{node} is no member of the cluster any more; start it on an empty data folder")]
+    /// The node was removed from the cluster, or is missing from its layout. Start a new node on an empty data
+    /// directory.
+    #[error("{node} is no longer a member of the cluster; start it on an empty data directory")]
     Removed {
         /// This node.
         node: NodeId,
     },
-    /// A setting that belongs to the cluster was given another value here. Nothing changed; final.
-    #[error("{what} of this cluster is {found}, not {given}: leave it out, or give the same")]
+    /// A cluster-wide setting differs from the cluster's value. Nothing changed; not retryable.
+    #[error(
+        "the {what} of this cluster is {found}, not {given}: omit the setting, or use that value"
+    )]
     Differs {
         /// The setting.
         what: &'static str,
-        /// The cluster's.
+        /// The cluster's value.
         found: String,
-        /// What was given.
+        /// The configured value.
         given: String,
     },
-    /// The quorum breaks a rule. Nothing changed; final.
+    /// The quorum is invalid. Nothing changed; not retryable.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
-    /// A first layout can't be made of these settings. Nothing changed; final.
+    /// The settings don't form a valid initial layout. Nothing changed; not retryable.
     #[error(transparent)]
     Layout(#[from] LayoutError),
-    /// Other nodes can't be listened to.
+    /// The transport could not start listening.
     #[error(transparent)]
     Transport(#[from] StartError),
-    /// Gossip can't be listened to.
+    /// Gossip could not start listening.
     #[error(transparent)]
     Membership(#[from] MembershipError),
-    /// The consensus on the layout can't go on.
+    /// The layout's Raft group failed.
     #[error(transparent)]
     Consensus(#[from] ConsensusError),
-    /// No cluster could be founded.
-    #[error("founding a cluster: {0}")]
+    /// The cluster could not be bootstrapped.
+    #[error("bootstrapping a cluster: {0}")]
     Found(#[from] FoundError),
-    /// The nodes to join won't have this one as the two sides are set up: another cluster name, another
-    /// cluster, another key, no protocol in common. Nothing changed; final.
+    /// The handshake with the seeds failed because of a different cluster name, cluster id, key or protocol version.
+    /// Nothing changed; not retryable.
     #[error("the cluster at {address} can't be joined: {reason}")]
     Refused {
-        /// Who was asked to join.
+        /// The seed's address.
         address: SocketAddr,
-        /// What it said; or what this node has against it.
+        /// Why the seed or this node rejected the handshake.
         reason: HandshakeError,
     },
-    /// All addresses to join are of this node itself. Nothing changed; final.
-    #[error("the addresses to join are this node's own; give one of another member, or none")]
+    /// Every `join` address points to this node. Nothing changed; not retryable.
+    #[error("all join addresses point to this node; give another member's address, or none")]
     JoinsItself,
-    /// The node runs already, at another address: one of the two has a copy of the other's data folder.
-    /// Nothing changed in the cluster; final while the other runs.
+    /// A node with the same id is running at another address, so one data directory is a copy of the other. Nothing
+    /// changed in the cluster. Not retryable while the other node runs.
     #[error(
-        "{node} is running at {address}: this data folder is a copy of its own, or the other way \
-         round; end that one first, or start this one on an empty folder"
+        "{node} is already running at {address}, so one data directory is a copy of the other; \
+                 stop that node first, or start this one on an empty directory"
     )]
     RunsElsewhere {
         /// This node.
         node: NodeId,
-        /// Where it runs.
+        /// The other node's address.
         address: SocketAddr,
     },
-    /// The cluster did not take the node in.
+    /// The cluster did not admit the node.
     #[error("joining the cluster: {0}")]
     Join(#[source] ProposeError),
-    /// The cluster did not take over the node's new name or address.
-    #[error("telling the cluster of this node's name and address: {0}")]
+    /// The cluster did not accept the node's new name or address.
+    #[error("announcing this node's name and address: {0}")]
     Update(#[source] ProposeError),
 }

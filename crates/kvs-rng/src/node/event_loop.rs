@@ -1,4 +1,7 @@
-//! Carries news between the parts of a node.
+//! Connects gossip, the layout, the transport and the bucket stores.
+//!
+//! The loop advertises the layout version through gossip, fetches newer layouts that gossip reports, and tells the
+//! bucket stores when a node is back up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +17,11 @@ use crate::membership::{Advert, Membership};
 use crate::peers::Layouts;
 use crate::transport::Transport;
 
-/// How often the parts are looked at.
+/// The polling interval.
 const PERIOD: Duration = Duration::from_millis(200);
 
-/// Looks at membership and layout, for ever.
-pub(super) async fn keep(
+/// Runs until the node stops.
+pub(super) async fn run(
     node: NodeId,
     transport: Transport,
     membership: Arc<Membership>,
@@ -28,7 +31,7 @@ pub(super) async fn keep(
 ) {
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut told = None;
+    let mut advertised = None;
     let mut up = membership.members();
     loop {
         ticks.tick().await;
@@ -37,8 +40,8 @@ pub(super) async fn keep(
             bucket_stores.iter().for_each(|bucket_store| bucket_store.seen_up(*back));
         }
         let Some(layout) = layouts.current() else { continue };
-        if told != Some(layout.version()) {
-            told = Some(layout.version());
+        if advertised != Some(layout.version()) {
+            advertised = Some(layout.version());
             transport.set_protocol_min(compat::protocol_min(&layout));
             let advert =
                 Advert { layout_version: layout.version(), layout_digest: layout.digest() };

@@ -1,11 +1,11 @@
-//! Empty nodes take no writes while the layout changes at once.
+//! Blocks writes on empty nodes during a layout change that skips the rebalance.
 //!
-//! A change for which no data moves must find none, however late it is agreed. So a member that says that it is empty takes
-//! no writes and no commands until it goes by another version of the layout than the one that is to change: nothing that
-//! was made of that one can be agreed any more. If no other version comes, as when the leader was lost on the way, the
-//! member has one agreed in which nothing else is new.
+//! Such a change is safe only if the ring is still empty when it commits, however late that is. So a member that
+//! reports being empty rejects writes and commands until it applies a newer layout version, after which no change based
+//! on the old version can commit. If no new version arrives, for example because the leader failed, the member proposes
+//! a no-op version itself.
 //!
-//! A leader of the first release knows no such change, and counts on [`FREEZE`].
+//! A leader of the first release doesn't support that no-op, and relies on the [`FREEZE`] timeout instead.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,49 +14,49 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::layouts::Published;
 use super::methods::{faults, not_ready};
-use super::service::{Inbox, part};
+use super::service::{Dispatcher, started};
 use crate::bucket_store::{BucketStoreError, BucketStores};
 use crate::consensus::{Consensus, ProposeError};
 use crate::layout::Change;
 use crate::transport::Fault;
 
-/// How long another version is waited for: longer than asking all and agreeing on a join usually takes.
+/// How long to wait for a new layout version. A join usually takes less.
 const FREEZE: Duration = Duration::from_secs(10);
-/// How often it is looked whether writes are held back.
+/// How often to check whether writes are blocked.
 const PERIOD: Duration = Duration::from_millis(200);
-/// Writes are held back until they are [released](release).
+/// Blocks writes until [`release`] is called.
 const NO_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 pub(super) const EMPTY: u8 = 0;
 const HAS_DATA: u8 = 1;
 
-/// Why writes are held back.
+/// An active write freeze.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Held {
-    /// The version of the layout that is to change.
+pub(super) struct Freeze {
+    /// The layout version that the pending change is based on.
     version: u64,
     since: Instant,
-    /// Whether the leader counts on the time alone.
+    /// Whether the freeze ends on a timeout, as a leader of the first release expects.
     is_timed: bool,
 }
 
-/// Answers whether this node is empty, and holds writes and commands back if it is, until there is another
-/// layout than the one that is asked about.
+/// Replies whether this node is empty. If so, blocks writes and commands until the layout is newer than the requested
+/// version.
 pub(super) async fn freeze(
-    inbox: &Inbox,
+    dispatcher: &Dispatcher,
     is_timed: bool,
-    question: &[u8],
+    request: &[u8],
 ) -> Result<Vec<u8>, Fault> {
-    let version = question.try_into().map(u64::from_be_bytes);
+    let version = request.try_into().map(u64::from_be_bytes);
     let version = version.map_err(|error| Fault::new(faults::REFUSED, error.to_string()))?;
-    let bucket_stores = part(&inbox.bucket_stores)?;
-    let mut held = inbox.held.lock().await;
-    // It may be a late question.
-    let version = held.map_or(version, |held| held.version.max(version));
-    *held = Some(Held { version, since: Instant::now(), is_timed });
+    let bucket_stores = started(&dispatcher.bucket_stores)?;
+    let mut frozen = dispatcher.frozen.lock().await;
+    // A delayed request may name an older version.
+    let version = frozen.map_or(version, |frozen| frozen.version.max(version));
+    *frozen = Some(Freeze { version, since: Instant::now(), is_timed });
     let is_empty = freeze_all(bucket_stores).await;
     if !matches!(is_empty, Ok(true)) {
-        release(bucket_stores, &mut held);
+        release(bucket_stores, &mut frozen);
     }
     Ok(vec![if is_empty.map_err(not_ready)? { EMPTY } else { HAS_DATA }])
 }
@@ -70,35 +70,35 @@ async fn freeze_all(bucket_stores: &BucketStores) -> Result<bool, BucketStoreErr
     Ok(true)
 }
 
-fn release(bucket_stores: &BucketStores, held: &mut Option<Held>) {
+fn release(bucket_stores: &BucketStores, frozen: &mut Option<Freeze>) {
     bucket_stores.iter().for_each(|bucket_store| bucket_store.release());
-    *held = None;
+    *frozen = None;
 }
 
-/// Lets writes go on as soon as nothing can be agreed any more for which they are held back. Runs for ever.
+/// Ends a freeze once the change that caused it can no longer commit. Runs until the node stops.
 pub(super) async fn watch(
-    inbox: Arc<Inbox>,
+    dispatcher: Arc<Dispatcher>,
     consensus: Arc<Consensus>,
     layouts: Arc<Published>,
     bucket_stores: BucketStores,
 ) {
     loop {
         sleep(PERIOD).await;
-        let Some(held) = *inbox.held.lock().await else { continue };
-        let newer = timeout(FREEZE, layouts.reach(held.version.saturating_add(1))).await;
-        if newer.is_ok() || held.is_timed {
-            let mut now = inbox.held.lock().await;
-            // Somebody may have asked again.
-            if *now == Some(held) {
+        let Some(frozen) = *dispatcher.frozen.lock().await else { continue };
+        let newer = timeout(FREEZE, layouts.reach(frozen.version.saturating_add(1))).await;
+        if newer.is_ok() || frozen.is_timed {
+            let mut now = dispatcher.frozen.lock().await;
+            // Another request may have renewed the freeze.
+            if *now == Some(frozen) {
                 release(&bucket_stores, &mut now);
             }
             continue;
         }
-        match consensus.propose(&Change::Renew { of: held.version }, FREEZE).await {
-            // There is another version, which is about to come.
+        match consensus.propose(&Change::Renew { of: frozen.version }, FREEZE).await {
+            // A newer version exists, and will be applied shortly.
             Ok(_) | Err(ProposeError::Refused { .. }) => {}
-            Err(error) => tracing::warn!(version = held.version, %error,
-                "this node takes no writes until it is known whether the ring changes"),
+            Err(error) => tracing::warn!(version = frozen.version, %error,
+                "this node rejects writes until the pending layout change is decided"),
         }
     }
 }
@@ -112,25 +112,25 @@ mod tests {
     use crate::node::{Node, NodeConfig};
 
     #[tokio::test(start_paused = true)]
-    async fn an_empty_node_takes_no_writes_until_the_layout_is_another() {
+    async fn an_empty_node_blocks_writes_until_the_layout_changes() {
         for (is_timed, version) in [(false, 2), (true, 1)] {
             let config = NodeConfig::new("ada", "127.0.0.1:0".parse().unwrap());
             let node = Node::start(&Store::memory(), config).await.unwrap();
-            let is_taken =
+            let is_accepted =
                 async || node.ring().put(&Key::from("greeting"), b"hello".to_vec()).await.is_ok();
-            let inbox = Arc::new(Inbox::default());
-            assert!(inbox.bucket_stores.set(node.bucket_stores.clone()).is_ok());
+            let dispatcher = Arc::new(Dispatcher::default());
+            assert!(dispatcher.bucket_stores.set(node.bucket_stores.clone()).is_ok());
 
-            assert_eq!(freeze(&inbox, is_timed, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
-            // The consensus stands still meanwhile.
+            assert_eq!(freeze(&dispatcher, is_timed, &1_u64.to_be_bytes()).await, Ok(vec![EMPTY]));
+            // Without the watcher, no new layout version is proposed.
             sleep(2 * FREEZE).await;
-            assert!(!is_taken().await);
+            assert!(!is_accepted().await);
 
             let (consensus, layouts) = (node.consensus.clone(), node.layouts.clone());
             let _watch =
-                Background::run(watch(inbox, consensus, layouts, node.bucket_stores.clone()));
+                Background::run(watch(dispatcher, consensus, layouts, node.bucket_stores.clone()));
             sleep(2 * FREEZE).await;
-            assert!(is_taken().await);
+            assert!(is_accepted().await);
             assert_eq!(node.layout().unwrap().version(), version);
         }
     }

@@ -1,7 +1,7 @@
-//! Has the members forget what was deleted, once that is worth it.
+//! Schedules garbage collection (GC) of deleted and expired records.
 //!
-//! Runs on every node and acts where the layout is led: it asks the members, and proposes a
-//! [collection](crate::layout::Collection). All that counts is in the layout, so the next leader ends what this one began.
+//! The task runs on every node, but acts only on the layout leader. It polls the members and proposes a
+//! [`Collection`](crate::layout::Collection). All state is in the layout, so a new leader can finish the GC.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,11 +11,11 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::compat;
-use super::gc_messages::{Answer, Question, Said};
+use super::gc_messages::{GcReply, GcRequest, GcResponse};
 use super::layouts::Published;
 use super::link::Line;
 use super::methods;
-use super::service::Inbox;
+use super::service::Dispatcher;
 use crate::consensus::Consensus;
 use crate::coordinator::expired_by;
 use crate::identity::NodeId;
@@ -24,24 +24,24 @@ use crate::peers::Layouts;
 use crate::transport::Channel;
 use crate::version::{Dot, VersionVector};
 
-/// How often it is looked whether there is anything to do.
-const REST: Duration = Duration::from_millis(500);
-/// The longest pause while a member has yet to remove something.
+/// The polling interval when idle.
+const IDLE_PERIOD: Duration = Duration::from_millis(500);
+/// The longest interval between polls while members are still purging.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// How long a member has to answer.
+/// The timeout for a request to a member.
 const ASK_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a change may take.
+/// The timeout for a layout change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// So many of a hundred rows at least have to be of no use.
-const ENDED_PERCENT: u64 = 1;
+/// The minimum share of deleted or expired rows that triggers a GC.
+const GARBAGE_PERCENT: u64 = 1;
 
-/// When what was deleted, or has expired, is worth to be collected.
+/// When to garbage-collect deleted and expired records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CollectionPace {
-    /// How often it is looked how much of it there is. Default an hour.
+    /// How often to estimate the amount of garbage. Default an hour.
     pub every: Duration,
-    /// How many such records a node has to find: it looks at 64 MiB of what it holds, another part each time. They must
-    /// also be one of a hundred that it looks at. Default 1,000.
+    /// How many deleted or expired records one node must find in its sample to trigger a GC. They must also be at least
+    /// 1% of the sample, which is a different 64 MiB each time. Default 1,000.
     pub rows: u64,
 }
 
@@ -51,37 +51,37 @@ impl Default for CollectionPace {
     }
 }
 
-/// What the collector of a node works with.
-pub(super) struct Collector {
+/// The background task that drives GC.
+pub(super) struct GarbageCollector {
     pub(super) id: NodeId,
     pub(super) line: Line,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) dispatcher: Arc<Dispatcher>,
     pub(super) consensus: Arc<Consensus>,
     pub(super) layouts: Arc<Published>,
     pub(super) pace: CollectionPace,
-    /// The marks of the last collection: they hold for members that are down now.
+    /// The write counters of the last GC. They remain valid for members that are down now.
     pub(super) marks: VersionVector,
 }
 
-impl Collector {
-    /// Works for ever.
+impl GarbageCollector {
+    /// Runs until the node stops.
     pub(super) async fn run(mut self) {
         let mut due = Instant::now() + self.pace.every;
-        let mut pause = REST;
+        let mut pause = IDLE_PERIOD;
         loop {
             sleep(pause).await;
-            let leads = self.consensus.status().leader == Some(self.id);
-            let (Some(layout), true) = (self.layouts.current(), leads) else {
-                (due, pause) = (Instant::now() + self.pace.every, REST);
+            let is_leader = self.consensus.status().leader == Some(self.id);
+            let (Some(layout), true) = (self.layouts.current(), is_leader) else {
+                (due, pause) = (Instant::now() + self.pace.every, IDLE_PERIOD);
                 continue;
             };
             let change = if layout.collection().is_some() {
-                let removed = self.removed(&layout).await;
-                pause = if removed.is_some() { REST } else { (pause * 2).min(PAUSE_MAX) };
+                let removed = self.finish_change(&layout).await;
+                pause = if removed.is_some() { IDLE_PERIOD } else { (pause * 2).min(PAUSE_MAX) };
                 removed
             } else if layout.progress().is_none() && Instant::now() >= due {
                 due = Instant::now() + self.pace.every;
-                self.collection(&layout).await
+                self.start_change(&layout).await
             } else {
                 None
             };
@@ -89,38 +89,40 @@ impl Collector {
             match self.consensus.propose(&change, CHANGE_TIMEOUT).await {
                 Ok(_) => drop(self.layouts.enter().await),
                 Err(error) => {
-                    tracing::debug!(node = %self.id, %error, "deleted records are collected another time");
+                    tracing::debug!(node = %self.id, %error, "garbage collection is postponed");
                 }
             }
         }
     }
 
-    /// The end of the present collection, if all replicas have removed what it covers.
-    async fn removed(&self, layout: &Layout) -> Option<Change> {
+    /// Returns the change that completes the current GC, once all replicas have purged their rows.
+    async fn finish_change(&self, layout: &Layout) -> Option<Change> {
         let buckets = &layout.collection()?.buckets;
         let of = layout.collected(*buckets.first()?);
-        let answers = self.ask_all(layout, Question::Remove).await;
+        let answers = self.ask_all(layout, GcRequest::Remove).await;
         let has_removed = |node| {
             let answer = answers.get(node);
-            answer.is_some_and(|it: &Answer| it.layout >= of && it.said == Said::Removed(true))
+            answer.is_some_and(|it: &GcResponse| {
+                it.layout >= of && it.reply == GcReply::Removed(true)
+            })
         };
         let mut replicas = buckets.iter().flat_map(|bucket| layout.replicas(*bucket));
         replicas.all(has_removed).then_some(Change::Removed { of })
     }
 
-    /// A collection, if it is worth it.
-    async fn collection(&mut self, layout: &Layout) -> Option<Change> {
-        let estimates = self.ask_all(layout, Question::Estimate).await;
-        // Releases that don't know how to collect can't read such a layout. After the first one there are none.
+    /// Returns the change that starts a GC, if there is enough garbage.
+    async fn start_change(&mut self, layout: &Layout) -> Option<Change> {
+        let estimates = self.ask_all(layout, GcRequest::Estimate).await;
+        // A member that doesn't answer may run the first release, which can't decode a layout with a GC.
         if compat::allows_first_release(layout) && estimates.len() < layout.members().len() {
             return None;
         }
         let mut marks = VersionVector::default();
         let mut is_worth_it = false;
         for answer in estimates.values() {
-            let Said::Estimated { rows, ended, minters } = &answer.said else { continue };
-            is_worth_it |= *ended >= self.pace.rows && ended * 100 >= rows * ENDED_PERCENT;
-            // Who has left writes nothing any more.
+            let GcReply::Estimated { rows, ended, minters } = &answer.reply else { continue };
+            is_worth_it |= *ended >= self.pace.rows && ended * 100 >= rows * GARBAGE_PERCENT;
+            // Former members can't write any more, so all their writes are covered.
             minters
                 .iter()
                 .filter(|dot| layout.member(dot.node).is_none())
@@ -129,11 +131,12 @@ impl Collector {
         if !is_worth_it {
             return None;
         }
-        // First all marks, and then the comparisons: these have to see whatever the marks cover.
-        let is_current = |answer: &Answer| answer.layout == layout.version();
+        // Read all counters before anti-entropy runs, so that it sees every write that they cover.
+        let is_current = |answer: &GcResponse| answer.layout == layout.version();
         let mut clocks = BTreeMap::new();
-        for (node, answer) in self.ask_all(layout, Question::Mark).await {
-            if let (true, Said::Marked { writes, now_ms }) = (is_current(&answer), &answer.said) {
+        for (node, answer) in self.ask_all(layout, GcRequest::Mark).await {
+            if let (true, GcReply::Marked { writes, now_ms }) = (is_current(&answer), &answer.reply)
+            {
                 marks.add(Dot::new(node, *writes));
                 clocks.insert(node, *now_ms);
             }
@@ -145,10 +148,10 @@ impl Collector {
         }
         self.marks = marks.clone();
         let mut compared = BTreeMap::new();
-        for (node, answer) in self.ask_all(layout, Question::Compare).await {
+        for (node, answer) in self.ask_all(layout, GcRequest::Compare).await {
             if is_current(&answer)
                 && clocks.contains_key(&node)
-                && let Said::Compared(buckets) = answer.said
+                && let GcReply::Compared(buckets) = answer.reply
             {
                 compared.insert(node, buckets);
             }
@@ -156,23 +159,23 @@ impl Collector {
         let expired_by_ms = expired_by(clocks.values().copied().min()?);
         let collection = layout.collectable(marks, expired_by_ms, &compared)?;
         let buckets = collection.buckets.len();
-        tracing::info!(node = %self.id, buckets, "deleted records are collected");
+        tracing::info!(node = %self.id, buckets, "starting garbage collection of deleted records");
         Some(Change::Collect { of: layout.version(), collection })
     }
 
-    /// What the members say that can be asked.
-    async fn ask_all(&self, layout: &Layout, question: Question) -> BTreeMap<NodeId, Answer> {
-        let asked = layout.members().values().map(|member| self.ask(member, question));
+    /// Returns the replies of the reachable members.
+    async fn ask_all(&self, layout: &Layout, request: GcRequest) -> BTreeMap<NodeId, GcResponse> {
+        let asked = layout.members().values().map(|member| self.ask(member, request));
         let answers = layout.members().keys().copied().zip(join_all(asked).await);
         answers.filter_map(|(node, answer)| Some((node, answer?))).collect()
     }
 
-    async fn ask(&self, member: &Member, question: Question) -> Option<Answer> {
+    async fn ask(&self, member: &Member, request: GcRequest) -> Option<GcResponse> {
         if member.id == self.id {
-            return question.answer(&self.inbox).await.ok();
+            return request.execute(&self.dispatcher).await.ok();
         }
         let how = (Channel::Control, methods::COLLECTION);
-        let body = methods::encode(&question).ok()?;
+        let body = methods::encode(&request).ok()?;
         let call = self.line.call(member.id, member.address, how, body, ASK_TIMEOUT);
         methods::decode(&call.await.ok()?).ok()
     }

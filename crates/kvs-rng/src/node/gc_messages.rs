@@ -1,4 +1,4 @@
-//! What the leader of the layout asks the members for a [collection](crate::layout::Collection), and what they say.
+//! The messages between the layout leader and the members during [garbage collection](crate::layout::Collection).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,39 +6,40 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::methods::{decode, encode, faults, not_ready};
-use super::service::{Inbox, part};
+use super::service::{Dispatcher, started};
 use crate::hash::Bucket;
 use crate::replica::Estimate;
 use crate::transport::Fault;
 use crate::version::VersionVector;
 
-/// How long rows are removed for one question.
-const REMOVAL: Duration = Duration::from_secs(5);
+/// How long one request may spend purging rows.
+const PURGE_TIME: Duration = Duration::from_secs(5);
 
-/// A question, and something to do. Version 1.
+/// A request from the leader. Version 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Question {
-    /// How much is there to be collected?
+pub(super) enum GcRequest {
+    /// Samples how many rows are deleted or expired.
     Estimate,
-    /// How many writes has the node minted, and what time is it there?
+    /// Reads the node's write counter and system clock.
     Mark,
-    /// Of which buckets does it have all that the other replicas have? It fetches the rest.
+    /// Runs anti-entropy, and returns the buckets for which the node has everything that the other replicas have.
     Compare,
-    /// Is everything removed that was collected? It goes on with that for some seconds.
+    /// Purges collected rows for a few seconds, and returns whether all are gone.
     Remove,
 }
 
-/// What one node says. Version 1.
+/// A member's response. Version 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Answer {
-    /// The version of the layout that it went by all the time; 0 if there was none.
+pub(super) struct GcResponse {
+    /// The layout version throughout the request; 0 if it changed, or if there is no layout.
     pub(super) layout: u64,
-    pub(super) said: Said,
+    pub(super) reply: GcReply,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Said {
-    /// So many rows were looked at, and so many had ended; and up to which write of each node these were ever seen.
+pub(super) enum GcReply {
+    /// The number of sampled rows, how many of them are deleted or expired, and the highest write counter seen for each
+    /// node.
     Estimated {
         rows: u64,
         ended: u64,
@@ -52,36 +53,36 @@ pub(super) enum Said {
     Removed(bool),
 }
 
-impl Question {
-    /// The answer of the node that `inbox` belongs to.
-    pub(super) async fn answer(self, inbox: &Inbox) -> Result<Answer, Fault> {
-        let coordinator = part(&inbox.coordinator)?;
+impl GcRequest {
+    /// Executes the request on the local node.
+    pub(super) async fn execute(self, dispatcher: &Dispatcher) -> Result<GcResponse, Fault> {
+        let coordinator = started(&dispatcher.coordinator)?;
         let replica = coordinator.replica();
         let version = || coordinator.layout().map_or(0, |layout| layout.version());
         let layout = version();
-        let said = match self {
+        let reply = match self {
             Self::Estimate => {
                 let estimate = coordinator.estimate_ended().await.map_err(not_ready)?;
                 let Estimate { rows, ended, minters } = estimate;
-                Said::Estimated { rows, ended, minters }
+                GcReply::Estimated { rows, ended, minters }
             }
-            Self::Mark => Said::Marked {
+            Self::Mark => GcReply::Marked {
                 writes: replica.mark().await,
-                now_ms: part(&inbox.clock)?.system_ms(),
+                now_ms: started(&dispatcher.clock)?.system_ms(),
             },
-            Self::Compare => Said::Compared(coordinator.compared().await.map_err(not_ready)?),
+            Self::Compare => GcReply::Compared(coordinator.compared().await.map_err(not_ready)?),
             Self::Remove => {
-                Said::Removed(replica.remove_collected(REMOVAL).await.map_err(not_ready)?)
+                GcReply::Removed(replica.remove_collected(PURGE_TIME).await.map_err(not_ready)?)
             }
         };
-        // Of another layout it would say something else.
-        Ok(Answer { layout: if version() == layout { layout } else { 0 }, said })
+        // The reply is valid for one layout version only.
+        Ok(GcResponse { layout: if version() == layout { layout } else { 0 }, reply })
     }
 }
 
-/// Serves the question of another node.
-pub(super) async fn serve(inbox: &Inbox, question: &[u8]) -> Result<Vec<u8>, Fault> {
-    let question: Question =
-        decode(question).map_err(|error| Fault::new(faults::REFUSED, error.to_string()))?;
-    encode(&question.answer(inbox).await?)
+/// Handles a request from another node.
+pub(super) async fn serve(dispatcher: &Dispatcher, request: &[u8]) -> Result<Vec<u8>, Fault> {
+    let request: GcRequest =
+        decode(request).map_err(|error| Fault::new(faults::REFUSED, error.to_string()))?;
+    encode(&request.execute(dispatcher).await?)
 }

@@ -1,4 +1,4 @@
-//! Whether a node takes its full part, and what somebody has to do if it doesn't.
+//! Readiness checks, and what the operator should do when one fails.
 
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};
@@ -21,103 +21,99 @@ use crate::membership::{Membership, Seen};
 use crate::replica::Condition;
 use crate::transport::{Channel, Transport};
 
-/// How often it is looked whether anything is wrong.
+/// How often the checks run.
 const PERIOD: Duration = Duration::from_secs(1);
-/// How long a member has to be connected to.
+/// The timeout for connecting to a member.
 const LINK_TIMEOUT: Duration = Duration::from_secs(1);
-/// What is over sooner isn't worth a word in the log.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Problems that last less than this are not logged.
+const LOGGED_AFTER: Duration = Duration::from_secs(5);
 
-/// Why a node does not take its full part. Each says what to do about it, if waiting is not enough.
+/// Why a node is not ready. Each message says what to do, unless waiting is enough.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Unready {
-    /// Its store takes no writes: a full disk, or one that failed.
-    #[error("this node's store takes no writes: {0}{remedy}", remedy = remedy(.0))]
+    /// The store rejects writes, because the disk is full or has failed.
+    #[error("this node's store rejects writes: {0}{remedy}", remedy = remedy(.0))]
     Store(#[source] DbaError),
-    /// Its part in the consensus on the layout has ended.
-    #[error("the consensus on the layout has stopped at this node: {0}; restart it")]
+    /// The node's Raft instance for the layout has stopped.
+    #[error("Raft for the layout has stopped on this node: {0}; restart the node")]
     Consensus(String),
-    /// Its part in the consensus on the layout waits for its disk.
-    #[error(
-        "this node takes no part in the consensus on the layout until its disk takes writes: {0}"
-    )]
+    /// The node's Raft instance for the layout is waiting for the disk.
+    #[error("Raft for the layout is paused on this node until its disk accepts writes: {0}")]
     ConsensusWaits(String),
-    /// It is no member of the cluster any more.
+    /// The node is no longer a member.
     #[error("this node has left the cluster; stop it")]
     Left,
-    /// It is a cluster of its own beside another one.
+    /// The node has bootstrapped its own cluster, and can see another one.
     #[error(
-        "this node is a cluster of its own, and there is another one at {address}: to join that, stop this node and \
-         start it on an empty folder with --join {address}"
+        "this node has formed its own cluster, but another cluster is at {address}: to join that one, restart this node \
+                 on an empty directory with --join {address}"
     )]
     Apart {
-        /// Where a node of the other one is.
+        /// The address of a node in the other cluster.
         address: SocketAddr,
     },
-    /// Members that seem up can't be connected to, and it doesn't go without them.
+    /// Gossip reports members as up, but connections to them fail, and the quorum needs them.
     #[error(
-        "members that are up can't be connected to: {}; look at the firewall between the nodes, and at their cluster \
+        "members that are up can't be connected to: {}; check the firewall between the nodes, and their cluster \
          keys and certificates",
         members.join(", ")
     )]
     CutOff {
-        /// Which, and why.
+        /// Each member's name and connection error.
         members: Vec<String>,
     },
-    /// Its data folder is an old copy.
+    /// The data directory is a stale copy.
     #[error(
-        "this node's data folder is an old copy: it takes no part any more; stop it, and start it on an \
-         empty folder with --join"
+        "this node's data directory is a stale copy, so it serves no data; restart the node on an \
+                 empty directory with --join"
     )]
     OldFolder,
-    /// It has lost writes without noticing, and its logs of entities can't know which.
+    /// The node lost writes without noticing, so its entity logs can't tell which are missing.
     #[error(
-        "this node's data folder lacked writes that others have: it takes no part in entities; restart \
-         it when its records are repaired"
+        "this node's data directory was missing writes that other nodes have, so it serves no entities; \
+                 restart the node once its records are repaired"
     )]
     LostWrites,
-    /// It may lack something, after a loss of power or of its disk, and gets it from the others.
+    /// The node may have lost data in a power or disk failure, and is fetching it from other replicas.
     #[error(
-        "this node is recovering: {buckets} buckets of records and {logs} logs of entities are not up to \
-         date yet; if that doesn't end, start the other nodes"
+        "this node is recovering: {buckets} buckets of records and {logs} entity logs are not up to \
+                 date yet; if this persists, start the other nodes"
     )]
     Recovering {
-        /// Buckets of records.
+        /// The number of buckets whose records are not repaired yet.
         buckets: usize,
-        /// Logs of entities.
+        /// The number of entity logs that are not repaired yet.
         logs: usize,
     },
-    /// It has restarted, and is fetching what its logs missed while it was down.
-    #[error(
-        "this node is catching up on {buckets} logs of entities; wait before you stop another node"
-    )]
+    /// The node has restarted, and is fetching the log entries that it missed.
+    #[error("this node is catching up on {buckets} entity logs; wait before you stop another node")]
     CatchingUp {
         /// How many logs are left.
         buckets: usize,
     },
-    /// The ring is still empty, and this node refuses writes until a change of its members is agreed.
-    #[error("this node refuses writes for a moment, while the members of the ring change")]
+    /// The ring is empty, and this node blocks writes until a membership change commits.
+    #[error("this node briefly rejects writes while the ring's membership changes")]
     Changing,
-    /// Records can't be read or written, all or some of them.
+    /// Some or all records have no quorum.
     #[error("{0}; start the nodes that are down")]
     Ring(String),
-    /// Commands of entities have found nobody who could run them.
+    /// Some buckets have no owner to execute commands on their entities.
     #[error(
-        "{buckets} buckets of entities are served by nobody: too few of their replicas take part; look \
-         at the other nodes"
+        "{buckets} buckets of entities have no owner, because too few of their replicas are available; \
+                 check the other nodes"
     )]
     Entities {
-        /// How many.
+        /// The number of buckets.
         buckets: usize,
     },
 }
 
 fn remedy(error: &DbaError) -> &'static str {
     match error {
-        // It says so itself.
+        // That error's message already includes the remedy.
         DbaError::DiskFull { .. } => "",
-        _ => "; see to its disk, then restart it",
+        _ => "; fix the disk, then restart the node",
     }
 }
 
@@ -144,7 +140,7 @@ impl From<Unready> for DbaError {
     }
 }
 
-/// The parts of a node that may give up.
+/// The components whose health is checked.
 #[derive(Clone)]
 pub(super) struct Health {
     pub(super) transport: Transport,
@@ -157,12 +153,12 @@ pub(super) struct Health {
 }
 
 impl Health {
-    /// Asks each part, and gives what is wrong with the first that has given up.
+    /// Returns the most severe problem, if any.
     pub(super) async fn check(&self) -> Result<(), Unready> {
         self.problems().await.into_iter().next().map_or(Ok(()), Err)
     }
 
-    /// Asks each part, and gives all that is wrong, the worst first.
+    /// Returns all problems, the most severe first.
     pub(super) async fn problems(&self) -> Vec<Unready> {
         let store = match self.store.ready().await {
             Ok(()) => self.check_writes().await,
@@ -173,11 +169,13 @@ impl Health {
             error => Unready::Ring(error.to_string()),
         });
         let parts = [
-            // An old folder is never up to date, nor is one of a node that has left.
-            self.check_member().and_then(|()| self.check_folder()).and_then(|()| self.check_data()),
+            // A stale directory or a former member never recovers, so report only the cause.
+            self.check_member()
+                .and_then(|()| self.check_directory())
+                .and_then(|()| self.check_data()),
             store.map_err(Unready::Store),
             self.check_consensus(),
-            self.check_company(),
+            self.check_split_cluster(),
             self.check_links().await,
             ring,
             self.check_entities(),
@@ -193,13 +191,13 @@ impl Health {
         if coordinator.layout().is_some_and(has_left) { Err(Unready::Left) } else { Ok(()) }
     }
 
-    /// A node that was started once without `--join` founds a cluster, and stays in it.
-    fn check_company(&self) -> Result<(), Unready> {
+    /// Detects a node that was once started without `--join`, and so bootstrapped its own cluster.
+    fn check_split_cluster(&self) -> Result<(), Unready> {
         let layout = self.ring.coordinator().layout();
         let Some(layout) = layout.filter(|layout| layout.members().len() == 1) else {
             return Ok(());
         };
-        // Whoever had left this one would know no newer layout.
+        // A former member of this cluster would not have a newer layout.
         let is_elsewhere = |seen: &&Seen| {
             seen.advert.is_some_and(|advert| advert.layout_version > layout.version())
         };
@@ -209,7 +207,7 @@ impl Health {
         }
     }
 
-    /// Gossip may come through where requests don't.
+    /// Detects cut TCP links. Gossip uses UDP, and may still work.
     async fn check_links(&self) -> Result<(), Unready> {
         let (me, seen) = (self.ring.coordinator().id(), self.membership.members());
         let Some(layout) = self.ring.coordinator().layout() else { return Ok(()) };
@@ -227,7 +225,7 @@ impl Health {
             layout.needed_to_read(bucket).are_met(answers)
                 && layout.needed_to_write(bucket).are_met(answers)
         };
-        // If it is the others that are down, the ring says so.
+        // Members that are down are reported by the quorum check.
         if cut.is_empty() || layout.buckets().all(is_served) {
             return Ok(());
         }
@@ -248,7 +246,7 @@ impl Health {
     }
 
     fn check_caught_up(&self) -> Result<(), Unready> {
-        // Such a node doesn't catch up, and the other checks say why.
+        // Such a node never catches up, and another check reports why.
         let is_out = !self.logs.take_part() || self.check_member().is_err();
         match self.logs.buckets_catching_up() {
             buckets @ 1.. if !is_out => Err(Unready::CatchingUp { buckets }),
@@ -256,7 +254,7 @@ impl Health {
         }
     }
 
-    fn check_folder(&self) -> Result<(), Unready> {
+    fn check_directory(&self) -> Result<(), Unready> {
         match self.ring.coordinator().replica().condition() {
             Condition::OldFolder => Err(Unready::OldFolder),
             Condition::Clean if !self.logs.take_part() => Err(Unready::LostWrites),
@@ -264,7 +262,7 @@ impl Health {
         }
     }
 
-    /// After a write that failed only another one tells whether that is over.
+    /// After a failed write, tries another to find out whether the disk has recovered.
     async fn check_writes(&self) -> Result<(), DbaError> {
         if self.bucket_stores.iter().any(|bucket_store| bucket_store.is_failing()) {
             self.ring.coordinator().replica().try_writing().await
@@ -283,37 +281,38 @@ impl Health {
         }
     }
 
-    /// Says in the log what is wrong, once for each part, and when all is well again; for ever.
+    /// Logs each lasting problem once, and logs when the node is ready again. Runs until the node stops.
     pub(super) async fn watch(self) {
         let node = self.ring.coordinator().id();
-        let mut wrong: Vec<Wrong> = Vec::new();
+        let mut active: Vec<Problem> = Vec::new();
         loop {
             sleep(PERIOD).await;
             self.logs.retry_unserved().await;
             let problems = self.problems().await;
-            let was_told = wrong.iter().any(|part| part.is_told);
-            wrong.retain(|part| problems.iter().any(|problem| discriminant(problem) == part.kind));
+            let was_logged = active.iter().any(|known| known.is_logged);
+            active
+                .retain(|known| problems.iter().any(|problem| discriminant(problem) == known.kind));
             for problem in &problems {
                 let kind = discriminant(problem);
-                match wrong.iter_mut().find(|part| part.kind == kind) {
-                    None => wrong.push(Wrong { kind, since: Instant::now(), is_told: false }),
-                    Some(part) if !part.is_told && part.since.elapsed() >= PATIENCE => {
-                        part.is_told = true;
+                match active.iter_mut().find(|known| known.kind == kind) {
+                    None => active.push(Problem { kind, since: Instant::now(), is_logged: false }),
+                    Some(known) if !known.is_logged && known.since.elapsed() >= LOGGED_AFTER => {
+                        known.is_logged = true;
                         tracing::error!(%node, "not ready: {problem}");
                     }
                     Some(_) => {}
                 }
             }
-            if was_told && wrong.is_empty() {
+            if was_logged && active.is_empty() {
                 tracing::info!(%node, "ready again");
             }
         }
     }
 }
 
-/// A part that has given up.
-struct Wrong {
+/// A problem that is still present.
+struct Problem {
     kind: Discriminant<Unready>,
     since: Instant,
-    is_told: bool,
+    is_logged: bool,
 }

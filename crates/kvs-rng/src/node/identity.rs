@@ -1,4 +1,4 @@
-//! Who this node is, on its disk.
+//! The node's persistent identity.
 
 use kvs_core::engine::WriteSet;
 use kvs_core::env::Env;
@@ -11,9 +11,9 @@ use crate::identity::{ClusterId, Incarnation, NodeId};
 
 const KEY: &[u8] = b"node/identity";
 
-/// What a node remembers of itself. Always synced.
+/// The node's id, incarnation and cluster. It is always synced to disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Persona {
+pub(super) struct Identity {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
     pub(super) cluster_name: String,
@@ -21,8 +21,8 @@ pub(super) struct Persona {
     pub(super) cluster: Option<ClusterId>,
 }
 
-impl Persona {
-    /// The node that `store` belongs to, one incarnation older; on an empty store a new one.
+impl Identity {
+    /// Loads the identity and increments its incarnation, or creates one if the store is empty.
     pub(super) async fn next(
         store: &Store,
         env: &Env,
@@ -32,7 +32,7 @@ impl Persona {
         if holds_embedded(store, found.is_some()).await? {
             return Err(NodeError::Embedded);
         }
-        let mut persona = match found {
+        let mut identity = match found {
             Some(bytes) => Self::from_bytes(Envelope::decode(&bytes)?.payload)?,
             None if store.has_lost_writes() => return Err(NodeError::LostIdentity),
             None => Self {
@@ -42,15 +42,15 @@ impl Persona {
                 cluster: None,
             },
         };
-        if persona.cluster_name != cluster_name {
+        if identity.cluster_name != cluster_name {
             return Err(NodeError::OtherCluster {
-                found: persona.cluster_name,
+                found: identity.cluster_name,
                 expected: cluster_name.to_owned(),
             });
         }
-        persona.incarnation.0 += 1;
-        persona.save(store).await?;
-        Ok(persona)
+        identity.incarnation.0 += 1;
+        identity.save(store).await?;
+        Ok(identity)
     }
 
     pub(super) async fn save(&self, store: &Store) -> Result<(), DbaError> {
@@ -60,7 +60,7 @@ impl Persona {
     }
 }
 
-/// Whether `store` holds rows of an embedded store. Those of entities a node has too.
+/// Returns whether `store` contains an embedded store's rows. Entity rows don't count on a node, which has them too.
 async fn holds_embedded(store: &Store, is_node: bool) -> Result<bool, DbaError> {
     let kinds = [RowKind::Plain, RowKind::Entity, RowKind::Chunk];
     for kind in kinds.into_iter().filter(|kind| !is_node || *kind != RowKind::Entity) {

@@ -1,9 +1,9 @@
-//! A node at rest: all that it has written is on its disk, and the disk says so.
+//! Records on disk that an idle node has synced all its writes.
 //!
-//! Such a node has lost nothing in a loss of power, and serves at once when it is started again.
+//! After a power failure, a node that finds this marker has lost nothing, and can serve without recovery.
 //!
 //! ```text
-//! Meta "node/synced"  → version 0x01, incarnation: there while all that this start has written is synced
+//! Meta "node/synced"  → version 0x01, incarnation: present while all writes of this run are synced
 //! ```
 
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::replica;
 
 const NAME: &[u8] = b"node/synced";
 const VERSION: u8 = 1;
-/// How long nothing has to be written until a node is at rest.
+/// How long the node must be idle before the marker is written.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The store for the start `incarnation` of a node, after a look at how the one before ended. What syncs
-/// each write needs no rest.
+/// Checks the previous run's marker, and returns a store that maintains the marker for `incarnation`. A store that
+/// syncs every write needs no marker.
 pub(super) async fn store(store: &Store, incarnation: Incarnation) -> Result<Store, DbaError> {
     let key = [&[RowKind::Meta as u8], NAME].concat();
     let before = Incarnation(incarnation.0.saturating_sub(1));
@@ -33,12 +33,12 @@ pub(super) async fn store(store: &Store, incarnation: Incarnation) -> Result<Sto
     })
 }
 
-/// Marks `store` whenever it comes to rest, for ever.
+/// Writes the marker whenever `store` is idle. Runs until the node stops.
 pub(super) async fn mark(store: Store) {
     loop {
         sleep(PAUSE).await;
         if let Err(error) = store.mark_if_synced().await {
-            tracing::debug!(%error, "that all is synced could not be recorded");
+            tracing::debug!(%error, "could not write the idle sync marker");
         }
     }
 }

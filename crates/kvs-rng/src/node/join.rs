@@ -1,4 +1,4 @@
-//! How a node finds out that it may take part, before it does.
+//! Joining an existing cluster.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,84 +8,83 @@ use tokio::time::sleep;
 
 use super::error::NodeError;
 use super::seeds::Seeds;
-use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member};
 use crate::membership::Membership;
+use crate::previous::BucketStores;
 use crate::transport::handshake::{Cause, HandshakeError};
 use crate::transport::secure::SecureError;
 use crate::transport::{CallError, Channel, ConnectError, Reason, Transport};
 
-/// How long one round of asking the members to join takes, before it is said in the log.
+/// The timeout of one join attempt. Each failed attempt is logged.
 const JOIN_ROUND: Duration = Duration::from_secs(10);
-/// How long a node has to show who it is.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before a node that broke a handshake off is tried again.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// So many handshakes in a row that were broken off without a reason are a refusal.
-const BROKEN_OFF_MAX: u32 = 5;
+/// The timeout for identifying the node at an address.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before retrying a seed.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// This many consecutive handshakes that are aborted without a reason count as a rejection.
+const ABORTS_MAX: u32 = 5;
 
-/// What is at an address.
-enum Found {
-    /// A node that will talk to this one.
-    Willing,
+/// The result of probing an address.
+enum Probe {
+    /// The node accepts the handshake.
+    Accepted,
     /// This node itself.
     Itself,
-    /// Nobody, for now.
-    Nobody,
-    /// Somebody who ends the handshake and doesn't say why; may be tried again after the pause.
-    BrokenOff(HandshakeError, Duration),
-    /// A node that will never talk to this one as the two are set up.
-    Unwilling(HandshakeError),
+    /// No node is reachable at the moment.
+    Unreachable,
+    /// The peer aborted the handshake without a reason. Retry after the given pause.
+    Aborted(HandshakeError, Duration),
+    /// The two nodes' configurations are incompatible.
+    Rejected(HandshakeError),
 }
 
-/// A node on its way into a cluster.
-pub(super) struct Newcomer<'a> {
+/// A node that is joining a cluster.
+pub(super) struct Joiner<'a> {
     pub(super) transport: &'a Transport,
     pub(super) membership: &'a Membership,
     pub(super) consensus: &'a Consensus,
     pub(super) bucket_stores: &'a BucketStores,
     pub(super) me: &'a Member,
-    /// Refuses a cluster with other settings than this node's: it must not become a member before that
-    /// is known.
+    /// Rejects a cluster whose settings conflict with this node's, before this node becomes a member.
     pub(super) check: &'a (dyn Fn(&Layout) -> Result<(), NodeError> + Sync),
 }
 
-impl Newcomer<'_> {
-    /// Asks until the cluster answers; it may have to be started first. Ends when all who are there won't
-    /// have this node, or it won't have them.
+impl Joiner<'_> {
+    /// Retries until the cluster admits this node, since the seeds may not be running yet. Fails if the reachable seeds
+    /// reject this node, or are incompatible with it.
     ///
-    /// At the address of a member that is not this node, it takes the place of that one. Everybody counts
-    /// on it then for what it does not have yet; so it notes that before it asks.
+    /// If a different member is registered at this node's address, this node replaces it. Quorums then count on data
+    /// that this node doesn't have yet, so it first marks itself as recovering.
     pub(super) async fn join(&self, mut seeds: Seeds) -> Result<Arc<Layout>, NodeError> {
-        let mut broken_off = 0;
+        let mut aborted = 0;
         loop {
             let (addresses, is_all) = seeds.addresses().await;
             let mut pause = None;
-            match look_for_willing(self.transport, &addresses, is_all).await? {
-                None => broken_off = 0,
-                Some((address, reason, _)) if broken_off + 1 >= BROKEN_OFF_MAX => {
+            match probe_seeds(self.transport, &addresses, is_all).await? {
+                None => aborted = 0,
+                Some((address, reason, _)) if aborted + 1 >= ABORTS_MAX => {
                     return Err(NodeError::Refused { address, reason });
                 }
                 Some((_, _, wait)) => {
-                    broken_off += 1;
-                    pause = Some(wait.max(LOOK_PAUSE));
+                    aborted += 1;
+                    pause = Some(wait.max(RETRY_PAUSE));
                 }
             }
             if let Some(pause) = pause {
                 sleep(pause).await;
                 continue;
             }
-            let Some((helper, layout)) = self.fetched(&addresses).await else {
-                sleep(LOOK_PAUSE).await;
+            let Some((seed, layout)) = self.fetch_layout(&addresses).await else {
+                sleep(RETRY_PAUSE).await;
                 continue;
             };
             (self.check)(&layout)?;
-            self.membership.add_seeds(vec![helper]);
-            // Who is known to answer comes first: the others may take all the time there is.
-            let addresses = [&[helper], &addresses[..]].concat();
-            match self.get_in(&addresses, layout).await? {
+            self.membership.add_seeds(vec![seed]);
+            // Try the responsive seed first, since the others could use up the timeout.
+            let addresses = [&[seed], &addresses[..]].concat();
+            match self.propose(&addresses, layout).await? {
                 Ok(layout) => return Ok(layout),
                 Err(error @ (ProposeError::Refused { .. } | ProposeError::Stopped(_))) => {
                     return Err(NodeError::Join(error));
@@ -97,28 +96,29 @@ impl Newcomer<'_> {
         }
     }
 
-    /// Asks to be taken in, by the way that fits `layout`, or a newer one that comes as the answer.
-    async fn get_in(
+    /// Proposes a join or a replacement, depending on `layout`. Retries if the rejection carries a newer layout that
+    /// calls for the other one.
+    async fn propose(
         &self,
         seeds: &[SocketAddr],
         mut layout: Arc<Layout>,
     ) -> Result<Result<Arc<Layout>, ProposeError>, NodeError> {
         let me = self.me;
         loop {
-            let change = way_in(&layout, me);
+            let change = join_change(&layout, me);
             if let Change::Replace { old, .. } = &change {
                 tracing::warn!(
                     node = %me.id, %old, address = %me.address,
-                    "the address of this node is that of a member which has lost its disk: this node \
-                     takes its place, and repairs what that one held from the others"
+                    "this node has the address of a member that lost its disk; it replaces that \
+                 member, and repairs its data from the other replicas"
                 );
-                for bucket_store in self.bucket_stores.iter() {
-                    bucket_store.begin_with_nothing().await?;
+                for previous in self.bucket_stores.iter() {
+                    previous.begin_with_nothing().await?;
                 }
             }
             match self.consensus.enter(&change, seeds, JOIN_ROUND).await {
                 Err(ProposeError::Refused { layout: Some(newer), .. })
-                    if newer.version() > layout.version() && way_in(&newer, me) != change =>
+                    if newer.version() > layout.version() && join_change(&newer, me) != change =>
                 {
                     layout = newer;
                 }
@@ -127,14 +127,14 @@ impl Newcomer<'_> {
         }
     }
 
-    /// The layout of the cluster that is to be joined, and who had it first.
-    async fn fetched(&self, seeds: &[SocketAddr]) -> Option<(SocketAddr, Arc<Layout>)> {
+    /// Returns the first seed that serves the cluster's layout, and that layout.
+    async fn fetch_layout(&self, seeds: &[SocketAddr]) -> Option<(SocketAddr, Arc<Layout>)> {
         for seed in seeds {
-            match self.consensus.fetch(None, *seed, LOOK_TIMEOUT).await {
+            match self.consensus.fetch(None, *seed, PROBE_TIMEOUT).await {
                 Ok(layout) => return Some((*seed, layout)),
                 Err(error) => {
                     let node = self.me.id;
-                    tracing::warn!(%node, %seed, %error, "it does not tell about its cluster yet");
+                    tracing::warn!(%node, %seed, %error, "could not fetch the layout from the seed; retrying");
                 }
             }
         }
@@ -142,10 +142,10 @@ impl Newcomer<'_> {
     }
 }
 
-/// How this node becomes a member.
-fn way_in(layout: &Layout, me: &Member) -> Change {
-    let bucket_store = layout.members().values().find(|member| member.address == me.address);
-    match bucket_store {
+/// Returns the change that makes this node a member.
+fn join_change(layout: &Layout, me: &Member) -> Change {
+    let previous = layout.members().values().find(|member| member.address == me.address);
+    match previous {
         Some(old) if old.id != me.id && layout.member(me.id).is_none() => {
             Change::Replace { old: old.id, member: me.clone() }
         }
@@ -153,49 +153,51 @@ fn way_in(layout: &Layout, me: &Member) -> Change {
     }
 }
 
-/// Looks who is at `seeds`, which may be all or not. An error if somebody refuses this node for good and
-/// nobody is willing; the last one who broke off, if there is nobody else.
-async fn look_for_willing(
+/// Probes `seeds`; `is_all` says whether every seed name was resolved.
+///
+/// Fails if no seed accepts this node and one rejects it permanently. Returns the last aborted handshake if no other
+/// seed could still accept it.
+async fn probe_seeds(
     transport: &Transport,
     seeds: &[SocketAddr],
     is_all: bool,
 ) -> Result<Option<(SocketAddr, HandshakeError, Duration)>, NodeError> {
-    let (mut broken_off, mut unwilling) = (None, None);
-    let (mut is_nobody, mut is_only_this) = (!is_all, is_all);
+    let (mut aborted, mut rejected) = (None, None);
+    let (mut has_unreachable, mut is_only_this) = (!is_all, is_all);
     for address in seeds {
-        let found = look(transport, *address).await;
-        is_only_this &= matches!(found, Found::Itself);
+        let found = probe(transport, *address).await;
+        is_only_this &= matches!(found, Probe::Itself);
         match found {
-            Found::Willing => return Ok(None),
-            Found::Itself => {}
-            Found::Nobody => is_nobody = true,
-            Found::BrokenOff(reason, pause) => broken_off = Some((*address, reason, pause)),
-            Found::Unwilling(reason) => unwilling = Some((*address, reason)),
+            Probe::Accepted => return Ok(None),
+            Probe::Itself => {}
+            Probe::Unreachable => has_unreachable = true,
+            Probe::Aborted(reason, pause) => aborted = Some((*address, reason, pause)),
+            Probe::Rejected(reason) => rejected = Some((*address, reason)),
         }
     }
-    if let Some((address, reason)) = unwilling {
+    if let Some((address, reason)) = rejected {
         return Err(NodeError::Refused { address, reason });
     }
     if is_only_this {
         return Err(NodeError::JoinsItself);
     }
-    Ok(broken_off.filter(|_| !is_nobody))
+    Ok(aborted.filter(|_| !has_unreachable))
 }
 
-async fn look(transport: &Transport, address: SocketAddr) -> Found {
-    let error = match transport.peer(address, Channel::Control, LOOK_TIMEOUT).await {
-        Ok(_) => return Found::Willing,
+async fn probe(transport: &Transport, address: SocketAddr) -> Probe {
+    let error = match transport.peer(address, Channel::Control, PROBE_TIMEOUT).await {
+        Ok(_) => return Probe::Accepted,
         Err(CallError::NotSent {
             reason: Reason::Unreachable { error: ConnectError::Handshake(error), retry },
             ..
         }) => (error, retry),
-        Err(_) => return Found::Nobody,
+        Err(_) => return Probe::Unreachable,
     };
     match error {
         (HandshakeError::Refused(refusal) | HandshakeError::RefusedByPeer(refusal), _)
             if refusal.cause == Cause::Itself =>
         {
-            Found::Itself
+            Probe::Itself
         }
         (
             error @ (HandshakeError::Refused(_)
@@ -205,24 +207,24 @@ async fn look(transport: &Transport, address: SocketAddr) -> Found {
                 SecureError::KeyDiffers | SecureError::NoKey | SecureError::OtherPort(_),
             )),
             _,
-        ) => Found::Unwilling(error),
-        (HandshakeError::Timeout(_), _) => Found::Nobody,
-        (error, retry) => Found::BrokenOff(error, retry),
+        ) => Probe::Rejected(error),
+        (HandshakeError::Timeout(_), _) => Probe::Unreachable,
+        (error, retry) => Probe::Aborted(error, retry),
     }
 }
 
-/// Refuses to move a node to `address` while it runs where the layout has it: then one of the two runs
-/// on a copy of the other's data folder.
+/// Fails if this node's id is still running at the address in the layout, which differs from `address`. One of the two
+/// data directories is then a copy.
 pub(super) async fn check_moved(
     transport: &Transport,
     layout: Option<&Layout>,
     node: NodeId,
     address: SocketAddr,
 ) -> Result<(), NodeError> {
-    let held = layout.and_then(|layout| layout.member(node)).map(|member| member.address);
-    let Some(elsewhere) = held.filter(|held| *held != address) else { return Ok(()) };
-    match look(transport, elsewhere).await {
-        Found::Unwilling(
+    let recorded = layout.and_then(|layout| layout.member(node)).map(|member| member.address);
+    let Some(elsewhere) = recorded.filter(|recorded| *recorded != address) else { return Ok(()) };
+    match probe(transport, elsewhere).await {
+        Probe::Rejected(
             HandshakeError::Refused(refusal) | HandshakeError::RefusedByPeer(refusal),
         ) if refusal.cause == Cause::Copy => {
             Err(NodeError::RunsElsewhere { node, address: elsewhere })

@@ -1,4 +1,5 @@
-//! How long buckets are joint on their way: for so long their old and their new replicas have to answer.
+//! Measures how long buckets stay in the joint stage of a rebalance, in which they need both their old and new
+//! replicas.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,20 +9,20 @@ use tokio::time::Instant;
 use crate::hash::Bucket;
 use crate::layout::{Layout, Stage};
 
-/// Since when buckets are joint, as far as this node knows.
+/// The time at which this node saw each bucket enter the joint stage.
 #[derive(Default)]
-pub(super) struct Joint(BTreeMap<Bucket, Instant>);
+pub(super) struct JointTimer(BTreeMap<Bucket, Instant>);
 
-impl Joint {
-    /// Goes on to the next layout; gives for how long those were joint that are no more.
-    pub(super) fn go_on(&mut self, layout: &Layout) -> Vec<Duration> {
+impl JointTimer {
+    /// Advances to `layout`, and returns the duration of each joint stage that has ended.
+    pub(super) fn update(&mut self, layout: &Layout) -> Vec<Duration> {
         let is_joint = |bucket: &Bucket| layout.stage(*bucket) == Stage::Joint;
         let ended = self.0.extract_if(.., |bucket, _| !is_joint(bucket));
-        let lasted = ended.map(|(_, began)| began.elapsed()).collect();
+        let duration = ended.map(|(_, began)| began.elapsed()).collect();
         for bucket in layout.buckets().filter(is_joint) {
             self.0.entry(bucket).or_insert_with(Instant::now);
         }
-        lasted
+        duration
     }
 }
 
@@ -35,7 +36,7 @@ mod tests {
     use crate::layout::{Change, Member, Quorum};
 
     #[tokio::test(start_paused = true)]
-    async fn each_bucket_has_its_own_time() {
+    async fn each_bucket_is_timed_separately() {
         let member = |n: u8| {
             Member::new(NodeId::from_bytes([n; 16]), format!("{n}"), ([127, 0, 0, n], 1).into())
         };
@@ -43,8 +44,8 @@ mod tests {
         let cluster = ClusterId::from_bytes([1; 16]);
         let founded = Layout::found(cluster, "test", hashing, 128, quorum, member(1)).unwrap();
         let mut layout = founded.apply_in_stages(&Change::Join(member(2))).unwrap();
-        let (mut joint, second) = (Joint::default(), Duration::from_secs(1));
-        for (bucket, stage, lasted) in [
+        let (mut joint, second) = (JointTimer::default(), Duration::from_secs(1));
+        for (bucket, stage, duration) in [
             (0, Stage::Joint, None),
             (1, Stage::Joint, None),
             (0, Stage::Copying, Some(2)),
@@ -54,8 +55,8 @@ mod tests {
         ] {
             let steps = vec![(Bucket(bucket), stage)];
             layout = layout.apply(&Change::MoveOn { of: layout.version(), steps }).unwrap();
-            let lasted: Vec<_> = lasted.into_iter().map(|seconds| seconds * second).collect();
-            assert_eq!(joint.go_on(&layout), lasted, "{bucket} {stage:?}");
+            let duration: Vec<_> = duration.into_iter().map(|seconds| seconds * second).collect();
+            assert_eq!(joint.update(&layout), duration, "{bucket} {stage:?}");
             advance(second).await;
         }
     }

@@ -1,7 +1,7 @@
-//! The layout as the parts of a node see it.
+//! Applies new layouts, and publishes the current one to the node's components.
 //!
-//! A node *enters* a layout before it goes by it: it is on disk, nothing is under way any more under the one before, and
-//! what the node once held of buckets that come back to it is gone.
+//! A node *enters* (applies) a layout before it uses it: the layout is on disk, all requests under the previous one
+//! have finished, and any leftover data of buckets that return to this node is deleted.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, PoisonError, Weak};
@@ -16,7 +16,7 @@ use metrics::{Histogram, histogram};
 use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::{Instant, sleep};
 
-use super::joint_timer::Joint;
+use super::joint_timer::JointTimer;
 use crate::bucket_store::{BucketStore, BucketStoreError, BucketStores};
 use crate::consensus::Consensus;
 use crate::hash::Bucket;
@@ -25,34 +25,34 @@ use crate::layout::Layout;
 use crate::peers::Layouts;
 use crate::replica::Replica;
 
-/// How long a newer layout may take to be fetched.
+/// The timeout for fetching a newer layout.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause before a layout that could not be entered is tried again.
+/// The pause before retrying a layout that could not be applied.
 const PAUSE: Duration = Duration::from_millis(500);
 
-const WHAT: &str = "version of the layout that was entered";
+const WHAT: &str = "applied layout version";
 const NAME: &[u8] = b"node/entered";
 const VERSION: u8 = 1;
 
-/// The newest layout of the consensus, and the one that this node has entered.
+/// Tracks the newest committed layout, and the layout that this node has applied.
 pub(super) struct Published {
     consensus: Arc<Consensus>,
     newest: watch::Receiver<Option<Arc<Layout>>>,
     entered: watch::Sender<Option<Arc<Layout>>>,
     replica: Replica,
-    /// Its writes are synced.
+    /// Writes through this handle are synced.
     raw: StoredRows,
-    /// They hold this.
+    /// Weak, because the bucket stores hold a reference to this.
     bucket_stores: OnceLock<Weak<[Box<dyn BucketStore>]>>,
     entering: Mutex<()>,
-    /// When this node has first heard of the data that moves now, and with which version that began.
+    /// The first layout version of the current rebalance, and when this node saw it.
     moving: std::sync::Mutex<Option<(u64, Instant)>>,
-    joint: std::sync::Mutex<Joint>,
+    joint: std::sync::Mutex<JointTimer>,
     joint_duration: Histogram,
 }
 
 impl Published {
-    /// Goes by the newest layout that there is, which this node still has to [enter](Self::begin).
+    /// Starts with the newest stored layout. Call [`begin`](Self::begin) to apply it.
     pub(super) fn new(consensus: Arc<Consensus>, replica: Replica, store: &Store) -> Self {
         let newest = consensus.layout();
         let entered = watch::Sender::new(newest.borrow().clone());
@@ -70,9 +70,9 @@ impl Published {
         }
     }
 
-    /// Enters the layout of the start, before anybody is served.
+    /// Applies the stored layout at startup, before any request is served.
     pub(super) async fn begin(&self, bucket_stores: &BucketStores) -> Result<(), BucketStoreError> {
-        // It is set once, here.
+        // This is the only call that sets it.
         let _ = self.bucket_stores.set(Arc::downgrade(bucket_stores));
         let entering = self.entering.lock().await;
         if let Some(layout) = self.current() {
@@ -82,7 +82,7 @@ impl Published {
         Ok(())
     }
 
-    /// Enters each newer layout, for ever.
+    /// Applies each new layout. Runs until the node stops.
     pub(super) async fn follow(self: Arc<Self>) {
         let mut newest = self.newest.clone();
         loop {
@@ -94,17 +94,17 @@ impl Published {
         }
     }
 
-    /// Returns once this node goes by the layout `version`, or a newer one.
+    /// Waits until this node has applied layout `version` or a newer one.
     pub(super) async fn reach(&self, version: u64) {
         let mut entered = self.entered.subscribe();
         let is_there = |layout: &Option<Arc<Layout>>| {
             layout.as_ref().is_some_and(|layout| layout.version() >= version)
         };
-        // An error means that the node ends.
+        // An error means that the node is shutting down.
         let _ = entered.wait_for(is_there).await;
     }
 
-    /// Enters the newest layout; says whether that is so, or was before.
+    /// Applies the newest layout. Returns `false` if that failed and must be retried.
     pub(super) async fn enter(&self) -> bool {
         let _entering = self.entering.lock().await;
         let Some(newest) = self.newest.borrow().clone() else { return true };
@@ -112,35 +112,33 @@ impl Published {
         if before.as_ref().is_some_and(|before| before.version() >= newest.version()) {
             return true;
         }
-        // What comes back to this node takes time to remove, and others can work meanwhile.
+        // Deleting leftover data is slow, so do it before blocking requests.
         if let Err(error) = self.forget_returning(before.as_deref(), &newest).await {
-            tracing::warn!(version = newest.version(), %error, "a new layout can't be entered yet");
+            tracing::warn!(version = newest.version(), %error, "could not apply a new layout; retrying");
             return false;
         }
-        if let Err(error) = self.note_early(before.as_deref(), &newest).await {
-            tracing::warn!(version = newest.version(), %error, "a new layout can't be entered yet");
+        if let Err(error) = self.persist_version_early(before.as_deref(), &newest).await {
+            tracing::warn!(version = newest.version(), %error, "could not apply a new layout; retrying");
             return false;
         }
-        // Nobody touches the records from here on until the new layout counts.
+        // Block all access to records until the new layout is published.
         let change = self.replica.fence().change().await;
         if let Err(error) = self.prepare(before.as_deref(), &newest).await {
-            tracing::warn!(version = newest.version(), %error, "a new layout can't be entered yet");
+            tracing::warn!(version = newest.version(), %error, "could not apply a new layout; retrying");
             return false;
         }
         self.entered.send_replace(Some(newest.clone()));
         drop(change);
-        for lasted in self.joint.lock().unwrap_or_else(PoisonError::into_inner).go_on(&newest) {
-            self.joint_duration.record(lasted);
+        for duration in self.joint.lock().unwrap_or_else(PoisonError::into_inner).update(&newest) {
+            self.joint_duration.record(duration);
         }
-        for bucket_store in
-            self.bucket_stores().iter().flat_map(|bucket_stores| bucket_stores.iter())
-        {
+        for bucket_store in self.bucket_stores().iter().flat_map(|all| all.iter()) {
             bucket_store.layout_changed();
         }
         true
     }
 
-    /// Keeps this node from entering another layout as long as what it gives lives.
+    /// Prevents layout changes on this node while the guard is held.
     pub(super) async fn unchanged(&self) -> MutexGuard<'_, ()> {
         self.entering.lock().await
     }
@@ -149,7 +147,7 @@ impl Published {
         self.bucket_stores.get()?.upgrade()
     }
 
-    /// Does what has to be done before this node goes by `next`.
+    /// Does the work that must finish before `next` is published.
     async fn prepare(
         &self,
         before: Option<&Layout>,
@@ -158,57 +156,60 @@ impl Published {
         if !next.has_moved() {
             return Ok(());
         }
-        self.note_moving(next);
+        self.track_rebalance(next);
         self.forget_returning(None, next).await?;
         let me = self.replica.node();
         let joining = |bucket: &Bucket| {
-            let had_to = self.replica.is_joining(*bucket);
-            next.has_to_read(*bucket, me, before.filter(|_| !had_to))
+            let was_joining = self.replica.is_joining(*bucket);
+            next.has_to_read(*bucket, me, before.filter(|_| !was_joining))
         };
         self.replica.set_joining(next.buckets().filter(joining).collect());
-        let entered = self.entered_before().await?;
-        // A collection begins with the version after the one under which replicas were compared for it.
+        let entered = self.persisted_version().await?;
+        // A GC starts in the version after the one in which anti-entropy ran for it.
         let known = entered.max(self.replica.compared().await? + 1);
         if before.is_some_and(|before| has_missed_collection(before, next, known, me)) {
-            let reason =
-                "records were collected for which this node was needed, and it knows nothing of it";
+            let reason = "this node took part in a garbage collection that its data directory has no record of";
             self.replica.found_old_folder(reason).await?;
         }
         if entered < next.version() {
-            self.note_entered(next).await?;
+            self.persist_version(next).await?;
         }
-        // The last step: under the layout before, what was deleted is still needed.
+        // This must come last: the previous layout still needs the tombstones.
         self.replica.collect(next.collection()).await?;
         Ok(())
     }
 
-    /// Notes `next` on disk before it is entered, if nothing else has to be on disk by then: no bucket comes to this node,
-    /// and nothing was collected. A sync takes long while everybody waits.
-    async fn note_early(&self, before: Option<&Layout>, next: &Layout) -> Result<(), DbaError> {
+    /// Persists the version of `next` early if it brings no bucket to this node and starts no GC. That keeps the sync
+    /// out of the period in which requests are blocked.
+    async fn persist_version_early(
+        &self,
+        before: Option<&Layout>,
+        next: &Layout,
+    ) -> Result<(), DbaError> {
         let Some(before) = before.filter(|_| next.has_moved()) else { return Ok(()) };
-        let (entered, me) = (self.entered_before().await?, self.replica.node());
-        let asks_nothing = |bucket| {
+        let (entered, me) = (self.persisted_version().await?, self.replica.node());
+        let is_unaffected = |bucket| {
             before.collected(bucket) == next.collected(bucket) && !next.brings(bucket, me, entered)
         };
-        if next.buckets().all(asks_nothing) { self.note_entered(next).await } else { Ok(()) }
+        if next.buckets().all(is_unaffected) { self.persist_version(next).await } else { Ok(()) }
     }
 
-    /// Notes on disk that this node goes by `layout` from now on, and by none before it.
-    async fn note_entered(&self, layout: &Layout) -> Result<(), DbaError> {
+    /// Persists that this node uses `layout` from now on, and never an older one.
+    async fn persist_version(&self, layout: &Layout) -> Result<(), DbaError> {
         let mut writes = WriteSet::default();
         let value = [&[VERSION], layout.version().to_be_bytes().as_slice()].concat();
         writes.stored(&key(), Some(&value));
         self.raw.write(writes).await
     }
 
-    /// Removes what this node once held of buckets that come back to it in `next`; not of those that it still uses under
-    /// the layout `before`.
+    /// Deletes leftover data of buckets that return to this node in `next`, except those that it still serves under
+    /// `before`.
     async fn forget_returning(
         &self,
         before: Option<&Layout>,
         next: &Layout,
     ) -> Result<(), BucketStoreError> {
-        let (entered, me) = (self.entered_before().await?, self.replica.node());
+        let (entered, me) = (self.persisted_version().await?, self.replica.node());
         if next.progress().is_none_or(|progress| progress.began <= entered) {
             return Ok(());
         }
@@ -219,9 +220,7 @@ impl Published {
         if !next.buckets().any(|bucket| returns(&bucket)) {
             return Ok(());
         }
-        for bucket_store in
-            self.bucket_stores().iter().flat_map(|bucket_stores| bucket_stores.iter())
-        {
+        for bucket_store in self.bucket_stores().iter().flat_map(|all| all.iter()) {
             for bucket in bucket_store.buckets_held().await?.into_iter().filter(returns) {
                 while !bucket_store.forget(bucket, next).await? {}
             }
@@ -229,23 +228,23 @@ impl Published {
         Ok(())
     }
 
-    /// The version that this node entered last; 0 if data had never moved by then.
-    async fn entered_before(&self) -> Result<u64, DbaError> {
+    /// Returns the last layout version that this node persisted, or 0 if the ring had never rebalanced by then.
+    async fn persisted_version(&self) -> Result<u64, DbaError> {
         let Some(value) = self.raw.get(key()).await? else { return Ok(0) };
         let version = match value.as_slice() {
             [VERSION, version @ ..] => version.try_into().ok().map(u64::from_be_bytes),
             _ => None,
         };
-        version.ok_or_else(|| DbaError::decode(WHAT, "it has another format"))
+        version.ok_or_else(|| DbaError::decode(WHAT, "unknown format"))
     }
 
-    /// For how long data has been moving, as far as this node knows.
+    /// Returns how long the current rebalance has been running, as seen by this node.
     pub(super) fn moving_for(&self) -> Duration {
         let moving = self.moving.lock().unwrap_or_else(PoisonError::into_inner);
         moving.map_or(Duration::ZERO, |(_, since)| since.elapsed())
     }
 
-    fn note_moving(&self, layout: &Layout) {
+    fn track_rebalance(&self, layout: &Layout) {
         let began = layout.progress().map(|progress| progress.began);
         let mut moving = self.moving.lock().unwrap_or_else(PoisonError::into_inner);
         if moving.map(|(began, _)| began) != began {
@@ -253,39 +252,39 @@ impl Published {
         }
     }
 
-    /// Where a member is.
+    /// Returns a member's address in the newest layout.
     pub(super) fn address(&self, node: NodeId) -> Option<SocketAddr> {
         self.newest.borrow().as_ref()?.member(node).map(|member| member.address)
     }
 
-    /// Takes over the layout of `node`, which is at `address`, if it is newer.
+    /// Fetches the layout from `node` at `address`, and applies it if it is newer.
     pub(super) async fn fetch(&self, node: NodeId, address: SocketAddr) {
-        self.take(node, address).await;
+        self.download(node, address).await;
         self.enter().await;
     }
 
-    /// Takes over the newest layout of the other members, as far as they answer.
+    /// Fetches the newest layout from all reachable members.
     pub(super) async fn fetch_newest(&self, me: NodeId) {
         let members = self.newest.borrow().as_ref().map(|layout| layout.members().clone());
         let members = members.unwrap_or_default();
         let others = members.values().filter(|member| member.id != me);
-        join_all(others.map(|member| self.take(member.id, member.address))).await;
+        join_all(others.map(|member| self.download(member.id, member.address))).await;
     }
 
-    /// The newest layout, which this node may not have entered yet.
+    /// Returns the newest layout, which may not be applied yet.
     pub(super) fn newest(&self) -> Option<Arc<Layout>> {
         self.newest.borrow().clone()
     }
 
-    async fn take(&self, node: NodeId, address: SocketAddr) {
+    async fn download(&self, node: NodeId, address: SocketAddr) {
         if let Err(error) = self.consensus.fetch(Some(node), address, FETCH_TIMEOUT).await {
             tracing::debug!(%node, %error, "no newer layout could be fetched");
         }
     }
 }
 
-/// Whether records of a bucket that this node held all the time were collected with a later version than it knows of. They
-/// only are if it takes part.
+/// Returns whether a GC later than version `known` covered a bucket that this node has held throughout. Such a GC needs
+/// this node's participation, so its data directory must be stale.
 fn has_missed_collection(before: &Layout, next: &Layout, known: u64, me: NodeId) -> bool {
     let is_ours = |layout: &Layout, bucket| layout.replicas(bucket).contains(&me);
     next.buckets().any(|bucket| {

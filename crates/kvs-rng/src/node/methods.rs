@@ -1,5 +1,5 @@
-//! What nodes ask of each other: the numbers of the transport's methods, beside those of the
-//! [holders](crate::bucket_store::BucketStore::methods), and how they write what they say.
+//! The node's RPC methods and their encoding. The [bucket stores](crate::bucket_store::BucketStore::methods) define
+//! further methods.
 
 use std::fmt::Display;
 
@@ -9,70 +9,71 @@ use serde::de::DeserializeOwned;
 use crate::bucket_store::BucketStoreError;
 use crate::transport::Fault;
 
-/// A message of the consensus on the layout, for [`Consensus::handle`](crate::consensus::Consensus::handle).
+/// A Raft message for the layout; see [`Consensus::handle`](crate::consensus::Consensus::handle).
 pub(super) const CONSENSUS: u16 = 1;
-/// Whether the node holds no data, and the promise to take none until the layout is another.
+/// Asks whether the node is empty. If so, it blocks writes until the layout changes.
 pub(super) const FREEZE: u16 = 2;
-/// The last write of the asking node that is known. It says which incarnation of it asks.
+/// Asks for the caller's latest write that the node has stored. The request lists the caller's incarnations.
 pub(super) const LAST_WRITE: u16 = 3;
 
-/// Which buckets that move may go on, as far as the node can tell.
+/// Asks which migrating buckets are ready for their next stage on the node.
 pub(super) const ARRIVALS: u16 = 4;
-/// A question of the leader of the layout about deleted records.
+/// A garbage collection request from the layout leader.
 pub const COLLECTION: u16 = 5;
 
-/// Whether the node has all that it ever acknowledged, as far as it can tell.
+/// Asks whether the node still has every write that it acknowledged.
 pub(super) const WHOLE: u16 = 6;
 
-/// Which layout the node goes by, once what was written under earlier ones has ended if nothing is written any more.
+/// Asks for the node's layout version. If that version blocks writes, the node replies once its in-flight writes have
+/// finished.
 pub(super) const STOPPED: u16 = 7;
 
-/// Which release the node runs, and the highest feature level that it supports.
+/// Asks for the node's release and the highest feature level that it supports.
 pub(super) const RELEASE: u16 = 8;
 
-/// What the node's system clock shows.
+/// Reads the node's system clock.
 pub(super) const CLOCK: u16 = 9;
 /// A request to forward to another member, which the caller can't connect to.
 pub const RELAY: u16 = 10;
 /// A request that the caller forwards for another member.
 pub(super) const RELAYED: u16 = 11;
 
-/// What the node has left to do before another node may be stopped. Needs feature level 2.
+/// Asks for the node's backlog, to decide whether another node may be stopped. Needs feature level 2.
 pub(super) const BACKLOG: u16 = 12;
 
 /// A request about a snapshot for a backup. It needs feature level 2.
 pub(super) const SNAPSHOT: u16 = 16;
 
-/// Faults, as the answers of [`Service`](super::service::Service) carry them.
+/// The fault codes that the node's [`Service`](super::service::Service) returns.
 pub(super) mod faults {
-    /// The node is starting or ending. It may be asked again.
+    /// The node is starting or shutting down. The request may be retried.
     pub(crate) const NOT_READY: u16 = 1;
-    /// The request makes no sense to this release.
+    /// The request is invalid.
     pub(crate) const REFUSED: u16 = 3;
-    /// There is no such method in this release.
+    /// This release doesn't have the method.
     pub(crate) const NO_METHOD: u16 = 2;
-    /// The asking node has an old data folder.
+    /// The caller's data directory is stale.
     pub(crate) const OLD_FOLDER: u16 = 4;
 }
 
 const VERSION: u8 = 1;
 
-/// A message of version 1.
+/// Encodes a message with version 1.
 pub(super) fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, Fault> {
     postcard::to_extend(message, vec![VERSION]).map_err(not_ready)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BucketStoreError> {
     let [VERSION, body @ ..] = bytes else {
-        return Err("the message has another version".into());
+        return Err("unknown message version".into());
     };
     match postcard::take_from_bytes(body)? {
         (message, []) => Ok(message),
-        _ => Err("the message has bytes left over".into()),
+        _ => Err("the message has trailing bytes".into()),
     }
 }
 
-/// What keeps a node from answering for now.
+/// Converts a temporary error to a fault.
 pub(super) fn not_ready(error: impl Display) -> Fault {
     Fault::new(faults::NOT_READY, error.to_string())
 }

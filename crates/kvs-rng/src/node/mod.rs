@@ -1,4 +1,4 @@
-//! A node: all parts of the ring, wired.
+//! A cluster member: starts all components of the ring and connects them.
 //!
 //! ```text
 //!            Ring (a Dba)                       other nodes
@@ -13,10 +13,9 @@
 //!                       Store
 //! ```
 //!
-//! [`Node::start`] finds out who it is (from its store), listens, and then goes on as the member that
-//! it is, founds a cluster, or joins one. A task, the *keeper*, carries news between the parts: the
-//! layout's version to gossip, newer layouts that gossip tells of to the consensus, nodes that are
-//! back to the hints that wait for them.
+//! [`Node::start`] loads the node's identity from its store and starts listening. It then resumes as an existing
+//! member, bootstraps a new cluster, or joins one. Background tasks apply new layouts, rebalance, collect garbage and
+//! check readiness.
 //!
 //! ```
 //! use kvs_core::{Dba, Key, Store};
@@ -86,7 +85,7 @@ use crate::log::{Logs, Owners};
 use crate::membership::Membership;
 use crate::replica::Replica;
 use crate::transport::{PeerCounters, Transport};
-use admission::check_serves;
+use admission::check_quorum_possible;
 
 pub use config::{NodeConfig, READ_LEASE};
 pub use error::NodeError;
@@ -99,17 +98,17 @@ pub use safe_stop::StopBlocker;
 pub use status::{MemberStatus, RingState, Status};
 pub use upgrade::Release;
 
-/// How long a change of the layout may take.
+/// The timeout for a layout change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long this node may take to go by a layout that was agreed.
+/// How long to wait for this node to apply a committed layout.
 const ENTER_MAX: Duration = Duration::from_secs(5);
-/// The pause before a change is tried again that can't be made at the moment.
+/// The pause before retrying a change that was deferred.
 const CHANGE_PAUSE: Duration = Duration::from_millis(500);
-/// How long requests in flight may take when the node ends.
+/// How long a shutdown waits for in-flight requests.
 const DRAIN: Duration = Duration::from_secs(5);
 
-/// A running node of a ring. It ends with [`shutdown`](Self::shutdown); dropped, it ends as if its
-/// process had been killed.
+/// A running member of a ring. Stop it with [`shutdown`](Self::shutdown); dropping it is equivalent to killing the
+/// process.
 pub struct Node {
     id: NodeId,
     store: Store,
@@ -125,58 +124,60 @@ pub struct Node {
     snapshots: Arc<backup::Snapshots>,
     health: health::Health,
     releases: upgrade::KnownReleases,
-    _closing: start::Closing,
+    _closing: start::CloseOnDrop,
     _background: Vec<Background>,
 }
 
 impl Node {
-    /// Starts a node that keeps everything in `store`, to which nobody else may write, and gives it when it is part of a cluster: at once if it is one already or
-    /// founds one, else when a member of the cluster has taken it in, however long that takes.
+    /// Starts a node that keeps all its state in `store`. Nothing else may write to that store.
+    ///
+    /// Returns once the node is a cluster member. That is immediate for an existing member or a new cluster. A joining
+    /// node waits without a timeout until it is admitted.
     ///
     /// # Errors
     /// [`NodeError`]: settings that contradict the cluster or the store, addresses in use, a cluster
-    /// that refuses the node.
+    /// that rejects the node.
     pub async fn start(store: &Store, config: NodeConfig) -> Result<Self, NodeError> {
         start::start(store, config).await
     }
 
-    /// Who this node is.
+    /// Returns this node's id.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Where it listens for other nodes.
+    /// Returns the address on which this node listens for other nodes.
     pub fn address(&self) -> SocketAddr {
         self.transport.local_address()
     }
 
-    /// All records of the ring, as a store.
+    /// Returns a store for the records of the whole ring.
     pub fn ring(&self) -> &Ring {
         &self.ring
     }
 
-    /// Entities: commands on them run here if this node owns them, and are refused otherwise.
+    /// Returns the entity store. It executes commands on entities that this node owns, and rejects the others.
     pub fn entities(&self) -> Arc<dyn EntityStore> {
         self.logs.entities()
     }
 
-    /// Who owns which entity, and calls there.
+    /// Returns the interface for finding and calling an entity's owner.
     pub fn owners(&self) -> Arc<dyn Owners> {
         self.logs.owners()
     }
 
-    /// The logs of entities underneath.
+    /// Returns this node's entity logs.
     pub fn logs(&self) -> &Logs {
         &self.logs
     }
 
-    /// What went over the wire between this node and each other one, in the order of their ids.
+    /// Returns the traffic counters for each peer, ordered by id.
     pub fn traffic(&self) -> Vec<(NodeId, PeerCounters)> {
         self.transport.counters()
     }
 
-    /// The node's time and randomness. Use this clock for expiry: while the system clock is off from that of most other
-    /// members, it shows their time.
+    /// Returns the node's clock and random number generator. Use this clock for expiry: if the system clock disagrees
+    /// with a majority of the members, it returns their time.
     ///
     /// ```
     /// # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
@@ -191,60 +192,58 @@ impl Node {
         &self.env
     }
 
-    /// The store underneath, which tells of its engine and its disk.
+    /// Returns the local store, for engine and disk statistics.
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// `Ok` when this node takes its full part: reads and writes are served, and its own data is up to
-    /// date.
+    /// Returns `Ok` if this node serves reads and writes, and its data is up to date.
     ///
     /// # Errors
-    /// What is wrong, and what to do about it.
+    /// The most severe problem, with its remedy.
     pub async fn ready(&self) -> Result<(), Unready> {
         self.health.check().await
     }
 
-    /// All that keeps this node from taking its full part, the worst first; nothing if it is [ready](Self::ready).
+    /// Returns all readiness problems, the most severe first. The list is empty if the node is [ready](Self::ready).
     pub async fn problems(&self) -> Vec<Unready> {
         self.health.problems().await
     }
 
-    /// The layout as this node knows it.
+    /// Returns the layout that this node uses.
     pub fn layout(&self) -> Option<Arc<Layout>> {
         use crate::peers::Layouts as _;
         self.layouts.current()
     }
 
-    /// Changes the quorum of the whole ring. What it holds moves to as many replicas as that asks for, while it serves:
-    /// [`Status::moving`] tells how far it is.
+    /// Changes the ring's quorum. The ring keeps serving while it rebalances to the new replication factor;
+    /// [`Status::moving`] reports the progress.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] for a quorum in which a read may miss a write, or for which there are too few nodes;
-    /// [`ProposeError::NotNow`] while data moves for another change; others if the members can't be asked or agree on
-    /// nothing.
+    /// [`ProposeError::Refused`] if a read could miss a write, or there are too few nodes; [`ProposeError::NotNow`]
+    /// during another rebalance; other errors if members are unreachable or there is no consensus.
     pub async fn set_quorum(&self, quorum: Quorum) -> Result<Arc<Layout>, ProposeError> {
         quorum.check(false).map_err(refused)?;
         self.change(|| Ok(Change::SetQuorum(quorum))).await
     }
 
-    /// Takes a node out of the ring, whether it is up or not. What it holds moves to the others first, while the ring
-    /// serves: [`Status::moving`] tells how far it is. The node has left when it is no member any more.
+    /// Decommissions a node, whether it is up or down. The ring keeps serving while the node's data moves to the
+    /// others; [`Status::moving`] reports the progress. The node has left once it is no longer a member.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if it is no member, or too few nodes would be left; [`ProposeError::NotNow`] while data
-    /// moves for another change; others if the members can't be asked or agree on nothing.
+    /// [`ProposeError::Refused`] if the node is not a member, or too few nodes would remain; [`ProposeError::NotNow`]
+    /// during another rebalance; other errors if members are unreachable or there is no consensus.
     pub async fn leave(&self, node: NodeId) -> Result<Arc<Layout>, ProposeError> {
         self.change(|| Ok(Change::Leave(node))).await
     }
 
-    /// Takes a node out of the ring at once that is gone for good. It counts for nothing from then on, and what it held is
-    /// copied from the others: [`Status::moving`] tells how far that is. Where too few are left to write without it, this is
-    /// the way out; else [`leave`](Self::leave) does the same.
+    /// Immediately removes a permanently lost node. It stops counting towards quorums, and its data is re-replicated
+    /// from the others; [`Status::moving`] reports the progress. Use this if the ring can't write without the node;
+    /// otherwise [`leave`](Self::leave) works too.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if it is no member, or answers; if others may lack something that it held, unless the
-    /// caller `accepts_loss`; others if the members can't be asked or agree on nothing.
+    /// [`ProposeError::Refused`] if the node is not a member or is still reachable, or if writes could be lost and
+    /// `accepts_loss` is false; other errors if members are unreachable or there is no consensus.
     pub async fn remove(
         &self,
         node: NodeId,
@@ -253,23 +252,22 @@ impl Node {
         self.change(|| Ok(Change::Remove { node, accepts_loss })).await
     }
 
-    /// Changes how much a member holds compared with others, or the zone that it is in; what is `None` stays. Data moves
-    /// for it, while the ring serves.
+    /// Changes a member's weight or zone; `None` keeps the current value. The ring keeps serving while it rebalances.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if there is no such member, weight or zone, or nothing would change;
-    /// [`ProposeError::NotNow`] while data moves for another change; others if the members agree on nothing.
+    /// [`ProposeError::Refused`] if the member, weight or zone is invalid, or nothing would change;
+    /// [`ProposeError::NotNow`] during another rebalance; other errors if there is no consensus.
     pub async fn place(
         &self,
         node: NodeId,
         weight: Option<u32>,
         zone: Option<String>,
     ) -> Result<Arc<Layout>, ProposeError> {
-        // Another one may have placed it meanwhile, or it has moved.
+        // Rebuild the change on each attempt, since the member's entry may have changed.
         self.change(|| self.placing(node, weight, zone.clone())).await
     }
 
-    /// The change that [`place`](Self::place) makes, for a [`forecast`](Self::forecast).
+    /// Returns the change that [`place`](Self::place) would propose, for use with [`forecast`](Self::forecast).
     ///
     /// # Errors
     /// [`ProposeError::Refused`] if there is no such member.
@@ -287,19 +285,19 @@ impl Node {
         Ok(Change::Update(member))
     }
 
-    /// What a change would move. Nothing changes.
+    /// Computes how much data a change would move, without applying it.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if the change would be, on a ring that holds data.
+    /// [`ProposeError::Refused`] if a ring with data would reject the change.
     pub async fn forecast(&self, change: Change) -> Result<Forecast, ProposeError> {
         if let Change::SetQuorum(quorum) = change {
             quorum.check(false).map_err(refused)?;
         }
         let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
-        // It takes seconds for a large ring.
+        // Planning takes seconds for a large ring.
         blocking(move || {
             let forecast = layout.forecast(&change).map_err(refused)?;
-            match check_serves(&layout, &change) {
+            match check_quorum_possible(&layout, &change) {
                 Ok(()) => Ok(forecast),
                 Err(Denial::Refused(reason) | Denial::NotNow(reason)) => Err(refused(reason)),
             }
@@ -307,14 +305,14 @@ impl Node {
         .await
     }
 
-    /// The member with this name or id, as people give it.
+    /// Looks up a member by name or id.
     ///
     /// # Errors
-    /// There is none, or there are several; the text says so.
+    /// A message for the user if no member matches, or several do.
     pub fn member(&self, named: &str) -> Result<NodeId, String> {
         let members = self.layout().map(|layout| layout.members().clone()).unwrap_or_default();
-        let is_it = |it: &&Member| it.name == named || it.id.to_string() == named;
-        let found: Vec<NodeId> = members.values().filter(is_it).map(|it| it.id).collect();
+        let matches = |it: &&Member| it.name == named || it.id.to_string() == named;
+        let found: Vec<NodeId> = members.values().filter(matches).map(|it| it.id).collect();
         match found.as_slice() {
             [id] => Ok(*id),
             [] => Err(format!("no member has the name or id {named:?}")),
@@ -322,16 +320,18 @@ impl Node {
         }
     }
 
-    /// Stops a change for which data is moving: what has arrived stays where it is, or goes back if the number of copies
-    /// or the quorum was to change; everything else stays where it was, and a node that was to leave stays.
+    /// Cancels the current rebalance. Buckets that have already moved stay on their new replicas, unless the change was
+    /// to the replication factor or quorum, in which case they move back. All other buckets stay where they were, and a
+    /// leaving node remains a member.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if nothing moves, or it is too late; others if the members agree on nothing.
+    /// [`ProposeError::Refused`] if no rebalance is running, or it is too late to cancel; other errors if there is no
+    /// consensus.
     pub async fn cancel(&self) -> Result<Arc<Layout>, ProposeError> {
         self.change(|| Ok(Change::Cancel)).await
     }
 
-    /// Some changes have to wait for a moment in which no bucket is halfway.
+    /// Proposes a change, and retries while it is deferred. Some changes must wait until no bucket is between stages.
     async fn change(
         &self,
         change: impl Fn() -> Result<Change, ProposeError>,
@@ -341,7 +341,7 @@ impl Node {
             let left = until.saturating_duration_since(Instant::now());
             match self.consensus.propose(&change()?, left).await {
                 Err(ProposeError::NotNow(_)) if left > CHANGE_PAUSE => sleep(CHANGE_PAUSE).await,
-                // What is asked of this node next builds on it.
+                // Wait for the new layout, so that the caller's next request sees it.
                 Ok(layout) => {
                     let _ = timeout(ENTER_MAX, self.layouts.reach(layout.version())).await;
                     return Ok(layout);
@@ -351,18 +351,18 @@ impl Node {
         }
     }
 
-    /// Gives back the room of what was deleted or overwritten in this node's store. May take minutes; it
-    /// serves meanwhile.
+    /// Reclaims disk space from deleted and overwritten data in this node's store. This may take minutes, during which
+    /// the node keeps serving.
     pub async fn compact(&self) -> Result<(), DbaError> {
         self.store.compact().await
     }
 
-    /// Ends the node in good order: it answers what it was asked, tells the others, and leaves its
-    /// store as after a clean stop. Takes up to some seconds.
+    /// Shuts down cleanly: announces the departure, finishes in-flight requests, and records a clean stop. Takes up to
+    /// a few seconds.
     pub async fn shutdown(&self) {
         self.membership.leave().await;
         if !self.transport.shutdown(DRAIN).await {
-            tracing::warn!(node = %self.id, "some requests of other nodes were cut off");
+            tracing::warn!(node = %self.id, "the shutdown aborted some requests from other nodes");
         }
         for bucket_store in self.bucket_stores.iter() {
             if let Err(error) = bucket_store.close().await {
@@ -373,7 +373,7 @@ impl Node {
     }
 }
 
-/// A change that makes no sense.
+/// Returns the error for an invalid change.
 fn refused(reason: impl ToString) -> ProposeError {
     ProposeError::Refused { reason: reason.to_string(), layout: None }
 }

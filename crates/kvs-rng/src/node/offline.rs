@@ -1,16 +1,16 @@
-//! A node that doesn't run, by its store.
+//! Offline access to a stopped node's store.
 
 use kvs_core::Store;
 use kvs_core::Value;
 use kvs_core::format::envelope::Envelope;
 
 use super::error::NodeError;
-use super::identity::{self, Persona};
+use super::identity::{self, Identity};
 use crate::consensus;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Member};
 
-/// A node that doesn't run: what its store says of it, and what may be done to it.
+/// A stopped node, for inspection and disaster recovery.
 pub struct StoppedNode {
     store: Store,
     id: NodeId,
@@ -18,35 +18,35 @@ pub struct StoppedNode {
 }
 
 impl StoppedNode {
-    /// The node that `store` belongs to. Nobody else may have the store open.
+    /// Opens the node that owns `store`. No other process may have the store open.
     ///
     /// # Errors
-    /// [`NodeError::NoNode`] if there is none, or it never was a member of a cluster;
-    /// [`NodeError::Removed`] if its own layout does not have it.
+    /// [`NodeError::NoNode`] if the store has never belonged to a cluster member; [`NodeError::Removed`] if the node is
+    /// missing from its own layout.
     pub async fn open(store: &Store) -> Result<Self, NodeError> {
         let bytes = store.raw().get(identity::key()).await?.ok_or(NodeError::NoNode)?;
-        let persona = Persona::from_bytes(Envelope::decode(&bytes)?.payload)?;
+        let identity = Identity::from_bytes(Envelope::decode(&bytes)?.payload)?;
         let layout = consensus::held_layout(store).await?.ok_or(NodeError::NoNode)?;
-        let id = persona.node;
+        let id = identity.node;
         layout.member(id).ok_or(NodeError::Removed { node: id })?;
         Ok(Self { store: store.clone(), id, layout })
     }
 
-    /// Who it is.
+    /// Returns the node's id.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// The layout that it holds.
+    /// Returns the node's stored layout.
     pub fn layout(&self) -> &Layout {
         &self.layout
     }
 
-    /// Makes it the only voter on the layout, when a majority of the voters is lost for good: see
-    /// [`force_voters`](consensus::force_voters) for when that may be done, and what may be lost.
+    /// Makes this node the only voter of the layout's Raft group, after a majority of the voters is permanently lost.
+    /// See [`force_voters`](consensus::force_voters) for the preconditions and the risk of data loss.
     ///
     /// # Errors
-    /// [`NodeError::Recover`]. It may be repeated.
+    /// [`NodeError::Recover`]. The call may be retried.
     pub async fn force_voters(&self) -> Result<(), NodeError> {
         let address = self.layout.member(self.id).map(|member: &Member| member.address);
         let address = address.ok_or(NodeError::Removed { node: self.id })?;

@@ -1,4 +1,4 @@
-//! Ports that whoever reaches this machine could use.
+//! Prevents listening on a non-loopback address without authentication.
 
 use std::net::SocketAddr;
 
@@ -7,16 +7,16 @@ use thiserror::Error;
 use super::config::NodeConfig;
 use crate::transport::Security;
 
-/// A port is open to other machines, and nothing protects it. It was not opened.
+/// A port would be reachable from other machines without authentication, so it was not opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("{address} can be reached from other machines, and nothing protects it")]
 pub struct Exposed {
-    /// Where it was to be.
+    /// The listen address.
     pub address: SocketAddr,
 }
 
 impl Exposed {
-    /// Refuses to listen at `address` without protection, unless only this machine reaches it.
+    /// Checks that `address` is protected, or is a loopback address.
     ///
     /// # Errors
     /// [`Exposed`].
@@ -28,8 +28,7 @@ impl Exposed {
     }
 }
 
-/// The same for where a node listens for others. Certificates protect streams; gossip needs the key all the
-/// same.
+/// Checks the address for traffic between nodes. TLS protects only TCP, so gossip still needs a key.
 pub(super) fn check(config: &NodeConfig) -> Result<(), Exposed> {
     let is_protected =
         !matches!(config.security, Security::Plain) && !config.gossip_keys.is_empty();
@@ -41,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_key_or_a_word_opens_a_node_to_others() {
+    fn a_non_loopback_address_needs_a_key_or_an_override() {
         let config = |listen: &str| NodeConfig::new("node", listen.parse().unwrap());
         for here in ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1", "[::ffff:127.0.0.1]:1"] {
             assert_eq!(check(&config(here)), Ok(()), "{here}");
@@ -52,7 +51,7 @@ mod tests {
             let keyed = &mut config.clone();
             keyed.protect(b"a key that is long enough, 32 bytes").unwrap();
             assert_eq!(check(keyed), Ok(()));
-            // Streams and gossip: one of them is not enough.
+            // Both TCP and gossip must be protected.
             keyed.gossip_keys.clear();
             assert!(check(keyed).is_err());
             config.allow_unprotected = true;

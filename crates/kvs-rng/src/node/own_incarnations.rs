@@ -1,11 +1,11 @@
-//! The incarnations of this node, as it tells others of them.
+//! This node's recent incarnations, which it announces to its peers.
 //!
-//! Each start that gets so far draws a mark for its incarnation, notes it, and tells it. Two copies of one data
-//! folder draw different ones, so one of them does not remember what the other has told: see
+//! On each start, the node draws a random nonce for its incarnation, persists it, and announces it. Two copies of a
+//! data directory draw different nonces, so one copy won't remember what the other announced; see
 //! [`peer_incarnations`](super::peer_incarnations).
 //!
 //! ```text
-//! Meta "node/runs"  → version 0x02, list of: incarnation, mark; the newest last
+//! Meta "node/runs"  → version 0x02, list of: incarnation, nonce; oldest first
 //! ```
 
 use kvs_core::engine::WriteSet;
@@ -17,26 +17,26 @@ use crate::identity::Incarnation;
 
 const WHAT: &str = "incarnations of a node";
 const NAME: &[u8] = b"node/runs";
-/// Version 1 was told only, and had the newest alone.
+/// Version 1 was never stored, and contained only the newest incarnation.
 const VERSION: u8 = 2;
-/// Most that are remembered. An old copy that was started more often than that before anybody
-/// heard of it is taken for the folder itself.
+/// The maximum number of remembered incarnations. A stale copy that restarts more often than this before it contacts a
+/// peer goes undetected.
 const KEPT_MAX: usize = 128;
 
-/// An incarnation with what tells it from that of a copy.
+/// An incarnation, and the nonce that distinguishes it from a copy's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Marked {
+pub(super) struct Run {
     pub(super) incarnation: Incarnation,
-    /// Drawn at random; not 0.
-    pub(super) mark: u64,
+    /// Random, and never 0.
+    pub(super) nonce: u64,
 }
 
-/// The last incarnations of a node, the newest last.
+/// A node's recent incarnations, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct OwnIncarnations(pub(super) Vec<Marked>);
+pub(super) struct OwnIncarnations(pub(super) Vec<Run>);
 
 impl OwnIncarnations {
-    /// Notes in `store` that its node runs, before anybody hears of it.
+    /// Persists a new incarnation. Must be called before it is announced.
     pub(super) async fn begin(
         store: &Store,
         incarnation: Incarnation,
@@ -47,7 +47,7 @@ impl OwnIncarnations {
             Some(bytes) => Self::decode(&bytes)?,
             None => Self(Vec::new()),
         };
-        own.0.push(Marked { incarnation, mark: env.random.next_u64().max(1) });
+        own.0.push(Run { incarnation, nonce: env.random.next_u64().max(1) });
         own.0.drain(..own.0.len().saturating_sub(KEPT_MAX));
         let mut writes = WriteSet::default();
         writes.stored(&key(), Some(&own.encode()?));
@@ -55,12 +55,12 @@ impl OwnIncarnations {
         Ok(own)
     }
 
-    pub(super) fn newest(&self) -> Option<Marked> {
+    pub(super) fn newest(&self) -> Option<Run> {
         self.0.last().copied()
     }
 
-    /// Whether `one` is one of these, or was before them.
-    pub(super) fn remember(&self, one: Marked) -> bool {
+    /// Returns whether `one` is in the list, or is older than all entries.
+    pub(super) fn includes(&self, one: Run) -> bool {
         self.0.first().is_none_or(|first| one.incarnation < first.incarnation)
             || self.0.contains(&one)
     }
@@ -73,7 +73,7 @@ impl OwnIncarnations {
         let problem = match bytes {
             [VERSION, body @ ..] => match postcard::take_from_bytes(body) {
                 Ok((own, [])) => return Ok(Self(own)),
-                Ok(_) => "bytes are left over".to_owned(),
+                Ok(_) => "trailing bytes".to_owned(),
                 Err(error) => error.to_string(),
             },
             [version, ..] => format!("unknown version {version}, this release knows {VERSION}"),
@@ -91,28 +91,28 @@ fn key() -> Vec<u8> {
 mod tests {
     use super::*;
 
-    fn marked(incarnation: u64, mark: u64) -> Marked {
-        Marked { incarnation: Incarnation(incarnation), mark }
+    fn run(incarnation: u64, nonce: u64) -> Run {
+        Run { incarnation: Incarnation(incarnation), nonce }
     }
 
     #[tokio::test]
-    async fn the_last_ones_are_remembered() {
+    async fn recent_incarnations_are_remembered() {
         let (store, env) = (Store::memory(), Env::system());
-        let mut told = Vec::new();
+        let mut announced = Vec::new();
         for incarnation in 1..=KEPT_MAX as u64 + 2 {
             let own = OwnIncarnations::begin(&store, Incarnation(incarnation), &env).await.unwrap();
-            told.push(own.newest().unwrap());
-            assert!(told.iter().all(|one| own.remember(*one)));
+            announced.push(own.newest().unwrap());
+            assert!(announced.iter().all(|one| own.includes(*one)));
             assert!(own.0.len() <= KEPT_MAX);
-            assert!(!own.remember(marked(incarnation, 0)));
-            assert!(!own.remember(marked(incarnation + 1, 1)));
+            assert!(!own.includes(run(incarnation, 0)));
+            assert!(!own.includes(run(incarnation + 1, 1)));
         }
     }
 
     #[test]
-    fn what_is_stored_and_told_is_read_exactly() {
-        let own = OwnIncarnations(vec![marked(5, 300), marked(7, 1)]);
-        // The first bytes of this version.
+    fn the_format_is_stable_and_strict() {
+        let own = OwnIncarnations(vec![run(5, 300), run(7, 1)]);
+        // The frozen encoding of this version.
         let frozen = [2, 2, 5, 0xAC, 0x02, 7, 1];
         assert_eq!(own.encode().unwrap(), frozen);
         assert_eq!(OwnIncarnations::decode(&frozen).unwrap(), own);

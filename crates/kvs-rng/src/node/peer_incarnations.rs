@@ -1,14 +1,14 @@
-//! The incarnations of the other nodes: how often each has been started.
+//! Tracks the peers' incarnations, to detect stale and copied data directories.
 //!
-//! A node that comes with a lower incarnation than before runs on an old copy of its data folder. It would give
-//! names of writes a second time, and is refused. A copy may have been started more often than the folder that
-//! it was made of. So a node that starts also tells its [own incarnations](super::own_incarnations): if the last
-//! one that it told before is not among them, it runs on a copy.
+//! A node whose incarnation goes backwards is running on a stale copy of its directory. It would reuse version numbers,
+//! so it is rejected. A copy can also have restarted more often than the original. A starting node therefore announces
+//! its [recent incarnations](super::own_incarnations), and is a copy if they don't include the last one that it
+//! announced before.
 //!
-//! What was told is on disk before it is answered: all nodes may be started again before the copy is.
+//! An announcement is synced before the reply, since all nodes may restart before the copy does.
 //!
 //! ```text
-//! Meta "node/lives"  → version 0x01, list of: node id, incarnation and its mark
+//! Meta "node/lives"  → version 0x01, list of: node id, incarnation and its nonce
 //! ```
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, RowKind, Store};
 use tokio::sync::Mutex;
 
-use super::own_incarnations::{Marked, OwnIncarnations};
+use super::own_incarnations::{OwnIncarnations, Run};
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::Layout;
 use crate::replica::Replica;
@@ -32,28 +32,28 @@ use crate::transport::{Door, Peer};
 const WHAT: &str = "incarnations of other nodes";
 const NAME: &[u8] = b"node/lives";
 const VERSION: u8 = 1;
-/// Most nodes that are remembered, twice as many as a cluster may have; those beyond are not.
+/// The maximum number of tracked nodes, which is twice the cluster size limit. Further nodes are not tracked.
 const NODES_MAX: usize = 2000;
 
-/// What this node remembers of the others.
+/// The known incarnations of all peers.
 pub(super) struct PeerIncarnations {
     replica: Replica,
-    /// Its writes are synced.
+    /// Writes through this handle are synced.
     raw: StoredRows,
     known: Mutex<BTreeMap<NodeId, Known>>,
 }
 
-/// What is known of a node.
+/// The known incarnations of one peer.
 #[derive(Clone, Copy, Default)]
 struct Known {
-    /// The last incarnation that it told.
-    told: Option<Marked>,
-    /// Its last one that was met since this node started, and where.
-    met: Option<(Incarnation, SocketAddr)>,
+    /// The last incarnation that the peer announced.
+    announced: Option<Run>,
+    /// The peer's incarnation and address in its last handshake since this node started.
+    seen: Option<(Incarnation, SocketAddr)>,
 }
 
 impl PeerIncarnations {
-    /// What `store` remembers, for the node of `replica`.
+    /// Loads the stored incarnations.
     pub(super) async fn open(store: &Store, replica: &Replica) -> Result<Arc<Self>, DbaError> {
         let raw = store.vital().raw();
         let known = match raw.get(key()).await? {
@@ -63,32 +63,40 @@ impl PeerIncarnations {
         Ok(Arc::new(Self { replica: replica.clone(), raw, known: Mutex::new(known) }))
     }
 
-    /// A node tells its incarnations. An error with the reason if its folder is an old copy.
-    pub(super) async fn told(&self, node: NodeId, own: &OwnIncarnations) -> Result<(), String> {
+    /// Records a peer's announcement. Fails with the reason if the peer's directory is a stale copy.
+    pub(super) async fn announced(
+        &self,
+        node: NodeId,
+        own: &OwnIncarnations,
+    ) -> Result<(), String> {
         let mut known = self.known.lock().await;
-        let mut of_node = known.get(&node).copied().unwrap_or_default();
-        if let Some(forgotten) = of_node.told.filter(|told| !own.remember(*told)) {
+        let mut peer_state = known.get(&node).copied().unwrap_or_default();
+        if let Some(forgotten) = peer_state.announced.filter(|announced| !own.includes(*announced))
+        {
             let number = forgotten.incarnation.0;
-            return Err(old(node, &format!("it does not remember its incarnation {number}")));
+            return Err(stale_reason(
+                node,
+                &format!("it does not remember its incarnation {number}"),
+            ));
         }
-        if of_node.told == own.newest() {
+        if peer_state.announced == own.newest() {
             return Ok(());
         }
-        of_node.told = own.newest();
-        note(&mut known, node, of_node);
+        peer_state.announced = own.newest();
+        insert_bounded(&mut known, node, peer_state);
         let written = async {
             let mut writes = WriteSet::default();
             writes.stored(&key(), Some(&encode(&known)?));
             self.raw.write(writes).await
         };
-        // It is a safeguard; a full disk is no reason to talk to nobody.
+        // This is only a safeguard, so a full disk must not cut off the peer.
         if let Err(error) = written.await {
-            tracing::warn!(%node, %error, "the incarnation of a node is remembered until the next start only");
+            tracing::warn!(%node, %error, "could not persist a peer's incarnation; it will be forgotten on restart");
         }
         Ok(())
     }
 
-    /// Forgets who is no member, once there are many.
+    /// Drops former members once the table is half full.
     pub(super) async fn forget_others(&self, layout: &Layout) {
         let mut known = self.known.lock().await;
         if known.len() > NODES_MAX / 2 {
@@ -102,26 +110,27 @@ impl Door for PeerIncarnations {
     async fn let_in(&self, peer: &Peer) -> Result<(), Refusal> {
         let Peer { node, incarnation, address, .. } = *peer;
         let mut known = self.known.lock().await;
-        let mut of_node = known.get(&node).copied().unwrap_or_default();
-        // Not with one that was only met: it may have been a copy itself.
-        let told = of_node.told.map(|told| told.incarnation);
-        if let Some(last) = told.filter(|told| incarnation < *told) {
+        let mut peer_state = known.get(&node).copied().unwrap_or_default();
+        // Compare with announced incarnations only: one from a mere handshake may have come from a copy.
+        let announced = peer_state.announced.map(|announced| announced.incarnation);
+        if let Some(last) = announced.filter(|announced| incarnation < *announced) {
             let evidence = format!(
                 "this is its incarnation {}, and incarnation {} came before",
                 incarnation.0, last.0
             );
-            return Err(Refusal { cause: Cause::OldFolder, reason: old(node, &evidence) });
+            return Err(Refusal { cause: Cause::OldFolder, reason: stale_reason(node, &evidence) });
         }
-        if let Some((_, there)) = of_node.met.filter(|met| met.0 == incarnation && met.1 != address)
+        if let Some((_, there)) =
+            peer_state.seen.filter(|seen| seen.0 == incarnation && seen.1 != address)
         {
             let reason = format!(
-                "node {node} came from {there}, and now from {address} without a start in between: \
-                 one of the two has a copy of the other's data folder"
+                "node {node} connected from {there} and now from {address} without a restart: \
+                 one data directory is a copy of the other"
             );
             return Err(Refusal { cause: Cause::Copy, reason });
         }
-        of_node.met = Some((incarnation, address));
-        note(&mut known, node, of_node);
+        peer_state.seen = Some((incarnation, address));
+        insert_bounded(&mut known, node, peer_state);
         Ok(())
     }
 
@@ -133,22 +142,22 @@ impl Door for PeerIncarnations {
 }
 
 impl PeerIncarnations {
-    /// Another node says that this one's data folder is old.
+    /// Records that a peer has reported this node's directory as stale.
     pub(super) async fn found_old(&self, reason: &str) {
         if let Err(error) = self.replica.found_old_folder(reason).await {
-            tracing::error!(node = %self.replica.node(), %error, "an old data folder was not noted");
+            tracing::error!(node = %self.replica.node(), %error, "could not record that the data directory is stale");
         }
     }
 }
 
-fn note(known: &mut BTreeMap<NodeId, Known>, node: NodeId, of_node: Known) {
+fn insert_bounded(known: &mut BTreeMap<NodeId, Known>, node: NodeId, peer_state: Known) {
     if known.len() < NODES_MAX || known.contains_key(&node) {
-        known.insert(node, of_node);
+        known.insert(node, peer_state);
     }
 }
 
-fn old(node: NodeId, evidence: &str) -> String {
-    format!("old data folder of node {node}: {evidence}")
+fn stale_reason(node: NodeId, evidence: &str) -> String {
+    format!("stale data directory of node {node}: {evidence}")
 }
 
 impl fmt::Debug for PeerIncarnations {
@@ -158,9 +167,9 @@ impl fmt::Debug for PeerIncarnations {
 }
 
 fn encode(known: &BTreeMap<NodeId, Known>) -> Result<Vec<u8>, DbaError> {
-    let told =
-        known.iter().filter_map(|(node, of_node)| of_node.told.map(|marked| (*node, marked)));
-    postcard::to_extend(&told.collect::<Vec<_>>(), vec![VERSION])
+    let announced =
+        known.iter().filter_map(|(node, peer_state)| peer_state.announced.map(|run| (*node, run)));
+    postcard::to_extend(&announced.collect::<Vec<_>>(), vec![VERSION])
         .map_err(|error| DbaError::decode(WHAT, error))
 }
 
@@ -173,14 +182,14 @@ fn decode(bytes: &[u8]) -> Result<BTreeMap<NodeId, Known>, DbaError> {
         }
         None => return Err(DbaError::decode(WHAT, "no bytes")),
     };
-    let rows: Vec<(NodeId, Marked)> = match postcard::take_from_bytes(body) {
+    let rows: Vec<(NodeId, Run)> = match postcard::take_from_bytes(body) {
         Ok((rows, [])) => rows,
-        Ok(_) => return Err(DbaError::decode(WHAT, "bytes are left over")),
+        Ok(_) => return Err(DbaError::decode(WHAT, "trailing bytes")),
         Err(error) => return Err(DbaError::decode(WHAT, error)),
     };
-    // Mark 0 is of before they were told.
-    let rows = rows.into_iter().filter(|(_, marked)| marked.mark != 0);
-    Ok(rows.map(|(node, marked)| (node, Known { told: Some(marked), met: None })).collect())
+    // Nonce 0 was stored before nodes announced their incarnations.
+    let rows = rows.into_iter().filter(|(_, run)| run.nonce != 0);
+    Ok(rows.map(|(node, run)| (node, Known { announced: Some(run), seen: None })).collect())
 }
 
 fn key() -> Vec<u8> {
@@ -214,9 +223,9 @@ mod tests {
         }
     }
 
-    fn own(marked: &[(u64, u64)]) -> OwnIncarnations {
-        let one = |&(incarnation, mark)| Marked { incarnation: Incarnation(incarnation), mark };
-        OwnIncarnations(marked.iter().map(one).collect())
+    fn own(run: &[(u64, u64)]) -> OwnIncarnations {
+        let one = |&(incarnation, nonce)| Run { incarnation: Incarnation(incarnation), nonce };
+        OwnIncarnations(run.iter().map(one).collect())
     }
 
     #[tokio::test]
@@ -226,11 +235,11 @@ mod tests {
         for incarnation in [3, 3, 4] {
             first.let_in(&peer(incarnation, 1)).await.unwrap();
         }
-        first.told(peer(4, 1).node, &own(&[(4, 7)])).await.unwrap();
+        first.announced(peer(4, 1).node, &own(&[(4, 7)])).await.unwrap();
         for known in [first, open(&store).await] {
             let refusal = known.let_in(&peer(3, 1)).await.unwrap_err();
             assert_eq!(refusal.cause, Cause::OldFolder);
-            assert!(refusal.reason.contains("old data folder"), "{refusal}");
+            assert!(refusal.reason.contains("stale data directory"), "{refusal}");
             known.let_in(&peer(4, 1)).await.unwrap();
         }
     }
@@ -241,38 +250,38 @@ mod tests {
         known.let_in(&peer(3, 1)).await.unwrap();
         let refusal = known.let_in(&peer(3, 2)).await.unwrap_err();
         assert_eq!(refusal.cause, Cause::Copy);
-        // A new one may be anywhere.
+        // A new incarnation may use any address.
         known.let_in(&peer(4, 2)).await.unwrap();
     }
 
     #[tokio::test]
-    async fn who_does_not_remember_what_it_told_is_a_copy() {
+    async fn a_node_that_forgot_its_announcement_is_a_copy() {
         let store = Store::memory();
         let (first, node) = (open(&store).await, peer(0, 1).node);
-        first.told(node, &own(&[(2, 5), (3, 7)])).await.unwrap();
+        first.announced(node, &own(&[(2, 5), (3, 7)])).await.unwrap();
         for known in [first, open(&store).await] {
-            known.told(node, &own(&[(2, 5), (3, 7)])).await.unwrap();
+            known.announced(node, &own(&[(2, 5), (3, 7)])).await.unwrap();
             for copy in
                 [&[(2, 5)][..], &[(2, 5), (3, 8)], &[(2, 5), (3, 8), (4, 9)], &[(2, 5), (9, 9)]]
             {
-                let reason = known.told(node, &own(copy)).await.unwrap_err();
-                assert!(reason.contains("old data folder"), "{reason}");
+                let reason = known.announced(node, &own(copy)).await.unwrap_err();
+                assert!(reason.contains("stale data directory"), "{reason}");
             }
         }
         let known = open(&store).await;
-        known.told(node, &own(&[(2, 5), (3, 7), (8, 1)])).await.unwrap();
-        known.told(node, &own(&[(9, 2)])).await.unwrap();
+        known.announced(node, &own(&[(2, 5), (3, 7), (8, 1)])).await.unwrap();
+        known.announced(node, &own(&[(9, 2)])).await.unwrap();
     }
 
     #[tokio::test]
-    async fn what_is_stored_is_read_exactly() {
-        let told = Some(Marked { incarnation: Incarnation(5), mark: 300 });
+    async fn the_format_is_stable_and_strict() {
+        let announced = Some(Run { incarnation: Incarnation(5), nonce: 300 });
         let node = NodeId::from_bytes([2; 16]);
-        let bytes = encode(&BTreeMap::from([(node, Known { told, met: None })])).unwrap();
-        // The first version of the bytes.
+        let bytes = encode(&BTreeMap::from([(node, Known { announced, seen: None })])).unwrap();
+        // The frozen encoding of version 1.
         let frozen = [&[1, 1, 16][..], &[2; 16], &[5, 0xAC, 0x02]].concat();
         assert_eq!(bytes, frozen);
-        assert_eq!(decode(&bytes).unwrap()[&node].told, told);
+        assert_eq!(decode(&bytes).unwrap()[&node].announced, announced);
         assert!(decode(&[]).is_err() && decode(&[2, 0]).is_err() && decode(&[1, 0, 0]).is_err());
         assert!(decode(&bytes[..bytes.len() - 1]).is_err());
     }

@@ -1,11 +1,11 @@
-//! Has the whole ring stop writing while it is [saved](crate::layout::Saver).
+//! Blocks writes on the whole ring during a [backup](crate::layout::Saver) that can't use a snapshot.
 //!
-//! | step | what it is for |
+//! | step | effect |
 //! |---|---|
-//! | a version of the layout names who saves the ring | who goes by it refuses writes |
-//! | all members that are up say that they go by it, and that what was written before has ended | from then on all that is read is as of one moment |
-//! | who saves the ring says so again and again, to the leader of the layout | it may end without a word |
-//! | the next version lets writing go on: whoever saved the ring says so, or the leader after some silence | |
+//! | a new layout version names the backup | nodes that apply it reject writes |
+//! | all live members confirm that they have applied it, and that earlier writes have finished | all further reads see the same point in time |
+//! | the backup sends heartbeats to the layout leader | the leader notices if the backup crashes |
+//! | the backup, or the leader after a timeout, proposes the next version | writes resume |
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::admission::ASK_TIMEOUT;
 use super::layouts::Published;
 use super::link::Line;
 use super::methods;
-use super::service::{Inbox, part};
+use super::service::{Dispatcher, started};
 use super::{Node, refused};
 use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
@@ -27,23 +27,23 @@ use crate::layout::{Change, Layout, Member, ReplicaSet, Saver};
 use crate::peers::Layouts;
 use crate::transport::{CallError, Channel, Fault};
 
-/// Who says nothing for so long saves the ring no more.
+/// A backup that sends no heartbeat for this long is considered dead.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How long the members have to stop writing.
+/// How long the members may take to block writes.
 const STOP_MAX: Duration = Duration::from_secs(10);
-/// How long a change may take that says how a save goes on.
+/// The timeout for a layout change on behalf of a backup.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause before a member is asked again that has yet to stop.
+/// The pause before polling a member again.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How often the leader looks whether the ring is still being saved.
-const REST: Duration = Duration::from_millis(500);
+/// How often the leader checks the backup's heartbeat.
+const CHECK_PERIOD: Duration = Duration::from_millis(500);
 
 impl Node {
-    /// Has the whole ring refuse writes, and gives when all that is read from then on is as of one moment. `saver` says to
-    /// those who want to write whom they wait for. Whoever stops writing chooses an id, and has to
-    /// [keep](Self::keep_stopped) saying that it is still at it; in the end it has writing [go on](Self::resume_writes).
+    /// Blocks writes on the whole ring, and returns once all reads see the same point in time. `saver` names the backup
+    /// in the errors that writers get. The caller chooses `id`, sends [heartbeats](Self::keep_stopped), and finally
+    /// [resumes writes](Self::resume_writes).
     ///
-    /// Members that are down don't matter, but for the first time in the life of a ring: nodes of older releases can't stop.
+    /// Members may be down, unless they could still be running the first release, which can't block writes.
     ///
     /// ```
     /// use kvs_core::{Dba, Key, Store};
@@ -62,8 +62,8 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if somebody else has stopped them, or a member can't; [`ProposeError::NotNow`] if a member
-    /// doesn't stop in time. Writes go on then.
+    /// [`ProposeError::Refused`] if another backup has blocked writes, or a member doesn't support it;
+    /// [`ProposeError::NotNow`] if a member doesn't block writes in time, in which case writes resume.
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {
         let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
         let line = &Line::new(&self.transport, &self.membership);
@@ -73,51 +73,50 @@ impl Node {
         });
         let absent: BTreeSet<NodeId> = join_all(asked).await.into_iter().flatten().collect();
         if !has_majorities(&layout, &absent) {
-            let few = "too few nodes are up to save the ring as of one moment";
-            return Err(ProposeError::NotNow(few.to_owned()));
+            let reason = "too few nodes are up for a point-in-time backup";
+            return Err(ProposeError::NotNow(reason.to_owned()));
         }
         let me = layout.member(self.id).map_or("this node", |member| &member.name);
         let saver = Saver { id, name: format!("{saver}, through {me},"), absent };
-        let stopped = self.change_for_sure(Change::Stop(saver)).await?;
+        let stopped = self.change_with_retry(Change::Stop(saver)).await?;
 
         let (version, until) = (stopped.version(), Instant::now() + STOP_MAX);
         let is_absent = |member: &&Member| {
             stopped.saver().is_some_and(|saver| saver.absent.contains(&member.id))
         };
         let others = self.others(&stopped).filter(|member| !is_absent(member));
-        let others = try_join_all(others.map(|it| has_stopped(line, it, version, until)));
+        let others = try_join_all(others.map(|it| wait_until_blocked(line, it, version, until)));
         let here = async {
             self.layouts.reach(version).await;
             writes_ended(&self.bucket_stores).await;
         };
         let (others, here) = join(others, timeout_at(until, here)).await;
         let Err(late) = others.and(here.map_err(|_elapsed| me.to_owned())) else { return Ok(()) };
-        // If that fails, too, the leader does it after some silence.
+        // If this fails too, the leader resumes writes after the heartbeat timeout.
         let _ = self.resume_writes(id).await;
         Err(ProposeError::NotNow(format!(
-            "{late} has not stopped writing in time, so the ring can't be saved as of one moment"
+            "{late} did not block writes in time, so a point-in-time backup is not possible"
         )))
     }
 
-    /// Says that the one is still at it who has stopped writing under this id. To be said every few seconds: after 30 s of
-    /// silence writing goes on.
+    /// Sends a heartbeat for the backup with this id. Call it every few seconds: writes resume after 30 s without one.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if writing has gone on since; others if the members agree on nothing.
+    /// [`ProposeError::Refused`] if writes have resumed; other errors if there is no consensus.
     pub async fn keep_stopped(&self, saver: u64) -> Result<(), ProposeError> {
-        self.change_for_sure(Change::Keep { saver }).await.map(drop)
+        self.change_with_retry(Change::Keep { saver }).await.map(drop)
     }
 
-    /// Has writing go on that was stopped under this id.
+    /// Resumes the writes that were blocked under this id.
     ///
     /// # Errors
-    /// [`ProposeError::Refused`] if it has gone on already; others if the members agree on nothing.
+    /// [`ProposeError::Refused`] if they have already resumed; other errors if there is no consensus.
     pub async fn resume_writes(&self, saver: u64) -> Result<(), ProposeError> {
-        self.change_for_sure(Change::Resume { saver }).await.map(drop)
+        self.change_with_retry(Change::Resume { saver }).await.map(drop)
     }
 
-    /// Makes a change that does no harm if it is made again, as when the leader was lost on the way.
-    async fn change_for_sure(&self, change: Change) -> Result<Arc<Layout>, ProposeError> {
+    /// Proposes an idempotent change, and retries if the outcome is unknown, for example after a leader failure.
+    async fn change_with_retry(&self, change: Change) -> Result<Arc<Layout>, ProposeError> {
         let until = Instant::now() + CHANGE_TIMEOUT;
         loop {
             match self.change(|| Ok(change.clone())).await {
@@ -133,17 +132,18 @@ impl Node {
     }
 }
 
-/// Asks a member for the version of the layout that it goes by, once what was written under earlier ones has ended.
+/// Asks a member for its layout version. See [`methods::STOPPED`].
 async fn ask(line: &Line, member: &Member, deadline: Duration) -> Result<u64, CallError> {
     let how = (Channel::Control, methods::STOPPED);
     let answer = line.call(member.id, member.address, how, Vec::new(), deadline).await?;
-    // What can't be read is no version that anybody waits for.
+    // Treat an invalid reply as version 0, which no caller waits for.
     Ok(methods::decode(&answer).unwrap_or_default())
 }
 
-/// The answer to that.
-pub(super) async fn serve(inbox: &Inbox) -> Result<Vec<u8>, Fault> {
-    let (coordinator, bucket_stores) = (part(&inbox.coordinator)?, part(&inbox.bucket_stores)?);
+/// Handles [`methods::STOPPED`].
+pub(super) async fn serve(dispatcher: &Dispatcher) -> Result<Vec<u8>, Fault> {
+    let (coordinator, bucket_stores) =
+        (started(&dispatcher.coordinator)?, started(&dispatcher.bucket_stores)?);
     let Some(layout) = coordinator.layout() else { return methods::encode(&0_u64) };
     if layout.saver().is_some() {
         writes_ended(bucket_stores).await;
@@ -151,14 +151,14 @@ pub(super) async fn serve(inbox: &Inbox) -> Result<Vec<u8>, Fault> {
     methods::encode(&layout.version())
 }
 
-/// Waits until all writes have ended that were begun at this node.
+/// Waits for all writes that are in flight on this node.
 async fn writes_ended(bucket_stores: &BucketStores) {
     for bucket_store in bucket_stores.iter() {
         bucket_store.writes_ended().await;
     }
 }
 
-/// Whether each bucket has a majority of its replicas without these members: then none of these can own it.
+/// Returns whether every bucket has a majority without the `absent` members. If so, none of them can become an owner.
 fn has_majorities(layout: &Layout, absent: &BTreeSet<NodeId>) -> bool {
     let is_up = |set: ReplicaSet<'_>| {
         let up = set.nodes.iter().filter(|node| !absent.contains(node)).count();
@@ -170,11 +170,11 @@ fn has_majorities(layout: &Layout, absent: &BTreeSet<NodeId>) -> bool {
     })
 }
 
-/// Waits until a member goes by a version of the layout, and has ended what it wrote before.
+/// Waits until a member has applied `version` and finished its earlier writes.
 ///
 /// # Errors
-/// The name of one that doesn't in time.
-async fn has_stopped(
+/// The member's name, on timeout.
+async fn wait_until_blocked(
     line: &Line,
     member: &Member,
     version: u64,
@@ -190,8 +190,7 @@ async fn has_stopped(
     }
 }
 
-/// Has writing go on when whoever stopped it has been silent for too long. Runs on every node, for ever, and acts where the
-/// layout is led.
+/// Resumes writes when the backup's heartbeat times out. Runs on every node, but acts only on the layout leader.
 pub(super) async fn watch(
     node: NodeId,
     consensus: Arc<Consensus>,
@@ -200,9 +199,9 @@ pub(super) async fn watch(
 ) {
     let mut seen: Option<(u64, Instant)> = None;
     loop {
-        sleep(REST).await;
-        let leads = consensus.status().leader == Some(node);
-        let layout = layouts.current().filter(|_| leads);
+        sleep(CHECK_PERIOD).await;
+        let is_leader = consensus.status().leader == Some(node);
+        let layout = layouts.current().filter(|_| is_leader);
         let Some(saver) = layout.as_ref().and_then(|layout| layout.saver()) else {
             seen = None;
             continue;
@@ -210,15 +209,17 @@ pub(super) async fn watch(
         let since =
             seen.filter(|(id, _)| *id == saver.id).map_or_else(Instant::now, |(_, since)| since);
         seen = Some((saver.id, since));
-        let heard = consensus.saver_heard(saver.id).map_or(since, |heard| heard.max(since));
-        if heard.elapsed() < silence_max {
+        let last_heartbeat = consensus
+            .saver_heard(saver.id)
+            .map_or(since, |last_heartbeat| last_heartbeat.max(since));
+        if last_heartbeat.elapsed() < silence_max {
             continue;
         }
-        tracing::warn!(%node, saver = saver.name, "nothing is heard any more of who saves the ring: it takes writes again");
+        tracing::warn!(%node, saver = saver.name, "the backup has stopped sending heartbeats; resuming writes");
         if let Err(error) =
             consensus.propose(&Change::Resume { saver: saver.id }, CHANGE_TIMEOUT).await
         {
-            tracing::warn!(%node, %error, "the ring takes no writes yet");
+            tracing::warn!(%node, %error, "could not resume writes; retrying");
         }
     }
 }

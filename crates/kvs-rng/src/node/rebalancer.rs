@@ -1,7 +1,7 @@
-//! Takes buckets from stage to stage while data moves.
+//! Advances buckets through the stages of a rebalance.
 //!
-//! Runs on every node and acts where the layout is led: it asks the members which buckets may go on, and proposes that.
-//! All that counts is in the layout, so the next leader goes on from there.
+//! The task runs on every node, but acts only on the layout leader. It asks the members which buckets are ready, and
+//! proposes their next stages. All state is in the layout, so a new leader can continue.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::layouts::Published;
 use super::link::Line;
 use super::methods;
-use super::service::Inbox;
+use super::service::Dispatcher;
 use crate::consensus::{Consensus, ProposeError};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -22,63 +22,65 @@ use crate::log::Logs;
 use crate::peers::Layouts;
 use crate::transport::Channel;
 
-/// How often the members are asked while data moves.
+/// How often the members are polled during a rebalance.
 const PERIOD: Duration = Duration::from_millis(100);
-/// Each change takes a sync at every node. So buckets go on in such parts of those that move, or after a moment.
-const PART: u32 = 50;
-const MOMENT: Duration = Duration::from_millis(500);
-/// The longest pause while nothing arrives.
+/// Each layout change costs a sync on every node. So steps are batched until 1/`BATCH_DIVISOR` of the moving buckets
+/// are ready, or `BATCH_DELAY` has passed.
+const BATCH_DIVISOR: u32 = 50;
+const BATCH_DELAY: Duration = Duration::from_millis(500);
+/// The longest interval between polls while there is no progress.
 const PERIOD_MAX: Duration = Duration::from_secs(2);
-/// The same while buckets are joint, which need more replicas than others.
+/// The same limit while any bucket is in the joint stage, where it needs more replicas to be up.
 const PERIOD_JOINT: Duration = Duration::from_millis(250);
-/// How often it is looked whether anything moves.
-const REST: Duration = Duration::from_millis(500);
-/// How long a member has to answer.
+/// How often to check whether a rebalance has started.
+const IDLE_PERIOD: Duration = Duration::from_millis(500);
+/// The timeout for a request to a member.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a change may take.
+/// The timeout for a layout change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A new replica that is silent for so long is waited for without joint buckets: these would need it.
+/// If a new replica is silent for this long, its buckets leave the joint stage, in which they depend on it.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// What the mover of a node works with.
-pub(super) struct Mover {
+/// The background task that drives a rebalance.
+pub(super) struct Rebalancer {
     pub(super) id: NodeId,
     pub(super) line: Line,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) dispatcher: Arc<Dispatcher>,
     pub(super) consensus: Arc<Consensus>,
     pub(super) layouts: Arc<Published>,
     pub(super) logs: Logs,
 }
 
-impl Mover {
-    /// Works for ever.
+impl Rebalancer {
+    /// Runs until the node stops.
     pub(super) async fn run(self) {
         let (mut pause, mut round) = (PERIOD, 0);
         let (mut changed, mut owned) = (Instant::now(), Instant::now());
-        let mut heard: BTreeMap<NodeId, Instant> = BTreeMap::new();
+        let mut last_reply: BTreeMap<NodeId, Instant> = BTreeMap::new();
         loop {
             let layout = self.layouts.current().filter(|layout| layout.progress().is_some());
-            let leads = self.consensus.status().leader == Some(self.id);
-            let (Some(layout), true) = (layout, leads) else {
-                (pause, heard) = (PERIOD, BTreeMap::new());
-                sleep(REST).await;
+            let is_leader = self.consensus.status().leader == Some(self.id);
+            let (Some(layout), true) = (layout, is_leader) else {
+                (pause, last_reply) = (PERIOD, BTreeMap::new());
+                sleep(IDLE_PERIOD).await;
                 continue;
             };
             let arrivals = self.ask_all(&layout).await;
             let now = Instant::now();
             for member in layout.members().keys() {
-                let last = heard.entry(*member).or_insert(now);
+                let last = last_reply.entry(*member).or_insert(now);
                 if arrivals.contains_key(member) {
                     *last = now;
                 }
             }
-            let is_silent = |node| heard.get(&node).is_some_and(|at| at.elapsed() > SILENCE_MAX);
+            let is_silent =
+                |node| last_reply.get(&node).is_some_and(|at| at.elapsed() > SILENCE_MAX);
             let steps = layout.next_steps(&arrivals, is_silent, self.consensus.is_waited_for());
             if steps.is_empty() {
-                // Who was asked last to own a log needs time for that: the next one would take it away.
+                // Give the previous take-overs time to finish, since new ones would preempt them.
                 if owned.elapsed() >= pause {
-                    self.tell_waiting(&layout, &arrivals);
-                    self.have_owned(&layout, &arrivals, round).await;
+                    self.log_blocker(&layout, &arrivals);
+                    self.assign_owners(&layout, &arrivals, round).await;
                     (owned, round) = (Instant::now(), round + 1);
                     pause = (pause * 2).min(PERIOD_MAX);
                 }
@@ -88,7 +90,7 @@ impl Mover {
             }
             pause = PERIOD;
             let moving = layout.progress().map_or(0, |progress| progress.moving);
-            if steps.len() < (moving / PART) as usize && changed.elapsed() < MOMENT {
+            if steps.len() < (moving / BATCH_DIVISOR) as usize && changed.elapsed() < BATCH_DELAY {
                 sleep(PERIOD).await;
                 continue;
             }
@@ -98,20 +100,20 @@ impl Mover {
                 .propose(&Change::MoveOn { of: layout.version(), steps }, CHANGE_TIMEOUT)
                 .await
             {
-                // So that the next question is about the layout that it made.
+                // Apply the new layout, so that the next poll uses it.
                 Ok(_) => drop(self.layouts.enter().await),
-                // Somebody else has moved them on.
+                // Another leader has advanced the buckets.
                 Err(ProposeError::Refused { .. }) => sleep(PERIOD).await,
                 Err(error) => {
-                    tracing::warn!(node = %self.id, %error, "buckets can't go on for now");
+                    tracing::warn!(node = %self.id, %error, "could not advance the rebalance; retrying");
                     sleep(PERIOD_MAX).await;
                 }
             }
         }
     }
 
-    /// Says in the log what the first bucket waits for that moves.
-    fn tell_waiting(&self, layout: &Layout, arrivals: &BTreeMap<NodeId, Arrivals>) {
+    /// Logs what the first moving bucket is waiting for.
+    fn log_blocker(&self, layout: &Layout, arrivals: &BTreeMap<NodeId, Arrivals>) {
         let mut moving = layout.buckets().filter(|it| layout.stage(*it) != Stage::Settled);
         let Some(bucket) = moving.next() else { return };
         let has_read =
@@ -119,10 +121,10 @@ impl Mover {
         let unread: Vec<_> =
             layout.receivers(bucket).into_iter().filter(|it| !has_read(it)).collect();
         let (stage, has_log) = (layout.stage(bucket), layout.has_log_arrived(arrivals, bucket));
-        tracing::debug!(node = %self.id, %bucket, ?stage, ?unread, has_log, "a bucket waits on its way");
+        tracing::debug!(node = %self.id, %bucket, ?stage, ?unread, has_log, "the rebalance is waiting for a bucket");
     }
 
-    /// What the members say that go by this layout.
+    /// Returns the progress of the members that use this layout version.
     async fn ask_all(&self, layout: &Layout) -> BTreeMap<NodeId, Arrivals> {
         let asked = layout.members().values().map(|member| self.ask(member));
         let answers = layout.members().keys().copied().zip(join_all(asked).await);
@@ -132,16 +134,16 @@ impl Mover {
 
     async fn ask(&self, member: &Member) -> Option<Arrivals> {
         if member.id == self.id {
-            return Arrivals::of(&self.inbox).await.ok();
+            return Arrivals::of(&self.dispatcher).await.ok();
         }
         let how = (Channel::Control, methods::ARRIVALS);
         let call = self.line.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT);
         methods::decode(&call.await.ok()?).ok()
     }
 
-    /// Has the logs owned that nobody uses at present, and that keep buckets from going on: an owner tells the new
-    /// replicas what it has.
-    async fn have_owned(
+    /// Asks replicas to take over the idle logs that block the rebalance, since only an owner sends its log to new
+    /// replicas.
+    async fn assign_owners(
         &self,
         layout: &Layout,
         arrivals: &BTreeMap<NodeId, Arrivals>,
@@ -150,14 +152,15 @@ impl Mover {
         let mut idle: BTreeMap<NodeId, Vec<Bucket>> = BTreeMap::new();
         for bucket in layout.buckets().filter(|bucket| layout.stage(*bucket) != Stage::Settled) {
             let old = layout.replica_sets(bucket).0.nodes;
-            let said: Vec<_> = old.iter().filter(|node| arrivals.contains_key(node)).collect();
-            // Of fewer it isn't known yet whether there is a log.
-            let is_known = said.len() * 2 > old.len();
+            let responsive: Vec<_> =
+                old.iter().filter(|node| arrivals.contains_key(node)).collect();
+            // Only a majority can tell whether the log exists.
+            let is_known = responsive.len() * 2 > old.len();
             if !is_known || layout.has_log_arrived(arrivals, bucket) {
                 continue;
             }
-            // One of them may have missed too much: another one in the next round.
-            if let Some(node) = said.get(round % said.len()) {
+            // Pick another replica in each round, since one may be too far behind.
+            if let Some(node) = responsive.get(round % responsive.len()) {
                 idle.entry(**node).or_default().push(bucket);
             }
         }

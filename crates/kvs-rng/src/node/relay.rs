@@ -4,9 +4,9 @@
 //! origin ── RELAY ──▶ relay ── RELAYED ──▶ target
 //! ```
 //!
-//! The target runs the request as if the origin had sent it directly. A request takes one route, chosen before it is sent,
-//! and the relay forwards it once. So it never runs twice. It counts as *not sent* only if one of the two hops surely
-//! was not. [`RouteFinder`](super::routes::RouteFinder) chooses the routes.
+//! The target executes the request as if the origin had sent it directly. A request's route is chosen before it is
+//! sent, and the relay forwards it once, so it never executes twice. It counts as *not sent* only if one of the two
+//! hops definitely failed to send it. [`RouteFinder`](super::routes::RouteFinder) chooses the routes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::layouts::Published;
 use super::link::Line;
 use super::methods::{self, faults};
-use super::service::{Inbox, part};
+use super::service::{Dispatcher, started};
 use crate::bytes::Bytes;
 use crate::identity::{Incarnation, NodeId};
 use crate::log;
@@ -35,7 +35,7 @@ struct Request {
     body: Bytes,
 }
 
-/// From the relay to the target: the origin as it introduced itself, and its request. Version 1.
+/// From the relay to the target: the origin's identity from its handshake, and its request. Version 1.
 #[derive(Serialize, Deserialize)]
 struct Forwarded {
     node: NodeId,
@@ -45,7 +45,7 @@ struct Forwarded {
     body: Bytes,
 }
 
-/// From the relay to the origin: how the second hop ended. Version 1.
+/// From the relay to the origin: the outcome of the second hop. Version 1.
 #[derive(Serialize, Deserialize)]
 enum Reply {
     Answer(Bytes),
@@ -75,7 +75,7 @@ pub(super) async fn call(
     outcome(first_hop, relay.address, address)
 }
 
-/// What the end of the first hop means for the call to the target at `to`.
+/// Converts the result of the first hop into the result of the call to `to`.
 fn outcome(
     first_hop: Result<Vec<u8>, CallError>,
     relay: SocketAddr,
@@ -83,7 +83,7 @@ fn outcome(
 ) -> Result<Vec<u8>, CallError> {
     let reply = match first_hop {
         Ok(reply) => methods::decode(&reply).unwrap_or_else(|error| Reply::Lost(error.to_string())),
-        // The relay has refused to forward it.
+        // The relay refused to forward the request.
         Err(CallError::Fault { fault, .. }) if fault.code < Fault::RESERVED => {
             Reply::NotSent(fault.message)
         }
@@ -135,8 +135,12 @@ impl Relay {
     }
 }
 
-/// At the target: runs a forwarded request, if the origin would have been let in directly.
-pub(super) async fn serve(inbox: &Inbox, relay: &Peer, request: Vec<u8>) -> Result<Vec<u8>, Fault> {
+/// At the target: executes a forwarded request, if a direct connection from the origin would be accepted.
+pub(super) async fn serve(
+    dispatcher: &Dispatcher,
+    relay: &Peer,
+    request: Vec<u8>,
+) -> Result<Vec<u8>, Fault> {
     let Forwarded { node, incarnation, address, method, body: Bytes(body) } =
         methods::decode(&request).map_err(refused)?;
     drop(request);
@@ -144,8 +148,8 @@ pub(super) async fn serve(inbox: &Inbox, relay: &Peer, request: Vec<u8>) -> Resu
         return Err(refused("a request is relayed only once"));
     }
     let origin = Peer { node, incarnation, address, ..relay.clone() };
-    part(&inbox.incarnations)?.let_in(&origin).await.map_err(refused)?;
-    inbox.call(&origin, method, body).await
+    started(&dispatcher.incarnations)?.let_in(&origin).await.map_err(refused)?;
+    dispatcher.call(&origin, method, body).await
 }
 
 fn refused(why: impl ToString) -> Fault {
@@ -161,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_not_sent_only_if_a_hop_surely_was_not() {
+    fn a_request_counts_as_unsent_only_if_a_hop_was_unsent() {
         let (relay, to) = (([127, 0, 0, 1], 1).into(), ([127, 0, 0, 1], 2).into());
         let fault = |code| Err(CallError::Fault { to: relay, fault: Fault::new(code, "") });
         let reason = || Reason::Ended(String::new());

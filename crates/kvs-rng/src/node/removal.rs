@@ -1,38 +1,38 @@
-//! Members that are gone for good, and don't leave in good order.
+//! Forced removal of a permanently lost member.
 //!
-//! Who leaves hands over what it has, and until then its answers are needed. Who is gone can't: without it too few may be
-//! left to write, or to agree on anything. So it is taken out of all buckets at once, and what is left of these counts
-//! instead. That is safe if the other replicas have all that was ever acknowledged.
+//! A member that leaves normally hands over its data, and counts towards quorums until it is done. A lost member can't,
+//! and the remaining replicas may be too few for a quorum. So it is removed from all buckets at once, and quorums are
+//! computed from the remaining replicas. That is safe if they have every acknowledged write.
 
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use super::admission::{ASK_TIMEOUT, Gate};
+use super::admission::{ASK_TIMEOUT, AdmissionControl};
 use super::methods::{self, faults};
-use super::service::{Inbox, part};
+use super::service::{Dispatcher, started};
 use crate::consensus::Denial;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Member};
 use crate::transport::{CallError, Channel, Fault};
 
-/// Whether this node has all that it ever acknowledged, as far as it can tell.
-pub(super) fn is_whole(inbox: &Inbox) -> Result<bool, Fault> {
-    Ok(part(&inbox.bucket_stores)?.iter().all(|bucket_store| bucket_store.is_whole()))
+/// Returns whether this node, as far as it knows, still has every write that it acknowledged.
+pub(super) fn is_whole(dispatcher: &Dispatcher) -> Result<bool, Fault> {
+    Ok(started(&dispatcher.bucket_stores)?.iter().all(|bucket_store| bucket_store.is_whole()))
 }
 
-impl Gate {
-    /// Refuses to give up a member that answers, and one that may hold what others lack unless that is accepted.
+impl AdmissionControl {
+    /// Rejects the removal if the member is reachable, or if writes could be lost and `accepts_loss` is false.
     pub(super) async fn check_removal(
         &self,
         layout: &Layout,
         node: NodeId,
         accepts_loss: bool,
     ) -> Result<(), Denial> {
-        // The layout says so if there is no such member.
+        // Applying the change reports an unknown member.
         let Some(gone) = layout.member(node) else { return Ok(()) };
-        // On a new connection: after one that failed, nobody is asked for a while.
+        // Use a new connection, since the pool backs off after a failure.
         let address = self.line.address(node).unwrap_or(gone.address);
         let answers = node == self.node
             || timeout(ASK_TIMEOUT, self.line.transport.look(address))
@@ -40,50 +40,53 @@ impl Gate {
                 .is_ok_and(|peer| peer.is_ok_and(|peer| peer.node == node));
         if answers {
             return Err(Denial::Refused(format!(
-                "{} answers, so it isn't gone: let it leave instead, with all that it holds",
+                "{} is still reachable: use `kvs ring leave`, which moves its data first",
                 gone.name
             )));
         }
         let others: Vec<&Member> =
             layout.members().values().filter(|member| member.id != node).collect();
-        let asked = join_all(others.iter().map(|member| self.ask_whole(member))).await;
-        let (mut whole, mut lacking) = (BTreeSet::new(), Vec::new());
+        let asked = join_all(others.iter().map(|member| self.ask_is_intact(member))).await;
+        let (mut intact, mut lacking) = (BTreeSet::new(), Vec::new());
         for (Member { id, name, .. }, answer) in others.into_iter().zip(asked) {
             match answer {
                 Ok(true) => {
-                    whole.insert(*id);
+                    intact.insert(*id);
                 }
                 Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
                     return Err(Denial::Refused(format!(
-                        "{name} runs an older release, which can't do without a member like this: update it first"
+                        "{name} runs an older release, which doesn't support forced removal: upgrade that node first"
                     )));
                 }
                 _ => lacking.push(name.as_str()),
             }
         }
-        let is_lost = |bucket: &_| layout.is_lost_with(*bucket, node, |it| whole.contains(&it));
+        let is_lost = |bucket: &_| layout.is_lost_with(*bucket, node, |it| intact.contains(&it));
         let lost = layout.buckets().filter(is_lost).count();
         if lost == 0 || accepts_loss {
             if lost > 0 {
-                tracing::warn!(%node, name = gone.name, buckets = lost, "what only this member held is given up");
+                tracing::warn!(%node, name = gone.name, buckets = lost, "removing the member; writes that only it had are lost");
             }
             return Ok(());
         }
         let why = if lacking.is_empty() {
             String::new()
         } else {
-            format!(" ({} can't be asked, or may have lost something, too)", lacking.join(", "))
+            format!(" ({} did not answer, or may have lost writes too)", lacking.join(", "))
         };
         Err(Denial::Refused(format!(
-            "of {lost} buckets {} may hold writes that too few other members have{why}: bring it back, or accept that they \
-             are lost (`kvs ring remove --accept-loss`)",
+            "in {lost} buckets, {} may hold writes that too few other members have{why}: restart it, or accept \
+                 the loss (`kvs ring remove --accept-loss`)",
             gone.name
         )))
     }
 
-    async fn ask_whole(&self, member: &Member) -> Result<bool, CallError> {
+    async fn ask_is_intact(&self, member: &Member) -> Result<bool, CallError> {
         if member.id == self.node {
-            return Ok(self.inbox.upgrade().is_some_and(|inbox| is_whole(&inbox).unwrap_or(false)));
+            return Ok(self
+                .dispatcher
+                .upgrade()
+                .is_some_and(|dispatcher| is_whole(&dispatcher).unwrap_or(false)));
         }
         let how = (Channel::Control, methods::WHOLE);
         let call = self.line.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT);

@@ -1,8 +1,8 @@
 //! The clock that a node uses for expiry: its system clock, checked against those of the other members.
 //!
-//! A wrong clock would destroy data. An owner whose clock is ahead overwrites live keys as if they had expired, one whose
-//! clock is behind writes keys that have expired already, and compaction drops rows for good. So each node reads the system
-//! clocks of other members once a second, and derives two times from them:
+//! A wrong clock would destroy data. An owner whose clock is ahead overwrites live keys as if they had expired, one
+//! whose clock is behind writes keys that have already expired, and compaction drops rows permanently. So each node
+//! reads the system clocks of other members once a second, and derives two times from them:
 //!
 //! - **Ring time** is what a majority of the clocks agree on. Between two readings it advances with the monotonic clock, so
 //!   a jump of the system clock is noticed at once. While the system clock is more than [`SKEW_MAX_MS`] off, the node uses
@@ -10,7 +10,7 @@
 //! - **The [expiry horizon](ExpiryHorizon)** is the earliest of the readings, if a majority has answered. Expired data is
 //!   reclaimed only up to that time, and not at all before the first such round.
 //!
-//! The only member of a ring has nobody to ask, and uses its system clock for both.
+//! The only member of a ring uses its system clock for both.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use kvs_core::env::Clock;
 use metrics::gauge;
 use tokio::time::sleep;
 
-use super::gc_messages::{Answer, Question, Said};
+use super::gc_messages::{GcReply, GcRequest, GcResponse};
 use super::layouts::Published;
 use super::link::Line;
 use super::methods;
@@ -36,11 +36,11 @@ use crate::transport::Channel;
 const SKEW_MAX_MS: u64 = 2_000;
 /// The pause between two rounds of readings.
 const PERIOD: Duration = Duration::from_secs(1);
-/// The same at the base level, where a reading costs the other node more.
+/// The pause at the base level, where a reading is more expensive for the other node.
 const BASE_PERIOD: Duration = Duration::from_secs(5);
-/// The longest round trip of a reading that counts. Half of it is the reading's error.
+/// Readings with a longer round trip are discarded. A reading's error is half its round trip.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
-/// Most clocks that one round compares, this node's included.
+/// The maximum number of clocks per round, including this node's.
 const CLOCKS_MAX: usize = 7;
 /// The offset of ring time before a majority has agreed on one.
 const UNKNOWN: i64 = i64::MIN;
@@ -57,11 +57,11 @@ pub(super) struct RingClock {
     engine: Option<ExpiryHorizon>,
 }
 
-/// What one system clock showed.
+/// A reading of one system clock.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     time_ms: u64,
-    /// `time_ms` minus this node's time since boot at that moment.
+    /// `time_ms` minus this node's time since boot when the reading was taken.
     offset_ms: i64,
 }
 
@@ -83,19 +83,19 @@ fn median_offset(readings: &[Reading]) -> i64 {
 }
 
 impl RingClock {
-    /// A clock that has compared nothing yet: `engine` drops no rows for now.
+    /// Creates a clock with no readings. Until the first round, `engine` drops no expired rows.
     pub(super) fn new(system: Arc<dyn Clock>, engine: Option<ExpiryHorizon>) -> Self {
         let clock = Self { system, offset_ms: UNKNOWN.into(), horizon_ms: 0.into(), engine };
         clock.set_horizon(0);
         clock
     }
 
-    /// What the system clock shows, right or wrong.
+    /// Returns the uncorrected system time.
     pub(super) fn system_ms(&self) -> u64 {
         self.system.now_ms()
     }
 
-    /// Takes in one round of readings in a ring of so many `members`. This node's own reading is among them.
+    /// Applies one round of readings, including this node's own, in a ring of `members` nodes.
     fn update(&self, readings: &[Reading], members: usize) {
         if members <= 1 {
             self.offset_ms.store(UNKNOWN, Ordering::Relaxed);
@@ -151,12 +151,13 @@ pub(super) struct ClockMonitor {
     pub(super) clock: Arc<RingClock>,
     pub(super) line: Line,
     pub(super) layouts: Arc<Published>,
-    /// The members whose skew is in the log.
+    /// The members whose skew has been logged.
     pub(super) skewed: BTreeSet<NodeId>,
 }
 
 impl ClockMonitor {
-    /// The first round, before the node serves. Gossip may not have seen anybody yet, so it asks members that seem down too.
+    /// Runs the first round, before the node serves. Gossip may not have seen any member yet, so this also asks members
+    /// that appear to be down.
     pub(super) async fn start(&mut self, layout: &Layout) {
         self.round(layout, true).await;
     }
@@ -173,7 +174,7 @@ impl ClockMonitor {
     }
 
     async fn round(&mut self, layout: &Layout, asks_down_members: bool) {
-        // Each node asks those that follow it, which spreads the load in a large ring.
+        // Each node asks its successors by id, which spreads the load in a large ring.
         let members = layout.members();
         let others = members.range(self.id..).chain(members.range(..self.id));
         let others = others.filter(|(id, _)| **id != self.id).map(|(_, member)| member);
@@ -205,10 +206,10 @@ impl ClockMonitor {
         let time_ms = if level >= Level::V2 {
             methods::decode(&call(methods::CLOCK, Vec::new()).await.ok()?).ok()?
         } else {
-            // Older releases tell their time only in this answer, which changes nothing either.
-            let answer = call(methods::COLLECTION, methods::encode(&Question::Mark).ok()?).await;
-            match methods::decode::<Answer>(&answer.ok()?).ok()?.said {
-                Said::Marked { now_ms, .. } => now_ms,
+            // Older releases report their time only in this GC reply, which has no side effects.
+            let answer = call(methods::COLLECTION, methods::encode(&GcRequest::Mark).ok()?).await;
+            match methods::decode::<GcResponse>(&answer.ok()?).ok()?.reply {
+                GcReply::Marked { now_ms, .. } => now_ms,
                 _ => return None,
             }
         };
@@ -216,7 +217,7 @@ impl ClockMonitor {
         (round_trip <= ROUND_TRIP_MAX).then(|| Reading::new(time_ms, asked + round_trip / 2))
     }
 
-    /// Logs when a member's clock leaves the median of so many `clocks`, and when it is back.
+    /// Logs when a member's clock drifts from the median of `clocks` readings, and when it recovers.
     fn report(&mut self, member: &Member, skew_ms: i64, clocks: usize) {
         let (node, name, seconds) = (self.id, &member.name, skew_ms as f64 / 1_000.0);
         if member.id == node {
@@ -245,7 +246,7 @@ mod tests {
     const NOW: u64 = 1_700_000_000_000;
     const DAY: u64 = 86_400_000;
 
-    /// The clock of a node whose system clock shows `own`, and its engine's horizon.
+    /// Returns the clock of a node whose system time is `own`, and its engine's horizon.
     fn clock(own: u64) -> (RingClock, ExpiryHorizon) {
         let system = Arc::new(ManualClock::new(own));
         let engine = ExpiryHorizon::new(system.clone());

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::layouts::Published;
 use super::link::Line;
-use super::service::Inbox;
+use super::service::Dispatcher;
 use super::{methods, relay};
 use crate::identity::NodeId;
 use crate::layout::{Layout, Level};
@@ -35,11 +35,11 @@ type Located = (NodeId, SocketAddr);
 pub(super) struct RouteFinder {
     pub(super) id: NodeId,
     pub(super) line: Line,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) dispatcher: Arc<Dispatcher>,
     pub(super) layouts: Arc<Published>,
 }
 
-/// Since when a member has been reached through a relay.
+/// Tracks how long a member has been reached through a relay.
 struct Detour {
     since: Instant,
     is_logged: bool,
@@ -58,26 +58,26 @@ impl RouteFinder {
             };
             self.report(&layout, &relays, &mut detours);
             self.line.transport.set_relays(relays);
-            if let Some(logs) = self.inbox.logs.get() {
+            if let Some(logs) = self.dispatcher.logs.get() {
                 logs.set_isolated(self.is_isolated(&layout));
             }
         }
     }
 
-    /// The other members that are up.
+    /// Returns the other members that are up.
     fn others(&self, layout: &Layout) -> Vec<Located> {
         let others = layout.members().keys().filter(|id| **id != self.id);
         others.filter_map(|id| Some((*id, self.line.address(*id)?))).collect()
     }
 
-    /// Whether this node needs other replicas, some are up, and it can connect to none of them.
+    /// Returns whether this node needs other replicas, and can connect to none of those that are up.
     fn is_isolated(&self, layout: &Layout) -> bool {
         let others = self.others(layout);
         let has_failed = |(_, address): &Located| self.line.transport.has_failed(*address);
         layout.quorum().n > 1 && !others.is_empty() && others.iter().all(has_failed)
     }
 
-    /// The members that need a relay and have one.
+    /// Returns a relay for each member that needs one, where one was found.
     async fn relays(&self, layout: &Layout, round: usize) -> BTreeMap<NodeId, Target> {
         let up = self.others(layout).into_iter();
         let (cut, mut direct): (Vec<_>, Vec<_>) = up.partition(|(id, address)| {
@@ -93,7 +93,7 @@ impl RouteFinder {
         cut.iter().zip(found).filter_map(|((id, _), relay)| Some((*id, relay?))).collect()
     }
 
-    /// The relay to use for `member`; `None` if it needs none, or none reaches it.
+    /// Returns the relay for `member`, or `None` if it needs none or no relay can reach it.
     async fn find(&self, member: Located, candidates: &[Target]) -> Option<Target> {
         let (transport, (id, address)) = (&self.line.transport, member);
         if transport.peer(address, Channel::Control, PROBE_TIMEOUT).await.is_ok() {

@@ -12,7 +12,7 @@ use thiserror::Error;
 use super::Node;
 use super::link::Line;
 use super::methods;
-use super::service::{Inbox, part};
+use super::service::{Dispatcher, started};
 use crate::bucket_store::BucketStores;
 use crate::coordinator::Coordinator;
 use crate::layout::{Layout, Level, Member};
@@ -38,7 +38,7 @@ pub enum StopBlocker {
         /// Its name.
         member: String,
     },
-    /// A member is behind on logs of entities, or owns logs on which another replica is behind.
+    /// A member is behind on entity logs, or owns logs on which another replica is behind.
     #[error("{member} has {logs} entity logs that are out of sync")]
     Logs {
         /// Its name.
@@ -65,7 +65,7 @@ pub enum StopBlocker {
     Level,
 }
 
-/// What one member has left to do. Version 1.
+/// A member's outstanding replication work. Version 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Backlog {
     is_healthy: bool,
@@ -97,13 +97,13 @@ impl Backlog {
 }
 
 /// Answers another node's request for this node's backlog.
-pub(super) async fn serve(inbox: &Inbox) -> Result<Vec<u8>, Fault> {
-    let (bucket_stores, logs) = (part(&inbox.bucket_stores)?, part(&inbox.logs)?);
-    methods::encode(&Backlog::of(bucket_stores, logs, part(&inbox.coordinator)?).await)
+pub(super) async fn serve(dispatcher: &Dispatcher) -> Result<Vec<u8>, Fault> {
+    let (bucket_stores, logs) = (started(&dispatcher.bucket_stores)?, started(&dispatcher.logs)?);
+    methods::encode(&Backlog::of(bucket_stores, logs, started(&dispatcher.coordinator)?).await)
 }
 
 impl Node {
-    /// The reasons not to stop a node of the ring now. If there are none, any one node can be stopped, and the rest keep
+    /// Returns the reasons not to stop a node now. If there are none, any one node can be stopped, and the rest keep
     /// serving every key. Wait for that between the steps of a rolling restart.
     ///
     /// Asks every member, and takes half a second at most.

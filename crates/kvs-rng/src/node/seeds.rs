@@ -1,8 +1,7 @@
-//! The nodes to join, by name.
+//! Resolves the seed names in `join`.
 //!
-//! A name may stand for nothing yet, as that of a machine that is to be started later; and for another
-//! address tomorrow. So names are looked up again and again, and a node goes on with those that stand for
-//! something.
+//! A name may not resolve yet, for example if its machine starts later, and its address may change. So names are
+//! resolved repeatedly, and the node uses whichever addresses it has.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,49 +13,49 @@ use kvs_core::env::net::Network;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// How long the others wait for names that have not been looked up yet.
+/// How long to wait for the first lookup of all names.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before all are looked up again.
+/// The pause between rounds of lookups.
 const PAUSE: Duration = Duration::from_secs(5);
-/// How many are looked up at a time: each may take a thread, for as long as it likes.
+/// The maximum number of concurrent lookups. Each may block a thread indefinitely.
 const LOOKUPS_AT_ONCE: usize = 16;
 
-/// What each name stands for: `None` if it has not been looked up yet.
-type Found = Vec<Option<Vec<SocketAddr>>>;
+/// The addresses of each name, or `None` before its first lookup.
+type Resolved = Vec<Option<Vec<SocketAddr>>>;
 
-/// The nodes to join. Their names are looked up until this is dropped.
+/// The seeds' addresses, which are refreshed until this is dropped.
 pub(super) struct Seeds {
-    found: watch::Receiver<Found>,
+    resolved: watch::Receiver<Resolved>,
     _lookups: Background,
 }
 
 impl Seeds {
     pub(super) fn new(names: Vec<String>, network: Arc<dyn Network>) -> Self {
-        let (sender, found) = watch::channel(vec![None; names.len()]);
-        Self { found, _lookups: Background::run(look_up(names, network, sender)) }
+        let (sender, resolved) = watch::channel(vec![None; names.len()]);
+        Self { resolved, _lookups: Background::run(look_up(names, network, sender)) }
     }
 
-    /// The addresses that are known, and whether each name stands for one.
+    /// Returns the known addresses, and whether every name has resolved.
     pub(super) async fn addresses(&mut self) -> (Vec<SocketAddr>, bool) {
-        let are_looked_up = |found: &Found| found.iter().all(Option::is_some);
-        // Whether in time or not, what there is has to do.
-        let _ = timeout(FIRST_TIMEOUT, self.found.wait_for(are_looked_up)).await;
-        let found = self.found.borrow();
-        let is_all = found.iter().all(|it| it.as_ref().is_some_and(|them| !them.is_empty()));
-        (found.iter().flatten().flatten().copied().collect(), is_all)
+        let are_looked_up = |resolved: &Resolved| resolved.iter().all(Option::is_some);
+        // On timeout, continue with the addresses so far.
+        let _ = timeout(FIRST_TIMEOUT, self.resolved.wait_for(are_looked_up)).await;
+        let resolved = self.resolved.borrow();
+        let is_all = resolved.iter().all(|it| it.as_ref().is_some_and(|them| !them.is_empty()));
+        (resolved.iter().flatten().flatten().copied().collect(), is_all)
     }
 }
 
-async fn look_up(names: Vec<String>, network: Arc<dyn Network>, found: watch::Sender<Found>) {
+async fn look_up(names: Vec<String>, network: Arc<dyn Network>, resolved: watch::Sender<Resolved>) {
     loop {
         stream::iter(names.iter().enumerate())
-            .for_each_concurrent(LOOKUPS_AT_ONCE, async |(place, name)| {
+            .for_each_concurrent(LOOKUPS_AT_ONCE, async |(index, name)| {
                 let addresses = network.resolve(name).await.unwrap_or_else(|error| {
-                    tracing::warn!(name, %error, "a node to join has no address: tried again");
+                    tracing::warn!(name, %error, "could not resolve a join address; retrying");
                     Vec::new()
                 });
-                found.send_modify(|found| {
-                    if let Some(known) = found.get_mut(place) {
+                resolved.send_modify(|resolved| {
+                    if let Some(known) = resolved.get_mut(index) {
                         *known = Some(addresses);
                     }
                 });

@@ -1,4 +1,4 @@
-//! What this node does for others.
+//! Dispatches incoming RPCs.
 
 use std::sync::{Arc, OnceLock};
 
@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use tokio::sync::Mutex;
 
 use super::backup::Snapshots;
-use super::freeze::Held;
+use super::freeze::Freeze;
 use super::methods::{self, faults};
 use super::peer_incarnations::PeerIncarnations;
 use super::relay::{self, Relay};
@@ -21,10 +21,10 @@ use crate::log::Logs;
 use crate::replica::Replica;
 use crate::transport::{Fault, Peer, Service};
 
-/// Hands requests to the parts of the node. The transport has to be there before them, so a request
-/// may come too early, and is told so.
+/// Routes each request to the component that handles it. The transport starts before the components do, so an early
+/// request gets `NOT_READY`.
 #[derive(Default)]
-pub(super) struct Inbox {
+pub(super) struct Dispatcher {
     pub(super) consensus: OnceLock<Arc<Consensus>>,
     pub(super) clock: OnceLock<Arc<RingClock>>,
     pub(super) relay: OnceLock<Relay>,
@@ -34,15 +34,15 @@ pub(super) struct Inbox {
     pub(super) coordinator: OnceLock<Coordinator>,
     pub(super) logs: OnceLock<Logs>,
     pub(super) snapshots: OnceLock<Arc<Snapshots>>,
-    /// Why writes are held back, if they are.
-    pub(super) held: Mutex<Option<Held>>,
+    /// The active write freeze, if any.
+    pub(super) frozen: Mutex<Option<Freeze>>,
 }
 
 #[async_trait]
-impl Service for Inbox {
+impl Service for Dispatcher {
     async fn call(&self, from: &Peer, method: u16, body: Vec<u8>) -> Result<Vec<u8>, Fault> {
         match method {
-            methods::CONSENSUS => Ok(part(&self.consensus)?.handle(from.node, &body).await),
+            methods::CONSENSUS => Ok(started(&self.consensus)?.handle(from.node, &body).await),
             methods::FREEZE => {
                 let is_timed = from.protocol == compat::FIRST_RELEASE;
                 freeze::freeze(self, is_timed, &body).await
@@ -51,18 +51,19 @@ impl Service for Inbox {
             methods::COLLECTION => gc_messages::serve(self, &body).await,
             methods::STOPPED => read_only::serve(self).await,
             methods::RELEASE => methods::encode(&Release::current()),
-            methods::CLOCK => methods::encode(&part(&self.clock)?.system_ms()),
-            methods::RELAY => part(&self.relay)?.forward(from, body).await,
+            methods::CLOCK => methods::encode(&started(&self.clock)?.system_ms()),
+            methods::RELAY => started(&self.relay)?.forward(from, body).await,
             methods::RELAYED => relay::serve(self, from, body).await,
             methods::BACKLOG => super::safe_stop::serve(self).await,
-            methods::SNAPSHOT => part(&self.snapshots)?.handle(&body).await,
+            methods::SNAPSHOT => started(&self.snapshots)?.handle(&body).await,
             methods::WHOLE => methods::encode(&removal::is_whole(self)?),
             methods::LAST_WRITE => {
-                let (replica, incarnations) = (part(&self.replica)?, part(&self.incarnations)?);
+                let (replica, incarnations) =
+                    (started(&self.replica)?, started(&self.incarnations)?);
                 super::stale_directory::answer(replica, incarnations, from, &body).await
             }
             _ => {
-                let mut bucket_stores = part(&self.bucket_stores)?.iter();
+                let mut bucket_stores = started(&self.bucket_stores)?.iter();
                 let bucket_store =
                     bucket_stores.find(|bucket_store| bucket_store.methods().contains(&method));
                 let bucket_store = bucket_store.ok_or_else(|| {
@@ -75,6 +76,6 @@ impl Service for Inbox {
     }
 }
 
-pub(super) fn part<T>(part: &OnceLock<T>) -> Result<&T, Fault> {
-    part.get().ok_or_else(|| Fault::new(faults::NOT_READY, "the node is starting"))
+pub(super) fn started<T>(started: &OnceLock<T>) -> Result<&T, Fault> {
+    started.get().ok_or_else(|| Fault::new(faults::NOT_READY, "the node is starting"))
 }

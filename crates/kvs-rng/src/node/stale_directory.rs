@@ -1,10 +1,11 @@
-//! Asking the others whether this node's data folder is what it was.
+//! Asks the peers at startup whether this node's data directory is stale.
 //!
-//! A folder that was put back from a copy lacks what the node wrote after the copy was made, and would
-//! give names of writes a second time. The others remember the last write of each node that they have
-//! stored since their start; a node that starts compares it with what it has, before it takes writes.
-//! Who can't be asked at once is asked until it answers. Asking, it tells its [incarnations](super::own_incarnations), and
-//! may hear that one is missing: see [`peer_incarnations`](super::peer_incarnations).
+//! A directory that was restored from a copy lacks the node's later writes, so the node would reuse their version
+//! numbers. Each peer remembers the latest write that it has stored from every node since it started. Before a starting
+//! node accepts writes, it checks that it has those writes. Unreachable peers are retried until they answer.
+//!
+//! The request also announces the node's [incarnations](super::own_incarnations), and a peer rejects it if one is
+//! missing; see [`peer_incarnations`](super::peer_incarnations).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,36 +24,37 @@ use crate::layout::{Layout, Member};
 use crate::replica::{LastWrite, Replica};
 use crate::transport::{CallError, Channel, Fault, Peer};
 
-/// How long another node has to answer.
+/// The timeout for a request to a peer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause before those are asked again that did not answer.
+/// The pause before retrying the peers that did not answer.
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 
 const VERSION: u8 = 1;
 
 #[derive(Serialize, Deserialize)]
-struct Known {
+struct LastWriteReply {
     counter: u64,
     bucket: u32,
     partition: Vec<u8>,
     clustering: Vec<u8>,
 }
 
-/// Answers with the last write of the asking node that is known here, unless its folder is old.
+/// Replies with the caller's latest write that this node has stored, or with a fault if the caller's directory is
+/// stale.
 pub(super) async fn answer(
     replica: &Replica,
     incarnations: &PeerIncarnations,
     from: &Peer,
-    question: &[u8],
+    request: &[u8],
 ) -> Result<Vec<u8>, Fault> {
     let node = from.node;
-    let own = OwnIncarnations::decode(question)
+    let own = OwnIncarnations::decode(request)
         .map_err(|error| Fault::new(faults::REFUSED, error.to_string()))?;
-    if let Err(reason) = incarnations.told(node, &own).await {
-        tracing::error!(%node, address = %from.address, reason, "a node was refused");
+    if let Err(reason) = incarnations.announced(node, &own).await {
+        tracing::error!(%node, address = %from.address, reason, "rejected a node with a stale data directory");
         return Err(Fault::new(faults::OLD_FOLDER, reason));
     }
-    let known = replica.last_write_of(node).map(|last| Known {
+    let known = replica.last_write_of(node).map(|last| LastWriteReply {
         counter: last.counter,
         bucket: last.bucket.0,
         partition: last.key.partition().to_vec(),
@@ -62,32 +64,34 @@ pub(super) async fn answer(
         .map_err(|error| Fault::new(faults::NOT_READY, error.to_string()))
 }
 
-fn read(bytes: &[u8]) -> Result<Option<LastWrite>, String> {
+fn decode_reply(bytes: &[u8]) -> Result<Option<LastWrite>, String> {
     let [VERSION, body @ ..] = bytes else {
-        return Err("its answer has another version".to_owned());
+        return Err("unknown reply version".to_owned());
     };
-    let known: Option<Known> = match postcard::take_from_bytes(body) {
+    let known: Option<LastWriteReply> = match postcard::take_from_bytes(body) {
         Ok((known, [])) => known,
-        Ok(_) => return Err("its answer has bytes left over".to_owned()),
+        Ok(_) => return Err("the reply has trailing bytes".to_owned()),
         Err(error) => return Err(error.to_string()),
     };
-    let Some(Known { counter, bucket, partition, clustering }) = known else { return Ok(None) };
+    let Some(LastWriteReply { counter, bucket, partition, clustering }) = known else {
+        return Ok(None);
+    };
     let key = Key::new(partition, clustering);
     key.check().map_err(|error| error.to_string())?;
     Ok(Some(LastWrite { counter, bucket: Bucket(bucket), key }))
 }
 
-/// Those that are still to be asked.
-pub(super) struct Witnesses {
+/// The stale-directory check, with the peers that have not answered yet.
+pub(super) struct StaleDirectoryCheck {
     line: Line,
     replica: Replica,
     incarnations: Arc<PeerIncarnations>,
     own: OwnIncarnations,
-    silent: Vec<Member>,
+    pending: Vec<Member>,
 }
 
-impl Witnesses {
-    /// The other members of `layout`.
+impl StaleDirectoryCheck {
+    /// Prepares to ask all other members of `layout`.
     pub(super) fn new(
         line: &Line,
         replica: &Replica,
@@ -101,48 +105,48 @@ impl Witnesses {
             replica: replica.clone(),
             incarnations: incarnations.clone(),
             own,
-            silent: others.cloned().collect(),
+            pending: others.cloned().collect(),
         }
     }
 
-    /// Asks them all, once.
+    /// Asks each remaining peer once.
     pub(super) async fn ask(&mut self) {
-        let asked = join_all(self.silent.iter().map(|member| self.ask_one(member))).await;
+        let asked = join_all(self.pending.iter().map(|member| self.ask_one(member))).await;
         let mut answered = asked.iter();
-        self.silent.retain(|_| !answered.next().is_some_and(|answered| *answered));
+        self.pending.retain(|_| !answered.next().is_some_and(|answered| *answered));
     }
 
-    /// Asks until each has answered.
-    pub(super) async fn ask_on(mut self) {
-        while !self.silent.is_empty() {
+    /// Retries until every peer has answered.
+    pub(super) async fn ask_until_answered(mut self) {
+        while !self.pending.is_empty() {
             sleep(ASK_PAUSE).await;
             self.ask().await;
         }
     }
 
     async fn ask_one(&self, member: &Member) -> bool {
-        let known = match self.answer_of(member).await {
+        let known = match self.last_write_at(member).await {
             Ok(Some(known)) => known,
             Ok(None) => return true,
             Err(error) => {
-                tracing::debug!(node = %member.id, %error, "not asked for this node's last write");
+                tracing::debug!(node = %member.id, %error, "could not ask a peer for this node's last write");
                 return false;
             }
         };
-        // What it finds it says in the log, and remembers.
+        // The replica logs and persists any loss that it detects.
         if let Err(error) = self.replica.check_last_write(&known).await {
-            tracing::error!(node = %self.replica.node(), of = %member.id, %error, "the data folder");
+            tracing::error!(node = %self.replica.node(), of = %member.id, %error, "the stale-directory check failed");
         }
         true
     }
 
-    async fn answer_of(&self, member: &Member) -> Result<Option<LastWrite>, String> {
+    async fn last_write_at(&self, member: &Member) -> Result<Option<LastWrite>, String> {
         let (channel, method) = (Channel::Control, methods::LAST_WRITE);
-        let question = self.own.encode().map_err(|error| error.to_string())?;
+        let request = self.own.encode().map_err(|error| error.to_string())?;
         let (id, address) = (member.id, member.address);
-        let call = self.line.call(id, address, (channel, method), question, ASK_TIMEOUT);
+        let call = self.line.call(id, address, (channel, method), request, ASK_TIMEOUT);
         match call.await {
-            Ok(answer) => read(&answer),
+            Ok(answer) => decode_reply(&answer),
             Err(CallError::Fault { fault, .. }) if fault.code == faults::OLD_FOLDER => {
                 self.incarnations.found_old(&fault.message).await;
                 Ok(None)

@@ -1,4 +1,4 @@
-//! How a node starts.
+//! Node startup.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -11,21 +11,21 @@ use super::address_change::{self, Announcement};
 use super::backup::{Registry, Snapshots};
 use super::config::{NodeConfig, READ_LEASE};
 use super::error::NodeError;
-use super::gc::Collector;
+use super::gc::GarbageCollector;
 use super::health::Health;
-use super::identity::Persona;
-use super::join::Newcomer;
+use super::identity::Identity;
+use super::join::Joiner;
 use super::layouts::Published;
 use super::link::{Line, Link, Replicas};
 use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
-use super::rebalancer::Mover;
+use super::rebalancer::Rebalancer;
 use super::relay::Relay;
 use super::ring_clock::{ClockMonitor, RingClock};
 use super::routes::RouteFinder;
 use super::seeds::Seeds;
-use super::service::Inbox;
-use super::stale_directory::Witnesses;
+use super::service::Dispatcher;
+use super::stale_directory::StaleDirectoryCheck;
 use super::{
     Node, admission, bucket_cleanup, compat, event_loop, freeze, idle_sync, join, open_ports,
     read_only, upgrade,
@@ -43,10 +43,11 @@ use crate::replica::{Condition, Replica};
 use crate::transport::{self, Transport};
 use crate::version::{AHEAD_MAX, HybridClock, VersionVector};
 
-/// Closes the transport when it is dropped: what serves its requests holds it, and would keep it open.
-pub(super) struct Closing(Transport, OnceLock<Logs>);
+/// Closes the transport and the logs on drop. The request handlers hold the transport, so reference counting alone
+/// would never close it.
+pub(super) struct CloseOnDrop(Transport, OnceLock<Logs>);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
         if let Some(logs) = self.1.get() {
@@ -62,17 +63,17 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     if !config.read_lease.is_zero() && !READ_LEASE.contains(&config.read_lease) {
         return Err(NodeError::ReadLease { found: config.read_lease });
     }
-    let mut persona = Persona::next(store, &config.env, &config.cluster_name).await?;
-    let id = persona.node;
-    let store = &idle_sync::store(store, persona.incarnation).await?;
+    let mut identity = Identity::next(store, &config.env, &config.cluster_name).await?;
+    let id = identity.node;
+    let store = &idle_sync::store(store, identity.incarnation).await?;
     let clock = Arc::new(HybridClock::new(&config.env, AHEAD_MAX));
-    // Timestamps have their own guard against wrong clocks. Everything else uses the ring's clock.
+    // The hybrid clock has its own guard against clock skew. Everything else uses the ring's clock.
     let ring_clock = RingClock::new(config.env.clock.clone(), store.expiry_horizon().cloned());
     let ring_clock = Arc::new(ring_clock);
     config.env.clock = ring_clock.clone();
-    let held = consensus::held_layout(store).await?;
+    let stored_layout = consensus::held_layout(store).await?;
     let is_only_copy = |layout: &Layout| layout.quorum().n == 1 || layout.members().len() == 1;
-    if store.has_lost_writes() && held.as_ref().is_some_and(is_only_copy) {
+    if store.has_lost_writes() && stored_layout.as_ref().is_some_and(is_only_copy) {
         return Err(NodeError::LostAlone);
     }
     if store.has_gap() {
@@ -87,22 +88,22 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
 
     let incarnations = PeerIncarnations::open(store, &replica).await?;
 
-    let inbox = Arc::new(Inbox::default());
-    let mut transport_config = transport_config(&config, &persona);
+    let dispatcher = Arc::new(Dispatcher::default());
+    let mut transport_config = transport_config(&config, &identity);
     transport_config.door = Some(incarnations.clone());
     let transport = Transport::start(
         transport_config,
         config.network.clone(),
         config.env.clone(),
-        inbox.clone(),
+        dispatcher.clone(),
     )
     .await?;
-    let closing = Closing(transport.clone(), OnceLock::new());
+    let closing = CloseOnDrop(transport.clone(), OnceLock::new());
     let address = advertised(&config, transport.local_address());
-    // Before anybody else hears of this node: it must not drive out one that runs.
-    join::check_moved(&transport, held.as_ref(), id, address).await?;
+    // Check before gossip starts, so that a copy can't displace the running node.
+    join::check_moved(&transport, stored_layout.as_ref(), id, address).await?;
     let membership = Membership::start(
-        membership_config(&config, &persona, address, transport.local_address()),
+        membership_config(&config, &identity, address, transport.local_address()),
         &*config.network,
         &config.env,
     )
@@ -113,19 +114,19 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         consensus::Disk::new(store).with_patience(config.disk_patience),
         id,
         Arc::new(Link(line.clone())),
-        admission::admission(&line, &inbox, id),
+        admission::admission(&line, &dispatcher, id),
         &config.env,
         config.consensus.clone(),
     )
     .await?;
     let consensus = Arc::new(consensus);
     let layouts = Arc::new(Published::new(consensus.clone(), replica.clone(), store));
-    // Each is set once, here.
-    let _ = inbox.consensus.set(consensus.clone());
-    let _ = inbox.clock.set(ring_clock.clone());
-    let _ = inbox.relay.set(Relay { line: line.clone(), layouts: layouts.clone() });
-    let _ = inbox.replica.set(replica.clone());
-    let _ = inbox.incarnations.set(incarnations.clone());
+    // These are the only calls that set them.
+    let _ = dispatcher.consensus.set(consensus.clone());
+    let _ = dispatcher.clock.set(ring_clock.clone());
+    let _ = dispatcher.relay.set(Relay { line: line.clone(), layouts: layouts.clone() });
+    let _ = dispatcher.replica.set(replica.clone());
+    let _ = dispatcher.incarnations.set(incarnations.clone());
 
     let me = Member {
         zone: config.zone.clone(),
@@ -133,11 +134,15 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         ..Member::new(id, &config.name, address)
     };
     let seeds = || Seeds::new(config.join.clone(), config.network.clone());
-    let routes =
-        RouteFinder { id, line: line.clone(), inbox: inbox.clone(), layouts: layouts.clone() };
+    let routes = RouteFinder {
+        id,
+        line: line.clone(),
+        dispatcher: dispatcher.clone(),
+        layouts: layouts.clone(),
+    };
     let mut background =
         vec![Background::run(idle_sync::mark(store.clone())), Background::run(routes.run())];
-    if held.is_some() && !config.join.is_empty() {
+    if stored_layout.is_some() && !config.join.is_empty() {
         let finding = address_change::find_others(seeds(), membership.clone(), layouts.clone(), id);
         background.push(Background::run(finding));
     }
@@ -153,25 +158,26 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         config.gather_timeout,
     );
     coordinator.limit_transfers(config.transfer_rate);
-    let own = OwnIncarnations::begin(store, persona.incarnation, &config.env).await?;
-    let mut witnesses = layouts
+    let own = OwnIncarnations::begin(store, identity.incarnation, &config.env).await?;
+    let mut stale_check = layouts
         .current()
-        .map(|layout| Witnesses::new(&line, &replica, &incarnations, own, &layout));
-    if let Some(witnesses) = &mut witnesses {
-        witnesses.ask().await;
+        .map(|layout| StaleDirectoryCheck::new(&line, &replica, &incarnations, own, &layout));
+    if let Some(stale_check) = &mut stale_check {
+        stale_check.ask().await;
     }
-    background.extend(witnesses.map(|witnesses| Background::run(witnesses.ask_on())));
-    let logs = open_logs(store, &config, &persona, &replica, peers, layouts.clone()).await?;
+    background
+        .extend(stale_check.map(|stale_check| Background::run(stale_check.ask_until_answered())));
+    let logs = open_logs(store, &config, &identity, &replica, peers, layouts.clone()).await?;
     logs.limit_transfers(config.transfer_rate);
     let _ = closing.1.set(logs.clone());
-    // The logs end first: what the replica notes then holds for all that is in the store.
+    // The logs close first, so that the replica's clean-stop marker covers the whole store.
     let bucket_stores: BucketStores =
         Arc::new([Box::new(logs.clone()), Box::new(coordinator.clone())]);
     layouts.begin(&bucket_stores).await.map_err(NodeError::Entering)?;
-    // Only now: no write is minted before that.
-    let _ = inbox.bucket_stores.set(bucket_stores.clone());
-    let _ = inbox.coordinator.set(coordinator.clone());
-    let _ = inbox.logs.set(logs.clone());
+    // Accept data requests only now, so that no version is assigned before the stale-directory check and the layout.
+    let _ = dispatcher.bucket_stores.set(bucket_stores.clone());
+    let _ = dispatcher.coordinator.set(coordinator.clone());
+    let _ = dispatcher.logs.set(logs.clone());
     let snapshots = Arc::new(Snapshots {
         node: id,
         store: store.clone(),
@@ -183,25 +189,25 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         resolver: config.resolver.clone(),
         registry: Registry::new(config.saver_silence),
     });
-    let _ = inbox.snapshots.set(snapshots.clone());
-    let mover = Mover {
+    let _ = dispatcher.snapshots.set(snapshots.clone());
+    let rebalancer = Rebalancer {
         id,
         line: line.clone(),
-        inbox: inbox.clone(),
+        dispatcher: dispatcher.clone(),
         consensus: consensus.clone(),
         layouts: layouts.clone(),
         logs: logs.clone(),
     };
-    let collector = Collector {
+    let collector = GarbageCollector {
         id,
         line: line.clone(),
-        inbox: inbox.clone(),
+        dispatcher: dispatcher.clone(),
         consensus: consensus.clone(),
         layouts: layouts.clone(),
         pace: config.collections,
         marks: VersionVector::default(),
     };
-    let keeper = event_loop::keep(
+    let events = event_loop::run(
         id,
         transport.clone(),
         membership.clone(),
@@ -213,15 +219,15 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         coordinator.replaying(),
         coordinator.comparing(),
         coordinator.receiving(),
-        Background::run(keeper),
+        Background::run(events),
         Background::run(freeze::watch(
-            inbox,
+            dispatcher,
             consensus.clone(),
             layouts.clone(),
             bucket_stores.clone(),
         )),
         Background::run(layouts.clone().follow()),
-        Background::run(mover.run()),
+        Background::run(rebalancer.run()),
         Background::run(collector.run()),
         Background::run(read_only::watch(
             id,
@@ -234,15 +240,15 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     background.extend(bucket_stores.iter().map(|bucket_store| bucket_store.recovering()));
 
     let layout = match layouts.current() {
-        Some(layout) if check_cluster(&config, &persona, &layout).is_ok() => layout,
-        // Its settings may be those that the ring was given while it was away.
+        Some(layout) if check_cluster(&config, &identity, &layout).is_ok() => layout,
+        // The ring's settings may have changed to match while this node was down.
         Some(layout) => {
             layouts.fetch_newest(id).await;
             layouts.newest().unwrap_or(layout)
         }
-        None if config.join.is_empty() => found(&config, &consensus, me.clone()).await?,
+        None if config.join.is_empty() => bootstrap(&config, &consensus, me.clone()).await?,
         None => {
-            let newcomer = Newcomer {
+            let joiner = Joiner {
                 transport: &transport,
                 membership: &membership,
                 consensus: &consensus,
@@ -250,20 +256,20 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
                 me: &me,
                 check: &|layout| check_settings(&config, layout),
             };
-            newcomer.join(seeds()).await?
+            joiner.join(seeds()).await?
         }
     };
     layouts.enter().await;
-    check_cluster(&config, &persona, &layout)?;
+    check_cluster(&config, &identity, &layout)?;
     transport.set_cluster(layout.cluster());
     transport.set_protocol_min(compat::protocol_min(&layout));
-    if persona.cluster.is_none() {
-        persona.cluster = Some(layout.cluster());
-        persona.save(store).await?;
+    if identity.cluster.is_none() {
+        identity.cluster = Some(layout.cluster());
+        identity.save(store).await?;
     }
     let announcement = Announcement { consensus: consensus.clone(), layouts: layouts.clone(), me };
-    background.extend(announcement.tell().await?);
-    if held.is_some() {
+    background.extend(announcement.announce().await?);
+    if stored_layout.is_some() {
         upgrade::upgrade_if_only_member(id, &consensus, &layouts).await;
         background.push(Background::run(upgrade::watch(id, consensus.clone(), layouts.clone())));
     }
@@ -304,26 +310,26 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     })
 }
 
-/// The logs of the node's buckets.
+/// Opens the logs of the node's buckets.
 async fn open_logs(
     store: &Store,
     config: &NodeConfig,
-    persona: &Persona,
+    identity: &Identity,
     replica: &Replica,
     peers: Arc<Replicas>,
     layouts: Arc<Published>,
 ) -> Result<Logs, NodeError> {
     let replica = replica.clone();
-    // One that catches up has all that it acknowledged.
+    // A replica that is catching up still has every write that it acknowledged.
     let may_have_lost = !matches!(replica.condition(), Condition::Clean | Condition::CatchingUp);
-    // What is found to be lost from now on is not known to the logs.
+    // The logs can't account for a loss that is detected after this point.
     let had_found = replica.has_found_loss();
     let is_sound = move || {
         replica.condition() != Condition::OldFolder && (had_found || !replica.has_found_loss())
     };
     let start = log::Start {
-        node: persona.node,
-        incarnation: persona.incarnation,
+        node: identity.node,
+        incarnation: identity.incarnation,
         may_have_lost,
         is_sound: Box::new(is_sound),
         read_lease: config.read_lease,
@@ -332,21 +338,21 @@ async fn open_logs(
     Ok(Logs::open_with(store, start, limits, peers, layouts, env).await?)
 }
 
-fn transport_config(config: &NodeConfig, persona: &Persona) -> transport::Config {
+fn transport_config(config: &NodeConfig, identity: &Identity) -> transport::Config {
     let mut transport = transport::Config::new(
-        persona.node,
-        persona.incarnation,
+        identity.node,
+        identity.incarnation,
         config.cluster_name.as_str(),
         config.listen,
     );
     transport.advertise = config.advertise;
-    transport.cluster = persona.cluster;
+    transport.cluster = identity.cluster;
     transport.keep_alive = config.keep_alive;
     transport.security = config.security.clone();
     transport
 }
 
-/// Where others reach this node: the port may have been chosen by the system.
+/// Returns the address that peers use. If its port is 0, the bound port replaces it.
 fn advertised(config: &NodeConfig, bound: SocketAddr) -> SocketAddr {
     let wanted = config.advertise.unwrap_or(bound);
     let port = if wanted.port() == 0 { bound.port() } else { wanted.port() };
@@ -355,21 +361,21 @@ fn advertised(config: &NodeConfig, bound: SocketAddr) -> SocketAddr {
 
 fn membership_config(
     config: &NodeConfig,
-    persona: &Persona,
+    identity: &Identity,
     address: SocketAddr,
     bound: SocketAddr,
 ) -> membership::Config {
-    // Datagrams come to the port of the streams.
+    // Gossip uses the same port number as TCP.
     let bind = SocketAddr::new(config.listen.ip(), bound.port());
     membership::Config {
         advertise: Some(address),
         keys: config.gossip_keys.clone(),
         timing: config.timing,
-        ..membership::Config::new(persona.node, persona.incarnation, &config.cluster_name, bind)
+        ..membership::Config::new(identity.node, identity.incarnation, &config.cluster_name, bind)
     }
 }
 
-async fn found(
+async fn bootstrap(
     config: &NodeConfig,
     consensus: &Consensus,
     me: Member,
@@ -384,7 +390,7 @@ async fn found(
     )?
     .with_level(config.level);
     let founded = consensus.found(layout).await;
-    // A start that crashed may have got as far as that.
+    // An earlier start may have bootstrapped the cluster before it crashed.
     let existing = consensus.layout().borrow().clone();
     match (founded, existing) {
         (Err(FoundError::Exists), Some(layout)) => Ok(layout),
@@ -392,20 +398,24 @@ async fn found(
     }
 }
 
-/// Whether this node, its settings and the layout belong together.
-fn check_cluster(config: &NodeConfig, persona: &Persona, layout: &Layout) -> Result<(), NodeError> {
-    if let Some(expected) = persona.cluster
+/// Checks that the node's identity and settings match the layout.
+fn check_cluster(
+    config: &NodeConfig,
+    identity: &Identity,
+    layout: &Layout,
+) -> Result<(), NodeError> {
+    if let Some(expected) = identity.cluster
         && expected != layout.cluster()
     {
         return Err(NodeError::MixedFolder { found: layout.cluster(), expected });
     }
-    if layout.member(persona.node).is_none() {
-        return Err(NodeError::Removed { node: persona.node });
+    if layout.member(identity.node).is_none() {
+        return Err(NodeError::Removed { node: identity.node });
     }
     check_settings(config, layout)
 }
 
-/// Whether the settings that belong to the cluster are the cluster's, as far as they were given.
+/// Checks that each configured cluster-wide setting matches the layout.
 fn check_settings(config: &NodeConfig, layout: &Layout) -> Result<(), NodeError> {
     let differs = |what, found: String, given: Option<String>| match given {
         Some(given) if given != found => Err(NodeError::Differs { what, found, given }),
@@ -435,11 +445,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_crashed_while_it_founded_a_cluster_goes_on_with_that() {
+    async fn bootstrap_resumes_after_a_crash() {
         let config = NodeConfig::new("ada", "127.0.0.1:0".parse().unwrap());
         let node = Node::start(&Store::memory(), config.clone()).await.unwrap();
         let me = Member::new(node.id(), "ada", node.address());
-        let founded = found(&config, &node.consensus, me).await.unwrap();
+        let founded = bootstrap(&config, &node.consensus, me).await.unwrap();
         assert_eq!(Some(founded), node.layout());
     }
 }

@@ -1,4 +1,4 @@
-//! How the ring stands, as one node sees it.
+//! The status of the ring, as one node sees it.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,47 +17,47 @@ pub use crate::coordinator::RingState;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Status {
-    /// The node that says so.
+    /// The reporting node.
     pub node: NodeId,
-    /// The cluster.
+    /// The cluster's id.
     pub cluster: ClusterId,
     /// The cluster's name.
     pub cluster_name: String,
     /// The version of the layout.
     pub layout_version: u64,
-    /// Its digest: nodes that show the same version and digest have the same layout.
+    /// The layout's digest. Nodes with the same version and digest have the same layout.
     pub layout_digest: u64,
     /// The feature level.
     pub level: Level,
-    /// Replicas, and how many of them a write and a read need.
+    /// The replication factor and the write and read quorums.
     pub quorum: Quorum,
-    /// What is wrong with how the ring is set up, if anything is.
+    /// A warning about the ring's configuration, if any.
     pub warning: Option<&'static str>,
-    /// How many buckets there are.
+    /// The number of buckets.
     pub buckets: u32,
-    /// Whether all names of a [group](crate::hash::group) are in one bucket.
+    /// Whether [hash tags](crate::hash::group) are enabled.
     pub has_groups: bool,
-    /// What is served at present.
+    /// Which requests the ring can currently serve.
     pub state: RingState,
-    /// Who leads the consensus on the layout, if that is known.
+    /// The leader of the layout's Raft group, if known.
     pub leader: Option<NodeId>,
-    /// What this node's own replicas may be asked.
+    /// The recovery state of this node's replica.
     pub condition: Condition,
-    /// Buckets of this node that are still to be repaired from other replicas: after an unclean start
-    /// these are not read here.
+    /// The number of this node's buckets that still need repair after an unclean start. They are not read locally until
+    /// then.
     pub buckets_to_recover: usize,
-    /// Buckets of this node whose logs of entities may lack something, after an unclean start or with a
-    /// new disk: they count for less until the other replicas have brought them up to date.
+    /// The number of this node's entity logs that may have lost entries, after an unclean start or a disk replacement.
+    /// They don't count fully towards majorities until the other replicas have repaired them.
     pub logs_in_doubt: usize,
-    /// How far the buckets are that move at present, if any do.
+    /// The progress of the current rebalance, if any.
     pub moving: Option<Progress>,
-    /// For how long they have been moving, as far as this node knows.
+    /// How long the rebalance has been running, as seen by this node.
     pub moving_for: Duration,
-    /// Members that are down, and that they wait for.
+    /// The members that block the rebalance because they are down.
     pub moving_waits_for: Vec<NodeId>,
-    /// Who saves the ring, which takes no writes meanwhile.
+    /// The backup that is blocking writes, if any.
     pub saver: Option<Arc<Saver>>,
-    /// The members, in the order of their ids.
+    /// The members, ordered by id.
     pub members: Vec<MemberStatus>,
 }
 
@@ -69,28 +69,28 @@ pub struct MemberStatus {
     pub id: NodeId,
     /// Its name.
     pub name: String,
-    /// Where it listens for other nodes.
+    /// Its address for traffic between nodes.
     pub address: SocketAddr,
     /// Its zone; empty if it has none.
     pub zone: String,
     /// Its weight.
     pub weight: u32,
-    /// Whether it seems up, and if so, whether that is in doubt; `None`: it seems down.
+    /// Its state according to gossip, or `None` if it appears to be down.
     pub state: Option<State>,
-    /// How often it has been started, if it seems up.
+    /// Its incarnation, if it appears to be up.
     pub incarnation: Option<Incarnation>,
-    /// Whether its vote counts in the consensus on the layout.
+    /// Whether it is a voter in the layout's Raft group.
     pub votes: bool,
-    /// Whether it is on its way out of the ring.
+    /// Whether it is leaving the ring.
     pub is_leaving: bool,
-    /// The buckets it holds.
+    /// Its share of the buckets.
     pub share: Share,
-    /// Hints that wait here for its return.
+    /// The number of hints that the reporting node holds for it.
     pub hints: u64,
 }
 
 impl Node {
-    /// How the ring stands, as this node sees it; `None` before it is part of one.
+    /// Returns the ring's status as this node sees it, or `None` before the node has joined.
     pub async fn status(&self) -> Option<Status> {
         let layout = self.layout()?;
         let consensus = self.consensus.status();
@@ -142,14 +142,14 @@ impl Node {
     }
 }
 
-/// Nodes that are down, and that buckets wait for which move.
+/// Returns the nodes that block the rebalance because they are down.
 fn awaited(layout: &Layout, is_up: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
     let mut awaited = BTreeSet::new();
     for bucket in layout.buckets().filter(|bucket| layout.stage(*bucket) != Stage::Settled) {
         awaited.extend(layout.receivers(bucket));
         let old = layout.replica_sets(bucket).0.nodes;
         let up = old.iter().filter(|node| is_up(**node)).count();
-        // Enough that have the data, and a majority for the log.
+        // The rebalance needs enough old replicas to copy the records, and a majority for the log.
         if up < layout.needed_to_copy(bucket).max(old.len() / 2 + 1) {
             awaited.extend(old);
         }

@@ -19,7 +19,7 @@ use crate::layout::{Layout, Level, Member};
 use crate::peers::Layouts;
 use crate::transport::{CallError, Channel};
 
-/// How often an upgrade starts again because the layout changed while the members were asked.
+/// The maximum number of attempts if the layout keeps changing while the members are asked.
 const ATTEMPTS_MAX: usize = 20;
 /// How often a ring below the latest level checks whether it has shrunk to one node.
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
@@ -39,13 +39,13 @@ impl Release {
         Self { version: env!("CARGO_PKG_VERSION").to_owned(), level: Level::LATEST }
     }
 
-    /// The releases that don't know the question. They all have the same version.
+    /// Describes the releases without the `RELEASE` method. They all have the same version.
     fn without_levels() -> Self {
         Self { version: "0.1.0".to_owned(), level: Level::BASE }
     }
 }
 
-/// The last answer of each member. It is valid until the member restarts.
+/// Caches each member's release until that member restarts.
 #[derive(Default)]
 pub(super) struct KnownReleases(Mutex<BTreeMap<NodeId, (Incarnation, Release)>>);
 
@@ -97,7 +97,8 @@ impl Node {
         Err(ProposeError::NotNow(reason.to_owned()))
     }
 
-    /// The release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an example.
+    /// Returns the release of each member that is up and answers within a second. See [`upgrade`](Self::upgrade) for an
+    /// example.
     pub async fn releases(&self) -> BTreeMap<NodeId, Release> {
         let Some(layout) = self.layout() else { return BTreeMap::new() };
         let line = &Line::new(&self.transport, &self.membership);
@@ -128,7 +129,7 @@ async fn check_supports_latest(line: &Line, member: &Member) -> Result<(), Propo
         ))),
         Err(error) => Err(refused(format!(
             "{name} must confirm that it supports feature level {}, and does not answer ({error}): start it, or remove it \
-             if it is gone for good",
+             if it is permanently lost",
             Level::LATEST
         ))),
     }

@@ -1,4 +1,4 @@
-//! What nodes say to each other about snapshots. It needs feature level 2.
+//! The snapshot messages between nodes. They need feature level 2.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +35,7 @@ impl Request {
     }
 }
 
-/// Where a replica's log of a bucket ends.
+/// The last position of a replica's bucket log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Tail {
     pub(super) position: Position,

@@ -1,26 +1,26 @@
 //! Point-in-time snapshots of a whole ring, for backups.
 //!
-//! # Taking one
+//! # Taking a snapshot
 //! Any node can coordinate (`take.rs`). It needs no consensus.
 //!
 //! 1. **Probe.** The coordinator finds the members that answer. Without a quorum for every bucket it stops here.
 //! 2. **Pause.** Each of these members pauses the writes to its store and takes an engine snapshot. Writes wait; they
 //!    don't fail.
-//! 3. **Resume.** When all have answered, or after a second, the coordinator tells them to resume. A member that
-//!    hears nothing resumes after [`PAUSE_MAX`], and drops its snapshot.
+//! 3. **Resume.** When all have answered, or after a second, the coordinator tells them to resume. A member that gets
+//!    no such request resumes after [`PAUSE_MAX`], and drops its snapshot.
 //!
-//! Every snapshot that is kept comes from a store that stood still from before step 3 began until after it began.
-//! Together they are what a crash of all these nodes at that instant would have left on disk.
+//! Every snapshot that is kept comes from a store that was paused at the instant when step 3 began. Together the
+//! snapshots equal what a crash of all these nodes at that instant would have left on disk.
 //!
-//! # Reading it
+//! # Reading a snapshot
 //! Such a state is read the way that the ring recovers from a crash (`read.rs`): records from a read quorum, and
 //! entities from a log that a majority would accept in a take-over. So the snapshot has every write that was
 //! acknowledged before that instant, and none that began after it. Any node can serve any page, and a replica that
 //! fails is replaced by another one.
 //!
 //! # Limits
-//! A snapshot keeps old data on disk. So a node holds at most four, and drops one when its reader falls silent, when
-//! it is a day old, or when the node restarts (`registry.rs`).
+//! A snapshot pins old data on disk. So a node holds at most four, and drops one when its reader stops sending
+//! heartbeats, when it is a day old, or when the node restarts (`registry.rs`).
 
 mod message;
 mod read;
@@ -55,7 +55,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(1_500);
 /// How long a member has to answer a request that reads no rows.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A node's part in snapshots, as a coordinator and as a member.
+/// The node's snapshot service, both as a coordinator and as a member.
 pub(super) struct Snapshots {
     pub(super) node: NodeId,
     pub(super) store: Store,
@@ -108,7 +108,7 @@ impl Node {
         uncancelled(Box::pin(async move { snapshots.take().await })).await
     }
 
-    /// A page of a snapshot that any node has taken. The first page has the empty cursor.
+    /// Reads a page of a snapshot that any node has taken. Pass an empty cursor for the first page.
     ///
     /// # Errors
     /// Too few replicas that hold the snapshot answer. The call may be retried, also at another node.
@@ -119,22 +119,22 @@ impl Node {
     /// Tells all members that a snapshot is still needed. Call it every few seconds: they drop the snapshot after
     /// [`saver_silence`](super::NodeConfig::saver_silence).
     pub async fn keep_snapshot(&self, id: u64) {
-        self.snapshots.tell_all(&Request::Keep { id }).await;
+        self.snapshots.broadcast(&Request::Keep { id }).await;
     }
 
     /// Tells all members to drop a snapshot.
     pub async fn release_snapshot(&self, id: u64) {
-        self.snapshots.tell_all(&Request::Release { id }).await;
+        self.snapshots.broadcast(&Request::Release { id }).await;
     }
 
-    /// How many snapshots this node holds.
+    /// Returns the number of snapshots that this node holds.
     pub fn snapshots_held(&self) -> usize {
         self.snapshots.registry.len()
     }
 }
 
 impl Snapshots {
-    /// The layout, if the ring's feature level has snapshots.
+    /// Returns the layout if its feature level supports snapshots.
     fn layout(&self) -> Option<Arc<Layout>> {
         self.layouts.current().filter(|layout| layout.level() >= Level::V2)
     }
@@ -186,7 +186,7 @@ impl Snapshots {
     }
 
     /// Sends a request to all members, and ignores those that don't answer.
-    async fn tell_all(&self, request: &Request) {
+    async fn broadcast(&self, request: &Request) {
         if let Some(layout) = self.layout() {
             self.ask_all::<()>(&layout, &members(&layout), request, &mut Vec::new()).await;
         }
@@ -197,7 +197,7 @@ fn members(layout: &Layout) -> Vec<NodeId> {
     layout.members().keys().copied().collect()
 }
 
-/// An error after which the call may be retried.
+/// Returns a retryable error.
 fn unavailable(what: &str, problems: &[String]) -> DbaError {
     let reason = format!("{what} ({})", problems.join("; "));
     DbaError::Ring {

@@ -26,7 +26,7 @@ use crate::version::Versions;
 
 /// How long a replica has to answer before another one is asked.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a suspect has, which is only asked when the others are not enough.
+/// The timeout for a replica that has failed before. It is asked only if the others are not enough.
 const LAST_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long one call skips empty buckets before it returns an empty page.
 const SKIP_MAX: Duration = Duration::from_millis(200);
@@ -106,7 +106,7 @@ impl Snapshots {
 }
 
 impl Reader<'_> {
-    /// Does the cursor's step, and advances the cursor.
+    /// Executes the cursor's step, and advances the cursor.
     async fn step(&mut self) -> Result<Vec<StoredRow>> {
         let (id, layout, bucket) = (self.id, self.layout, Bucket(self.cursor.bucket));
         let after = self.cursor.after.take();
@@ -146,7 +146,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A page of records, merged from a read quorum.
+    /// Reads a page of records, merged from a read quorum.
     async fn records(
         &mut self,
         bucket: Bucket,
@@ -230,7 +230,7 @@ impl Reader<'_> {
     }
 }
 
-/// The lowest of these tails that includes every committed entry; `None` if too few replicas have answered.
+/// Returns the lowest of these tails that includes every committed entry, or `None` if too few replicas have answered.
 ///
 /// The rule is that of a take-over: the highest tail of a majority that has lost nothing, or of all replicas. Choosing
 /// the lowest such tail means that the replicas with longer logs can serve it too.
@@ -244,7 +244,7 @@ fn lowest_complete(layout: &Layout, bucket: Bucket, tails: &[(NodeId, Tail)]) ->
     tails.iter().map(|(_, tail)| tail.position).filter(is_complete).min()
 }
 
-/// The replicas of a bucket that count; while it migrates, the old and the new ones.
+/// Returns a bucket's voting replicas. During a migration, these are both the old and the new ones.
 fn voters(layout: &Layout, bucket: Bucket) -> BTreeSet<NodeId> {
     let (old, new) = layout.replica_sets(bucket);
     old.nodes.iter().chain(new.iter().flat_map(|new| new.nodes)).copied().collect()

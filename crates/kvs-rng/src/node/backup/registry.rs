@@ -11,19 +11,18 @@ use tokio::time::{Instant, sleep_until};
 use crate::hash::Bucket;
 use crate::layout::Layout;
 
-/// The most snapshots that a node holds.
+/// The maximum number of snapshots on a node.
 const SNAPSHOTS_MAX: usize = 4;
-/// The longest that it holds one.
+/// The maximum age of a snapshot.
 const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
-const ABSENT: &str =
-    "it doesn't hold the snapshot: it took no part, has restarted, or the snapshot has expired";
+const ABSENT: &str = "it doesn't hold the snapshot: it didn't take part, it has restarted, or the snapshot has expired";
 
 /// This node's part of a ring's snapshot.
 pub(super) struct Part {
     pub(super) rows: EngineSnapshot,
     pub(super) layout: Arc<Layout>,
-    /// Buckets of which the replica may lack records that it acknowledged.
+    /// Buckets in which the replica may lack records that it acknowledged.
     pub(super) incomplete: BTreeSet<Bucket>,
     /// Buckets whose log may lack entries that it acknowledged.
     pub(super) in_doubt: BTreeSet<Bucket>,
@@ -31,14 +30,14 @@ pub(super) struct Part {
 
 /// Snapshots by their ids.
 pub(in crate::node) struct Registry {
-    /// How long a snapshot is kept while its reader says nothing.
+    /// How long a snapshot is kept without a heartbeat from its reader.
     silence_max: Duration,
     entries: Mutex<BTreeMap<u64, Entry>>,
 }
 
 struct Entry {
     part: Arc<Part>,
-    /// Present until the coordinator says to resume. Only then does the snapshot count.
+    /// Present until the coordinator resumes writes. The snapshot is valid only after that.
     pause: Option<WritePause>,
     taken: Instant,
     expires: Instant,
@@ -93,7 +92,7 @@ impl Registry {
         Ok(())
     }
 
-    /// A snapshot, which is then kept for longer.
+    /// Returns a snapshot, and extends its lifetime.
     pub(super) fn renew(&self, id: u64) -> Result<Arc<Part>, String> {
         let mut entries = self.entries();
         let entry = entries.get_mut(&id).filter(|entry| entry.pause.is_none()).ok_or(ABSENT)?;
@@ -124,7 +123,7 @@ async fn expire(registry: Weak<Registry>, id: u64, mut expires: Instant) {
             let was_paused = entry.pause.is_some();
             tracing::warn!(
                 was_paused,
-                "dropped a snapshot because its backup is silent or too old"
+                "dropped a snapshot because its backup has stopped or has run too long"
             );
             entries.remove(&id);
             return;
@@ -144,7 +143,7 @@ mod tests {
 
     const SILENCE: Duration = Duration::from_secs(3600);
 
-    /// A registry in which the snapshot 7 has paused the store. The clock is simulated from then on.
+    /// Returns a registry in which snapshot 7 has paused the store. The clock is simulated from then on.
     async fn paused(store: &Store) -> Arc<Registry> {
         let rows = store.engine_snapshot().await.unwrap().unwrap();
         let (layout, none) = (Arc::new(third_joins(4).0), BTreeSet::new());

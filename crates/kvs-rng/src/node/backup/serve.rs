@@ -18,12 +18,12 @@ use crate::node::methods::{self, encode, faults};
 use crate::replica::Replica;
 use crate::transport::Fault;
 
-/// The most records of a page. A page also ends once it has `PAGE_BYTES`.
+/// The maximum number of records in a page. A page also ends once it has `PAGE_BYTES`.
 const PAGE_ROWS: usize = 10_000;
 const PAGE_BYTES: usize = 1 << 20;
 
 impl Snapshots {
-    /// Answers another node's request. The body may be any bytes.
+    /// Handles another node's request. `body` is untrusted.
     pub(in crate::node) async fn handle(&self, body: &[u8]) -> Result<Vec<u8>, Fault> {
         self.serve(methods::decode(body).map_err(refused)?).await
     }
@@ -61,7 +61,7 @@ impl Snapshots {
         }
     }
 
-    /// The layout, if this node can take part in a snapshot under that version.
+    /// Returns the layout if this node can take part in a snapshot under that version.
     fn check(&self, version: u64) -> Result<Arc<Layout>, BucketStoreError> {
         self.registry.check_capacity()?;
         if !self.logs.take_part() {

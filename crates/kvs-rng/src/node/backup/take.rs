@@ -23,7 +23,7 @@ impl Snapshots {
         let pause = Request::Pause { id, layout: version };
         let paused = self.ask_all::<bool>(&layout, &ready, &pause, problems).await;
         if paused.iter().any(|(_, has_snapshots)| !has_snapshots) {
-            self.tell_all(&Request::Release { id }).await;
+            self.broadcast(&Request::Release { id }).await;
             return Ok(None);
         }
 
@@ -36,7 +36,7 @@ impl Snapshots {
         )
         .await;
         if let Err(error) = check_quorums(&layout, &nodes(resumed), problems) {
-            self.tell_all(&Request::Release { id }).await;
+            self.broadcast(&Request::Release { id }).await;
             return Err(error);
         }
         tracing::info!(node = %self.node, absent = ?problems, "took a snapshot of the ring");
