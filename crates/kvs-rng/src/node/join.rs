@@ -8,11 +8,11 @@ use tokio::time::sleep;
 
 use super::error::NodeError;
 use super::seeds::Seeds;
+use crate::bucket_store::BucketStores;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Member};
 use crate::membership::Membership;
-use crate::previous::BucketStores;
 use crate::transport::handshake::{Cause, HandshakeError};
 use crate::transport::secure::SecureError;
 use crate::transport::{CallError, Channel, ConnectError, Reason, Transport};

@@ -204,7 +204,7 @@ async fn a_node_in_a_ring_of_its_own_says_that_there_is_another_one() {
     apart.restart().await;
     until("it says so", async || {
         let ready = apart.node().ready().await;
-        ready.is_err_and(|why| why.to_string().contains("this node is a cluster of its own"))
+        ready.is_err_and(|why| why.to_string().contains("this node has formed its own cluster"))
     })
     .await;
 }

@@ -254,7 +254,7 @@ async fn who_is_gone_for_good_is_removed() {
     count_all(&machines, 0).await;
     let gone = machines[2].node().id();
     let refused = machines[0].node().remove(gone, false).await.unwrap_err();
-    assert!(refused.to_string().contains("answers, so it isn't gone"), "{refused}");
+    assert!(refused.to_string().contains("is still reachable"), "{refused}");
 
     machines[2].kill().await;
     machines[0].node().remove(gone, false).await.unwrap();

@@ -80,7 +80,7 @@ fn nodes_that_are_told_to_stop_finish_what_they_do() {
     written.is_read_through(&cluster.doors());
     for node in cluster.nodes() {
         let log = node.log();
-        for trouble in ["panicked", "cut off", "could not be recorded", "unclean"] {
+        for trouble in ["panicked", "aborted some requests", "could not be recorded", "unclean"] {
             assert!(!log.contains(trouble), "{trouble}:\n{log}");
         }
     }

@@ -87,7 +87,7 @@ fn what_makes_no_sense_is_refused_before_anything_moves() {
     refused(&["ring", "plan", "quorum", "3,1,1"], "is weak");
     refused(&["ring", "quorum", "5,3,3"], "2 nodes would be left");
     refused(&["ring", "cancel"], "nothing changed");
-    refused(&["ring", "remove", "n1"], "answers, so it isn't gone");
+    refused(&["ring", "remove", "n1"], "is still reachable");
     refused(&["ring", "place", "n1"], "--weight <N>|--zone <ZONE>");
     refused(&["ring", "place", "n1", "--weight", "0"], "its weight must be 1 to 1000");
     let mut said = cluster.command_line(&["ring", "place", "n1", "--weight", "200", "--zone", "b"]);

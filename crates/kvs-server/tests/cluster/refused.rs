@@ -68,7 +68,7 @@ fn strangers_do_not_join() {
     let flags = cluster[1].flags.clone();
     let named = |name: &str| flags.iter().map(|flag| flag.replace("league", name)).collect();
     cluster[1].flags = named("cup");
-    ends(&mut cluster[1], &["league", "cup", "data folder"]);
+    ends(&mut cluster[1], &["league", "cup", "data directory"]);
     cluster[1].flags = named("league");
     cluster[1].start();
     cluster.is_unharmed();
@@ -118,6 +118,6 @@ fn an_address_has_one_node() {
     // One data folder has one process, too.
     let mut twin = cluster.newcomer("twin", &[]);
     twin.data.clone_from(&cluster[1].data);
-    ends(&mut twin, &["data folder"]);
+    ends(&mut twin, &["data directory"]);
     cluster.is_unharmed();
 }

@@ -124,7 +124,7 @@ fn an_old_copy_of_a_folder_is_found_out() {
         || {
             // What others know comes to it with reads and writes.
             let _ = (0..20).map(|n| client.get(&format!("same-{n}"))).collect::<Vec<_>>();
-            cluster[2].log().contains("is an old copy").then_some(())
+            cluster[2].log().contains("is a stale copy").then_some(())
         },
     );
     load.goes_on(100);

@@ -95,7 +95,7 @@ fn only_a_node_has_voters() {
     let refused = recover(&node, &["--majority-is-lost-for-good"]);
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(1), "{said}");
-    assert!(said.contains("holds no node"), "{said}");
+    assert!(said.contains("doesn't belong to a cluster member"), "{said}");
     assert!(!node.data.exists());
     let refused = recover(&node, &["--connect", "127.0.0.1:1"]);
     assert_eq!(refused.status.code(), Some(2), "{refused:?}");

@@ -78,8 +78,7 @@ impl Driver {
             _ if bucket.is_dead() => {}
             Ok(Some((rows, last))) => {
                 if is_paced {
-                    self.throttle
-                        .reserve(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
+                    self.pace.reserve(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
                 }
                 let message = Message::Install { epoch, layout, position, page, last };
                 self.send(bucket, to, message, rows);
