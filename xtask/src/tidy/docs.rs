@@ -1,7 +1,7 @@
-//! Rule: every public item is documented, and every crate has a front page.
+//! Rule: every public item is documented, and every crate has crate-level docs.
 //!
-//! The compiler does the work, through the lint `missing_docs`. What is left is to
-//! see that the lint is on and stays on.
+//! The compiler checks the items, through the lint `missing_docs`. This rule checks that the lint is enabled and never
+//! relaxed.
 
 use super::Violation;
 use super::manifest::entries;
@@ -9,8 +9,8 @@ use super::workspace::{File, Workspace};
 
 const LINT: &str = "missing_docs";
 
-/// The kinds of things cargo builds that begin with a front page.
-const WITH_FRONT_PAGE: [&str; 3] = ["lib", "proc-macro", "bin"];
+/// The kinds of cargo targets that need crate-level docs.
+const DOCUMENTED_TARGETS: [&str; 3] = ["lib", "proc-macro", "bin"];
 
 /// Checks the workspace's manifest, then every crate.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
@@ -23,17 +23,17 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
     for (package, manifest) in workspace.manifests() {
         for target in &package.targets {
             let root = workspace.file(&workspace.metadata.relative(&target.src_path));
-            let has_front_page = target.kind.iter().any(|kind| WITH_FRONT_PAGE.contains(&&**kind));
-            let Some(root) = root.filter(|_| has_front_page) else { continue };
+            let needs_docs = target.kind.iter().any(|kind| DOCUMENTED_TARGETS.contains(&&**kind));
+            let Some(root) = root.filter(|_| needs_docs) else { continue };
             if !root.text.starts_with("//!") {
-                violations.push(Violation::new(&root.path, 1, "does not begin with a front page"));
+                violations.push(Violation::new(&root.path, 1, "has no crate-level docs"));
             }
         }
         let is_library =
             package.targets.iter().any(|target| target.kind.iter().any(|k| k == "lib"));
         if is_library {
-            let folder = manifest.path.trim_end_matches("Cargo.toml");
-            let sources = workspace.files.iter().filter(|file| file.path.starts_with(folder));
+            let directory = manifest.path.trim_end_matches("Cargo.toml");
+            let sources = workspace.files.iter().filter(|file| file.path.starts_with(directory));
             violations.extend(sources.filter(|file| file.is_rust()).flat_map(relaxations));
         }
     }
@@ -46,7 +46,7 @@ fn denies_missing_docs(manifest: &File) -> bool {
     })
 }
 
-/// Attributes that allow an item without docs.
+/// Finds attributes that allow undocumented items.
 fn relaxations(file: &File) -> Vec<Violation> {
     let text = &file.text;
     text.match_indices(LINT)
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crate_begins_with_a_front_page() {
+    fn a_crate_needs_crate_level_docs() {
         let build = ("a/build.rs", "fn main() {}");
         assert_eq!(found(&[ROOT, build, ("a/src/lib.rs", "//! The crate.\n")]), []);
         let bare = found(&[ROOT, build, ("a/src/lib.rs", "mod b;\n")]);

@@ -1,4 +1,4 @@
-//! Rule: every crate takes its lints and its dependencies from the workspace.
+//! Rule: every crate inherits its lints and its dependencies from the workspace.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::Violation;
 use super::manifest::entries;
 use super::workspace::{File, Workspace};
 
-/// Looks through the manifest of every crate.
+/// Checks the manifest of every crate.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
     workspace.manifests().flat_map(|(_, manifest)| check_manifest(manifest)).collect()
 }
@@ -16,8 +16,8 @@ fn check_manifest(manifest: &File) -> Vec<Violation> {
     let mut violations = Vec::new();
 
     let lints = entries.iter().any(|entry| {
-        let place = [entry.table.as_str(), entry.key.as_str()].join(".");
-        place.trim_start_matches('.') == "lints.workspace" && entry.value == "true"
+        let path = [entry.table.as_str(), entry.key.as_str()].join(".");
+        path.trim_start_matches('.') == "lints.workspace" && entry.value == "true"
     });
     if !lints {
         violations.push(Violation::new(&manifest.path, 1, "no `[lints] workspace = true`"));
@@ -34,7 +34,7 @@ fn check_manifest(manifest: &File) -> Vec<Violation> {
     }
     for ((_, name), (line, inherited)) in dependencies {
         if !inherited {
-            let what = format!("`{name}` is not taken from the workspace (`workspace = true`)");
+            let what = format!("`{name}` is not inherited from the workspace (`workspace = true`)");
             violations.push(Violation::new(&manifest.path, line, what));
         }
     }

@@ -1,33 +1,33 @@
-//! The layers: which crate may use which. The one place where they are written down.
+//! The layer table, which defines the allowed dependencies between crates.
 
-/// A crate and its place.
+/// A crate or module, and its allowed dependencies.
 pub(super) struct Layer {
     pub(super) name: &'static str,
-    /// What it holds, in a line.
+    /// A one-line description.
     pub(super) holds: &'static str,
     /// The crates it may use.
     pub(super) may_use: &'static [&'static str],
-    /// Crates it may use only as optional dependencies, each with the feature that
-    /// alone may switch it on.
+    /// Crates it may use only as optional dependencies, each with the only feature
+    /// that may enable it.
     pub(super) behind: &'static [(&'static str, &'static str)],
 }
 
-/// Where this table is.
+/// The path of this file, for messages.
 pub(super) const PATH: &str = "xtask/src/tidy/layers.rs";
 
-/// From the bottom to the top: a row names only rows above it on the page.
+/// The crates, lowest layer first. A row may use only earlier rows.
 pub(super) const LAYERS: &[Layer] = &[
     Layer {
         name: "kvs-core",
         holds: "keys and limits, the `Dba` contract and its conformance suite, the backends, \
-                codec and schema versions, entities, chunked files, clock and randomness seams",
+                codec and schema versions, entities, chunked files, injectable clock and randomness",
         may_use: &[],
         behind: &[],
     },
     Layer {
         name: "kvs-rng",
         holds: "the ring: placement, membership, transport, replica store, quorums, repair, \
-                rebalancing, dump, the logs of entities",
+                rebalancing, backup, the replicated logs of entities",
         may_use: &["kvs-core"],
         behind: &[],
     },
@@ -44,6 +44,12 @@ pub(super) const LAYERS: &[Layer] = &[
         behind: &[],
     },
     Layer {
+        name: "kvs-collections",
+        holds: "registers and hashes with TTLs, over any store",
+        may_use: &["kvs-core"],
+        behind: &[],
+    },
+    Layer {
         name: "kvs-search",
         holds: "full-text indexes and queries over typed records, kept in any store",
         may_use: &["kvs-core"],
@@ -51,31 +57,38 @@ pub(super) const LAYERS: &[Layer] = &[
     },
     Layer {
         name: "kvs-sharding",
-        holds: "one owner per entity: routing, mailboxes, hand-over",
+        holds: "one owner per entity: routing, mailboxes, handoff",
         may_use: &["kvs-core"],
         behind: &[("kvs-rng", "cluster")],
     },
     Layer {
         name: "kvs-consistency",
-        holds: "feed, sorted-set, leaderboard, table, hash and compare-and-set commands, run one at a \
-                time for each entity",
-        may_use: &["kvs-core", "kvs-feed", "kvs-sort", "kvs-search", "kvs-sharding"],
+        holds: "orders and routes the commands of all data types; transactions, garbage collection, typed handles",
+        may_use: &[
+            "kvs-core",
+            "kvs-feed",
+            "kvs-sort",
+            "kvs-collections",
+            "kvs-search",
+            "kvs-sharding",
+        ],
         behind: &[],
     },
     Layer {
         name: "kvs-client",
-        holds: "records and entities of a running cluster, over its Redis ports",
+        holds: "the client for a running cluster, over its Redis ports",
         may_use: &["kvs-core", "kvs-consistency"],
         behind: &[],
     },
     Layer {
         name: "kvs-store",
-        holds: "the facade: one type to open a store with, typed handles, save and load",
+        holds: "the facade: opening a store, typed handles, backup and restore",
         may_use: &[
             "kvs-core",
             "kvs-rng",
             "kvs-feed",
             "kvs-sort",
+            "kvs-collections",
             "kvs-search",
             "kvs-sharding",
             "kvs-consistency",
@@ -91,6 +104,7 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-rng",
             "kvs-feed",
             "kvs-sort",
+            "kvs-collections",
             "kvs-search",
             "kvs-sharding",
             "kvs-consistency",
@@ -100,19 +114,19 @@ pub(super) const LAYERS: &[Layer] = &[
     },
     Layer {
         name: "kvs-server",
-        holds: "the program `kvs`: server and command line",
+        holds: "the `kvs` binary: server and CLI",
         may_use: &["kvs-store"],
         behind: &[],
     },
     Layer {
         name: "kvs-check",
-        holds: "checks of recorded histories: linearizability of entities, order within sessions",
+        holds: "checkers for recorded histories: linearizability and session order",
         may_use: &[],
         behind: &[],
     },
     Layer {
         name: "kvs-sim",
-        holds: "whole clusters in one thread from one seed, under faults; the program `kvs-sim`",
+        holds: "deterministic simulation of clusters with seeded faults; the `kvs-sim` binary",
         may_use: &[
             "kvs-core",
             "kvs-rng",
@@ -125,7 +139,7 @@ pub(super) const LAYERS: &[Layer] = &[
     },
     Layer {
         name: "kvs-model",
-        holds: "the protocols of logs and of records, explored state by state; the program `kvs-model`",
+        holds: "model checking of the log and record protocols; the `kvs-model` binary",
         may_use: &["kvs-rng"],
         behind: &[],
     },
@@ -137,6 +151,7 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-rng",
             "kvs-feed",
             "kvs-sort",
+            "kvs-collections",
             "kvs-search",
             "kvs-sharding",
             "kvs-consistency",
@@ -149,7 +164,12 @@ pub(super) const LAYERS: &[Layer] = &[
         ],
         behind: &[],
     },
-    Layer { name: "xtask", holds: "the chores of the project", may_use: &[], behind: &[] },
+    Layer {
+        name: "xtask",
+        holds: "development tasks: setup, tests, tidy, benchmarks",
+        may_use: &[],
+        behind: &[],
+    },
 ];
 
 impl Layer {
@@ -157,12 +177,12 @@ impl Layer {
         LAYERS.iter().find(|layer| layer.name == name)
     }
 
-    /// How high it stands: one above the highest crate it may use.
+    /// Returns the height of the layer: one more than that of its highest dependency.
     pub(super) fn level(&self) -> usize {
         self.below().filter_map(Self::of).map(|layer| layer.level() + 1).max().unwrap_or(0)
     }
 
-    /// Every crate it may use, if only behind a feature.
+    /// Returns all allowed dependencies, including optional ones.
     pub(super) fn below(&self) -> impl Iterator<Item = &'static str> {
         self.may_use.iter().copied().chain(self.behind.iter().map(|(name, _)| *name))
     }
@@ -173,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_name_only_rows_above_them() {
+    fn rows_use_only_earlier_rows() {
         for (index, layer) in LAYERS.iter().enumerate() {
             let above: Vec<_> = LAYERS.iter().take(index).map(|layer| layer.name).collect();
             for name in layer.below() {

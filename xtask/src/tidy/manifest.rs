@@ -1,17 +1,17 @@
-//! Reading manifests line by line: enough TOML for the rules, and line numbers, which
-//! cargo does not give. Strings over several lines are not understood.
+//! A line-based manifest parser. It knows enough TOML for the rules, and provides line numbers, which cargo doesn't.
+//! Multi-line strings are not supported.
 
-/// `key = value` in a manifest.
+/// A `key = value` line in a manifest.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) line: usize,
-    /// The table it stands in, as written between the brackets.
+    /// The enclosing table, as written between the brackets.
     pub(super) table: String,
     pub(super) key: String,
     pub(super) value: String,
 }
 
-/// The entries of a manifest, in order.
+/// Parses the entries of a manifest, in order.
 pub(super) fn entries(text: &str) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     let mut table = String::new();
@@ -38,7 +38,7 @@ pub(super) fn entries(text: &str) -> Vec<Entry> {
     entries
 }
 
-/// A line without its comment, and how many brackets it leaves open.
+/// Returns a line without its comment, and the number of brackets that it leaves open.
 fn scan(line: &str) -> (&str, i32) {
     let mut quote = None;
     let mut depth = 0;
@@ -57,8 +57,8 @@ fn scan(line: &str) -> (&str, i32) {
 }
 
 impl Entry {
-    /// The dependency the entry is about, if any: `serde` in each of `serde = "1"`,
-    /// `serde.workspace = true`, and any line under `[dependencies.serde]`.
+    /// Returns the dependency that the entry configures, if any: `serde` for `serde = "1"`, `serde.workspace = true`,
+    /// and any line under `[dependencies.serde]`.
     pub(super) fn dependency(&self) -> Option<&str> {
         let (_, table) = self.table.rsplit_once("dependencies")?;
         match table.strip_prefix('.') {
@@ -68,7 +68,7 @@ impl Entry {
         }
     }
 
-    /// Does it take the dependency from the workspace?
+    /// Returns whether the entry inherits the dependency from the workspace.
     pub(super) fn is_inherited(&self) -> bool {
         let value: String = self.value.split_whitespace().collect();
         match self.key.rsplit('.').next() {

@@ -1,7 +1,6 @@
-//! `cargo xtask tidy`: the rules of the code base that no compiler knows.
+//! `cargo xtask tidy`: checks the project rules that the compiler can't.
 //!
-//! Each rule is a module with a function from the workspace to what violates the
-//! rule there. All violations are printed, as `path:line: what`.
+//! Each rule is a module with a `check` function that returns its violations. They are printed as `path:line: message`.
 
 use std::fmt;
 
@@ -9,6 +8,7 @@ use crate::sh::{Error, Result};
 
 mod architecture;
 mod compat;
+mod data_types;
 mod docs;
 mod inheritance;
 mod layers;
@@ -22,10 +22,11 @@ mod workspace;
 
 use workspace::Workspace;
 
-/// The rules, in the order of this page's modules.
+/// All rules.
 const RULES: &[fn(&Workspace) -> Vec<Violation>] = &[
     architecture::check,
     compat::check,
+    data_types::check,
     docs::check,
     inheritance::check,
     modules::check,
@@ -35,7 +36,7 @@ const RULES: &[fn(&Workspace) -> Vec<Violation>] = &[
     uses::check,
 ];
 
-/// Checks every rule. With `write`, first brings up to date what is generated.
+/// Checks every rule. With `write`, first regenerates the tables in the docs.
 pub(crate) fn run(write: bool) -> Result {
     let mut workspace = Workspace::load()?;
     if write {
@@ -49,7 +50,7 @@ pub(crate) fn run(write: bool) -> Result {
     }
     match violations.len() {
         0 => {
-            eprintln!("tidy: {} files, all in order", workspace.files.len());
+            eprintln!("tidy: {} files, no violations", workspace.files.len());
             Ok(())
         }
         1 => Err(Error::Message("tidy: 1 violation".to_owned())),
@@ -57,7 +58,7 @@ pub(crate) fn run(write: bool) -> Result {
     }
 }
 
-/// A place where a rule is broken.
+/// A violation of a rule, with its location.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Violation {
     path: String,

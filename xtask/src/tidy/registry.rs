@@ -1,4 +1,4 @@
-//! Rule: every crate comes from crates.io, as cargo finds it by itself.
+//! Rule: every crate comes from crates.io, without a mirror or another registry.
 
 use super::Violation;
 use super::manifest::entries;
@@ -19,7 +19,7 @@ fn check_lock(lock: &File) -> Vec<Violation> {
     let other = sources.filter(|entry| entry.value != CRATES_IO);
     other
         .map(|entry| {
-            let what = format!("a crate from somewhere else than crates.io: {}", entry.value);
+            let what = format!("a crate that is not from crates.io: {}", entry.value);
             Violation::new(&lock.path, entry.line, what)
         })
         .collect()
@@ -27,14 +27,14 @@ fn check_lock(lock: &File) -> Vec<Violation> {
 
 fn check_configuration(configuration: &File) -> Vec<Violation> {
     let entries = entries(&configuration.text).into_iter();
-    let of_registries = entries.filter(|entry| {
+    let registries = entries.filter(|entry| {
         let place = [entry.table.as_str(), entry.key.as_str()].join(".");
         let section = place.trim_start_matches('.').split('.').next();
         matches!(section, Some("source" | "registry" | "registries"))
     });
-    of_registries
+    registries
         .map(|entry| {
-            let what = "registries are for each user's own configuration";
+            let what = "registries belong in each user's own cargo configuration";
             Violation::new(&configuration.path, entry.line, what)
         })
         .collect()

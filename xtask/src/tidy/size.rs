@@ -1,9 +1,9 @@
-//! Rule: a file holds one idea, and so stays short.
+//! Rule: a Rust file has one job, and therefore stays short.
 
 use super::Violation;
 use super::workspace::{File, Workspace};
 
-/// The most lines a file of Rust may have.
+/// The maximum number of lines in a Rust file.
 const LINES_MAX: usize = 700;
 
 /// Files that may be longer, each with the reason.
@@ -18,7 +18,7 @@ fn check_file(file: &File) -> Option<Violation> {
     let count = file.lines().count();
     let may_be_longer = LONGER.iter().any(|(path, _reason)| *path == file.path);
     (count > LINES_MAX && !may_be_longer).then(|| {
-        let what = format!("{count} lines; more than {LINES_MAX} hold more than one idea");
+        let what = format!("{count} lines, the limit is {LINES_MAX}; split the file");
         Violation::new(&file.path, LINES_MAX + 1, what)
     })
 }

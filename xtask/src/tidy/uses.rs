@@ -21,7 +21,7 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
     crates.chain(without_crate).collect()
 }
 
-/// What is wrong, and which crate it is about.
+/// Returns each violation together with the name of the crate that it concerns.
 fn check_crate<'a>(package: &'a Package, workspace: &Workspace) -> Vec<(&'a str, String)> {
     let name = &package.name;
     let Some(layer) = Layer::of(name) else {
@@ -29,15 +29,16 @@ fn check_crate<'a>(package: &'a Package, workspace: &Workspace) -> Vec<(&'a str,
     };
     let ours =
         package.dependencies.iter().filter(|dependency| workspace.has_crate(&dependency.name));
-    ours.filter_map(|used| Some((used.name.as_str(), objection(package, layer, used)?))).collect()
+    ours.filter_map(|used| Some((used.name.as_str(), dependency_error(package, layer, used)?)))
+        .collect()
 }
 
-/// Why a crate may not use another one as it does.
-fn objection(package: &Package, layer: &Layer, used: &Dependency) -> Option<String> {
+/// Returns the reason why `package` may not have this dependency, if there is one.
+fn dependency_error(package: &Package, layer: &Layer, used: &Dependency) -> Option<String> {
     let (name, other) = (layer.name, used.name.as_str());
     if used.kind.as_deref() == Some("dev") {
         let above = Layer::of(other).is_some_and(|other| other.level() > layer.level());
-        return above.then(|| format!("the tests of `{name}` reach up to `{other}`"));
+        return above.then(|| format!("the tests of `{name}` use the higher layer `{other}`"));
     }
     if layer.may_use.contains(&other) {
         return None;
@@ -49,18 +50,19 @@ fn objection(package: &Package, layer: &Layer, used: &Dependency) -> Option<Stri
         return Some(format!("`{name}` may use `{other}` only behind its feature `{feature}`"));
     }
     let switch = package.features.iter().find(|(switch, enables)| {
-        switch.as_str() != *feature && enables.iter().any(|enabled| switches_on(enabled, other))
+        switch.as_str() != *feature
+            && enables.iter().any(|enabled| enables_dependency(enabled, other))
     });
-    switch.map(|(switch, _)| format!("feature `{switch}` of `{name}` switches on `{other}`"))
+    switch.map(|(switch, _)| format!("feature `{switch}` of `{name}` enables `{other}`"))
 }
 
-/// Does an item of a feature's list switch on an optional dependency?
-fn switches_on(enabled: &str, dependency: &str) -> bool {
+/// Returns whether an item in a feature's list enables an optional dependency.
+fn enables_dependency(enabled: &str, dependency: &str) -> bool {
     let enabled = enabled.strip_prefix("dep:").unwrap_or(enabled);
     enabled.split('/').next() == Some(dependency)
 }
 
-/// The line of a file that is about a crate.
+/// Returns the number of the line in `file` that mentions the crate `name`.
 fn line_of(file: &File, name: &str) -> usize {
     let quoted = format!("\"{name}\"");
     let mut entries = manifest::entries(&file.text).into_iter();
@@ -75,7 +77,7 @@ mod tests {
 
     use super::*;
 
-    /// A workspace of every crate in the table, without dependencies but these.
+    /// Checks a workspace with every crate of the table, in which only `name` has dependencies.
     fn found(
         name: &str,
         dependencies: serde_json::Value,
@@ -118,7 +120,7 @@ mod tests {
             (
                 "kvs-core",
                 uses("kvs-feed", "dev", false),
-                "the tests of `kvs-core` reach up to `kvs-feed`",
+                "the tests of `kvs-core` use the higher layer `kvs-feed`",
             ),
             ("kvs-server", uses("kvs-store", "", false), ""),
             ("kvs-server", uses("kvs-core", "", false), "`kvs-server` may not use `kvs-core`"),
@@ -142,12 +144,12 @@ mod tests {
             (
                 true,
                 json!({ "default": ["dep:kvs-rng"] }),
-                "feature `default` of `kvs-sharding` switches on `kvs-rng`",
+                "feature `default` of `kvs-sharding` enables `kvs-rng`",
             ),
             (
                 true,
                 json!({ "net": ["kvs-rng/net"] }),
-                "feature `net` of `kvs-sharding` switches on `kvs-rng`",
+                "feature `net` of `kvs-sharding` enables `kvs-rng`",
             ),
         ];
         for (optional, features, expected) in cases {
@@ -157,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn crates_and_rows_go_together() {
+    fn every_crate_needs_a_row_and_every_row_a_crate() {
         let package = json!({
             "name": "kvs-extra",
             "manifest_path": "/ws/extra/Cargo.toml",

@@ -1,4 +1,4 @@
-//! What the rules look at: cargo's view of the workspace, and its text files.
+//! The input of the rules: cargo's metadata and the workspace's text files.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::cargo::{Metadata, Package};
 use crate::sh::{self, Result};
 
-/// The workspace as the rules see it.
+/// The workspace's metadata and files.
 pub(super) struct Workspace {
     pub(super) metadata: Metadata,
     /// Every text file that git tracks, or would on the next `git add`.
@@ -16,7 +16,7 @@ pub(super) struct Workspace {
 
 /// A text file.
 pub(super) struct File {
-    /// From the root of the workspace, with slashes.
+    /// The path relative to the workspace root, with forward slashes.
     pub(super) path: String,
     pub(super) text: String,
 }
@@ -32,12 +32,12 @@ impl Workspace {
         self.files.iter().find(|file| file.path == path)
     }
 
-    /// Is there a crate of this name in the workspace?
+    /// Returns whether the workspace has a crate with this name.
     pub(super) fn has_crate(&self, name: &str) -> bool {
         self.metadata.packages.iter().any(|package| package.name == name)
     }
 
-    /// Every crate with its manifest.
+    /// Returns every crate with its manifest.
     pub(super) fn manifests(&self) -> impl Iterator<Item = (&Package, &File)> {
         self.metadata.packages.iter().filter_map(|package| {
             Some((package, self.file(&self.metadata.relative(&package.manifest_path))?))
@@ -46,7 +46,7 @@ impl Workspace {
 }
 
 impl File {
-    /// Its lines, numbered from 1.
+    /// Returns the lines, numbered from 1.
     pub(super) fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
         (1..).zip(self.text.lines())
     }
@@ -61,7 +61,7 @@ fn load_files(root: &Path) -> Result<Vec<File>> {
     let mut git = Command::new("git");
     git.current_dir(root).args(["-c", "safe.directory=*", "ls-files", "-z"]);
     let list = sh::read(git.args(["--cached", "--others", "--exclude-standard"]))?;
-    // A path that is gone, or that is no text, is nothing to check.
+    // Deleted and binary files are skipped.
     let load = |path: &str| {
         let text = fs::read_to_string(root.join(path)).ok()?;
         (!text.contains('\0')).then(|| File { path: path.to_owned(), text })
@@ -78,7 +78,7 @@ impl File {
 
 #[cfg(test)]
 impl Workspace {
-    /// A workspace at `/ws`, from cargo's description of its crates and the files in it.
+    /// Creates a workspace at `/ws` from cargo's package metadata and a list of files.
     pub(super) fn new(packages: serde_json::Value, files: &[(&str, &str)]) -> Self {
         let metadata = serde_json::json!({
             "packages": packages,
