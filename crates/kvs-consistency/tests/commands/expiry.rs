@@ -1,4 +1,4 @@
-//! Values that end.
+//! Expiry of registers.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::block_on;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
-fn a_value_is_absent_from_its_end_on() {
+fn an_expired_value_is_absent() {
     let (env, clock) = Env::manual(1_000, 7);
     let rows = Arc::new(Store::memory().rows(RowKind::Entity));
     let store = LocalEntities::new(rows).with_clock(env.clock.clone());
@@ -26,7 +26,7 @@ fn a_value_is_absent_from_its_end_on() {
         session.set_until(&7, Condition::Always, Expiry::After(2 * SECOND)).await.unwrap();
         clock.advance(SECOND);
         assert_eq!(left().await, Some(Some(SECOND)));
-        // What changes a value leaves its end as it is; what sets it does not.
+        // Modifying a value keeps its TTL; setting it doesn't.
         assert_eq!(session.increment(1).await.unwrap(), 8);
         assert!(session.compare_and_set(Some(&8), Some(&9)).await.unwrap());
         assert_eq!(left().await, Some(Some(SECOND)));
@@ -48,7 +48,7 @@ fn a_value_is_absent_from_its_end_on() {
 }
 
 #[test]
-fn what_has_ended_leaves_no_row_behind() {
+fn compaction_drops_expired_registers() {
     let store = Store::memory();
     let entities = LocalEntities::new(Arc::new(store.rows(RowKind::Entity)));
     let entities = Executor::local(Arc::new(entities), Env::system());

@@ -1,4 +1,4 @@
-//! Hashes, near and far.
+//! Hashes, with local and remote executors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What the call gives, and what it does to the model.
+/// Runs `op` on both the hash and the model.
 async fn run(hash: &Hash<i64>, model: &mut BTreeMap<Vec<u8>, i64>, op: Op) -> (u64, u64) {
     let before = model.len();
     match op {
@@ -96,7 +96,7 @@ proptest! {
 }
 
 #[test]
-fn a_long_hash_is_read_in_pages_and_removed_as_a_whole() {
+fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
     block_on(async {
         for place in Place::all() {
             let hash = place.entities.hash::<i64>("h");
@@ -118,7 +118,7 @@ fn a_long_hash_is_read_in_pages_and_removed_as_a_whole() {
 }
 
 #[test]
-fn a_hash_that_has_ended_leaves_its_name_to_any_type() {
+fn an_expired_hash_frees_its_name() {
     let (env, clock) = Env::manual(1_000, 7);
     let rows = Arc::new(Store::memory().rows(RowKind::Entity));
     let store = LocalEntities::new(rows).with_clock(env.clock.clone());
@@ -145,7 +145,7 @@ fn a_hash_that_has_ended_leaves_its_name_to_any_type() {
         feed.add(&1).await.unwrap();
         assert!(matches!(hash.len().await, Err(DbaError::WrongType { .. })));
         assert!(entities.remove("h", &CallOptions::default()).await.unwrap());
-        assert_eq!(entities.type_of("h").await.unwrap(), None, "nothing keeps the name");
+        assert_eq!(entities.type_of("h").await.unwrap(), None, "the name is free");
 
         assert!(hash.put("b", &Raw(Vec::new())).await.unwrap());
         let all: Vec<_> = hash.all().try_collect().await.unwrap();

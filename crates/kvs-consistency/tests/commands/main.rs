@@ -2,14 +2,14 @@
 
 #![cfg(test)]
 
+mod equivalence;
 mod expiry;
 mod hash;
 mod older_nodes;
 mod pages;
 mod refused;
-mod same;
+mod schema_upgrade;
 mod table;
-mod upgrade;
 mod watching;
 
 use std::sync::Arc;

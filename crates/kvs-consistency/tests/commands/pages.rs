@@ -1,4 +1,4 @@
-//! How much a page shows, and that it shows one moment.
+//! Size limits and snapshot consistency of pages.
 
 use std::sync::Arc;
 
@@ -13,15 +13,15 @@ use crate::{Place, block_on};
 
 const MIB: usize = 1 << 20;
 
-/// What keys and headers take of the 16 MiB that a change may have.
-const AROUND_AN_ENTRY: usize = 128;
+/// The part of a write's 16 MiB that keys and headers use.
+const ENTRY_OVERHEAD: usize = 128;
 
 #[test]
-fn a_page_ends_before_the_entry_that_is_too_much() {
+fn a_page_ends_at_its_size_limit() {
     block_on(async {
         for place in Place::all() {
             let feed = place.entities.feed::<Bytes>("large");
-            let sizes = [14 * MIB, 4 * MIB - 9, 1, VALUE_BYTES_MAX - AROUND_AN_ENTRY, 3 * MIB];
+            let sizes = [14 * MIB, 4 * MIB - 9, 1, VALUE_BYTES_MAX - ENTRY_OVERHEAD, 3 * MIB];
             for size in sizes {
                 feed.add(&Bytes(vec![7; size])).await.unwrap();
             }
@@ -37,10 +37,10 @@ fn a_page_ends_before_the_entry_that_is_too_much() {
 }
 
 #[test]
-fn the_largest_entry_is_brought_with_all_that_comes_along() {
+fn the_largest_entry_fits_in_a_command_and_a_reply() {
     block_on(async {
         for place in Place::all() {
-            let entry = Bytes(vec![7; VALUE_BYTES_MAX - AROUND_AN_ENTRY]);
+            let entry = Bytes(vec![7; VALUE_BYTES_MAX - ENTRY_OVERHEAD]);
             let options = CallOptions::default().session(Session::new());
             let feed = place.entities.feed::<Bytes>("large").with(options);
             let eid = feed.add(&entry).await.unwrap();
@@ -70,11 +70,11 @@ fn a_page_has_a_limit() {
     });
 }
 
-/// Entities that are cleared after each query.
-struct Restless(Executor);
+/// A router that clears the entity after each query.
+struct ClearsAfterQuery(Executor);
 
 #[async_trait]
-impl Entities for Restless {
+impl Entities for ClearsAfterQuery {
     async fn execute(
         &self,
         name: &Arc<[u8]>,
@@ -95,9 +95,9 @@ impl Entities for Restless {
 }
 
 #[test]
-fn a_page_shows_one_moment() {
+fn a_page_is_a_snapshot() {
     block_on(async {
-        let restless = Executor::remote(Arc::new(Restless(Place::new(false).entities)));
+        let restless = Executor::remote(Arc::new(ClearsAfterQuery(Place::new(false).entities)));
         let feed = restless.feed::<u32>("feed");
         let (set, board) = (restless.sorted::<u32>("set"), restless.leaderboard::<u32>("board"));
         let numbers: Vec<u32> = (0..2_000).collect();

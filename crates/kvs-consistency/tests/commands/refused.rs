@@ -1,4 +1,4 @@
-//! What is refused, and how often a command is applied.
+//! Refused commands, and deduplication by command id.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use kvs_feed::Eid;
 use crate::{Place, block_on};
 
 fn with_id(number: u8) -> CallOptions {
-    // Made long ago.
+    // An id with an old timestamp.
     CallOptions::default().command(CommandId::from_bytes(u128::from(number).to_be_bytes()))
 }
 
@@ -23,7 +23,7 @@ async fn sent(store: &dyn EntityStore, command: &[u8]) -> Answer {
 }
 
 #[test]
-fn what_is_no_command_is_answered_with_what_is_wrong() {
+fn invalid_bytes_get_a_failure_reply() {
     block_on(async {
         let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
         let len = Command::Feed(FeedCommand::Len).to_bytes().unwrap();
@@ -95,7 +95,7 @@ fn a_repeated_command_is_applied_once_and_another_one_is_refused() {
             }
             assert_eq!(feed().len().await.unwrap(), 1);
 
-            // What was refused stays refused, and wrote nothing.
+            // A retry of a refused command is refused again, and nothing was written.
             let board = || place.entities.leaderboard::<u8>("b").with(with_id(2));
             for _ in 0..2 {
                 let error = board().add(&1, f64::INFINITY).await.unwrap_err();
@@ -107,7 +107,7 @@ fn a_repeated_command_is_applied_once_and_another_one_is_refused() {
 }
 
 #[test]
-fn a_counter_neither_overflows_nor_counts_what_is_no_number() {
+fn a_counter_refuses_overflow_and_non_integers() {
     block_on(async {
         for place in Place::all() {
             let counter = place.entities.register::<i64>("c");
@@ -120,7 +120,7 @@ fn a_counter_neither_overflows_nor_counts_what_is_no_number() {
             let error = place.entities.register::<i64>("t").increment(1).await.unwrap_err();
             assert!(error.to_string().contains("does not hold an integer"), "{error}");
 
-            // A register that is gone leaves its name to any type.
+            // Deleting a register frees its name.
             assert!(counter.delete().await.unwrap());
             assert!(!counter.delete().await.unwrap());
             place.entities.feed::<u8>("c").add(&1).await.unwrap();
@@ -129,7 +129,7 @@ fn a_counter_neither_overflows_nor_counts_what_is_no_number() {
 }
 
 #[test]
-fn no_answer_grows_without_bounds() {
+fn replies_are_bounded() {
     block_on(async {
         let remote = Place::new(true);
         let board = remote.entities.leaderboard::<u8>("b");
@@ -141,7 +141,7 @@ fn no_answer_grows_without_bounds() {
 }
 
 #[test]
-fn a_value_without_an_order_cannot_be_compared() {
+fn a_value_with_an_unstable_encoding_cannot_be_compared() {
     block_on(async {
         for place in Place::all() {
             let points = || (0..100_u8).map(|n| (n, n));

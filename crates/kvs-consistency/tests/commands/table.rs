@@ -1,4 +1,4 @@
-//! Tables, near and far.
+//! Tables, with local and remote executors.
 
 use futures_util::TryStreamExt;
 use kvs_consistency::{Executor, Table};
@@ -12,7 +12,7 @@ fn player(name: &str, team: &str, rating: impl Into<Value>) -> Value {
     json!({ "name": name, "team": team, "rating": rating.into() })
 }
 
-/// What each call gives.
+/// Returns the result of each call.
 async fn play(entities: &Executor) -> Result<Vec<String>, TableError> {
     let mut shown = Vec::new();
     let mut show = |result: &dyn std::fmt::Debug| shown.push(format!("{result:?}"));
@@ -52,7 +52,7 @@ async fn play(entities: &Executor) -> Result<Vec<String>, TableError> {
 }
 
 #[test]
-fn it_answers_the_same_wherever_it_is() {
+fn local_and_remote_tables_return_the_same_results() {
     block_on(async {
         let [local, others @ ..] = Place::all();
         let answers = play(&local.entities).await.unwrap();
@@ -95,7 +95,7 @@ fn many_records_are_loaded_indexed_and_read() {
 }
 
 #[test]
-fn it_is_changed_with_others_in_one_step() {
+fn a_table_takes_part_in_transactions() {
     block_on(async {
         for place in Place::all().into_iter().take(1) {
             let indexes = Indexes::new().on(["team"]);

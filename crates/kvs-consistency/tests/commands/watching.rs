@@ -1,4 +1,4 @@
-//! Entries as they come.
+//! Watching a feed for new entries.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::*;
 
-/// Longer than nobody asks for news.
+/// Longer than the longest polling interval.
 const LONG: Duration = Duration::from_secs(5);
 
 fn values(entries: Vec<Entry<u64>>) -> Vec<u64> {
@@ -45,10 +45,10 @@ async fn each_entry_comes_once_and_in_order() {
         assert_eq!(values(old.unwrap()), but_the_removed);
         assert_eq!(values(news.unwrap()), (601..=900).collect::<Vec<_>>());
 
-        assert!(timeout(LONG, all.next()).await.is_err(), "there is nothing more");
+        assert!(timeout(LONG, all.next()).await.is_err(), "no entry was added");
         feed.clear().await.unwrap();
-        assert!(timeout(LONG, all.next()).await.is_err(), "there is less");
-        // Its numbers begin again.
+        assert!(timeout(LONG, all.next()).await.is_err(), "a removal yields no entry");
+        // The ids restart at 1.
         place.entities.remove("f", &CallOptions::default()).await.unwrap();
         feed.add(&1).await.unwrap();
         assert_eq!(timeout(LONG, all.next()).await.unwrap().unwrap().unwrap().eid, Eid(1));

@@ -18,25 +18,25 @@ use tokio::time::{sleep, timeout};
 
 const LATENCY: Duration = Duration::from_millis(1);
 
-/// The nodes.
+/// An in-process cluster.
 pub(crate) struct Cluster {
-    wires: Arc<Wires>,
+    links: Arc<Links>,
     ids: Vec<NodeId>,
     entities: Vec<Executor>,
     pub(crate) env: Env,
 }
 
-struct Wires {
+struct Links {
     nodes: Mutex<BTreeMap<NodeId, Logs>>,
     layout: Arc<Layout>,
     cut: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<u64>,
 }
 
-/// One node's ends of them.
+/// One node's view of the links.
 struct Router {
     me: NodeId,
-    wires: Arc<Wires>,
+    links: Arc<Links>,
 }
 
 #[async_trait]
@@ -48,14 +48,14 @@ impl Peers for Router {
         body: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError> {
-        *self.wires.calls.lock().unwrap() += 1;
+        *self.links.calls.lock().unwrap() += 1;
         let lost = || PeerError { sent: true, reason: "no answer".to_owned() };
         sleep(LATENCY).await;
         if self.is_cut(to) {
             sleep(deadline).await;
             return Err(lost());
         }
-        let node = self.wires.nodes.lock().unwrap().get(&to).cloned().unwrap();
+        let node = self.links.nodes.lock().unwrap().get(&to).cloned().unwrap();
         let answered = timeout(deadline, node.handle(self.me, method, &body)).await;
         let answer = answered.map_err(|_elapsed| lost())?;
         if self.is_cut(to) {
@@ -71,7 +71,7 @@ impl Peers for Router {
 
 impl Router {
     fn is_cut(&self, to: NodeId) -> bool {
-        let cut = self.wires.cut.lock().unwrap();
+        let cut = self.links.cut.lock().unwrap();
         cut.contains(&to) || cut.contains(&self.me)
     }
 }
@@ -79,7 +79,7 @@ impl Router {
 #[async_trait]
 impl Layouts for Router {
     fn current(&self) -> Option<Arc<Layout>> {
-        Some(self.wires.layout.clone())
+        Some(self.links.layout.clone())
     }
 
     async fn fetch_newer(&self, _: NodeId) {}
@@ -90,7 +90,7 @@ impl Cluster {
         Self::seeded(nodes, 1).await
     }
 
-    /// Nodes with three replicas of everything.
+    /// Starts a cluster with a replication factor of three.
     pub(crate) async fn seeded(nodes: u16, seed: u64) -> Arc<Self> {
         let (env, _) = Env::manual(1_700_000_000_000, seed);
         let ids: Vec<_> = (0..nodes).map(|_| NodeId::new(&env)).collect();
@@ -104,10 +104,10 @@ impl Cluster {
         let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
         let layout = Arc::new((1..nodes).fold(found.unwrap(), join));
         let (nodes, cut, calls) = (Mutex::default(), Mutex::default(), Mutex::default());
-        let wires = Arc::new(Wires { nodes, layout, cut, calls });
+        let links = Arc::new(Links { nodes, layout, cut, calls });
         let mut entities = Vec::new();
         for node in &ids {
-            let router = Arc::new(Router { me: *node, wires: wires.clone() });
+            let router = Arc::new(Router { me: *node, links: links.clone() });
             let start = Start {
                 node: *node,
                 incarnation: Incarnation(1),
@@ -118,53 +118,53 @@ impl Cluster {
             let store = Store::memory();
             let logs =
                 Logs::open(&store, start, router.clone(), router, env.clone()).await.unwrap();
-            wires.nodes.lock().unwrap().insert(*node, logs.clone());
+            links.nodes.lock().unwrap().insert(*node, logs.clone());
             let sharding = Sharding::new(logs.owners(), env.clone(), Config::default());
             let handler = EntityHandler::new(logs.entities(), env.clone());
             let region = sharding.start(REGION, handler).unwrap();
             let near = NodeEntities::new(region, logs.entities(), env.clone());
             entities.push(Executor::remote(Arc::new(near)));
         }
-        Arc::new(Self { wires, ids, entities, env })
+        Arc::new(Self { links, ids, entities, env })
     }
 
-    /// All entities, as one node brings commands to them.
+    /// Returns an executor that routes commands from one node.
     pub(crate) fn entities(&self, n: usize) -> &Executor {
         &self.entities[n]
     }
 
     pub(crate) fn logs(&self, n: usize) -> Logs {
-        self.wires.nodes.lock().unwrap()[&self.ids[n]].clone()
+        self.links.nodes.lock().unwrap()[&self.ids[n]].clone()
     }
 
-    /// The nodes of a name's preference list.
+    /// Returns the nodes in a name's preference list.
     pub(crate) fn replicas(&self, name: &str) -> Vec<usize> {
-        let layout = &self.wires.layout;
+        let layout = &self.links.layout;
         let replicas = layout.replicas(layout.bucket_of(name.as_bytes())).iter();
         replicas.map(|id| self.ids.iter().position(|it| it == id).unwrap()).collect()
     }
 
-    /// Names of one bucket.
+    /// Returns names that share a bucket.
     pub(crate) fn neighbours(&self, count: usize) -> Vec<String> {
-        let bucket = |name: &String| self.wires.layout.bucket_of(name.as_bytes());
+        let bucket = |name: &String| self.links.layout.bucket_of(name.as_bytes());
         let first = bucket(&"0".to_owned());
         (0..).map(|n| n.to_string()).filter(|name| bucket(name) == first).take(count).collect()
     }
 
-    /// From here on node `n` hears nothing and is heard by nobody.
+    /// Partitions node `n` from all others.
     pub(crate) fn cut(&self, n: usize) {
-        self.wires.cut.lock().unwrap().insert(self.ids[n]);
+        self.links.cut.lock().unwrap().insert(self.ids[n]);
     }
 
     pub(crate) fn heal(&self) {
-        self.wires.cut.lock().unwrap().clear();
-        for logs in self.wires.nodes.lock().unwrap().values() {
+        self.links.cut.lock().unwrap().clear();
+        for logs in self.links.nodes.lock().unwrap().values() {
             self.ids.iter().for_each(|id| logs.seen_up(*id));
         }
     }
 
-    /// How many calls there were.
+    /// Returns the number of calls between nodes so far.
     pub(crate) fn calls(&self) -> u64 {
-        *self.wires.calls.lock().unwrap()
+        *self.links.calls.lock().unwrap()
     }
 }

@@ -1,11 +1,11 @@
-//! Clients of a cluster: sessions, which never go back at any replica, and transactions.
+//! Clients of a cluster: monotonic sessions, batches and transactions.
 
 #![cfg(test)]
 
-mod answers;
+mod batches;
 mod cluster;
-mod collected;
-mod several;
+mod gc;
+mod replies;
 mod transactions;
 
 use std::sync::{Arc, Mutex};
@@ -25,7 +25,7 @@ fn of(session: &Session) -> CallOptions {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_session_reads_what_it_wrote_by_way_of_other_nodes() {
+async fn a_session_reads_its_writes_through_other_nodes() {
     let cluster = Cluster::new(5).await;
     let replicas = cluster.replicas(FEED);
     let outside = (0..5).find(|n| !replicas.contains(n)).unwrap();
@@ -38,7 +38,7 @@ async fn a_session_reads_what_it_wrote_by_way_of_other_nodes() {
         assert_eq!(feed(reader).head().await.unwrap().unwrap().value, n, "at {reader}");
     }
 
-    // Where it goes on, it has seen the same.
+    // A session that is resumed from its bytes keeps its position.
     sleep(Duration::from_secs(60)).await;
     let elsewhere = Session::from_bytes(&session.to_bytes().unwrap()).unwrap();
     let calls = cluster.calls();
@@ -47,12 +47,12 @@ async fn a_session_reads_what_it_wrote_by_way_of_other_nodes() {
         let all: Vec<u64> = feed.all(None).map_ok(|entry| entry.value).try_collect().await.unwrap();
         assert_eq!(all, (1..=30).rev().collect::<Vec<_>>());
     }
-    assert_eq!(cluster.calls(), calls, "replicas that are up to date ask nobody");
+    assert_eq!(cluster.calls(), calls, "up-to-date replicas serve reads locally");
     assert!(replicas.iter().all(|n| cluster.logs(*n).counters().reads_here > 0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_is_cut_off_shows_no_session_less_than_it_has_seen() {
+async fn a_partitioned_replica_serves_no_stale_session_reads() {
     let cluster = Cluster::new(3).await;
     let replicas = cluster.replicas(FEED);
     let (owner, cut) = (cluster.entities(replicas[0]), cluster.entities(replicas[2]));
@@ -78,10 +78,10 @@ async fn a_replica_that_is_cut_off_shows_no_session_less_than_it_has_seen() {
     assert_eq!(at_cut(of(&session)).len().await.unwrap(), 2);
 }
 
-/// Clients move from node to node while nodes are cut off and come back; what each has seen and done it
-/// goes on seeing, and all see one order.
+/// Clients switch nodes while nodes are partitioned and healed. Each client's reads stay monotonic and include
+/// its own writes, and all clients see one order.
 #[tokio::test(start_paused = true)]
-async fn no_client_goes_back() {
+async fn sessions_are_monotonic_across_partitions() {
     for seed in 0..6 {
         let cluster = Cluster::seeded(5, seed).await;
         let history = Arc::new(Mutex::new(Vec::new()));

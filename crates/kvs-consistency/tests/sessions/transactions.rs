@@ -1,4 +1,4 @@
-//! Several entities in one step, by way of any node.
+//! Transactions, through any node.
 
 use kvs_consistency::{Executor, Transaction};
 use kvs_core::DbaError;
@@ -7,7 +7,7 @@ use super::*;
 
 type Transfer = (usize, usize, i64);
 
-/// Moves money between two accounts, the last of the names being the feed of transfers.
+/// Moves money between two accounts. The last name is the feed of transfers.
 async fn transfer(
     entities: &Executor,
     names: &[String],
@@ -26,7 +26,7 @@ async fn transfer(
     step.commit().await
 }
 
-/// Checks that the accounts are what the transfers made of them, and gives the number of these.
+/// Checks that the balances match the recorded transfers, and returns the number of transfers.
 async fn check(step: Transaction, names: &[String]) -> Result<u64, DbaError> {
     let (log, accounts) = names.split_last().unwrap();
     let transfers = step.feed::<Transfer>(log.as_str());
@@ -45,9 +45,9 @@ async fn check(step: Transaction, names: &[String]) -> Result<u64, DbaError> {
     Ok(all.len() as u64)
 }
 
-/// Any node will do, the owner or another.
+/// It works on the owner and on any other node.
 #[tokio::test(start_paused = true)]
-async fn every_node_changes_entities_of_one_bucket_together() {
+async fn any_node_can_run_a_transaction_within_a_bucket() {
     let cluster = Cluster::new(5).await;
     let (names, options) = (cluster.neighbours(4), CallOptions::default());
     for n in 0..20 {
@@ -71,9 +71,9 @@ async fn every_node_changes_entities_of_one_bucket_together() {
     }
 }
 
-/// Nodes are cut off and come back meanwhile.
+/// Nodes are partitioned and healed during the transfers.
 #[tokio::test(start_paused = true)]
-async fn no_transaction_is_done_in_part() {
+async fn no_transaction_is_partially_applied() {
     for seed in 0..4 {
         let cluster = Cluster::seeded(5, seed).await;
         let names = Arc::new(cluster.neighbours(4));
@@ -88,7 +88,7 @@ async fn no_transaction_is_done_in_part() {
                         let options = CallOptions::default().deadline(Duration::from_secs(1));
                         if draw / 5 % 4 == 0 {
                             if let Ok(step) = entities.transaction(names.to_vec(), &options).await {
-                                // An answer that can't be had is no wrong one.
+                                // A failed read is not a wrong result.
                                 let _ = check(step, &names).await;
                             }
                             continue;

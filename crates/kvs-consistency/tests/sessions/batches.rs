@@ -1,4 +1,4 @@
-//! Many registers at once, by way of any node.
+//! Batched register commands, through any node.
 
 use kvs_core::DbaError;
 
@@ -18,7 +18,7 @@ async fn registers_of_one_node_share_a_request() {
         let found: Vec<_> = other.get(names.clone()).try_collect().await.unwrap();
         assert!(found.into_iter().eq((n..500 + n).map(Some)));
         let calls = cluster.calls() - calls;
-        // One to each other node, and the owners of 16 buckets ask majorities.
+        // One call to each other node, plus the quorum checks of the owners of 16 buckets.
         assert!(calls < 200, "{calls} calls");
     }
     let last = cluster.entities(0).registers::<usize>();
@@ -28,15 +28,15 @@ async fn registers_of_one_node_share_a_request() {
     assert!(!exist.into_iter().any(|exists| exists));
 }
 
-/// What one name is answered is none of the others' business.
+/// One register's failure doesn't affect the others in its batch.
 #[tokio::test(start_paused = true)]
-async fn each_register_has_an_answer_of_its_own() {
+async fn each_register_has_its_own_reply() {
     let cluster = Cluster::new(3).await;
     let names: Vec<_> = (0..60).map(|n| format!("teams/{n}")).collect();
     let feed = cluster.entities(0).feed::<String>(names[30].as_str());
     feed.add(&"no register".to_owned()).await.unwrap();
     for n in 0..3 {
-        // Together they have no room in one answer.
+        // Together they exceed the size limit of a batch's reply.
         let large = "x".repeat(200 << 10);
         let registers = cluster.entities(n).registers::<String>();
         let set = registers.set(names.iter().map(|name| (name.as_str(), large.clone()))).unwrap();

@@ -1,4 +1,4 @@
-//! Records that get a newer version of their schema.
+//! Schema migration of table records.
 
 use std::sync::{Arc, Mutex};
 
@@ -41,7 +41,7 @@ impl Schema for PlayerV2 {
     }
 }
 
-/// Notes when commands begin and end.
+/// A router that records when each command starts and ends.
 struct Timed(Executor, Mutex<Vec<(Instant, Instant)>>);
 
 #[async_trait]
@@ -60,7 +60,7 @@ impl Entities for Timed {
 }
 
 #[test]
-fn an_upgrade_rests_as_long_as_it_works() {
+fn an_upgrade_pauses_as_long_as_each_step_took() {
     block_on(async {
         let entities = Place::new(false).entities;
         let players = entities.table::<u32, Player>("t", &Indexes::new()).await.unwrap();
@@ -73,7 +73,7 @@ fn an_upgrade_rests_as_long_as_it_works() {
         let players = players.existing_table::<u32, Versioned<PlayerV2>>("t");
         assert_eq!(players.upgrade().await.unwrap(), 400);
 
-        // Each step asks for records, and replaces them.
+        // Each step fetches records and replaces them.
         let commands = timed.1.lock().unwrap();
         let [(began, _), (_, ended), (next, _), _] = commands[..] else {
             panic!("{} commands", commands.len())

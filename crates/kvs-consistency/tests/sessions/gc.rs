@@ -1,4 +1,4 @@
-//! What is gone leaves nothing at the nodes that have it.
+//! Garbage collection on a cluster.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use tokio::time::sleep;
 use crate::cluster::Cluster;
 
 #[tokio::test(start_paused = true)]
-async fn the_rows_of_a_hash_that_has_ended_are_collected() {
+async fn the_rows_of_an_expired_hash_are_garbage_collected() {
     let cluster = Cluster::new(3).await;
     let hash = cluster.entities(0).hash::<u64>("h");
     for some in 0..2 {
         hash.put_all((0..4_000).map(|n| (format!("{some}/{n}"), n))).await.unwrap();
     }
-    // The command deletes no more than 5,000.
+    // One command deletes at most 5,000 rows.
     assert!(hash.expire(Expiry::AtMs(1), ExpiryCondition::Always).await.unwrap());
     let owner = cluster.logs(cluster.replicas("h")[0]).entities();
     let left = async || owner.rows().scan(b"h", &Scan::all().limit(10_000)).await.unwrap().len();

@@ -1,4 +1,4 @@
-//! Whether a handle is local or remote, it answers the same and leaves the same rows.
+//! Local and remote handles return the same results and write the same rows.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -84,7 +84,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What a call gave, to be compared.
+/// Formats a call's result for comparison.
 fn show<T: std::fmt::Debug, E: std::fmt::Display>(result: Result<T, E>) -> String {
     match result {
         Ok(value) => format!("{value:?}"),
@@ -159,7 +159,7 @@ fn handles(place: &Place) -> Executors {
     }
 }
 
-/// All that can be read.
+/// Runs every query.
 async fn read(place: &Place) -> Vec<String> {
     let Executors { feed, set, board, register, counter, decimal, files } = handles(place);
     let mut all = Vec::new();
@@ -243,7 +243,7 @@ proptest! {
 
 /// Streams of many pages, and lists longer than a page.
 #[test]
-fn many_pages_are_read_to_their_end() {
+fn streams_read_all_pages() {
     block_on(async {
         let remote = Place::new(true);
         let Executors { feed, set, board, .. } = handles(&remote);

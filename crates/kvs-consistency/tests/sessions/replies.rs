@@ -1,4 +1,4 @@
-//! What a cluster answers to commands: one moment each, of any size that is allowed, and what is wrong.
+//! Replies on a cluster: snapshot consistency, size limits and errors.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,13 +17,13 @@ use tokio::time::{Instant, sleep};
 use crate::FEED;
 use crate::cluster::Cluster;
 
-/// Entries that are there from the beginning, and may be removed: a stream comes to them last.
+/// The number of initial entries. They may be removed, and a stream reaches them last.
 const OLD: u64 = 300;
-/// All that there ever are.
+/// A page size that fits all entries.
 const PAGE: usize = 1_000;
 
 #[tokio::test(start_paused = true)]
-async fn pages_and_streams_beside_removals_show_one_moment() {
+async fn pages_and_streams_are_snapshots_despite_removals() {
     let cluster = Cluster::new(5).await;
     let (history, began) = (Arc::new(Mutex::new(Vec::new())), Instant::now());
     for step in 0..OLD {
@@ -52,7 +52,7 @@ async fn pages_and_streams_beside_removals_show_one_moment() {
     assert!(verdict.holds(), "{verdict:?}");
 }
 
-/// Adds, removes, or reads all entries, by way of any node.
+/// Adds, removes, or reads all entries, through any node.
 async fn call(cluster: &Cluster, name: String) -> (Command, Answer) {
     let draw = cluster.env.random.next_u64();
     let feed = cluster.entities(usize::try_from(draw % 5).unwrap()).feed::<String>(FEED);
@@ -65,7 +65,7 @@ async fn call(cluster: &Cluster, name: String) -> (Command, Answer) {
             let entry = |entry: Entry<String>| (entry.eid.0, entry.value.as_str().into());
             let page = match draw / 25 % 2 {
                 0 => feed.page(None, PAGE).await.unwrap(),
-                // Several pages, which show one moment as well.
+                // A stream of several pages is also a snapshot.
                 _ => feed.all(None).try_collect().await.unwrap(),
             };
             let command = Command::All { from: None, limit: Some(PAGE as u64) };
@@ -80,7 +80,7 @@ async fn add(feed: &Feed<String>, value: String) -> (Command, Answer) {
     (Command::Add { value: value.as_str().into() }, Answer::Number(eid.0))
 }
 
-/// Notes when a call was made, and when it was answered.
+/// Records a call with its start and end times.
 async fn timed(
     client: u64,
     began: Instant,
@@ -95,7 +95,7 @@ async fn timed(
 #[tokio::test(start_paused = true)]
 async fn the_largest_entries_go_through_any_node() {
     let cluster = Cluster::new(3).await;
-    // With the keys and the header that are written with it, the first one is as large as can be.
+    // Together with its keys and the header, the first entry reaches the size limit.
     let sizes = [VALUE_BYTES_MAX - 128, 14 << 20, 4 << 20];
     for (n, size) in sizes.into_iter().enumerate() {
         let feed = cluster.entities(n).feed::<Bytes>(FEED);
@@ -110,13 +110,13 @@ async fn the_largest_entries_go_through_any_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_makes_no_sense_is_refused_and_the_entity_goes_on() {
+async fn invalid_commands_are_refused_and_the_entity_stays_usable() {
     let cluster = Cluster::new(3).await;
     let id = CallOptions::default().command(CommandId::new(&cluster.env));
     for n in 0..3 {
         let entities = cluster.entities(n);
         let feed = || entities.feed::<String>(FEED);
-        // The same command by way of each node, and another one with its id.
+        // Send the same command through each node, then a different one with the same id.
         assert_eq!(feed().with(id.clone()).add(&"once".to_owned()).await.unwrap(), Eid(1));
         let error = feed().with(id.clone()).add(&"other".to_owned()).await.unwrap_err();
         assert!(matches!(error, DbaError::CommandReused { .. }), "{error}");
