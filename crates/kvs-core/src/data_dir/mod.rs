@@ -1,16 +1,16 @@
-//! The data folder: whose it is, and that only one handle uses it.
+//! The data directory: its marker file and its exclusive lock.
 //!
 //! ```text
-//! folder/
-//! ├── KVS        which format, engine and state, as text
-//! ├── LOCK       locked while a handle is open; whose it is, as text
-//! ├── SYNCED     how far the engine's log was synced, see `sync_position`
+//! <data directory>/
+//! ├── KVS        format, engine and state, as text
+//! ├── LOCK       locked while a handle is open; names the holding process
+//! ├── SYNCED     the synced position of the engine's log, see `sync_position`
 //! └── <engine>/  the engine's own files
 //! ```
 //!
-//! The state is `creating` until the engine has opened for the first time, then `ready`. What a
-//! crash left half created is begun anew; once ready, missing files are an error and never replaced
-//! by an empty store.
+//! The state is `creating` until the engine has opened for the first time, then `ready`. A directory that a crash left
+//! half created is initialized again. Once it is ready, missing files are an error and are never replaced by an empty
+//! store.
 
 pub(crate) mod space;
 pub(crate) mod sync_position;
@@ -32,12 +32,12 @@ const LOCK: &str = "LOCK";
 const MAGIC: &str = "kvs store";
 const FORMAT: &str = "1";
 
-/// How often a folder that another process has open is looked at, and how many times the same process may
-/// have it: two seconds.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
-const LOOKS_MAX: u32 = 100;
+/// The polling interval for a lock that is held, and the number of polls for which one process may hold it: two seconds
+/// in total.
+const LOCK_POLL: Duration = Duration::from_millis(20);
+const LOCK_POLLS_MAX: u32 = 100;
 
-/// An opened data folder; its lock is held until this is dropped.
+/// An open data directory. Holds the directory's lock until it is dropped.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
@@ -49,25 +49,25 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Opens the data folder `path` for `engine`, creating it if it isn't there.
+    /// Opens the data directory `path` for `engine`, creating it if necessary.
     ///
-    /// Refused, with what was found: a folder that holds something else, that belongs to another
-    /// engine or a newer format, that is open elsewhere, or that may not be written.
+    /// Fails if the directory holds foreign files, belongs to another engine or a newer format, is in use, or is not
+    /// writable.
     pub fn open(path: &Path, engine: &'static str) -> Result<Self> {
         let problem = |what: &str, source: io::Error| problem(path, what, source);
         refuse_file(path)?;
         if path.is_symlink() && !path.exists() {
-            // As to a disk that isn't mounted.
-            return Err(refused(path, "it is a link to something that isn't there"));
+            // For example, a link to an unmounted disk.
+            return Err(refused(path, "is a dangling symbolic link"));
         }
-        fs::create_dir_all(path).map_err(|error| problem("it can't be created", error))?;
+        fs::create_dir_all(path).map_err(|error| problem("can't be created", error))?;
         refuse_foreign(path)?;
         let lock = lock(path)?;
         let ready = Marker::read(path)?.filter(|marker| marker.state == State::Ready);
         if let Some(Marker { engine: found, .. }) = ready.as_ref()
             && found != engine
         {
-            return Err(refused(path, &format!("it holds a {found} store, not a {engine} one")));
+            return Err(refused(path, &format!("holds a {found} store, not a {engine} one")));
         }
         let folder = Self {
             path: path.to_owned(),
@@ -78,47 +78,48 @@ impl Folder {
             lock,
         };
         if folder.is_new {
-            folder.begin().map_err(|error| problem("it can't be set up", error))?;
+            folder.begin().map_err(|error| problem("can't be initialized", error))?;
         }
         Ok(folder)
     }
 
-    /// The engine whose store is in `path`; `None` if there is no store yet.
+    /// Returns the engine of the store in `path`, or `None` if there is no store yet.
     ///
-    /// Refused: what [`open`](Self::open) would refuse for any engine.
+    /// Fails if `path` is a file or its marker file is invalid.
     pub fn engine_in(path: &Path) -> Result<Option<String>> {
         refuse_file(path)?;
         Ok(Marker::read(path)?.filter(|marker| marker.state == State::Ready).map(|m| m.engine))
     }
 
-    /// The folder itself.
+    /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the engine keeps its own files.
+    /// Returns the subdirectory for the engine's own files.
     pub fn data(&self) -> &Path {
         &self.data
     }
 
-    /// Whether the engine has never yet opened here; if it has, nothing may be created.
+    /// Returns whether the engine has never been opened here. If it has, the engine must not create a new database.
     pub fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// Tells that the engine has opened.
+    /// Records that the engine has opened successfully.
     pub fn ready(&self) -> Result<()> {
         if !self.is_new {
             return Ok(());
         }
-        self.mark(State::Ready).map_err(|error| self.problem("it can't be set up", error))
+        self.mark(State::Ready).map_err(|error| self.problem("can't be initialized", error))
     }
 
-    /// Refuses a store that lacks writes that were [synced](Self::synced): the engine has `found` none of a
-    /// greater number, or no log at all. To be asked before anything is changed.
+    /// Fails if [synced](Self::synced) writes are missing. `found` is the highest sequence number that the engine
+    /// recovered, or `None` if it has no log. Call it before anything is changed.
     pub fn check_synced(&self, found: Option<u64>) -> Result<()> {
-        let is_whole = found.is_some_and(|found| self.synced.read().is_none_or(|it| it <= found));
-        if is_whole || sync_position::is_lost(&self.path) {
+        let is_complete =
+            found.is_some_and(|found| self.synced.read().is_none_or(|it| it <= found));
+        if is_complete || sync_position::is_lost(&self.path) {
             return Ok(());
         }
         Err(DbaError::LostWrites { path: self.path.clone() })
@@ -130,58 +131,57 @@ impl Folder {
     pub(crate) fn check_gap(&self) -> Result<()> {
         self.check_synced(None)?;
         sync_position::note_gap(&self.path)
-            .map_err(|error| self.problem("its file GAP can't be created", error))
+            .map_err(|error| self.problem("can't create the GAP file", error))
     }
 
-    /// Whether the store may be opened although it lacks synced writes.
+    /// Returns whether the store may be opened although synced writes are missing.
     #[cfg(feature = "fjall")]
     pub(crate) fn accepts_loss(&self) -> bool {
         sync_position::is_lost(&self.path)
     }
 
-    /// Tells that a log ends in something broken, and the store goes on with what is before that.
+    /// Logs that a torn log tail is being discarded.
     pub fn breaks_off(&self, why: &dyn Display) {
         let path = self.path.display();
-        tracing::warn!(%path, %why, "the end of the log is broken, as after a loss of power; what was written \
-            there was not synced, and is gone");
+        tracing::warn!(%path, %why, "discarding a torn log tail, as after a power loss; the lost writes had not been synced");
     }
 
-    /// Whether it is known how far the log was synced: not of a store that an older release has written.
+    /// Returns whether the synced position is known. It is not for a store written by an older release.
     pub fn knows_synced(&self) -> bool {
         self.synced.read().is_some() || sync_position::is_lost(&self.path)
     }
 
-    /// The log may begin anew, and its count too: what was synced is safe elsewhere.
+    /// Resets the synced position, so that the log and its sequence numbers can restart. The synced writes must be
+    /// durable elsewhere.
     pub fn forget_synced(&self) -> io::Result<()> {
         self.synced.restart()
     }
 
-    /// Takes note that the write `number` is synced, by a count of the engine's own that only grows while
-    /// it is open.
+    /// Records that the write with sequence number `number` is synced. The engine's numbers must not decrease while it
+    /// is open.
     pub fn synced(&self, number: u64) {
         if let Err(error) = self.synced.note(number) {
-            // What is in the file stays true.
-            tracing::debug!(path = %self.path.display(), %error, "a sync could not be noted");
+            // The older position in the file is still valid.
+            tracing::debug!(path = %self.path.display(), %error, "failed to record the synced position");
         }
     }
 
-    /// Lets the store in `path` be opened although it lacks writes that were synced. For those who can get
-    /// them from elsewhere.
+    /// Allows the store in `path` to open although synced writes are missing. For callers that can restore them from
+    /// other replicas.
     pub fn accept_loss(path: &Path) -> Result<()> {
-        tracing::error!(path = %path.display(), "writes that were synced are missing, as the disk has altered \
-            or lost a part of the log; the store is opened with what is left");
+        tracing::error!(path = %path.display(), "synced writes are missing because the log is corrupt or incomplete; opening with the remaining data");
         sync_position::accept_loss(path)
-            .map_err(|error| problem(path, "its file LOST can't be created", error))
+            .map_err(|error| problem(path, "can't create the LOST file", error))
     }
 
-    /// Brings the engine's files of this extension to the disk. For logs that an engine syncs no more because
-    /// it met a full disk: what it had acknowledged is in them all the same.
+    /// Syncs the engine's files that have this extension. For logs that the engine no longer syncs after a full disk,
+    /// but that still hold acknowledged writes.
     pub fn sync_files(&self, extension: &str) -> io::Result<()> {
         for file in fs::read_dir(&self.data)? {
             let path = file?.path();
             if path.extension().is_some_and(|it| it == extension) {
                 match File::open(path) {
-                    // The engine has no use for it any more: what it held is in tables.
+                    // The engine deleted the log after flushing it to tables.
                     Err(error) if error.kind() == ErrorKind::NotFound => {}
                     file => file?.sync_all()?,
                 }
@@ -190,32 +190,32 @@ impl Folder {
         Ok(())
     }
 
-    /// The most bytes of unflushed writes that this file system has room for.
+    /// Returns the largest write buffer that this file system has space for.
     pub fn write_buffer_bytes_max(&self) -> usize {
         let most = Space::of(&self.path).map_or(u64::MAX, Space::write_buffer_bytes_max);
         usize::try_from(most).unwrap_or(usize::MAX)
     }
 
-    /// Whether this file system has more free than the store has to keep in reserve.
+    /// Returns whether the file system's free space exceeds the store's reserve.
     pub fn has_spare_room(&self) -> bool {
         Space::of(&self.path).is_none_or(|space| space.free() > space.reserve(0))
     }
 
-    /// Checks that so many bytes are free on this file system, if it tells.
+    /// Checks that `needed` bytes are free. Succeeds if the free space is unknown.
     ///
     /// # Errors
-    /// What would be needed, and what is there.
+    /// A message with the needed and the free space.
     pub fn check_free(&self, needed: u64) -> Result<(), String> {
         match Space::of(&self.path).map(Space::free) {
             Some(free) if free < needed => Err(format!(
-                "it would need {needed} bytes, and {free} are free on the disk of {}",
+                "{needed} bytes are needed, but only {free} are free on the disk of {}",
                 self.path.display()
             )),
             _ => Ok(()),
         }
     }
 
-    /// An error about this folder; [`DbaError::DiskFull`] if that is the cause.
+    /// Creates an error about this directory, or [`DbaError::DiskFull`] if a full disk is the cause.
     pub fn problem(
         &self,
         what: &str,
@@ -242,20 +242,19 @@ impl Folder {
 }
 
 impl Drop for Folder {
-    /// Closing the file alone might not be enough: a process that is just being started shares it
-    /// until it runs its own program.
+    /// Unlocks explicitly, because a forked child shares the file descriptor until it calls `exec`.
     fn drop(&mut self) {
         let _ = self.lock.unlock();
     }
 }
 
-/// Replaces a file in `folder`, for good: a crash leaves the old one or the new one.
+/// Replaces a file durably and atomically: a crash leaves either the old or the new contents.
 pub(crate) fn write_atomically(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let draft = folder.join(format!("{name}.new"));
-    let mut file = File::create(&draft)?;
+    let temporary = folder.join(format!("{name}.new"));
+    let mut file = File::create(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
-    fs::rename(draft, folder.join(name))?;
+    fs::rename(temporary, folder.join(name))?;
     File::open(folder)?.sync_all()
 }
 
@@ -275,98 +274,100 @@ impl State {
 }
 
 fn refuse_file(path: &Path) -> Result<()> {
-    if path.is_file() { Err(refused(path, "it is a file, not a folder")) } else { Ok(()) }
+    if path.is_file() { Err(refused(path, "is a file, not a directory")) } else { Ok(()) }
 }
 
-/// Locks the folder, and says so in the file. Short commands follow one another, so an error is only who
-/// keeps it.
+/// Locks the directory and writes this process's name to the lock file. Waits while the holder keeps changing, as with
+/// a series of short commands, and fails only if one process keeps the lock.
 fn lock(path: &Path) -> Result<File> {
     let problem = |what: &str, error| problem(path, what, error);
     let lock = File::options().create(true).truncate(false).write(true).open(path.join(LOCK));
-    let lock = lock.map_err(|error| problem("its lock can't be opened", error))?;
-    let (mut owner, mut looks) = (String::new(), 0);
+    let lock = lock.map_err(|error| problem("can't open the LOCK file", error))?;
+    let (mut owner, mut polls) = (String::new(), 0);
     loop {
         match lock.try_lock() {
             Ok(()) => {
-                // It is for people: a lock without it is as good.
+                // The name is only for diagnostics, so a failure is ignored.
                 let _ = lock.set_len(0).and_then(|()| (&lock).write_all(this_process().as_bytes()));
                 return Ok(lock);
             }
             Err(TryLockError::WouldBlock) => {
                 let now = fs::read_to_string(path.join(LOCK)).unwrap_or_default();
-                looks = if now == owner { looks + 1 } else { 0 };
+                polls = if now == owner { polls + 1 } else { 0 };
                 owner = now;
             }
-            Err(TryLockError::Error(error)) => return Err(problem("it can't be locked", error)),
+            Err(TryLockError::Error(error)) => return Err(problem("can't be locked", error)),
         }
-        if looks == LOOKS_MAX {
-            let whose = match owner.trim() {
+        if polls == LOCK_POLLS_MAX {
+            let holder = match owner.trim() {
                 "" => "this process or another",
                 owner if owner == this_process().trim() => "this process",
                 owner => owner,
             };
-            return Err(refused(path, &format!("it is open elsewhere, in {whose}")));
+            return Err(refused(path, &format!("is already in use by {holder}")));
         }
-        thread::sleep(LOOK_EVERY);
+        thread::sleep(LOCK_POLL);
     }
 }
 
-/// As in `process 4711 (kvs)`.
+/// Describes this process, as in `process 4711 (kvs)`.
 fn this_process() -> String {
     let program = std::env::current_exe().ok();
     let name = program.as_deref().and_then(Path::file_name).unwrap_or_default();
     format!("process {} ({})\n", std::process::id(), name.to_string_lossy())
 }
 
-/// A folder with files but without our marker is somebody else's.
+/// Refuses a directory that has other files but no marker file.
 fn refuse_foreign(path: &Path) -> Result<()> {
     if path.join(MARKER).exists() {
         return Ok(());
     }
     let ours = [MARKER, LOCK, SYNCED, LOST, GAP, "KVS.new", "lost+found"];
-    let entries = fs::read_dir(path).map_err(|error| problem(path, "it can't be read", error))?;
+    let entries = fs::read_dir(path).map_err(|error| problem(path, "can't be read", error))?;
     for entry in entries {
-        let name = entry.map_err(|error| problem(path, "it can't be read", error))?.file_name();
+        let name = entry.map_err(|error| problem(path, "can't be read", error))?.file_name();
         if !ours.iter().any(|ours| name == *ours) {
             let name = name.to_string_lossy();
-            return Err(refused(path, &format!("it holds {name:?} and is no kvs store")));
+            return Err(refused(path, &format!("contains {name:?} and is not a kvs store")));
         }
     }
     Ok(())
 }
 
-/// What the marker says.
+/// The contents of the marker file.
 struct Marker {
     engine: String,
     state: State,
 }
 
 impl Marker {
-    /// The marker in `path`; `None` if there is none.
+    /// Reads the marker file in `path`, if there is one.
     fn read(path: &Path) -> Result<Option<Self>> {
         let text = match fs::read(path.join(MARKER)) {
             Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(problem(path, "its file KVS can't be read", error)),
+            Err(error) => return Err(problem(path, "can't read the KVS file", error)),
         };
         let mut lines = text.lines();
         if lines.next() != Some(MAGIC) {
-            return Err(refused(path, "its file KVS is damaged or not from kvs"));
+            return Err(refused(path, "the KVS file is corrupt or was not written by kvs"));
         }
         let mut field = |name: &str| {
             let value = lines.next().and_then(|line| line.strip_prefix(name)?.strip_prefix(' '));
-            value.ok_or_else(|| refused(path, &format!("its file KVS has no {name}")))
+            value.ok_or_else(|| refused(path, &format!("the KVS file has no {name}")))
         };
         let format = field("format")?;
         if format != FORMAT {
-            let what = format!("it has format {format}, this release knows {FORMAT}");
+            let what = format!("has format {format}, but this release reads format {FORMAT}");
             return Err(refused(path, &what));
         }
         let engine = field("engine")?.to_owned();
         let state = match field("state")? {
             "ready" => State::Ready,
             "creating" => State::Creating,
-            other => return Err(refused(path, &format!("its state is {other:?}"))),
+            other => {
+                return Err(refused(path, &format!("the KVS file has the unknown state {other:?}")));
+            }
         };
         Ok(Some(Self { engine, state }))
     }

@@ -1,14 +1,12 @@
-//! How far an engine has synced its log.
+//! The synced position of an engine's log.
 //!
-//! A log that breaks off may have lost power while it was written: what follows was not synced, and
-//! promised to nobody. Or the disk has altered or lost what was safe. The log can't tell; the file
-//! `SYNCED` can. It holds the number of a write that was synced, by the engine's own count, and is
-//! written after each sync. It is not synced itself: it may name an earlier write than the last that is
-//! safe, never a later one.
+//! A log can end abruptly for two reasons. After a power loss the missing tail was never synced, so no guarantee is
+//! broken. After disk corruption, synced writes are lost. The `SYNCED` file distinguishes the two: it holds the
+//! engine's sequence number of a synced write, and is updated after each sync. It is not synced itself, so it may lag
+//! behind the true position but is never ahead.
 //!
-//! A store that lacks the write is refused, unless there is a file `LOST`. A node creates it by itself, as
-//! others have what it lacks, and mends that as after a loss of power; with an embedded store it is for its
-//! owner to decide.
+//! A store that lacks that write is refused unless a `LOST` file exists. A ring node creates the file automatically and
+//! repairs the loss from other replicas, as after a power loss. For an embedded store the operator decides.
 //!
 //! Usually the last writes are the ones that are lost. If later writes have survived, the store is in a state that it was
 //! never in before, and batches may be incomplete. The file `GAP` records that, until `LOST` is removed.
@@ -25,11 +23,11 @@ pub(super) const GAP: &str = "GAP";
 
 const VERSION: u8 = 1;
 
-/// The file `SYNCED` of a data folder.
+/// The `SYNCED` file of a data directory.
 #[derive(Debug)]
 pub(super) struct Synced {
     path: PathBuf,
-    /// It, and the number in it, once it was written.
+    /// The open file and the last number written to it.
     noted: Mutex<Option<(File, u64)>>,
 }
 
@@ -38,12 +36,12 @@ impl Synced {
         Self { path: folder.join(SYNCED), noted: Mutex::default() }
     }
 
-    /// The number of a write that was synced, if one was noted.
+    /// Returns the recorded sequence number, if any.
     pub(super) fn read(&self) -> Option<u64> {
         decode(&fs::read(&self.path).ok()?)
     }
 
-    /// Nothing is to be missed any more, whatever was noted before. Outlives a loss of power.
+    /// Durably resets the position to zero.
     pub(super) fn restart(&self) -> io::Result<()> {
         let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
         let file = self.open()?;
@@ -53,8 +51,8 @@ impl Synced {
         Ok(())
     }
 
-    /// Takes note that the write `number` is synced. The first time it replaces what was noted before; later
-    /// only if it is greater, as syncs may end in any order.
+    /// Records that the write `number` is synced. The first call replaces the stored position. Later calls only raise
+    /// it, because syncs can finish out of order.
     pub(super) fn note(&self, number: u64) -> io::Result<()> {
         let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
         if noted.as_ref().is_some_and(|(_, before)| number <= *before) {
@@ -74,22 +72,22 @@ impl Synced {
     }
 }
 
-/// Whether the store in `folder` lacks writes that were synced, and was opened all the same.
+/// Returns whether the loss of synced writes has been accepted.
 pub(crate) fn is_lost(folder: &Path) -> bool {
     folder.join(LOST).exists()
 }
 
-/// From now on the store in `folder` may be opened although it lacks writes that were synced.
+/// Allows the store to open although synced writes are missing.
 pub(super) fn accept_loss(folder: &Path) -> io::Result<()> {
     create(folder, LOST)
 }
 
-/// Whether the store in `folder` holds writes that came after the lost ones.
+/// Returns whether the store holds writes that came after the lost ones.
 pub(crate) fn has_gap(folder: &Path) -> bool {
     is_lost(folder) && folder.join(GAP).exists()
 }
 
-/// Records that the store in `folder` holds writes that came after the lost ones.
+/// Records that the store holds writes that came after the lost ones.
 #[cfg(any(feature = "fjall", feature = "rocksdb"))]
 pub(super) fn note_gap(folder: &Path) -> io::Result<()> {
     create(folder, GAP)
@@ -100,13 +98,13 @@ fn create(folder: &Path, name: &str) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Somebody else remembers the loss now, or there is nothing that was lost.
+/// Removes the loss markers, once the loss is recorded elsewhere or nothing was lost.
 pub(crate) fn forget_loss(folder: &Path) -> io::Result<()> {
     remove(&folder.join(LOST))?;
     remove(&folder.join(GAP))
 }
 
-/// Nothing was synced yet.
+/// Removes all sync state, for a new store.
 pub(super) fn begin(folder: &Path) -> io::Result<()> {
     remove(&folder.join(SYNCED))?;
     forget_loss(folder)
@@ -119,12 +117,12 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The version, the number, and the number with all bits inverted.
+/// Encodes the version, the number, and the number's bitwise complement.
 fn encode(number: u64) -> Vec<u8> {
     [&[VERSION][..], &number.to_be_bytes(), &(!number).to_be_bytes()].concat()
 }
 
-/// `None` if it makes no sense: a loss of power may have left it empty, and nothing rests on it alone.
+/// Returns `None` for invalid contents. A power loss can leave the file empty, and recovery works without it.
 fn decode(bytes: &[u8]) -> Option<u64> {
     let number = u64::from_be_bytes(*bytes.get(1..)?.first_chunk()?);
     (bytes == encode(number)).then_some(number)
@@ -135,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_format_is_held_still_and_read_exactly() {
+    fn the_format_is_pinned_and_strictly_decoded() {
         let bytes = [1, 0, 0, 0, 0, 0, 0, 1, 2, 255, 255, 255, 255, 255, 255, 254, 253];
         assert_eq!(encode(0x102), bytes);
         assert_eq!(decode(&bytes), Some(0x102));
@@ -151,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_note_only_grows_until_it_begins_anew() {
+    fn the_position_only_grows_until_it_is_reset() {
         let folder = tempfile::tempdir().unwrap();
         let synced = Synced::of(folder.path());
         assert_eq!(synced.read(), None);
@@ -163,7 +161,7 @@ mod tests {
         assert_eq!(synced.read(), Some(0));
         synced.note(2).unwrap();
         assert_eq!(synced.read(), Some(2));
-        // Another handle knows better than what it finds.
+        // A new handle overrides the stored position.
         Synced::of(folder.path()).note(1).unwrap();
         assert_eq!(synced.read(), Some(1));
     }

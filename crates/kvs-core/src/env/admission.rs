@@ -1,4 +1,4 @@
-//! Places for strangers.
+//! Slots for unauthenticated connections.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -6,41 +6,40 @@ use std::task::{Context, Poll, ready};
 
 use tokio::sync::oneshot;
 
-/// Places for connections that have not shown yet who they are.
+/// A bounded set of slots for unauthenticated connections.
 ///
-/// There is always one for the next who comes: when all are taken, whoever has waited longest has to go.
-/// Somebody who holds many connections and says nothing can so keep nobody out, as long as others say who
-/// they are before so many more have come.
+/// A new connection always gets a slot: when all are taken, the oldest connection is evicted. An attacker who holds
+/// idle connections therefore can't lock clients out, as long as each client authenticates before a full set of newer
+/// connections arrives.
 #[derive(Debug)]
 pub struct WaitingRoom {
-    places: usize,
-    /// Those who wait, the first to come first.
+    slots: usize,
+    /// The eviction signals of the occupied slots, oldest first.
     waiting: VecDeque<oneshot::Sender<()>>,
 }
 
 impl WaitingRoom {
-    /// A room with so many places.
-    pub fn new(places: usize) -> Self {
-        Self { places, waiting: VecDeque::new() }
+    /// Creates a set of `slots` slots.
+    pub fn new(slots: usize) -> Self {
+        Self { slots, waiting: VecDeque::new() }
     }
 
-    /// A place for one more.
+    /// Takes a slot, and evicts the oldest connection if none is free.
     pub fn enter(&mut self) -> Place {
         self.waiting.retain(|waiting| !waiting.is_closed());
-        if self.waiting.len() >= self.places
+        if self.waiting.len() >= self.slots
             && let Some(first) = self.waiting.pop_front()
         {
-            // If it has just gone by itself, all the better.
+            // The connection may have just closed.
             let _ = first.send(());
         }
-        let (tell, told) = oneshot::channel();
-        self.waiting.push_back(tell);
-        Place(Some(told))
+        let (evict, evicted) = oneshot::channel();
+        self.waiting.push_back(evict);
+        Place(Some(evicted))
     }
 }
 
-/// A place in a [`WaitingRoom`], free again when this is dropped. As a future it is ready when somebody
-/// else needs it, and never if nobody does.
+/// A slot in a [`WaitingRoom`], freed on drop. As a future, it completes when the connection is evicted.
 #[derive(Debug)]
 pub struct Place(Option<oneshot::Receiver<()>>);
 
@@ -48,11 +47,11 @@ impl Future for Place {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(told) = &mut self.0 else { return Poll::Pending };
-        let told = ready!(Pin::new(told).poll(cx));
+        let Some(evicted) = &mut self.0 else { return Poll::Pending };
+        let evicted = ready!(Pin::new(evicted).poll(cx));
         self.0 = None;
-        // An error means that the room is closed: nobody else comes.
-        if told.is_ok() { Poll::Ready(()) } else { Poll::Pending }
+        // An error means that the `WaitingRoom` was dropped, so no eviction can follow.
+        if evicted.is_ok() { Poll::Ready(()) } else { Poll::Pending }
     }
 }
 
@@ -63,11 +62,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_waits_longest_makes_room() {
+    fn the_oldest_connection_is_evicted() {
         let mut room = WaitingRoom::new(2);
         let [mut first, second, mut third] = [(); 3].map(|()| room.enter());
         assert!((&mut first).now_or_never().is_some());
-        // Whoever goes by itself makes room as well.
+        // Dropping a slot frees it too.
         drop(second);
         let mut fourth = room.enter();
         assert!((&mut third).now_or_never().is_none());

@@ -1,13 +1,12 @@
-//! Work that may wait for the disk, and work that must not be torn off.
+//! Helpers for blocking work and for futures that must not be cancelled.
 
 use std::task::Poll;
 
 use super::spawn;
 
-/// Runs `work` where waiting harms nobody: on the runtime's pool for blocking work, or right here
-/// if there is no runtime.
+/// Runs `work` on the runtime's blocking pool, or inline if there is no runtime.
 ///
-/// If the future is dropped the work still runs to its end. A panic of `work` goes on in the caller.
+/// The work runs to completion even if the future is dropped. A panic in `work` propagates to the caller.
 pub async fn blocking<T, F>(work: F) -> T
 where
     T: Send + 'static,
@@ -17,8 +16,8 @@ where
     joined(runtime.spawn_blocking(work)).await
 }
 
-/// Runs `work` that takes a few milliseconds at most: right here if the runtime has other threads, which go on with
-/// other tasks, and as [`blocking`] does if not. To another thread and back is a longer way than much of such work.
+/// Runs `work` that takes at most a few milliseconds: inline if the runtime has other worker threads, and like
+/// [`blocking`] otherwise. Switching threads often costs more than such work.
 pub async fn quick<T, F>(work: F) -> T
 where
     T: Send + 'static,
@@ -28,8 +27,8 @@ where
     if threads.is_ok_and(|threads| threads > 1) { work() } else { blocking(work).await }
 }
 
-/// Begins `work` where waiting harms nobody, and doesn't wait for it; without a runtime it is done when
-/// this returns. A runtime that ends may drop it before it has begun.
+/// Starts `work` on the blocking pool without waiting for it, or runs it inline if there is no runtime. A runtime that
+/// shuts down may drop it before it starts.
 pub fn in_background(work: impl FnOnce() + Send + 'static) {
     match tokio::runtime::Handle::try_current() {
         Ok(runtime) => drop(runtime.spawn_blocking(work)),
@@ -37,15 +36,15 @@ pub fn in_background(work: impl FnOnce() + Send + 'static) {
     }
 }
 
-/// Awaits `future`, which runs to its end even if the caller goes away.
+/// Awaits `future`, which runs to completion even if the caller is cancelled.
 ///
-/// Costs a task only if the future can't finish at once.
+/// Spawns a task only if the future is not ready on its first poll.
 pub fn uncancelled<T, F>(future: F) -> impl Future<Output = T> + Send
 where
     T: Send + 'static,
     F: Future<Output = T> + Send + 'static,
 {
-    // Boxed before the first poll, so that what the caller moves about is small.
+    // Box before the first poll, to keep the returned future small.
     let mut future = Box::pin(future);
     async move {
         let first = std::future::poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx))).await;
@@ -64,7 +63,7 @@ async fn joined<T>(task: tokio::task::JoinHandle<T>) -> T {
         Ok(done) => done,
         Err(error) => match error.try_into_panic() {
             Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime is being torn down under its own tasks; nobody will look at the result.
+            // The runtime is shutting down, so the result will never be used.
             Err(_) => std::future::pending().await,
         },
     }
@@ -77,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quick_work_stays_here_if_there_are_other_threads() {
+    fn quick_work_runs_inline_if_there_are_other_threads() {
         let here = thread::current().id();
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         for (threads, is_here) in [(2, true), (1, false)] {

@@ -1,15 +1,15 @@
-//! Time.
+//! Clocks.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Tells the time.
+/// A source of wall-clock and monotonic time.
 pub trait Clock: Send + Sync + 'static {
-    /// Milliseconds since 1970 UTC. May jump, in either direction.
+    /// Returns milliseconds since 1970 UTC. May jump in either direction.
     fn now_ms(&self) -> u64;
 
-    /// A time that has certainly passed, for deciding to delete expired data. On a ring, other nodes have confirmed it, so it
-    /// lags behind [`now_ms`](Self::now_ms) and may be 0.
+    /// Returns a time that has certainly passed, for deciding to delete expired data. On a ring, other nodes have
+    /// confirmed it, so it lags behind [`now_ms`](Self::now_ms) and may be 0.
     ///
     /// ```
     /// use kvs_core::env::{Clock, ManualClock};
@@ -20,10 +20,10 @@ pub trait Clock: Send + Sync + 'static {
         self.now_ms()
     }
 
-    /// Time since some fixed moment. Never goes back.
+    /// Returns the time since an arbitrary fixed point. Never decreases.
     fn monotonic(&self) -> Duration;
 
-    /// The same, by a clock that also runs while the machine sleeps, where there is one.
+    /// Like [`monotonic`](Self::monotonic), but includes time spent suspended where the system supports that.
     fn since_boot(&self) -> Duration {
         self.monotonic()
     }
@@ -62,7 +62,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock that moves when it is told to.
+/// A clock that only moves when it is advanced.
 #[derive(Debug)]
 pub struct ManualClock {
     now_ms: AtomicU64,
@@ -70,7 +70,7 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    /// A clock that says `now_ms`.
+    /// Creates a clock set to `now_ms`.
     pub fn new(now_ms: u64) -> Self {
         Self { now_ms: AtomicU64::new(now_ms), start_ms: now_ms }
     }

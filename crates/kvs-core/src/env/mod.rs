@@ -1,5 +1,5 @@
-//! Seams: time, randomness, tasks and the network come from here, so that a simulation can replace
-//! them. And a [`WaitingRoom`], for whoever takes in strangers.
+//! Time, randomness, tasks and the network, behind interfaces that a simulation can replace. Also [`WaitingRoom`],
+//! which limits unauthenticated connections.
 
 mod admission;
 mod blocking;
@@ -25,22 +25,22 @@ pub use random::{Random, SeededRandom, SystemRandom};
 pub use spawn::{Background, spawn};
 pub use timer::after;
 
-/// What a store takes from its surroundings.
+/// A store's sources of time and randomness.
 #[derive(Clone)]
 pub struct Env {
-    /// The time.
+    /// The clock.
     pub clock: Arc<dyn Clock>,
-    /// Random bytes.
+    /// The random source.
     pub random: Arc<dyn Random>,
 }
 
 impl Env {
-    /// The operating system's clock and random source.
+    /// Uses the operating system's clock and random source.
     pub fn system() -> Self {
         Self { clock: Arc::new(SystemClock::default()), random: Arc::new(SystemRandom) }
     }
 
-    /// A clock that stands still at `now_ms` until it is moved, and random bytes from `seed`.
+    /// Uses a manual clock set to `now_ms`, and a random source seeded with `seed`.
     pub fn manual(now_ms: u64, seed: u64) -> (Self, Arc<ManualClock>) {
         let clock = Arc::new(ManualClock::new(now_ms));
         (Self { clock: clock.clone(), random: Arc::new(SeededRandom::new(seed)) }, clock)

@@ -1,7 +1,7 @@
 //! The network.
 //!
-//! [`Network`] is what a node needs of it: streams and datagrams between socket addresses.
-//! [`Sockets`] is the operating system's; a simulation brings its own.
+//! [`Network`] provides a node with streams and datagrams between socket addresses. [`Sockets`] uses the operating
+//! system, and a simulation supplies its own implementation.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,46 +16,45 @@ pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static> ByteStream for S {}
 
-/// Any stream of bytes.
+/// A boxed [`ByteStream`].
 pub type BoxByteStream = Box<dyn ByteStream>;
 
-/// Streams and datagrams.
+/// A provider of streams and datagram sockets.
 #[async_trait]
 pub trait Network: Send + Sync + 'static {
-    /// Waits for streams at `address`; port 0 means any free one.
+    /// Listens at `address`. Port 0 picks a free port.
     async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>>;
 
-    /// Opens a stream to `address`, with small writes sent at once. May take as long as the network
-    /// likes.
+    /// Connects to `address`, with Nagle's algorithm disabled. Has no timeout.
     async fn connect(&self, address: SocketAddr) -> io::Result<BoxByteStream>;
 
-    /// Sends and receives datagrams at `address`; port 0 means any free one.
+    /// Binds a datagram socket to `address`. Port 0 picks a free port.
     async fn datagrams(&self, address: SocketAddr) -> io::Result<Arc<dyn Datagrams>>;
 
-    /// The addresses that `host:port` stands for; never an empty list.
+    /// Resolves `host:port`. Never returns an empty list.
     async fn resolve(&self, name: &str) -> io::Result<Vec<SocketAddr>>;
 }
 
-/// Accepts streams.
+/// A listener for incoming streams.
 #[async_trait]
 pub trait Listener: Send + 'static {
-    /// The next stream, and where it comes from. Small writes to it are sent at once.
+    /// Accepts a stream, with Nagle's algorithm disabled, and returns it with the peer's address.
     async fn accept(&mut self) -> io::Result<(BoxByteStream, SocketAddr)>;
 
-    /// Where it listens.
+    /// Returns the local address.
     fn address(&self) -> io::Result<SocketAddr>;
 }
 
-/// Sends and receives datagrams, which may be lost, doubled and overtaken.
+/// A datagram socket. Datagrams may be lost, duplicated and reordered.
 #[async_trait]
 pub trait Datagrams: Send + Sync + 'static {
     /// Sends one datagram.
     async fn send(&self, bytes: &[u8], to: SocketAddr) -> io::Result<()>;
 
-    /// Receives one datagram into `buffer`: its length, and where it comes from. A longer one is cut.
+    /// Receives one datagram into `buffer`, truncating it if necessary. Returns its length and sender.
     async fn receive(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)>;
 
-    /// Where it receives.
+    /// Returns the local address.
     fn address(&self) -> io::Result<SocketAddr>;
 }
 
@@ -107,7 +106,7 @@ impl Network for Sockets {
     async fn resolve(&self, name: &str) -> io::Result<Vec<SocketAddr>> {
         let addresses: Vec<_> = lookup_host(name).await?.collect();
         if addresses.is_empty() {
-            let problem = format!("{name} stands for no address");
+            let problem = format!("{name} resolves to no address");
             return Err(io::Error::new(io::ErrorKind::NotFound, problem));
         }
         Ok(addresses)

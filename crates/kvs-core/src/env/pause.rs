@@ -1,4 +1,4 @@
-//! Processes that stand still for a while.
+//! Simulated process pauses.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -9,25 +9,25 @@ tokio::task_local! {
     static CURRENT: Pause;
 }
 
-/// Tasks that can be made to stand still, all at once, while the time and everybody else go on: as a
-/// process does that is stopped and continued. For simulations. Clones are handles of the same.
+/// Pauses a group of tasks while time and all other tasks continue, like `SIGSTOP` and `SIGCONT` on a process. For
+/// simulations. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Pause(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
     is_on: bool,
-    /// The tasks that would have done something meanwhile.
+    /// The tasks that were woken during the pause.
     held: Vec<Waker>,
 }
 
 impl Pause {
-    /// Has all tasks stand still.
+    /// Pauses all tasks in the group.
     pub fn begin(&self) {
         self.lock().is_on = true;
     }
 
-    /// Lets them go on.
+    /// Resumes the tasks.
     pub fn end(&self) {
         let held = {
             let mut state = self.lock();
@@ -37,7 +37,7 @@ impl Pause {
         held.into_iter().for_each(Waker::wake);
     }
 
-    /// Runs `future` as one of the tasks; what it [spawns](super::spawn) is, too.
+    /// Runs `future` in the group, along with every task that it [spawns](super::spawn).
     pub fn over<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self.clone(), async move {
             let mut future = pin!(future);
@@ -50,7 +50,7 @@ impl Pause {
         })
     }
 
-    /// That of the present task, if there is one.
+    /// Returns the current task's group, if it has one.
     pub(super) fn current() -> Option<Self> {
         CURRENT.try_with(Self::clone).ok()
     }
@@ -78,7 +78,7 @@ mod tests {
     use crate::env::spawn;
 
     #[tokio::test]
-    async fn a_task_and_what_it_spawned_stand_still_together() {
+    async fn a_task_and_its_children_pause_together() {
         let pause = Pause::default();
         let moved = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
         let move_on = |moved: &Arc<AtomicBool>| {

@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Gives random bytes.
+/// A source of random bytes.
 pub trait Random: Send + Sync + 'static {
     /// Fills `bytes`.
     fn fill(&self, bytes: &mut [u8]);
 
-    /// A random number.
+    /// Returns a random number.
     fn next_u64(&self) -> u64 {
         let mut bytes = [0; 8];
         self.fill(&mut bytes);
@@ -20,21 +20,20 @@ pub trait Random: Send + Sync + 'static {
 pub struct SystemRandom;
 
 impl Random for SystemRandom {
-    #[expect(clippy::expect_used, reason = "without a random source nothing can be named safely")]
+    #[expect(clippy::expect_used, reason = "unique ids need a random source")]
     fn fill(&self, bytes: &mut [u8]) {
-        getrandom::fill(bytes).expect("the operating system gives random bytes");
+        getrandom::fill(bytes).expect("the operating system's random source is available");
     }
 }
 
-/// The same bytes for the same seed: SplitMix64 (Steele, Lea and Flood, 2014). For simulations and
-/// tests, not for secrets.
+/// A deterministic generator: SplitMix64 (Steele, Lea and Flood, 2014). For simulations and tests, not for secrets.
 #[derive(Debug)]
 pub struct SeededRandom {
     state: AtomicU64,
 }
 
 impl SeededRandom {
-    /// The sequence of `seed`.
+    /// Creates a generator from `seed`.
     pub fn new(seed: u64) -> Self {
         Self { state: AtomicU64::new(seed) }
     }

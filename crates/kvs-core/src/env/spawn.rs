@@ -1,14 +1,14 @@
-//! Tasks.
+//! Task spawning.
 
 use futures_core::future::BoxFuture;
 use tokio::task::JoinHandle;
 
 use super::Pause;
 
-/// Runs `future` on the runtime that the caller runs on, and goes on at once.
+/// Spawns `future` on the current runtime.
 ///
 /// # Panics
-/// Outside of a runtime: there is nobody to run it.
+/// Panics if called outside a runtime.
 #[expect(clippy::disallowed_methods, reason = "this is the seam")]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
@@ -21,7 +21,7 @@ where
     }
 }
 
-/// A task that ends with its handle.
+/// A task that is aborted when its handle is dropped.
 #[derive(Debug)]
 pub struct Background(JoinHandle<()>);
 
@@ -31,7 +31,7 @@ impl Background {
         Self(spawn(future))
     }
 
-    /// Whether it is done, or has ended with its runtime.
+    /// Returns whether the task has finished, or was dropped with its runtime.
     pub fn is_over(&self) -> bool {
         self.0.is_finished()
     }

@@ -1,21 +1,21 @@
-//! Waiting where nobody has timers.
+//! A sleep that doesn't need the runtime's timers.
 
 use std::time::Duration;
 use std::{io, thread};
 
 use tokio::sync::oneshot;
 
-/// Ends after a while. A thread sees to that, as a program's runtime may have no timers.
+/// Sleeps for `pause`. Uses a thread, because the application's runtime may have timers disabled.
 pub async fn after(pause: Duration) -> io::Result<()> {
     if pause.is_zero() {
         return Ok(());
     }
-    let (tell, told) = oneshot::channel::<()>();
+    let (sender, receiver) = oneshot::channel::<()>();
     thread::Builder::new().name("kvs-pause".to_owned()).spawn(move || {
         thread::sleep(pause);
-        drop(tell);
+        drop(sender);
     })?;
-    // It is told by being dropped.
-    told.await.ok();
+    // Dropping the sender is the signal.
+    receiver.await.ok();
     Ok(())
 }

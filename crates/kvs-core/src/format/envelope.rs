@@ -6,9 +6,8 @@
 //! └──────────┴───────┴──────────────────────────────┴─────────┘
 //! ```
 //!
-//! The tag names this layout; another layout gets another tag and both stay readable. The expiry is
-//! big-endian, in milliseconds since 1970 UTC; from that moment on the row reads as absent. Unknown
-//! tags and flags are errors, never guessed at.
+//! The tag identifies this layout. A new layout gets a new tag, and both stay readable. The expiry is big-endian, in
+//! milliseconds since 1970 UTC, and from then on the row reads as absent. Unknown tags and flags are errors.
 
 use super::expiry;
 use crate::error::{DbaError, Result};
@@ -16,25 +15,25 @@ use crate::error::{DbaError, Result};
 const TAG: u8 = 0x01;
 const FLAG_EXPIRY: u8 = 0x01;
 
-/// Bytes that an envelope without an expiry adds.
+/// The size of an envelope without an expiry, excluding the payload.
 pub const OVERHEAD: usize = 2;
 
-/// What an envelope holds.
+/// A stored value with its optional expiry time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Envelope<'a> {
-    /// From when on the row reads as absent, in milliseconds since 1970 UTC.
+    /// The time from which the row reads as absent, in milliseconds since 1970 UTC.
     pub expires_at_ms: Option<u64>,
     /// The value.
     pub payload: &'a [u8],
 }
 
 impl<'a> Envelope<'a> {
-    /// The envelope of a value that doesn't expire.
+    /// Wraps a value that doesn't expire.
     pub fn new(payload: &'a [u8]) -> Self {
         Self { expires_at_ms: None, payload }
     }
 
-    /// The envelope of a row of an entity. The header has the end of the entity on it, if there is one.
+    /// Wraps a row of an entity. The header row carries the entity's expiry time, if it has one.
     pub fn of_entity(clustering: &[u8], payload: &'a [u8]) -> Self {
         let expires_at_ms = if clustering.is_empty() { expiry::split(payload).0 } else { None };
         Self { expires_at_ms, payload }
@@ -54,14 +53,14 @@ impl<'a> Envelope<'a> {
         out.extend_from_slice(self.payload);
     }
 
-    /// The envelope as bytes.
+    /// Encodes the envelope.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.encode_into(&mut out);
         out
     }
 
-    /// Reads an envelope.
+    /// Decodes an envelope.
     pub fn decode(stored: &'a [u8]) -> Result<Self> {
         match stored {
             [TAG, 0, payload @ ..] => Ok(Self::new(payload)),
@@ -69,20 +68,20 @@ impl<'a> Envelope<'a> {
                 Some((ms, payload)) => {
                     Ok(Self { expires_at_ms: Some(u64::from_be_bytes(*ms)), payload })
                 }
-                None => Err(DbaError::decode("stored value", "its expiry is cut off")),
+                None => Err(DbaError::decode("stored value", "the expiry time is truncated")),
             },
             [TAG, flags, ..] => {
                 Err(DbaError::decode("stored value", format!("unknown flags {flags:#04x}")))
             }
             [tag, ..] => Err(DbaError::decode(
                 "stored value",
-                format!("unknown envelope tag {tag:#04x}, this release knows {TAG:#04x}"),
+                format!("unknown envelope tag {tag:#04x}, this release reads {TAG:#04x}"),
             )),
-            [] => Err(DbaError::decode("stored value", "it is empty")),
+            [] => Err(DbaError::decode("stored value", "the value is empty")),
         }
     }
 
-    /// Whether the row reads as absent at `now_ms`.
+    /// Returns whether the row has expired at `now_ms`.
     pub fn is_expired(&self, now_ms: impl FnOnce() -> u64) -> bool {
         self.expires_at_ms.is_some_and(|at| at <= now_ms())
     }

@@ -1,24 +1,24 @@
-//! Headers of entities that end at some time.
+//! The header format of an entity with an expiry time.
 //!
-//! Such a header is wrapped into another one, whose type is `expiring`:
+//! The entity's header is wrapped in another header of type `expiring`:
 //!
 //! ```text
 //! ┌────────┬────┬──────────┬────────────────┬────────────┐
-//! │ tag 01 │ 08 │ expiring │ end: u64 in ms │ the header │
+//! │ tag 01 │ 08 │ expiring │ expiry: u64 ms │ the header │
 //! └────────┴────┴──────────┴────────────────┴────────────┘
 //! ```
 //!
-//! Releases that don't know this take it for a type of its own, and refuse it.
+//! Releases without expiry treat this as an unknown type and refuse it.
 
-/// What the header of an entity that ends begins with: tag, length of the type, type.
+/// The wrapper's prefix: tag, length of the type name, and type name.
 const EXPIRING: &[u8] = b"\x01\x08expiring";
 
-/// The header of an entity that ends at `end_ms`, in milliseconds since 1970 UTC.
+/// Wraps `header` so that its entity expires at `end_ms`, in milliseconds since 1970 UTC.
 pub fn ending(header: &[u8], end_ms: u64) -> Vec<u8> {
     [EXPIRING, &end_ms.to_be_bytes(), header].concat()
 }
 
-/// When the entity of a header ends, if it does, and the header without that.
+/// Splits a header into its expiry time, if any, and the unwrapped header.
 pub(crate) fn split(header: &[u8]) -> (Option<u64>, &[u8]) {
     match header.strip_prefix(EXPIRING) {
         None => (None, header),

@@ -1,6 +1,6 @@
-//! The bytes that stores keep, shared by every backend and by the ring.
+//! Storage formats shared by every engine and by the ring.
 //!
-//! `docs/FORMAT.md` draws them; the fixtures in the repository's `tests` hold them still.
+//! `docs/FORMAT.md` has the diagrams, and the fixtures in the repository's `tests` directory pin the bytes.
 
 pub mod envelope;
 pub mod expiry;

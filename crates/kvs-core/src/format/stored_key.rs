@@ -6,10 +6,9 @@
 //! └──────┴───────────────────┴───────────┴────────────┘
 //! ```
 //!
-//! In the partition `0x00` is written as `0x00 0xFF`, so no partition is a prefix of another's
-//! bytes, and byte order is the order of (kind, partition, clustering). A partition is a range of
-//! stored keys, and so is a kind: nobody keeps lists of keys. (The escape is the one that
-//! FoundationDB's tuple layer uses.) The ring puts the bucket in front of this key.
+//! `0x00` in the partition is escaped as `0x00 0xFF`, as in FoundationDB's tuple layer. No encoded partition is then a
+//! prefix of another, and byte order equals the order of (kind, partition, clustering). Each partition and each kind is
+//! a contiguous key range, so no key lists are needed. The ring prepends the bucket to this key.
 
 use std::ops::Bound;
 
@@ -17,32 +16,31 @@ use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::scan::{Range, prefix_end};
 
-/// What a row is for. Kinds never mix: a scan stays within one, and a plain write can't reach an
-/// entity's rows.
+/// The purpose of a row. Kinds are isolated: a scan stays within one, and a plain write can't reach an entity's rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 #[repr(u8)]
 pub enum RowKind {
-    /// A record that a user put.
+    /// A record written by a user.
     Plain = 1,
-    /// A row of an entity (a feed, a sorted set, …); written only by the entity's commands.
+    /// A row of an entity, such as a feed or a sorted set. Written only by the entity's commands.
     Entity = 2,
-    /// A piece of a file; never changed once written.
+    /// An immutable chunk of a file.
     Chunk = 3,
-    /// What a node of a ring keeps for itself: its identity, votes, counters.
+    /// A ring node's own state: its identity, votes and counters.
     Meta = 4,
-    /// An entry of a log that nodes agree on.
+    /// An entry of a replicated log.
     Log = 5,
     /// A replica of a row: the bucket, then the stored key of the row.
     Replica = 6,
-    /// A digest of some replicas of a bucket.
+    /// A digest of a part of a bucket, for anti-entropy.
     Digest = 7,
-    /// A write kept for a node that is away.
+    /// A hinted write for a node that is down.
     Hint = 8,
 }
 
 impl RowKind {
-    /// All kinds, in the order of their rows.
+    /// All kinds, in key order.
     pub const ALL: [Self; 8] = [
         Self::Plain,
         Self::Entity,
@@ -54,14 +52,14 @@ impl RowKind {
         Self::Hint,
     ];
 
-    /// The kind that a stored key's first byte says.
+    /// Returns the kind of a stored key, which is its first byte.
     pub fn of(stored: &[u8]) -> Result<Self> {
         let byte = stored.first().copied();
         let kind = Self::ALL.into_iter().find(|kind| Some(*kind as u8) == byte);
         kind.ok_or_else(|| DbaError::decode("stored key", format!("unknown kind {byte:?}")))
     }
 
-    /// The kind's name.
+    /// Returns the kind's name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Plain => "plain",
@@ -89,14 +87,14 @@ pub fn encode_into(out: &mut Vec<u8>, kind: RowKind, partition: &[u8], clusterin
     out.extend_from_slice(clustering);
 }
 
-/// The stored key.
+/// Encodes a stored key.
 pub fn encode(kind: RowKind, partition: &[u8], clustering: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(partition.len() + clustering.len() + 3);
     encode_into(&mut out, kind, partition, clustering);
     out
 }
 
-/// The stored keys of a range of a partition.
+/// Converts a range of clustering keys in a partition to a range of stored keys.
 pub fn partition_range(kind: RowKind, partition: &[u8], range: &Range) -> Range {
     let stored = |clustering: &[u8]| encode(kind, partition, clustering);
     let start = match &range.0 {
@@ -112,7 +110,7 @@ pub fn partition_range(kind: RowKind, partition: &[u8], range: &Range) -> Range 
     (start, end)
 }
 
-/// The stored keys of all partitions that begin with `prefix`.
+/// Returns the stored key range of all partitions that start with `prefix`.
 pub fn prefix_range(kind: RowKind, prefix: &[u8]) -> Range {
     let mut start = vec![kind as u8];
     escape_into(&mut start, prefix);
@@ -120,8 +118,7 @@ pub fn prefix_range(kind: RowKind, prefix: &[u8]) -> Range {
     (Bound::Included(start), end)
 }
 
-/// The stored keys of all partitions that begin with `prefix` and come after the partition `after`, if that isn't
-/// empty.
+/// Like [`prefix_range`], but only for partitions that sort after `after`, unless `after` is empty.
 pub fn prefix_range_after(kind: RowKind, prefix: &[u8], after: &[u8]) -> Range {
     let (start, end) = prefix_range(kind, prefix);
     let behind = prefix_end(&partition_prefix(kind, after)).filter(|_| !after.is_empty());
@@ -129,7 +126,7 @@ pub fn prefix_range_after(kind: RowKind, prefix: &[u8], after: &[u8]) -> Range {
     (start, end)
 }
 
-/// Reads a stored key back.
+/// Decodes a stored key.
 pub fn decode(stored: &[u8]) -> Result<(RowKind, Key)> {
     let kind = RowKind::of(stored)?;
     let mut partition = Vec::new();
@@ -142,7 +139,7 @@ pub fn decode(stored: &[u8]) -> Result<(RowKind, Key)> {
             }
             [ESCAPE, END, clustering @ ..] => return Ok((kind, Key::new(partition, clustering))),
             [ESCAPE, ..] | [] => {
-                return Err(DbaError::decode("stored key", "its partition doesn't end"));
+                return Err(DbaError::decode("stored key", "the partition is not terminated"));
             }
             [byte, rest @ ..] => {
                 partition.push(*byte);
@@ -152,7 +149,7 @@ pub fn decode(stored: &[u8]) -> Result<(RowKind, Key)> {
     }
 }
 
-/// How many bytes of a stored key come before the clustering key; `None` if its partition doesn't end.
+/// Returns the offset of the clustering key in a stored key, or `None` if the partition is not terminated.
 pub fn partition_length(stored: &[u8]) -> Option<usize> {
     let mut at = 1;
     loop {
@@ -165,7 +162,7 @@ pub fn partition_length(stored: &[u8]) -> Option<usize> {
     }
 }
 
-/// The bytes up to and including the end of the partition; the clustering key follows them.
+/// Returns the stored key prefix that all rows of a partition share.
 pub fn partition_prefix(kind: RowKind, partition: &[u8]) -> Vec<u8> {
     encode(kind, partition, &[])
 }

@@ -66,7 +66,7 @@ impl Copies {
     /// [`DiskFull`](crate::DbaError::DiskFull), before anything is written.
     pub fn check_room(&self, bytes: usize) -> Result<()> {
         match &self.0 {
-            Some(disk) => disk.check_beside(bytes),
+            Some(disk) => disk.check_external(bytes),
             None => Ok(()),
         }
     }

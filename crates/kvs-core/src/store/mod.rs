@@ -261,7 +261,7 @@ impl Store {
         self.failure.check()?;
         let writes = if self.is_vital {
             // There are few, and they are not to run into a full disk.
-            self.disk.look_again();
+            self.disk.force_check();
             writes.making_room()
         } else {
             writes
@@ -298,7 +298,7 @@ impl Store {
             true => self.long_writes.run(self.waiting(operation, options, write)).await,
             false => self.run(operation, options, write).await,
         };
-        written.inspect_err(|_| self.disk.look_again())?;
+        written.inspect_err(|_| self.disk.force_check())?;
         if syncs_apart { self.syncs.wait().await } else { Ok(()) }
     }
 
@@ -313,7 +313,7 @@ impl Store {
             tombstones.write(&writes, || engine.bulk_load(&writes))
         };
         let load = self.waiting("bulk load", &CallOptions::default(), load);
-        self.long_writes.run(load).await.inspect_err(|_| self.disk.look_again())
+        self.long_writes.run(load).await.inspect_err(|_| self.disk.force_check())
     }
 
     /// Applies all writes on the caller's thread; `None` if that needs waiting, for a sync or for the disk, or is refused.
@@ -334,7 +334,7 @@ impl Store {
         self.syncer.written();
         self.syncs.written();
         let written = written.map_err(|error| self.error("write", error));
-        Some(written.inspect_err(|_| self.disk.look_again()))
+        Some(written.inspect_err(|_| self.disk.force_check()))
     }
 
     /// Refuses a write of so many bytes that the disk has no room for, also after the engine has given back what
@@ -350,7 +350,7 @@ impl Store {
 
     fn look_for_room(&self, bytes: usize, makes_room: bool) -> Result<()> {
         match makes_room {
-            true => self.disk.check_last(bytes),
+            true => self.disk.check_freeing(bytes),
             false => self.disk.check(bytes, self.engine.working_bytes()),
         }
     }
@@ -389,7 +389,7 @@ impl Compact for Store {
 impl Ready for Store {
     async fn ready(&self) -> Result<()> {
         self.failure.check()?;
-        self.disk.look_again();
+        self.disk.force_check();
         self.check_room(0, false).await
     }
 }

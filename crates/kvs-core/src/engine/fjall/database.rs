@@ -1,4 +1,4 @@
-//! The database: its keyspaces, its files.
+//! The fjall database handle, its keyspaces and its files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -14,30 +14,30 @@ use super::{Tuning, filter};
 use crate::engine::{EngineError, EngineResult, EngineStats, ExpiryHorizon, WriteSet};
 use crate::format::stored_key::RowKind;
 
-/// Writers wait from this many sealed memtables of a keyspace on; with one more, fjall has them wait.
+/// Sealed memtables in a keyspace at which writers wait. At one more, fjall stalls them itself.
 pub(super) const SEALED_MEMTABLES_MAX: usize = 3;
-/// fjall holds writers back from this many tables on the first level of a keyspace on.
-const FIRST_TABLES_MAX: usize = 20;
-/// Writers wait from this many runs of them on, while something is merged; with five more, fjall has them wait.
-const FIRST_RUNS_MAX: usize = 25;
-/// fjall looks which snapshots are open each time it has closed so many.
+/// Level-0 tables in a keyspace at which fjall throttles writers.
+const L0_TABLES_MAX: usize = 20;
+/// Level-0 runs at which writers wait while a compaction runs. At five more, fjall stalls them itself.
+const L0_RUNS_MAX: usize = 25;
+/// fjall checks for open snapshots each time this many have been closed.
 const SNAPSHOTS_UNTIL_RELEASE: usize = 10_000;
 /// A key that no row has, since no kind is numbered 0.
 const UNUSED_KEY: &[u8] = &[0];
-/// How long to wait before looking again whether fjall is done.
+/// Polling interval while waiting for fjall's background work.
 pub(super) const POLL: Duration = Duration::from_millis(5);
 
 /// An open database with a keyspace for each kind.
 pub(super) struct Database {
     /// Held during a commit.
     commit_lock: Mutex<()>,
-    /// During a commit, the rows as they were before it.
+    /// During a commit, a snapshot from before it.
     before_commit: RwLock<Option<Snapshot>>,
     /// Deletes of each kind since the last [`flush`](Self::flush).
     deletes: BTreeMap<RowKind, AtomicU64>,
-    /// Whether it was seen to be poisoned.
+    /// Whether fjall has reported that it is poisoned.
     is_poisoned: AtomicBool,
-    // Before the database, which is closed when the last of its handles goes.
+    // Dropped before `database`, which closes with its last handle.
     keyspaces: BTreeMap<RowKind, Keyspace>,
     database: fjall::Database,
 }
@@ -64,14 +64,14 @@ impl Database {
         })
     }
 
-    /// The keyspace of a stored key.
+    /// Returns the keyspace of a stored key.
     pub(super) fn keyspace(&self, key: &[u8]) -> EngineResult<&Keyspace> {
         let kind = RowKind::of(key).map_err(EngineError::read)?;
         let keyspace = self.keyspaces.get(&kind);
         keyspace.ok_or_else(|| EngineError::read(format!("no keyspace {}", kind.name())))
     }
 
-    /// The rows of all commits that have finished, and none of a commit in progress.
+    /// Returns a snapshot of all finished commits, excluding any commit in progress.
     pub(super) fn snapshot(&self) -> Snapshot {
         // The lock keeps a commit from starting while fjall takes the snapshot.
         let before_commit = self.before_commit.read().unwrap_or_else(PoisonError::into_inner);
@@ -94,17 +94,17 @@ impl Database {
         result
     }
 
-    /// No batch that was written has this number or a greater one.
+    /// Returns a sequence number greater than that of every written batch.
     pub(super) fn next(&self) -> u64 {
         self.database.seqno()
     }
 
-    /// Whether it holds a write with this sequence number or a greater one.
+    /// Returns whether any write has a sequence number of at least `number`.
     pub(super) fn has_writes_from(&self, number: u64) -> bool {
         self.each_keyspace().any(|keyspace| keyspace.tree.get_highest_seqno() >= Some(number))
     }
 
-    /// Applies all writes or none; they are then as safe as `mode` says.
+    /// Applies `writes` atomically, with the durability of `mode`.
     pub(super) fn write(&self, writes: &WriteSet, mode: PersistMode) -> EngineResult<()> {
         for (key, _) in writes.iter().filter(|(_, value)| value.is_none()) {
             if let Some(deletes) = RowKind::of(key).ok().and_then(|kind| self.deletes.get(&kind)) {
@@ -131,16 +131,17 @@ impl Database {
         self.commit(|| batch.commit()).map_err(write_error)
     }
 
-    /// Brings the journal to the disk.
+    /// Syncs the journal.
     pub(super) fn sync(&self) -> EngineResult<()> {
         self.database.persist(PersistMode::SyncAll).map_err(|error| match error {
-            // Not one of fjall's, which may mean a write that found no room: here something is lost.
+            // Unwrap the I/O error. A `fjall::Error::Io` could pass for a recoverable full disk, but a failed sync may
+            // have lost data.
             fjall::Error::Io(error) => EngineError::write(error),
             error => EngineError::write(error),
         })
     }
 
-    /// Writes what is only in the journal and in memory to tables.
+    /// Flushes all memtables to tables.
     pub(super) fn flush(&self) -> fjall::Result<()> {
         self.deletes.values().for_each(|deletes| deletes.store(0, Ordering::Relaxed));
         for keyspace in self.each_keyspace() {
@@ -159,17 +160,18 @@ impl Database {
         Ok(())
     }
 
-    /// Deletes of a kind since the last [`flush`](Self::flush). fjall may have flushed some of them by itself.
+    /// Returns the number of deletes of a kind since the last [`flush`](Self::flush). fjall may have flushed some of
+    /// them automatically.
     pub(super) fn deletes(&self, kind: RowKind) -> u64 {
         self.deletes.get(&kind).map_or(0, |deletes| deletes.load(Ordering::Relaxed))
     }
 
-    /// Records that fjall has poisoned it. Returns whether that is news.
+    /// Records that fjall is poisoned. Returns `true` the first time.
     pub(super) fn note_poisoned(&self) -> bool {
         !self.is_poisoned.swap(true, Ordering::Relaxed)
     }
 
-    /// Merges all tables of a kind.
+    /// Compacts all tables of a kind.
     pub(super) fn compact_keyspace(&self, kind: RowKind) -> EngineResult<()> {
         let keyspace = self.keyspace(&[kind as u8])?;
         self.release();
@@ -180,76 +182,76 @@ impl Database {
         self.commit(|| keyspace.remove(UNUSED_KEY)).map_err(write_error)
     }
 
-    /// An error if a write, a flush or a merge has failed: fjall has poisoned the database then, and takes no writes.
+    /// Fails if a write, flush or compaction has failed. fjall then poisons the database and refuses writes.
     pub(super) fn check(&self) -> fjall::Result<()> {
         self.database.persist(PersistMode::Buffer)
     }
 
-    /// Lets go of tables that were merged, at the next flush or merge.
+    /// Lets the next flush or compaction delete obsolete tables.
     ///
-    /// fjall keeps them for snapshots, and looks which of these are still open when it closes the next
-    /// ten thousandth: takes a millisecond or two.
+    /// fjall keeps them for snapshots, and checks for open snapshots only once per 10,000 closed ones. Opening and
+    /// closing that many takes 1 to 2 ms.
     pub(super) fn release(&self) {
         for _ in 0..SNAPSHOTS_UNTIL_RELEASE {
             drop(self.database.snapshot());
         }
     }
 
-    /// Merges all tables, one keyspace after the other for as long as it `proceed`. `check_room` is asked before so many
+    /// Merges all tables, one keyspace after the other for as long as it `proceed`. `check_space` is asked before so many
     /// bytes are written.
     pub(super) fn compact(
         &self,
         proceed: &dyn Fn() -> bool,
-        check_room: impl Fn(u64) -> EngineResult<()>,
+        check_space: impl Fn(u64) -> EngineResult<()>,
     ) -> EngineResult<()> {
         for keyspace in self.each_keyspace().take_while(|_| proceed()) {
-            self.settle();
-            check_room(keyspace.disk_space())?;
+            self.wait_for_compactions();
+            check_space(keyspace.disk_space())?;
             keyspace.major_compact().map_err(EngineError::write)?;
         }
         Ok(())
     }
 
-    /// Waits until fjall merges nothing by itself, which takes room too.
-    fn settle(&self) {
+    /// Waits for fjall's background compactions, which also need disk space.
+    fn wait_for_compactions(&self) {
         while self.database.active_compactions() > 0 {
             std::thread::sleep(POLL);
         }
     }
 
-    /// Bytes of all tables.
+    /// Returns the total size of the tables in bytes.
     pub(super) fn tables_bytes(&self) -> u64 {
         self.each_keyspace().map(Keyspace::disk_space).sum()
     }
 
-    /// Whether a keyspace of `writes` has so many memtables that are sealed and not flushed yet, or too many runs of
-    /// tables on its first level. The latter only while something is merged: fjall begins that after a flush.
+    /// Returns whether a keyspace of `writes` has at least `sealed_max` sealed memtables, or too many level-0 runs. The
+    /// runs count only during a compaction, because fjall starts one only after a flush.
     pub(super) fn is_behind(&self, writes: &WriteSet, sealed_max: usize) -> bool {
-        let is_merging = self.database.active_compactions() > 0;
+        let is_compacting = self.database.active_compactions() > 0;
         let kinds: BTreeSet<_> = writes.iter().filter_map(|(key, _)| key.first()).collect();
         let mut written = self.keyspaces.iter().filter(|(kind, _)| kinds.contains(&(**kind as u8)));
         written.any(|(_, keyspace)| {
             keyspace.sealed_memtable_count() >= sealed_max
-                || (is_merging && keyspace.tree.l0_run_count() >= FIRST_RUNS_MAX)
+                || (is_compacting && keyspace.tree.l0_run_count() >= L0_RUNS_MAX)
         })
     }
 
-    /// Whether writers have to wait for flushes and compactions.
-    pub(super) fn holds_writers_back(&self) -> bool {
+    /// Returns whether writers must wait for flushes and compactions.
+    pub(super) fn is_stalled(&self) -> bool {
         self.each_keyspace().any(|keyspace| {
             keyspace.sealed_memtable_count() >= SEALED_MEMTABLES_MAX
-                || keyspace.l0_table_count() >= FIRST_TABLES_MAX
+                || keyspace.l0_table_count() >= L0_TABLES_MAX
         })
     }
 
-    /// What fjall tells of itself.
+    /// Returns fjall's statistics.
     pub(super) fn stats(&self) -> EngineStats {
         EngineStats {
             tables_bytes: Some(self.tables_bytes()),
             write_buffer_bytes: Some(self.database.write_buffer_size()),
             cache_bytes: Some(self.database.cache_size()),
             compactions_running: Some(self.database.active_compactions() as u64),
-            is_stalled: Some(self.holds_writers_back()),
+            is_stalled: Some(self.is_stalled()),
             ..EngineStats::default()
         }
     }
@@ -259,7 +261,7 @@ impl Database {
     }
 }
 
-/// A failed write. fjall looks whether it is poisoned before it writes anything.
+/// Converts a write error. `Poisoned` means that nothing was written, because fjall checks for it first.
 pub(super) fn write_error(error: fjall::Error) -> EngineError {
     match error {
         fjall::Error::Poisoned => EngineError::read(error),
@@ -267,7 +269,7 @@ pub(super) fn write_error(error: fjall::Error) -> EngineError {
     }
 }
 
-/// A file without which fjall would begin anew, in part or wholly, where there should be a database.
+/// Names a missing file whose absence would make fjall silently recreate all or part of the database.
 pub(super) fn missing_file(data: &Path) -> Option<String> {
     // fjall numbers keyspaces in the order of their creation, after one of its own.
     let keyspaces = (0..=RowKind::ALL.len())
@@ -283,19 +285,19 @@ pub(super) fn missing_file(data: &Path) -> Option<String> {
     }
 }
 
-/// Empties the journals of a database that is closed and has no use for them.
+/// Truncates the journals of a closed, fully flushed database.
 pub(super) fn empty_journals(data: &Path) -> io::Result<()> {
-    journals(data)?.iter().try_for_each(|path| cut_journal(path, 0))
+    journals(data)?.iter().try_for_each(|path| truncate_journal(path, 0))
 }
 
-/// Leaves the first `bytes` bytes of a journal.
-pub(super) fn cut_journal(path: &Path, bytes: u64) -> io::Result<()> {
+/// Truncates a journal to `bytes` bytes.
+pub(super) fn truncate_journal(path: &Path, bytes: u64) -> io::Result<()> {
     let file = File::options().write(true).open(path)?;
     file.set_len(bytes)?;
     file.sync_all()
 }
 
-/// The journals, the active one last.
+/// Lists the journals, the active one last.
 pub(super) fn journals(data: &Path) -> io::Result<Vec<PathBuf>> {
     let paths = fs::read_dir(data)?.map(|entry| Ok(entry?.path()));
     let paths = paths.filter(|path| path.as_ref().map_or(true, |path| is_journal(path)));

@@ -19,7 +19,7 @@ pub(super) fn by_keyspace(
     }
 }
 
-/// A horizon is a clock and an atomic number, which a panic can't leave half changed.
+/// The filter. A horizon is only a clock and an atomic, so a panic can't leave it inconsistent.
 struct Expired(AssertUnwindSafe<ExpiryHorizon>);
 
 impl Factory for Expired {

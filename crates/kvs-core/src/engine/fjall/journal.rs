@@ -1,7 +1,6 @@
-//! Journals: which part of one is whole.
+//! Finds the valid prefix of a fjall journal.
 //!
-//! A journal is a sequence of batches, with integers in little-endian, and perhaps room that was never
-//! filled:
+//! A journal is a sequence of batches with little-endian integers, optionally followed by preallocated zeros:
 //!
 //! ```text
 //! ┌───┬───────────────┬────────────────────┐ ┌───────┐   ┌───┬──────────────────────┬───────┐
@@ -9,8 +8,8 @@
 //! └───┴───────────────┴────────────────────┘ └───────┘   └───┴──────────────────────┴───────┘
 //! ```
 //!
-//! fjall refuses a database if the checksum of a batch is wrong, wherever that is, and takes the journal for
-//! ended where a batch makes no sense at all. Either may be what a loss of power has left, or damage.
+//! fjall refuses to open if any batch has a wrong checksum, and treats an unparsable batch as the end of the journal.
+//! Either can be a torn write after a power loss, or corruption.
 
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom};
@@ -25,23 +24,23 @@ const CLEAR: u8 = 4;
 const TRAILER: [u8; 4] = *b"FJL\x03";
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// What a journal holds.
+/// A summary of a journal's contents.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Journal {
-    /// Bytes up to the end of the last whole batch.
+    /// The length up to the end of the last valid batch.
     pub(super) valid_bytes: u64,
-    /// The greatest number of a whole batch, plus one; 0 if there is none.
+    /// The highest sequence number of a valid batch plus one, or 0 if there is none.
     pub(super) next: u64,
-    /// The number of the batch that breaks off behind them, if one does: all with lower numbers were written before it.
+    /// The sequence number of the torn batch after the valid ones, if any. All lower numbers were written before it.
     pub(super) torn: Option<u64>,
-    /// Whether something follows that is no batch.
+    /// Whether non-zero garbage follows the valid batches.
     pub(super) is_broken: bool,
-    /// Whether there is room that was never filled, as in each journal that fjall has just begun.
-    pub(super) has_room: bool,
+    /// Whether the file extends beyond the valid batches, as a newly preallocated journal does.
+    pub(super) has_tail: bool,
 }
 
 impl Journal {
-    /// Reads the journal `path`.
+    /// Reads the journal at `path`.
     pub(super) fn read(path: &Path) -> io::Result<Self> {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
         let mut journal = Self::default();
@@ -51,7 +50,7 @@ impl Journal {
                     journal.valid_bytes += bytes;
                     journal.next = journal.next.max(number.saturating_add(1));
                 }
-                Err(error) if is_break(&error) => break,
+                Err(error) if is_end_of_batches(&error) => break,
                 Err(error) => return Err(error),
             }
         }
@@ -60,13 +59,13 @@ impl Journal {
             journal.torn = Some(u64::from_le_bytes(number));
         }
         file.seek(SeekFrom::Start(journal.valid_bytes))?;
-        journal.has_room = file.get_ref().metadata()?.len() > journal.valid_bytes;
+        journal.has_tail = file.get_ref().metadata()?.len() > journal.valid_bytes;
         journal.is_broken = !is_zero(file)?;
         Ok(journal)
     }
 }
 
-/// Reads a batch; gives its number and how many bytes it takes.
+/// Reads a batch, and returns its sequence number and length.
 fn batch(from: &mut impl Read) -> io::Result<(u64, u64)> {
     let [START, i0, i1, i2, i3, number @ ..] = read::<13>(from)? else { return Err(broken()) };
     let mut bytes = 13 + 13;
@@ -77,7 +76,7 @@ fn batch(from: &mut impl Read) -> io::Result<(u64, u64)> {
         hash.update(&tag);
         let length = match tag {
             [ITEM] => {
-                // Type, compression, keyspace; lengths of the key, the value and the value as it is stored.
+                // Type, compression, keyspace, and the lengths of the key, the value and the stored value.
                 let header = read::<20>(from)?;
                 let [.., k0, k1, _, _, _, _, v0, v1, v2, v3] = header;
                 hash.update(&header);
@@ -112,7 +111,7 @@ fn broken() -> io::Error {
     ErrorKind::InvalidData.into()
 }
 
-fn is_break(error: &io::Error) -> bool {
+fn is_end_of_batches(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof)
 }
 

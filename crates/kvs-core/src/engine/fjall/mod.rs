@@ -1,27 +1,26 @@
 //! fjall: a log-structured merge tree in pure Rust.
 //!
-//! Each [`RowKind`] has its keyspace. A write goes to one journal for all keyspaces, and from there
-//! to the page cache, before it is acknowledged; with `sync`, to the disk. Reads go through a
-//! snapshot, taken between commits, so that they see all of a batch or nothing of it (`database`).
+//! Each [`RowKind`] has its own keyspace, and all share one journal. A write is in the page cache when it is
+//! acknowledged, or on disk with `sync`. Reads use a snapshot taken between commits, so they see each batch atomically
+//! (`database`).
 //!
-//! # Waiting
-//! fjall can't say whether a read would need the disk. So reads are answered at once while the
-//! tables of the whole store are no larger than the cache, and wait otherwise; memtables are in
-//! memory anyway. Point reads are also answered at once while they have been fast (`read_latency`).
-//! A write waits while a sync is under way, as both need the journal, and when
-//! flushes and compactions have fallen so far behind that fjall would hold the writer back (`writers`).
+//! # Blocking
+//! fjall can't tell whether a read needs the disk. Reads run on the caller's thread while all tables together fit in
+//! the block cache, and on the blocking pool otherwise. Point reads also stay on the caller's thread while they have
+//! been fast (`read_latency`). A write blocks during a sync, because both need the journal, and when flushes and
+//! compactions are so far behind that fjall would stall it (`throttle`).
 //!
-//! # A damaged journal
-//! Journals are read before fjall reads them (`journal`). Where one breaks off there may have been a loss of
-//! power: then it is cut there, if no synced write is missing, and the store opens.
+//! # Journal corruption
+//! Journals are validated before fjall reads them (`journal`). A torn tail may be the result of a power loss. If no
+//! synced write is missing, the journal is truncated there and the store opens.
 //!
 //! # Caveats
-//! - The journal is rotated after 64 MB, whatever the size of the file system. It is begun anew before a write
-//!   is refused for want of room, and by [`compact`](Engine::compact).
-//! - fjall can't compact a key range. Expired and deleted rows are reclaimed by compacting their whole keyspace, once they are
-//!   a third of it. That holds up the keyspace's other compactions, and closing the store waits for it.
-//! - fjall doesn't look whether there is room for merging tables, so the store keeps as much free as
-//!   the tables take, up to 4 GiB. It may meet a full disk all the same, because others filled it: see `room`.
+//! - The journal is rotated after 64 MB, regardless of the file system's size. It is reset before a write is refused
+//!   for lack of space, and by [`compact`](Engine::compact).
+//! - fjall can't compact a key range. Expired and deleted rows are reclaimed by compacting their whole keyspace, once
+//!   they are a third of it. That delays the keyspace's other compactions, and closing the store waits for it.
+//! - fjall doesn't check for free space before it compacts, so the store keeps as much free as the tables occupy, up to
+//!   4 GiB. Other processes can still fill the disk: see `reopen`.
 
 mod database;
 mod filter;
@@ -30,7 +29,7 @@ mod reclaim;
 mod reopen;
 #[cfg(test)]
 mod tests;
-mod writers;
+mod throttle;
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -55,32 +54,31 @@ use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open, is_empty};
 use database::Database;
 use journal::Journal;
-use writers::Turns;
 
-/// Most files of tables that are kept open.
+/// The maximum number of open table files.
 const CACHED_FILES_MAX: usize = 900;
 
-/// Sizes of fjall's memory.
+/// Memory settings for fjall.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuning {
-    /// Bytes of blocks kept for reads. More is faster up to the size of the data; while all tables
-    /// fit in here, reads are answered on the caller's thread.
+    /// Size of the block cache in bytes. Larger is faster, up to the size of the data. While all tables fit, reads run
+    /// on the caller's thread.
     pub cache_bytes: u64,
-    /// Bytes of writes that each keyspace collects before they go to a sorted file.
+    /// Size in bytes at which a keyspace's memtable is flushed.
     pub write_buffer_bytes: u64,
 }
 
 impl Default for Tuning {
-    /// 256 MiB of blocks, 64 MiB of writes.
+    /// A block cache of 256 MiB and a write buffer of 64 MiB.
     fn default() -> Self {
         Self { cache_bytes: 256 << 20, write_buffer_bytes: 64 << 20 }
     }
 }
 
 impl Tuning {
-    /// The builder of a database in `path`.
+    /// Returns the builder for a database in `path`.
     pub fn database(&self, path: &Path) -> DatabaseBuilder<fjall::Database> {
-        // 64 MiB is the least that fjall takes.
+        // 64 MiB is fjall's minimum.
         let journals_bytes = (4 * self.write_buffer_bytes).max(64 << 20);
         fjall::Database::builder(path)
             .cache_size(self.cache_bytes)
@@ -91,10 +89,9 @@ impl Tuning {
             )))
     }
 
-    /// The options of every keyspace in it.
+    /// Returns the options for each keyspace.
     pub fn keyspace(&self) -> KeyspaceCreateOptions {
-        // Tables are as large as the buffer, as in fjall's defaults: where that is small, so are
-        // compactions.
+        // Tables are as large as the write buffer, as in fjall's defaults, so a small buffer means small compactions.
         let levels = Leveled::default().with_table_target_size(self.write_buffer_bytes);
         KeyspaceCreateOptions::default()
             .max_memtable_size(self.write_buffer_bytes)
@@ -107,49 +104,49 @@ impl Tuning {
 
 /// The fjall engine.
 pub struct Fjall {
-    /// `None` after it was closed to give back room and could not be opened again.
+    /// `None` if the database was closed to reclaim space and reopening failed.
     database: RwLock<Option<Database>>,
-    /// Some batch that was written has the number before this one, or a greater one.
+    /// One more than a lower bound on the sequence number of the last written batch.
     written: AtomicU64,
-    /// fjall has met a full disk, or is closed, and takes no writes until it is opened again.
+    /// Set if fjall hit a full disk or is closed. It then refuses writes until it is reopened.
     is_full: AtomicBool,
-    /// How often it was opened again after a failure that may have been a full disk, or anything else, since a write
-    /// buffer was written.
+    /// Reopens after unexplained failures, which may or may not have been a full disk. Reset once a write buffer's
+    /// worth of data has been written.
     reopened: AtomicU32,
-    /// Held by who makes room.
-    making_room: Mutex<()>,
-    /// How much of larger writes is under way.
-    turns: Turns,
+    /// Serializes attempts to free disk space.
+    freeing_space: Mutex<()>,
+    /// Bytes of large writes in progress.
+    in_flight: AtomicU64,
     tuning: Tuning,
     load: Load,
     latency: ReadLatency,
     reclaimer: Reclaimer,
     horizon: ExpiryHorizon,
-    // Last, so that the lock is held until the database is closed.
+    // Dropped last, so that the directory lock is held until the database is closed.
     folder: Folder,
 }
 
-/// What is known of how busy the database is and how large.
+/// Cached measurements of the database's size and load.
 #[derive(Default)]
 struct Load {
     tables_bytes: AtomicU64,
-    holds_writers_back: AtomicBool,
-    /// Bytes written since the above were taken.
+    is_stalled: AtomicBool,
+    /// Bytes written since the last measurement.
     written_bytes: AtomicU64,
-    /// Bytes written since merged tables were let go.
+    /// Bytes written since obsolete tables were last released.
     unreleased_bytes: AtomicU64,
-    /// Syncs under way.
+    /// Syncs in progress.
     syncs: AtomicUsize,
     /// Failed flushes and compactions since the store was opened.
     failures: AtomicU64,
-    /// How long writers have waited for flushes and compactions, all together.
+    /// Total time that writers have waited for flushes and compactions.
     stalled_micros: AtomicU64,
 }
 
 impl Fjall {
     /// Opens or creates the store in `path`, with memory sized by `tuning`.
     ///
-    /// On a small file system the write buffer shrinks with it, so that there is room to flush it.
+    /// On a small file system the write buffer is scaled down, so that there is space to flush it.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Self> {
         let folder = Folder::open(path, "fjall")?;
         let write_buffer_bytes_max = folder.write_buffer_bytes_max() as u64;
@@ -158,7 +155,7 @@ impl Fjall {
         if !folder.is_new()
             && let Some(missing) = database::missing_file(folder.data())
         {
-            return Err(folder.problem("a file of fjall is missing", missing));
+            return Err(folder.problem("a fjall file is missing", missing));
         }
         let horizon = ExpiryHorizon::opening();
         let (database, next) = open_database(&folder, &tuning, &horizon)?;
@@ -170,8 +167,8 @@ impl Fjall {
             written: AtomicU64::new(next),
             is_full: AtomicBool::new(false),
             reopened: AtomicU32::new(0),
-            making_room: Mutex::default(),
-            turns: Turns::default(),
+            freeing_space: Mutex::default(),
+            in_flight: AtomicU64::new(0),
             tuning,
             load,
             latency: ReadLatency::default(),
@@ -183,7 +180,7 @@ impl Fjall {
         Ok(engine)
     }
 
-    /// Does `work` on the database.
+    /// Runs `work` with the open database.
     fn with<T>(
         &self,
         wait: Wait,
@@ -191,12 +188,12 @@ impl Fjall {
     ) -> EngineResult<T> {
         let database = match wait {
             Wait::Allowed => self.database.read().unwrap_or_else(PoisonError::into_inner),
-            Wait::Never => at_once(self.database.try_read())?,
+            Wait::Never => try_locked(self.database.try_read())?,
         };
         match &*database {
             Some(database) => work(database),
             None => Err(EngineError::read(
-                "it was closed to give back room and could not be opened again; the next write tries to",
+                "the database was closed to reclaim disk space and could not be reopened; the next write retries",
             )),
         }
     }
@@ -212,7 +209,7 @@ impl Fjall {
         self.with(wait, work)
     }
 
-    /// Counts a failed flush or compaction. fjall reveals one only by refusing writes, until it is opened again.
+    /// Counts a failed flush or compaction. fjall reveals one only by refusing writes until it is reopened.
     fn count_poisoning(&self, database: &Database, error: &EngineError) {
         let EngineError::Failed { source, .. } = error else { return };
         if matches!(source.downcast_ref(), Some(fjall::Error::Poisoned)) && database.note_poisoned()
@@ -226,8 +223,8 @@ impl Fjall {
     }
 }
 
-/// A lock that is free. Who panics while holding it leaves all as it was.
-fn at_once<T>(lock: TryLockResult<T>) -> EngineResult<T> {
+/// Converts the result of a `try_lock`. Poisoning is ignored, because a panic leaves the data consistent.
+fn try_locked<T>(lock: TryLockResult<T>) -> EngineResult<T> {
     match lock {
         Ok(held) => Ok(held),
         Err(TryLockError::Poisoned(held)) => Ok(held.into_inner()),
@@ -235,36 +232,36 @@ fn at_once<T>(lock: TryLockResult<T>) -> EngineResult<T> {
     }
 }
 
-/// Opens the database, if it has all that was synced. Gives the number after that of the last batch in its
+/// Opens the database unless synced writes are missing. Also returns the sequence number after the last batch in its
 /// journals.
 fn open_database(
     folder: &Folder,
     tuning: &Tuning,
     horizon: &ExpiryHorizon,
 ) -> Result<(Database, u64)> {
-    let next = mend_journals(folder)?;
+    let next = repair_journals(folder)?;
     let database = Database::open(folder.data(), tuning, horizon)
         .map_err(|error| folder.problem("fjall can't open its data", error))?;
     if folder.accepts_loss() && database.has_writes_from(next) {
         folder.check_gap()?;
     }
-    // fjall syncs what it finds.
+    // fjall syncs the journals during recovery.
     folder.synced(next);
     Ok((database, next))
 }
 
-/// Cuts journals where they break off, if no synced write is missing. Gives the number after that of the last
-/// batch in them; 0 if the last journal has none, as the others go once what they hold is in tables.
-fn mend_journals(folder: &Folder) -> Result<u64> {
-    let problem = |error| folder.problem("a journal can't be read", error);
+/// Truncates torn journals unless a synced write is missing. Returns the sequence number after their last batch, or 0
+/// if the last journal is empty, because the others are deleted once they are flushed.
+fn repair_journals(folder: &Folder) -> Result<u64> {
+    let problem = |error| folder.problem("can't read a journal", error);
     let (mut next, mut torn, mut broken) = (0, 0, Vec::new());
     let (mut is_fresh, mut is_last_empty, mut has_gap) = (true, true, false);
     for path in database::journals(folder.data()).map_err(problem)? {
         let journal = Journal::read(&path).map_err(problem)?;
-        is_fresh &= journal.valid_bytes == 0 && journal.has_room && !journal.is_broken;
+        is_fresh &= journal.valid_bytes == 0 && journal.has_tail && !journal.is_broken;
         is_last_empty = journal.valid_bytes == 0;
         has_gap |= !broken.is_empty() && !is_last_empty;
-        // What follows a gap doesn't count.
+        // Batches after a gap don't count.
         if broken.is_empty() {
             next = next.max(journal.next);
             torn = journal.torn.unwrap_or(0);
@@ -277,11 +274,11 @@ fn mend_journals(folder: &Folder) -> Result<u64> {
         return Ok(if is_last_empty { 0 } else { next });
     }
     if has_gap {
-        // fjall syncs a journal before it begins the next one.
+        // fjall syncs a journal before it starts the next one.
         folder.check_gap()?;
     }
     if !is_fresh {
-        // What was written before the batch that is torn is in the journals, or in tables.
+        // Everything before the torn batch is in the journals or in tables.
         folder.check_synced(Some(next.max(torn)))?;
     }
     if is_last_empty {
@@ -290,7 +287,7 @@ fn mend_journals(folder: &Folder) -> Result<u64> {
     }
     for (path, valid_bytes) in broken {
         folder.breaks_off(&path.display());
-        database::cut_journal(&path, valid_bytes).map_err(problem)?;
+        database::truncate_journal(&path, valid_bytes).map_err(problem)?;
     }
     Ok(next)
 }
@@ -299,7 +296,7 @@ impl Load {
     fn measure(&self, database: &Database) {
         self.written_bytes.store(0, Ordering::Relaxed);
         self.tables_bytes.store(database.tables_bytes(), Ordering::Relaxed);
-        self.holds_writers_back.store(database.holds_writers_back(), Ordering::Relaxed);
+        self.is_stalled.store(database.is_stalled(), Ordering::Relaxed);
     }
 
     fn count_failure(&self) {
@@ -313,9 +310,9 @@ impl Load {
         synced
     }
 
-    /// Whether a write might have to wait.
+    /// Returns whether a write might block.
     fn is_busy(&self) -> bool {
-        self.syncs.load(Ordering::Relaxed) > 0 || self.holds_writers_back.load(Ordering::Relaxed)
+        self.syncs.load(Ordering::Relaxed) > 0 || self.is_stalled.load(Ordering::Relaxed)
     }
 }
 
@@ -351,18 +348,18 @@ impl Engine for Fjall {
             return Err(EngineError::WouldBlock);
         }
         if is_full {
-            self.open_again()?;
+            self.recover_from_full_disk()?;
         }
         self.with(wait, |database| {
-            // The batch gets this number, or a greater one.
+            // The batch gets at least this sequence number.
             let written = database.next() + 1;
-            let done = self.turn(database, writes, wait).and_then(|_turn| match sync {
+            let done = self.throttle(database, writes, wait).and_then(|_permit| match sync {
                 true => self.load.syncing(|| database.write(writes, PersistMode::SyncAll)),
                 false => database.write(writes, PersistMode::Buffer),
             });
             done.inspect_err(|error| {
                 self.count_poisoning(database, error);
-                self.has_met_full_disk(error);
+                self.is_disk_full_error(error);
             })?;
             if sync {
                 self.folder.synced(written);
@@ -423,14 +420,14 @@ impl Engine for Fjall {
         if wait == Wait::Never {
             return Err(EngineError::WouldBlock);
         }
-        // What was acknowledged is in the journals, whatever has happened to the database.
+        // Acknowledged writes are in the journals, whatever the state of the database.
         let sync_journals = || self.folder.sync_files("jnl").map_err(EngineError::write);
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
         let Some(database) = &*database else { return sync_journals() };
         let written = self.written.load(Ordering::Relaxed);
         self.load.syncing(|| {
             match database.sync().inspect_err(|error| self.count_poisoning(database, error)) {
-                Err(error) if self.has_met_full_disk(&error) => sync_journals(),
+                Err(error) if self.is_disk_full_error(&error) => sync_journals(),
                 synced => synced,
             }
         })?;
@@ -439,15 +436,15 @@ impl Engine for Fjall {
         Ok(())
     }
 
-    /// A merge may take in every table, and their files go only after it.
+    /// A compaction may include every table, and deletes the old files only at its end.
     fn working_bytes(&self) -> u64 {
         self.load.tables_bytes.load(Ordering::Relaxed)
     }
 
     fn make_room(&self, missing: u64) {
-        if let Err(EngineError::Failed { source, .. }) = self.give_back(missing) {
+        if let Err(EngineError::Failed { source, .. }) = self.free_space(missing) {
             let path = self.folder.path().display();
-            tracing::warn!(%path, error = %source, "fjall can't give back what it could spare of a full disk");
+            tracing::warn!(%path, error = %source, "failed to reclaim fjall's obsolete files on a full disk");
         }
     }
 
@@ -455,7 +452,7 @@ impl Engine for Fjall {
         EngineStats {
             background_errors: Some(self.load.failures.load(Ordering::Relaxed)),
             stalled: Some(Duration::from_micros(self.load.stalled_micros.load(Ordering::Relaxed))),
-            // The database has no figures while it is closed.
+            // A closed database has no statistics.
             ..self.with(Wait::Never, |database| Ok(database.stats())).unwrap_or_default()
         }
     }
@@ -478,15 +475,14 @@ impl Engine for Fjall {
     }
 
     fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
-        // Compacting writes tables again before the old ones go, and fjall would not go on after it
-        // had met a full disk on the way.
+        // Compaction writes new tables before it deletes the old ones, and a full disk would poison fjall.
         let spare = self.tuning.write_buffer_bytes;
-        let check_room = |bytes| self.check_room(bytes);
-        check_room(4 * spare)?;
-        // Opened anew it has neither the journal nor tables that were merged long ago.
-        self.reopen()?;
-        self.with(Wait::Allowed, |database| database.compact(proceed, check_room))?;
-        self.reopen()?;
+        let check_space = |bytes| self.check_space(bytes);
+        check_space(4 * spare)?;
+        // Reopening drops the journal and the obsolete tables.
+        self.try_reset_journal()?;
+        self.with(Wait::Allowed, |database| database.compact(proceed, check_space))?;
+        self.try_reset_journal()?;
         self.with(Wait::Allowed, |database| {
             self.load.measure(database);
             Ok(())

@@ -43,14 +43,14 @@ impl Lsm for Fjall {
         candidate: &Candidate,
         _proceed: &dyn Fn() -> bool,
     ) -> EngineResult<()> {
-        self.check_room(candidate.bytes - candidate.garbage_bytes())?;
+        self.check_space(candidate.bytes - candidate.garbage_bytes())?;
         self.with(Wait::Allowed, |database| {
             database.compact_keyspace(kind).inspect_err(|_| self.load.count_failure())
         })
     }
 
     fn flush_all(&self) -> EngineResult<()> {
-        self.check_room(self.tuning.write_buffer_bytes)?;
+        self.check_space(self.tuning.write_buffer_bytes)?;
         self.with(Wait::Allowed, |database| {
             database.flush().map_err(write_error)?;
             self.load.measure(database);

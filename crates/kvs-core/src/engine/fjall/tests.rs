@@ -1,4 +1,4 @@
-//! What is particular to fjall: waiting, its files, its journal.
+//! Tests specific to fjall: blocking, files and journals.
 
 use std::fs;
 use std::path::Path;
@@ -24,7 +24,7 @@ fn key(n: u32) -> Vec<u8> {
     [&[RowKind::Plain as u8], &n.to_be_bytes()[..]].concat()
 }
 
-/// A closed store of `rows` rows in tables, and one more in the journal.
+/// Returns a closed store with `rows` rows in tables and one more in the journal.
 fn closed(rows: u32) -> TempDir {
     let folder = tempdir().unwrap();
     let engine = open(folder.path()).unwrap();
@@ -37,7 +37,7 @@ fn closed(rows: u32) -> TempDir {
 }
 
 #[test]
-fn reads_are_answered_at_once_while_the_tables_fit_into_the_cache() {
+fn reads_do_not_block_while_the_tables_fit_the_cache() {
     let folder = closed(100);
     for (cache_bytes, fits) in [(1 << 20, true), (10 << 10, false)] {
         let engine = Fjall::open(folder.path(), Tuning { cache_bytes, ..Tuning::default() });
@@ -58,7 +58,7 @@ fn reads_are_answered_at_once_while_the_tables_fit_into_the_cache() {
 }
 
 #[test]
-fn point_reads_are_answered_at_once_while_they_are_fast() {
+fn point_reads_do_not_block_while_they_are_fast() {
     let folder = closed(100);
     let tuning = Tuning { cache_bytes: 10 << 10, ..Tuning::default() };
     let engine = Fjall::open(folder.path(), tuning).unwrap();
@@ -92,7 +92,7 @@ fn a_lookup_loads_only_a_part_of_a_filter() {
 }
 
 #[test]
-fn what_is_missing_is_refused_by_name() {
+fn a_missing_file_is_named_in_the_error() {
     let ids = 0..=RowKind::ALL.len();
     let files = ids.map(|id| format!("keyspaces/{id}/current"));
     for file in files.chain(["version".to_owned(), "0.jnl".to_owned(), "lock".to_owned()]) {
@@ -117,9 +117,9 @@ fn a_missing_table_is_refused() {
     assert!(open(folder.path()).is_err());
 }
 
-/// Compacting leaves nothing in the journal, and what is written after that goes there.
+/// Compaction empties the journal, and later writes go to it again.
 #[test]
-fn compacting_begins_the_journal_anew() {
+fn compaction_resets_the_journal() {
     let folder = closed(100);
     let engine = open(folder.path()).unwrap();
     let journal = folder.path().join("fjall/0.jnl");
@@ -138,7 +138,7 @@ fn compacting_begins_the_journal_anew() {
 }
 
 #[test]
-fn compacting_leaves_the_journal_to_those_who_use_it() {
+fn compaction_keeps_the_journal_during_a_scan() {
     let folder = closed(100);
     let engine = open(folder.path()).unwrap();
     let mut visited = 0;
@@ -155,7 +155,7 @@ fn compacting_leaves_the_journal_to_those_who_use_it() {
     assert!(fs::metadata(folder.path().join("fjall/0.jnl")).unwrap().len() > 0);
 }
 
-/// Compacting closes the database for a moment; nobody sees that.
+/// Compaction briefly closes the database, which callers must not notice.
 #[test]
 fn compacting_disturbs_neither_readers_nor_writers() {
     let folder = closed(100);
@@ -164,7 +164,7 @@ fn compacting_disturbs_neither_readers_nor_writers() {
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
             let mut n = 1000;
-            // The more there is, the longer it takes to compact.
+            // Bounded, because more data makes each compaction slower.
             while !done.load(Ordering::SeqCst) && n < 20_000 {
                 put(&engine, &key(n), &n.to_be_bytes()).unwrap();
                 assert_eq!(get(&engine, &key(n)).unwrap(), Some(n.to_be_bytes().to_vec()));
@@ -181,9 +181,9 @@ fn compacting_disturbs_neither_readers_nor_writers() {
     });
 }
 
-/// Readers see all of a batch or nothing of it.
+/// Readers see each batch atomically.
 #[test]
-fn batches_are_seen_whole() {
+fn batches_are_read_atomically() {
     let folder = tempdir().unwrap();
     let engine = open(folder.path()).unwrap();
     let batch =
@@ -238,7 +238,7 @@ fn a_flush_during_a_commit_reveals_nothing_of_it() {
     assert_eq!(get(&engine, last).unwrap().unwrap(), b"new");
 }
 
-/// Has a flush fail in the background, for a reason that is gone when this returns.
+/// Makes a background flush fail, and removes the cause before returning.
 fn fail_to_flush(engine: &Fjall) {
     let tables = engine.folder.data().join("keyspaces/1/tables");
     let aside = tables.with_extension("aside");
@@ -247,9 +247,9 @@ fn fail_to_flush(engine: &Fjall) {
     fs::rename(&aside, &tables).unwrap();
 }
 
-/// It may have been a full disk, and there is room again. What fails time and again is something else.
+/// A failed flush may be a temporary full disk. A flush that keeps failing is not.
 #[test]
-fn it_is_opened_again_after_a_failed_flush_but_not_for_ever() {
+fn reopening_after_failed_flushes_is_bounded() {
     let folder = tempdir().unwrap();
     let engine = open(folder.path()).unwrap();
     let refused = |writes: &[_]| {
@@ -262,7 +262,7 @@ fn it_is_opened_again_after_a_failed_flush_but_not_for_ever() {
         fail_to_flush(&engine);
         refused(&[(key(n), None), (key(100), Some(vec![1]))]);
         assert_eq!(engine.stats().background_errors, Some(u64::from(n) + 1));
-        // What was acknowledged is safe all the same.
+        // Acknowledged writes can still be synced.
         engine.sync(Wait::Allowed).unwrap();
     }
     put(&engine, &key(REOPENED_MAX), b"before").unwrap();
@@ -289,7 +289,7 @@ fn a_failed_flush_is_counted_once_although_nothing_is_written() {
     }
 }
 
-/// fjall would have them wait for ever.
+/// fjall alone would stall them forever.
 #[test]
 fn writers_that_wait_for_a_flush_see_that_it_fails() {
     let (done, result) = std::sync::mpsc::channel();
@@ -312,7 +312,7 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
                 while !writer.is_finished() && engine.stats().stalled.unwrap().is_zero() {
                     thread::yield_now();
                 }
-                assert!(!writer.is_finished(), "it has not waited");
+                assert!(!writer.is_finished(), "the writer was not stalled");
                 fs::remove_dir(keyspace.path().join("tables")).unwrap();
                 drop(flushes);
                 assert!(writer.join().unwrap().is_err());
@@ -324,9 +324,9 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
     result.recv_timeout(Duration::from_secs(120)).expect("a writer waits, or failed");
 }
 
-/// As when the process is killed in the first write to a journal, and what was in the one before is in tables.
+/// Simulates a kill during the first write to a journal, after the previous journal was flushed.
 #[test]
-fn nothing_is_missed_if_the_first_batch_of_a_journal_is_torn() {
+fn a_torn_first_batch_is_not_data_loss() {
     let folder = closed(3);
     let journal = folder.path().join("fjall/0.jnl");
     let whole = Journal::read(&journal).unwrap().valid_bytes as usize;
@@ -335,14 +335,14 @@ fn nothing_is_missed_if_the_first_batch_of_a_journal_is_torn() {
         engine.with(Wait::Allowed, |it| it.flush().map_err(EngineError::write)).unwrap();
         put(&engine, &key(9), &[7; 100]).unwrap();
     }
-    // Whoever opens a store syncs what is there.
+    // Opening a store syncs its contents.
     drop(open(folder.path()).unwrap());
     let bytes = fs::read(&journal).unwrap();
-    // The batch that was synced is missed.
+    // Losing the synced batch is detected.
     fs::write(&journal, &bytes[whole..whole + 50]).unwrap();
     assert!(matches!(open(folder.path()), Err(crate::DbaError::LostWrites { .. })));
 
-    // One that comes after it is not.
+    // Losing a later, unsynced batch is accepted.
     fs::write(&journal, &bytes).unwrap();
     {
         let engine = open(folder.path()).unwrap();
@@ -381,9 +381,9 @@ fn writes_that_survive_behind_lost_ones_are_a_gap() {
     assert!(has_gap_after_damage(closed(10).path()), "later writes are in a table");
 }
 
-/// The one before it goes once what it holds is in tables.
+/// The previous journal is deleted once it is flushed.
 #[test]
-fn nothing_is_missed_if_the_last_journal_is_empty() {
+fn an_empty_last_journal_is_not_data_loss() {
     let folder = closed(3);
     let journals = [0, 1].map(|n| folder.path().join(format!("fjall/{n}.jnl")));
     fs::File::create_new(&journals[1]).unwrap().set_len(1 << 20).unwrap();

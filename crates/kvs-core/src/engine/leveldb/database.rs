@@ -1,17 +1,16 @@
-//! The database, on the thread that owns it.
+//! The database, as used on its owner thread.
 //!
-//! What is done without, and why:
-//! - `get` overlooks a row now and then that lies next to deleted ones, and may give a value that was
-//!   overwritten. Rows are looked up with an iterator.
-//! - `prev` shows rows that were deleted. Iterators only go forward.
-//! - A full memtable may be filed below an older table that overlaps it; then a deletion can be
-//!   forgotten before what it deletes. So memtables never fill up: before that, the database is
-//!   closed and opened again, which files the log on the first level, where it belongs.
-//! - Once there was an iterator, compactions drop nothing any more. So they only happen when the
-//!   database is opened, before there is one.
+//! These bugs in rusty-leveldb are avoided:
+//! - `get` sometimes misses a row next to deleted ones, and may return an overwritten value. Lookups use an iterator
+//!   instead.
+//! - `prev` returns deleted rows. Iterators only move forward.
+//! - A full memtable may be flushed below an older overlapping table, so that a tombstone is dropped before the row
+//!   that it deletes. Memtables therefore never fill up: the database is reopened first, which flushes the log to level
+//!   0.
+//! - After the first iterator is created, compactions drop nothing. They therefore run only on open, before there is
+//!   one.
 //!
-//! An iterator sees the tables and the memtable there were when it was made; it outlives the
-//! database that made it.
+//! An iterator is a snapshot of the tables and the memtable, and stays valid after its database is closed.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -26,45 +25,45 @@ use rusty_leveldb::infolog::Logger;
 use rusty_leveldb::{CompressorId, DB, DBIterator, LdbIterator, Options, WriteBatch};
 
 use super::Failure;
-use super::disk::{self, Disk, DiskEnv, LogPlace};
+use super::disk::{self, Disk, DiskEnv, LogPosition};
 use super::keys::between;
 use crate::engine::{ExpiryHorizon, expiry};
 
-/// A part of a scan ends after this many rows.
+/// The maximum number of rows in one part of a scan.
 const PART_ROWS_MAX: usize = 256;
-/// A part of a scan ends once it holds this many bytes; one row may pass it.
+/// A part of a scan ends once it holds this many bytes. One row may exceed it.
 const PART_BYTES_MAX: usize = 1 << 20;
-/// Levels of tables.
+/// The number of LSM levels.
 const LEVELS: usize = 7;
-/// Tables kept open.
+/// The maximum number of open tables.
 const OPEN_TABLES: usize = 256;
-/// Blocks kept for reads. They are counted, not weighed, and a large value is one block.
+/// The block cache's capacity. It counts blocks, not bytes, and a large value is one block.
 const CACHED_BLOCKS: usize = 64;
 
-/// A stored key and a row's value.
+/// A stored key and its value.
 pub(super) type Row = (Vec<u8>, Vec<u8>);
 
-/// A number for a scan that was begun.
+/// The id of an open scan.
 pub(super) type ScanId = u64;
 
 /// Some rows of a range, in ascending order.
 #[derive(Default)]
 pub(super) struct Part {
     pub(super) rows: Vec<Row>,
-    /// Where the rest of the range begins, or ends, if there may be one.
+    /// The boundary key of the rest of the range, if more rows may follow.
     pub(super) rest: Option<Vec<u8>>,
 }
 
 /// An open database.
 pub(super) struct Database {
-    /// `None` only while it is closed and opened again, or after that failed.
+    /// `None` only during a reopen, or after a failed one.
     db: Option<DB>,
     data: PathBuf,
     disk: Rc<Disk>,
     write_buffer_bytes: usize,
     /// Bytes in the log.
     logged_bytes: usize,
-    /// Bytes of all tables when it was opened last.
+    /// The size of all tables at the last open.
     tables_bytes: Arc<AtomicU64>,
     scans: BTreeMap<ScanId, DBIterator>,
     last_scan: ScanId,
@@ -92,12 +91,11 @@ impl Database {
         Ok(database)
     }
 
-    /// Closes the database and opens it again: what is in the log goes to a table, and if there are
-    /// too many tables on a level, some are merged.
+    /// Reopens the database, which flushes the log to a table and compacts levels that have too many tables.
     fn reopen(&mut self, is_new: bool) -> Result<(), Failure> {
         self.db = None;
         let opened = DB::open(&self.data, self.options(is_new));
-        // The library carries on after some failures.
+        // The library ignores some failures.
         self.check()?;
         self.db = Some(opened.map_err(|error| self.disk.fail(&self.data, error))?);
         self.logged_bytes = 0;
@@ -105,7 +103,7 @@ impl Database {
         Ok(())
     }
 
-    /// Sees how large the tables are.
+    /// Updates `tables_bytes`.
     fn measure(&self) {
         if let Ok(bytes) = disk::tables_bytes(&self.data) {
             self.tables_bytes.store(bytes, Ordering::Relaxed);
@@ -118,25 +116,25 @@ impl Database {
             env: Rc::new(Box::new(DiskEnv::new(self.disk.clone(), is_new))),
             log: Some(Rc::new(RefCell::new(Logger(Box::new(io::sink()))))),
             create_if_missing: is_new,
-            // See above.
+            // Never let a memtable fill up. See the module docs.
             write_buffer_size: usize::MAX,
             max_file_size: self.write_buffer_bytes / 2,
             max_open_files: OPEN_TABLES,
             block_cache_capacity_bytes: CACHED_BLOCKS * defaults.block_size,
             compressor: SnappyCompressor::ID,
-            // They would go on after what was cut off.
+            // Reuse would append after a torn record.
             reuse_logs: false,
             reuse_manifest: false,
             ..defaults
         }
     }
 
-    /// An error once something went wrong.
+    /// Fails if any earlier disk operation has failed.
     pub(super) fn check(&self) -> Result<(), Failure> {
         Ok(self.disk.check()?)
     }
 
-    /// The value of a row.
+    /// Returns the value of a row.
     pub(super) fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Failure> {
         let mut rows = self.db()?.new_iter()?;
         rows.seek(key);
@@ -144,7 +142,7 @@ impl Database {
         Ok(found.map(|(_, value)| value.to_vec()))
     }
 
-    /// Applies a batch of so many bytes; with `sync` it is on the disk then.
+    /// Applies a batch of `bytes` bytes, and syncs it if `sync` is set.
     pub(super) fn write(
         &mut self,
         batch: WriteBatch,
@@ -152,33 +150,33 @@ impl Database {
         sync: bool,
     ) -> Result<(), Failure> {
         self.disk.flush_logs(sync);
-        // A flush is needed in any case, to get it out of this process.
+        // Always flush, so that the write at least reaches the page cache.
         let written = self.db()?.write(batch, true);
-        // It may be in memory and not in the log.
+        // The write may be in the memtable but not in the log.
         written.map_err(|error| self.disk.stop(error.to_string()))?;
         self.logged_bytes += bytes;
         if self.logged_bytes < self.write_buffer_bytes { Ok(()) } else { self.reopen(false) }
     }
 
-    /// Brings the log to the disk. What is not in the log is in tables, which are there.
+    /// Syncs the log. Tables are already synced.
     pub(super) fn sync(&mut self) -> Result<(), Failure> {
         self.disk.flush_logs(true);
         Ok(self.db()?.flush()?)
     }
 
-    /// How far the log was brought to the disk.
-    pub(super) fn synced(&self) -> LogPlace {
+    /// Returns the synced log position.
+    pub(super) fn synced(&self) -> LogPosition {
         self.disk.synced()
     }
 
-    /// Merges all tables, and drops what was deleted or overwritten, and rows whose time is over.
+    /// Compacts all tables, dropping deleted, overwritten and expired rows.
     pub(super) fn compact(&mut self, horizon: &ExpiryHorizon) -> Result<(), Failure> {
         let scan = self.begin_scan()?;
         let deleted = self.delete_expired(scan, horizon);
         self.end_scan(scan);
         deleted?;
         self.reopen(false)?;
-        // Each time gets everything one level further, to the last.
+        // Each call moves the data down one level.
         for _ in 1..LEVELS {
             self.db()?.compact_range(b"", b"")?;
         }
@@ -203,7 +201,7 @@ impl Database {
         Ok(())
     }
 
-    /// Begins a scan of what is there now.
+    /// Opens a scan of the current snapshot.
     pub(super) fn begin_scan(&mut self) -> Result<ScanId, Failure> {
         let rows = self.db()?.new_iter()?;
         self.last_scan += 1;
@@ -212,13 +210,13 @@ impl Database {
         Ok(self.last_scan)
     }
 
-    /// Ends a scan.
+    /// Closes a scan.
     pub(super) fn end_scan(&mut self, scan: ScanId) {
         self.scans.remove(&scan);
         self.disk.keep_deleted(!self.scans.is_empty());
     }
 
-    /// The first rows of a range. The rest begins with the key that is given with them.
+    /// Returns the first rows of a range. `rest` is the inclusive start of the remainder.
     pub(super) fn first(
         &mut self,
         scan: ScanId,
@@ -228,11 +226,10 @@ impl Database {
         Ok(first(self.rows(scan)?, from, to))
     }
 
-    /// The last rows of a range. The rest ends before the key that is given with them.
+    /// Returns the last rows of a range. `rest` is the exclusive end of the remainder.
     ///
-    /// As an iterator only goes forward, a place is looked for from which on there are some rows,
-    /// but not too many: by halving the space of keys, not the rows, so in as many steps as keys
-    /// have bits, and mostly in as many as the number of rows has.
+    /// Iterators only move forward, so this bisects the key space for a start key that is followed by at most one part
+    /// of rows. That takes about log2(rows) steps, and at worst one per key bit.
     pub(super) fn last(
         &mut self,
         scan: ScanId,
@@ -240,7 +237,7 @@ impl Database {
         to: Option<&[u8]>,
     ) -> Result<Part, Failure> {
         let rows = self.rows(scan)?;
-        // Below `low` there is nothing to find for now; from `high` on nothing at all.
+        // The start key is at least `low`, and there are no rows from `high` on.
         let (mut low, mut high) = (from.to_vec(), to.map(<[u8]>::to_vec));
         let mut start = low.clone();
         loop {
@@ -262,11 +259,11 @@ impl Database {
     }
 
     fn db(&mut self) -> Result<&mut DB, Failure> {
-        self.db.as_mut().ok_or_else(|| "the database could not be opened again".into())
+        self.db.as_mut().ok_or_else(|| "the database could not be reopened".into())
     }
 }
 
-/// The first rows from `from` on, up to but without `to`.
+/// Returns the first rows in `from..to`.
 fn first(rows: &mut DBIterator, from: &[u8], to: Option<&[u8]>) -> Part {
     let mut part = Part::default();
     let mut bytes = 0;

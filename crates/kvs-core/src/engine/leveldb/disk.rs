@@ -1,13 +1,12 @@
-//! The disk as rusty-leveldb sees it.
+//! A file system environment for rusty-leveldb.
 //!
-//! Its own view of it ([`PosixDiskEnv`](rusty_leveldb::PosixDiskEnv)) never flushes a file to the
-//! disk, and it carries on after errors: a compaction that could not write its tables is taken for
-//! done, and the tables it read are deleted. This view
-//! - flushes tables, manifests and, if asked to, logs, with the folder that names them;
-//! - **stops at the first failure**: from then on nothing is read, written or deleted any more, so
-//!   nothing is built on what went wrong, and whoever opens the folder next finds all there was;
-//! - checks what is read: see [`log_format`] and [`table`](super::table);
-//! - keeps deleted tables while a scan may still have to open them.
+//! The default one ([`PosixDiskEnv`](rusty_leveldb::PosixDiskEnv)) never syncs a file, and the library ignores errors:
+//! a compaction that failed to write its output still deletes its input. This environment
+//! - syncs tables, manifests and, on request, logs, together with their directory;
+//! - **stops at the first failure**: nothing is read, written or deleted after it, so the next open finds all data
+//!   intact;
+//! - verifies reads: see [`log_format`] and [`table`](super::table);
+//! - defers deleting tables while a scan may still need them.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::OsStr;
@@ -24,61 +23,61 @@ use rusty_leveldb::{Result, Status, StatusCode};
 use super::table::{FOOTER_BYTES, Table};
 use crate::engine::log_format;
 
-/// What is shared by all open files.
+/// State shared by all open files.
 #[derive(Default)]
 pub(super) struct Disk {
     failure: OnceCell<String>,
-    /// How far the log was brought to the disk.
-    synced: Cell<LogPlace>,
+    /// The synced log position.
+    synced: Cell<LogPosition>,
     flushes_logs: Cell<bool>,
     keeps_deleted: Cell<bool>,
     deleted: RefCell<Vec<PathBuf>>,
 }
 
 impl Disk {
-    /// What went wrong, if anything did.
+    /// Returns the first failure, if any.
     pub(super) fn failure(&self) -> Option<&str> {
         self.failure.get().map(String::as_str)
     }
 
-    /// An error once something went wrong.
+    /// Fails if any earlier operation has failed.
     pub(super) fn check(&self) -> Result<()> {
         self.failure().map_or(Ok(()), |failure| Err(Status::new(StatusCode::IOError, failure)))
     }
 
-    /// Remembers what went wrong, if it is the first.
+    /// Records a failure on `path`, unless there was an earlier one.
     pub(super) fn fail(&self, path: &Path, problem: impl Display) -> Status {
         self.stop(format!("{}: {problem}", path.display()))
     }
 
-    /// Lets nothing more be done, for this reason.
+    /// Makes all later operations fail with `reason`.
     pub(super) fn stop(&self, reason: String) -> Status {
         Status::new(StatusCode::IOError, self.failure.get_or_init(|| reason))
     }
 
-    /// Whether flushing a log is to bring it to the disk, and not only to the page cache.
+    /// Sets whether flushing a log also syncs it to disk.
     pub(super) fn flush_logs(&self, flush: bool) {
         self.flushes_logs.set(flush);
     }
 
-    /// How far the log was brought to the disk by this process.
-    pub(super) fn synced(&self) -> LogPlace {
+    /// Returns the log position that this process has synced.
+    pub(super) fn synced(&self) -> LogPosition {
         self.synced.get()
     }
 
-    /// Whether tables are to stay when they are deleted. They go once they needn't stay any more.
+    /// Sets whether table deletions are deferred. Turning it off performs the deferred ones.
     pub(super) fn keep_deleted(&self, keep: bool) {
         self.keeps_deleted.set(keep);
         if !keep && self.failure().is_none() {
             for path in self.deleted.take() {
-                // What stays is deleted when the store is opened.
+                // A leftover is deleted on the next open.
                 let _ = fs::remove_file(path);
             }
         }
     }
 }
 
-/// The view that is handed to rusty-leveldb.
+/// The environment passed to rusty-leveldb.
 pub(super) struct DiskEnv {
     disk: Rc<Disk>,
     /// Whether the database has yet to be created.
@@ -90,7 +89,7 @@ impl DiskEnv {
         Self { disk, is_new }
     }
 
-    /// Does something to a file; a failure is the end.
+    /// Runs a file operation. A failure stops the database.
     fn try_with<T>(&self, path: &Path, work: impl FnOnce() -> io::Result<T>) -> Result<T> {
         self.disk.check()?;
         work().map_err(|error| self.disk.fail(path, error))
@@ -99,7 +98,7 @@ impl DiskEnv {
     fn appender(&self, path: &Path, options: &mut fs::OpenOptions) -> Result<Box<dyn Write>> {
         let file = self.try_with(path, || options.create(true).open(path))?;
         let (disk, path) = (self.disk.clone(), path.to_owned());
-        Ok(Box::new(Appender { disk, path, file, is_named: false }))
+        Ok(Box::new(Appender { disk, path, file, is_entry_synced: false }))
     }
 }
 
@@ -108,7 +107,7 @@ impl Env for DiskEnv {
         self.disk.check()?;
         let mut bytes = match fs::read(path) {
             Ok(bytes) => bytes,
-            // The name of the manifest, which rusty-leveldb looks for first.
+            // A new database has no `CURRENT` file, which rusty-leveldb reads first.
             Err(error) if self.is_new && error.kind() == ErrorKind::NotFound => {
                 return Err(error.into());
             }
@@ -116,7 +115,7 @@ impl Env for DiskEnv {
         };
         if is_log(path) || is_manifest(path) {
             let whole = log_format::valid_bytes(&bytes)
-                .map_err(|at| self.disk.fail(path, format!("it is damaged at byte {at}")))?;
+                .map_err(|at| self.disk.fail(path, format!("corrupt at byte {at}")))?;
             bytes.truncate(whole);
         }
         Ok(Box::new(io::Cursor::new(bytes)))
@@ -144,7 +143,7 @@ impl Env for DiskEnv {
             let entries = fs::read_dir(path)?;
             entries.map(|entry| Ok(entry?.file_name().into())).collect::<io::Result<Vec<PathBuf>>>()
         })?;
-        // rusty-leveldb panics at others. None of them is one of its own.
+        // rusty-leveldb panics on names that are not UTF-8, and never creates any.
         Ok(names.into_iter().filter(|name| name.to_str().is_some()).collect())
     }
 
@@ -152,7 +151,7 @@ impl Env for DiskEnv {
         self.try_with(path, || {
             let bytes = usize::try_from(fs::metadata(path)?.len()).map_err(io::Error::other)?;
             if is_table(path) && bytes < FOOTER_BYTES {
-                return Err(io::Error::other(format!("it is cut off after {bytes} bytes")));
+                return Err(io::Error::other(format!("truncated after {bytes} bytes")));
             }
             Ok(bytes)
         })
@@ -167,7 +166,7 @@ impl Env for DiskEnv {
         fs::remove_file(path).map_err(Status::from)
     }
 
-    /// The data folder is there, or else it is lost.
+    /// Does nothing: the directory already exists, or the data is lost.
     fn mkdir(&self, _: &Path) -> Result<()> {
         self.disk.check()
     }
@@ -180,11 +179,11 @@ impl Env for DiskEnv {
         self.try_with(to, || {
             File::open(from)?.sync_all()?;
             fs::rename(from, to)?;
-            sync_folder_of(to)
+            sync_parent(to)
         })
     }
 
-    /// The data folder is locked as a whole.
+    /// Does nothing: the whole data directory is already locked.
     fn lock(&self, path: &Path) -> Result<FileLock> {
         Ok(FileLock { id: path.display().to_string() })
     }
@@ -193,12 +192,12 @@ impl Env for DiskEnv {
         Ok(())
     }
 
-    /// It has nothing to tell that an error doesn't.
+    /// Discards the log, which adds nothing to the errors.
     fn new_logger(&self, _: &Path) -> Result<Logger> {
         Ok(Logger::new(Box::new(io::sink())))
     }
 
-    /// Only used for statistics that nobody can read.
+    /// Only used for statistics that the library doesn't expose.
     fn micros(&self) -> u64 {
         0
     }
@@ -213,8 +212,8 @@ struct Appender {
     disk: Rc<Disk>,
     path: PathBuf,
     file: File,
-    /// Whether the folder's knowledge of the file is on the disk.
-    is_named: bool,
+    /// Whether the file's directory entry is synced.
+    is_entry_synced: bool,
 }
 
 impl Appender {
@@ -225,7 +224,7 @@ impl Appender {
 }
 
 impl Write for Appender {
-    /// All of it: rusty-leveldb takes no notice of a part.
+    /// Always writes everything, because rusty-leveldb ignores short writes.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.try_with(|this| this.file.write_all(bytes))?;
         Ok(bytes.len())
@@ -238,41 +237,41 @@ impl Write for Appender {
         self.try_with(|this| {
             let bytes = this.file.metadata()?.len();
             this.file.sync_data()?;
-            if !this.is_named {
-                sync_folder_of(&this.path)?;
-                this.is_named = true;
+            if !this.is_entry_synced {
+                sync_parent(&this.path)?;
+                this.is_entry_synced = true;
             }
-            if let Some(place) = log_place(&this.path, bytes) {
-                this.disk.synced.set(place);
+            if let Some(position) = log_position(&this.path, bytes) {
+                this.disk.synced.set(position);
             }
             Ok(())
         })
     }
 }
 
-fn sync_folder_of(path: &Path) -> io::Result<()> {
+fn sync_parent(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 
-/// A place in the logs: the number of one, and in its last 32 bits how many bytes of it. It only grows, as each
-/// log gets a greater number than those before.
-pub(super) type LogPlace = u64;
+/// A log position: the log's number, with the byte offset in the low 32 bits. Positions only grow, because log numbers
+/// do.
+pub(super) type LogPosition = u64;
 
-fn log_place(path: &Path, bytes: u64) -> Option<LogPlace> {
+fn log_position(path: &Path, bytes: u64) -> Option<LogPosition> {
     let number: u64 = path.file_stem()?.to_str()?.parse().ok()?;
     is_log(path).then_some(number << 32 | bytes.min(u32::MAX.into()))
 }
 
-/// Where the logs in `folder` end; `None` if there are none.
-pub(super) fn logs_end(folder: &Path) -> io::Result<Option<LogPlace>> {
+/// Returns the end position of the logs in a directory, or `None` if there are none.
+pub(super) fn logs_end(folder: &Path) -> io::Result<Option<LogPosition>> {
     let mut end = None;
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if is_log(&path) {
             let bytes = fs::read(&path)?;
-            // Whoever opens the database tells of damage, and where it is.
+            // Corruption is reported, with its offset, when the database is opened.
             let whole = log_format::valid_bytes(&bytes).unwrap_or(bytes.len());
-            end = end.max(log_place(&path, whole as u64));
+            end = end.max(log_position(&path, whole as u64));
         }
     }
     Ok(end)
@@ -286,7 +285,7 @@ fn is_table(path: &Path) -> bool {
     path.extension() == Some(OsStr::new("ldb"))
 }
 
-/// Bytes of all tables in a folder.
+/// Returns the total size of the tables in a directory.
 pub(super) fn tables_bytes(folder: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(folder)? {

@@ -1,10 +1,10 @@
-//! The space of keys.
+//! Bisection of the key space.
 
-/// A key about half way from `low` up to `high`, the end of all keys if there is none: not below
-/// `low` and, if `low` isn't, not at `high`.
+/// Returns a key about halfway between `low` and `high`, where `None` is unbounded. The key is at least `low`, and less
+/// than `high` if `low` is.
 pub(super) fn between(low: &[u8], high: Option<&[u8]>) -> Vec<u8> {
     let common = high.map_or(0, |high| low.iter().zip(high).take_while(|(l, h)| l == h).count());
-    // What follows the bytes in common, as a number.
+    // The eight bytes after the common prefix, as a number.
     let number = |key: &[u8]| {
         let mut bytes = [0; 8];
         let digits = key.iter().skip(common);
@@ -27,7 +27,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_lies_between(a in vec(any::<u8>(), 0..12), b in prop::option::of(vec(any::<u8>(), 0..12))) {
+        fn the_key_lies_between_the_bounds(a in vec(any::<u8>(), 0..12), b in prop::option::of(vec(any::<u8>(), 0..12))) {
             let (low, high) = match b {
                 Some(b) if a < b => (a, Some(b)),
                 Some(b) if a > b => (b, Some(a)),
@@ -37,7 +37,7 @@ mod tests {
             prop_assert!(key >= low && high.is_none_or(|high| key < high));
         }
 
-        /// By halving, any key is found in as many steps as it has bits.
+        /// Bisection finds any key in at most one step per bit.
         #[test]
         fn halving_finds_a_key(key in vec(any::<u8>(), 1..20)) {
             let (mut low, mut high) = (Vec::new(), None);
@@ -56,7 +56,7 @@ mod tests {
     type Halved = (&'static [u8], Option<&'static [u8]>, &'static [u8]);
 
     #[test]
-    fn it_halves() {
+    fn the_key_is_the_midpoint() {
         let cases: [Halved; 4] = [
             (b"", None, &[0x7F, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF]),
             (b"prefix/\x10", Some(b"prefix/\x30"), b"prefix/\x20\0\0\0\0\0\0\0"),

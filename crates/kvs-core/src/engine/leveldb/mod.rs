@@ -1,26 +1,21 @@
 //! LevelDB, as ported to Rust in the crate `rusty-leveldb`.
 //!
-//! **Not for data that you care about.** The author of that crate doesn't vouch for it: by its own
-//! description it is not battle-tested. Reading it and trying it out showed faults that lose data;
-//! this engine goes around those that it knows of (`database` and `disk` name them), which costs
-//! some of LevelDB's speed. Take RocksDB, or fjall where there is no C++ compiler, unless you need
-//! LevelDB.
+//! **Not for important data.** By its author's own description, that crate is not battle-tested, and it has bugs that
+//! lose data. This engine works around the known ones (listed in `database` and `disk`), at some cost in speed. Unless
+//! you need LevelDB, use RocksDB, or fjall if you have no C++ compiler.
 //!
-//! The database is for one thread, so it has a thread of its own (`owner`), and every call waits
-//! for that. A scan reads from it in parts, so that its memory is bounded, and sees one moment: the
-//! tables and the memtable there were when it began are kept until it ends.
+//! The library is single-threaded, so all calls go through a dedicated thread (`owner`). A scan reads in parts to bound
+//! its memory. It sees a snapshot: the tables and the memtable from its start are kept until it ends.
 //!
 //! # Costs
-//! - A descending scan finds each part of 256 rows from the front, in some tens of steps of the
-//!   database, as going backward is one of the faults.
-//! - A write after every 4 MiB waits until they are in a table, and everything else waits with it.
-//!   So it is while [`compact`](Engine::compact) works.
+//! - Reverse iteration is buggy, so a descending scan finds each part of 256 rows by bisection, in tens of seeks.
+//! - After every 4 MiB of writes, all calls block until the log is flushed to a table. They also block during
+//!   [`compact`](Engine::compact).
 //!
 //! # Failures
-//! The first read or write that fails, and the first damaged block that is read, end the database:
-//! each call from then on is an error that names the file. What was acknowledged is found when the
-//! store is opened again. What a loss of power does to the end of a log can't be told from damage in
-//! every case; then the log is refused. So is one that ends before what was synced.
+//! The first failed read or write, or corrupt block, stops the database: every later call returns an error that names
+//! the file. Reopening recovers all acknowledged writes. A tail torn by a power loss can't always be distinguished from
+//! corruption, in which case the log is refused. So is a log that ends before the synced position.
 
 mod database;
 mod disk;
@@ -44,20 +39,20 @@ use crate::scan::{EVERYTHING, Order, Range, half_open, is_empty};
 use database::{Database, Part, Row, ScanId};
 use owner::Owner;
 
-/// Bytes of writes collected before they go to a table.
+/// Bytes of writes after which the log is flushed to a table.
 const WRITE_BUFFER_BYTES: usize = 4 << 20;
 
-/// Why the database did not do what it was asked.
+/// An error from the database.
 type Failure = Box<dyn StdError + Send + Sync>;
 
 /// The LevelDB engine.
 pub struct LevelDb {
     owner: Owner,
     write_buffer_bytes: usize,
-    /// Bytes of all tables.
+    /// The total size of the tables.
     tables_bytes: Arc<AtomicU64>,
     horizon: ExpiryHorizon,
-    // Last, so that the lock is held until the database is closed.
+    // Dropped last, so that the directory lock is held until the database is closed.
     folder: Folder,
 }
 
@@ -71,9 +66,9 @@ impl LevelDb {
         let folder = Folder::open(path, "leveldb")?;
         let (data, is_new) = (folder.data().to_owned(), folder.is_new());
         if !is_new {
-            let lost = |problem| folder.problem("its data is lost", problem);
+            let lost = |problem| folder.problem("LevelDB's data is missing", problem);
             let end = disk::logs_end(&data).map_err(|error| lost(error.to_string()))?;
-            // LevelDB would miss neither a log nor the end of one.
+            // LevelDB doesn't notice a missing or truncated log.
             let end = end.ok_or_else(|| lost("there is no log".to_owned()))?;
             folder.check_synced(Some(end))?;
         }
@@ -118,7 +113,7 @@ impl LevelDb {
     }
 }
 
-/// A scan that ends when this is dropped.
+/// An open scan, closed on drop.
 struct Scan<'a> {
     owner: &'a Owner,
     id: ScanId,
@@ -214,7 +209,7 @@ impl Engine for LevelDb {
         Ok(())
     }
 
-    /// A merge may take in every table, and their files go only after it.
+    /// A compaction may include every table, and deletes the old files only at its end.
     fn working_bytes(&self) -> u64 {
         self.tables_bytes.load(Ordering::Relaxed)
     }
@@ -224,7 +219,7 @@ impl Engine for LevelDb {
     }
 
     fn compact(&self) -> EngineResult<()> {
-        // What the log holds becomes a table first.
+        // The log is flushed to a table first.
         let needed = self.working_bytes() + 2 * self.write_buffer_bytes as u64;
         self.folder.check_free(needed).map_err(EngineError::read)?;
         let horizon = self.horizon.clone();
@@ -232,7 +227,7 @@ impl Engine for LevelDb {
     }
 }
 
-/// Everything goes through the thread of the database, which may be busy with the disk.
+/// Returns `WouldBlock` unless blocking is allowed. Every call waits for the owner thread, which may be doing disk I/O.
 fn may_wait(wait: Wait) -> EngineResult<()> {
     match wait {
         Wait::Never => Err(EngineError::WouldBlock),

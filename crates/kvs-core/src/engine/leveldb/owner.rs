@@ -1,7 +1,6 @@
 //! The thread that owns the database.
 //!
-//! rusty-leveldb is for one thread. This one does what it is asked, one job after another; those who
-//! ask wait for the answer.
+//! rusty-leveldb is single-threaded. This thread runs jobs one at a time, and callers block on the result.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
@@ -9,12 +8,12 @@ use std::thread::JoinHandle;
 use super::Failure;
 use super::database::Database;
 
-/// Jobs that may wait; who comes with one more waits before asking.
+/// The job queue's capacity. Senders block while it is full.
 const JOBS_MAX: usize = 64;
 
 type Job = Box<dyn FnOnce(&mut Database) + Send>;
 
-/// A handle of the thread; it ends, with the database closed, when this is dropped.
+/// A handle to the thread. Dropping it closes the database and joins the thread.
 pub(super) struct Owner {
     jobs: Option<SyncSender<Job>>,
     thread: Option<JoinHandle<()>>,
@@ -43,7 +42,7 @@ impl Owner {
         Ok(owner)
     }
 
-    /// Has a job done and waits for its answer.
+    /// Runs a job and waits for its result.
     pub(super) fn ask<T: Send + 'static>(
         &self,
         job: impl FnOnce(&mut Database) -> Result<T, Failure> + Send + 'static,
@@ -51,17 +50,17 @@ impl Owner {
         let (answer, answered) = sync_channel(1);
         self.tell(move |database| {
             let done = database.check().and_then(|()| job(database));
-            // What was read before a failure is not to be trusted.
+            // Discard the result if the disk failed during the job.
             let done = done.and_then(|done| database.check().map(|()| done));
             let _ = answer.send(done);
         });
         answered.recv().map_err(|_gone| stopped())?
     }
 
-    /// Has a job done, sooner or later.
+    /// Queues a job without waiting for it.
     pub(super) fn tell(&self, job: impl FnOnce(&mut Database) + Send + 'static) {
         if let Some(jobs) = &self.jobs {
-            // If the thread is gone, so is all that the job could be about.
+            // If the thread has exited, the database is gone and the job is moot.
             let _ = jobs.send(Box::new(job));
         }
     }
@@ -74,14 +73,14 @@ fn work(mut database: Database, asked: &Receiver<Job>) {
 }
 
 fn stopped() -> Failure {
-    "LevelDB panicked and has stopped; open the store again".into()
+    "LevelDB panicked and has stopped; reopen the store".into()
 }
 
 impl Drop for Owner {
     fn drop(&mut self) {
         self.jobs = None;
         if let Some(thread) = self.thread.take() {
-            // It may have panicked; who asked was told.
+            // A panic was already reported to the callers.
             let _ = thread.join();
         }
     }

@@ -1,8 +1,8 @@
-//! Tables: reads that are checked.
+//! Checksummed table reads.
 //!
-//! rusty-leveldb checks the checksum of each block and then goes on without the rows of a block
-//! that is damaged, also when it compacts. So what it reads is checked here as well, where damage can
-//! be remembered. Every read of a table is one of three (see LevelDB's `doc/table_format.md`):
+//! rusty-leveldb silently skips a block with a bad checksum, even during compaction. Reads are therefore verified here
+//! too, where corruption can stop the database. A table read is one of three kinds (see LevelDB's
+//! `doc/table_format.md`):
 //!
 //! ```text
 //! ┌────────┬───┬────────┬───────────┬───────┬────────┐
@@ -10,10 +10,10 @@
 //! └────────┴───┴────────┴───────────┴───────┴────────┘
 //! ```
 //!
-//! - a block, with its type and checksum behind it;
-//! - the filter, the block before the metaindex, which is read without them. It only saves reads
-//!   that aren't done here;
-//! - the footer: where metaindex and index are, and a magic number.
+//! - a block, followed by its type and checksum;
+//! - the filter, the block before the metaindex, which is read without its checksum. This engine's lookups don't use
+//!   it;
+//! - the footer, with the offsets of the metaindex and the index, and a magic number.
 
 use std::fs::File;
 use std::io;
@@ -59,7 +59,7 @@ impl Table {
         let end = offset + bytes.len();
         let is_footer = offset == self.footer;
         let is_filter = end + TRAILER_BYTES == self.metaindex;
-        if is_footer || is_filter || is_whole(bytes) { Ok(()) } else { Err(damaged()) }
+        if is_footer || is_filter || is_valid(bytes) { Ok(()) } else { Err(damaged()) }
     }
 }
 
@@ -71,7 +71,7 @@ impl RandomAccess for Table {
     }
 }
 
-/// Where a footer says that the metaindex is: its first number, in seven bits a byte.
+/// Returns the metaindex offset, which is the footer's first varint.
 fn metaindex(footer: &[u8; FOOTER_BYTES]) -> Option<usize> {
     if !footer.ends_with(&MAGIC) {
         return None;
@@ -86,12 +86,12 @@ fn metaindex(footer: &[u8; FOOTER_BYTES]) -> Option<usize> {
     None
 }
 
-/// Whether a block has the checksum that follows it.
-fn is_whole(block: &[u8]) -> bool {
+/// Returns whether a block matches its trailing checksum.
+fn is_valid(block: &[u8]) -> bool {
     let split = block.split_last_chunk::<4>();
     split.is_some_and(|(block, checksum)| crc32c::masked(&[block]).to_le_bytes() == *checksum)
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "it is damaged")
+    io::Error::new(io::ErrorKind::InvalidData, "the table is corrupt")
 }

@@ -1,4 +1,4 @@
-//! What is particular to LevelDB: many tables, scans in parts, damage, failures.
+//! Tests specific to LevelDB: many tables, scans in parts, corruption and failures.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use crate::engine::tests::{
 };
 use crate::error::Outcome;
 
-/// So small that tables and levels come into being.
+/// A write buffer small enough to produce many tables and levels.
 const SMALL: usize = 4 << 10;
 
 fn small(path: &Path) -> Result<LevelDb> {
@@ -34,7 +34,7 @@ fn files(data: &Path, part_of_name: &str) -> Vec<PathBuf> {
     paths.filter(|path| path.to_str().unwrap().contains(part_of_name)).collect()
 }
 
-/// As a process that was killed now would leave the folder.
+/// Copies the directory as a killed process would leave it.
 fn killed(folder: &Path) -> TempDir {
     let copy = tempdir().unwrap();
     fs::create_dir(copy.path().join("leveldb")).unwrap();
@@ -56,7 +56,7 @@ proptest! {
         agrees_with_a_map(|path| Ok(Box::new(LevelDb::open_with(path, 500)?)), &steps)?;
     }
 
-    /// With many tables on several levels, after every so many writes.
+    /// Runs with many tables on several levels, and compares after each round of writes.
     #[test]
     fn it_agrees_with_a_map_of_many_rows(
         rounds in prop::collection::vec((0..3_000_u32, 1..300_u32, 0..3_u32, any::<u8>()), 4..12)
@@ -99,7 +99,7 @@ proptest! {
 
 /// Values of all sizes, so that parts end by bytes as well as by rows.
 #[test]
-fn scans_of_many_parts_are_whole() {
+fn scans_of_many_parts_are_complete() {
     let folder = tempdir().unwrap();
     let engine = LevelDb::open(folder.path()).unwrap();
     let value = |n: u32| vec![n as u8; if n.is_multiple_of(50) { 300_000 } else { 10 }];
@@ -112,7 +112,7 @@ fn scans_of_many_parts_are_whole() {
     assert!(scan(&engine, &range, Order::Descending, usize::MAX).unwrap() == expected);
 }
 
-/// Keys that crowd together behind a long start, far from the bounds of the range.
+/// Keys that share a long prefix and lie far from the range's bounds.
 #[test]
 fn descending_scans_find_crowded_rows() {
     let folder = tempdir().unwrap();
@@ -128,9 +128,9 @@ fn descending_scans_find_crowded_rows() {
     assert!(rows.into_iter().map(|(key, _)| key).eq(expected));
 }
 
-/// A scan sees one moment, whatever is written, compacted and deleted while it visits.
+/// A scan sees a snapshot despite concurrent writes, deletes and compactions.
 #[test]
-fn scans_see_one_moment() {
+fn scans_see_a_snapshot() {
     for order in [Order::Ascending, Order::Descending] {
         let folder = tempdir().unwrap();
         let engine = small(folder.path()).unwrap();
@@ -170,7 +170,7 @@ fn scans_see_one_moment() {
 }
 
 #[test]
-fn compacting_forgets_what_was_deleted() {
+fn compaction_drops_deleted_rows() {
     let folder = tempdir().unwrap();
     let engine = small(folder.path()).unwrap();
     for n in 0..3_000 {
@@ -186,7 +186,7 @@ fn compacting_forgets_what_was_deleted() {
     assert!(fs::metadata(&tables[0]).unwrap().len() < 500);
 }
 
-/// What was acknowledged has left the process; what the log lost at its end, nobody was told of.
+/// Acknowledged writes survive a kill, and a truncated log recovers its prefix.
 #[test]
 fn a_killed_process_loses_nothing_acknowledged() {
     let folder = tempdir().unwrap();
@@ -206,7 +206,7 @@ fn a_killed_process_loses_nothing_acknowledged() {
             let engine = LevelDb::open(copy.path()).unwrap();
             let rows = all(&engine).unwrap();
             assert!(rows.iter().map(|(key, _)| key.clone()).eq((0..rows.len() as u32).map(key)));
-            // What comes after is not lost behind what was cut off.
+            // Writes made after recovering from a truncated log are kept.
             put(&engine, &[2], b"after").unwrap();
             drop(engine);
             let engine = LevelDb::open(copy.path()).unwrap();
@@ -216,7 +216,7 @@ fn a_killed_process_loses_nothing_acknowledged() {
     }
 }
 
-/// Changes a byte of a file; then each row is right or an error, and some are errors.
+/// Corrupts one byte of a file, and returns whether reading failed. A read that succeeds must be correct.
 fn damage_is_noticed(folder: &Path, file: &Path, at: usize, expected: &Rows) -> bool {
     let whole = fs::read(file).unwrap();
     let mut damaged = whole.clone();
@@ -249,12 +249,12 @@ fn damaged_tables_are_noticed() {
     let file = &tables(&original.path().join("leveldb"))[0];
     let length = fs::metadata(file).unwrap().len() as usize;
     let noticed = (0..length).step_by(7).filter(|at| {
-        // Each time as it was: a store that opens writes new files.
+        // Use a fresh copy each time, because opening a store writes new files.
         let copy = killed(original.path());
         let file = copy.path().join("leveldb").join(file.file_name().unwrap());
         damage_is_noticed(copy.path(), &file, *at, &expected)
     });
-    // All but the filter, which nobody reads, and the padding of the footer.
+    // Corruption is detected everywhere except in the unused filter and the footer's padding.
     let (noticed, tried) = (noticed.count(), length.div_ceil(7));
     assert!(noticed * 10 > tried * 7, "{noticed} of {tried}");
 
@@ -270,7 +270,7 @@ fn damaged_tables_are_noticed() {
     }
 }
 
-/// A damaged table is not compacted into one that is whole and lacks rows.
+/// Compaction must not turn a corrupt table into a valid one with missing rows.
 #[test]
 fn damage_is_not_compacted_away() {
     let folder = tempdir().unwrap();
@@ -315,7 +315,7 @@ fn damaged_logs_and_manifests_are_refused() {
     for part_of_name in [".log", "MANIFEST"] {
         let file = &files(&original.path().join("leveldb"), part_of_name)[0];
         let length = fs::metadata(file).unwrap().len() as usize;
-        // The last record is taken for unfinished if its length is wrong.
+        // A last record with a corrupt length is treated as a torn write.
         let last = if part_of_name == ".log" { length / 20 } else { length / 2 };
         for at in 0..length - last {
             let copy = killed(original.path());
@@ -348,7 +348,7 @@ fn missing_files_are_refused() {
     assert!(error.contains("MANIFEST-999999"), "{error}");
 }
 
-/// After a failure nothing is done any more, and nothing acknowledged is lost.
+/// After a failure all calls fail, and no acknowledged write is lost.
 #[test]
 fn it_stops_at_the_first_failure() {
     let folder = tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Many new rows at once: they become a table, past the log and the write buffer.
+//! Bulk loading through SST ingestion, which bypasses the WAL and the memtable.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -9,28 +9,28 @@ use rocksdb::{ColumnFamily, DB, IngestExternalFileOptions, Options, SstFileWrite
 
 use crate::engine::{EngineError, EngineResult, WriteSet};
 
-/// Where tables are until they are whole.
-const FOLDER: &str = "incoming";
+/// The directory for SST files that are being written.
+const DIRECTORY: &str = "incoming";
 
-/// Makes tables.
-pub(super) struct Tables {
+/// Writes and ingests SST files.
+pub(super) struct BulkLoader {
     folder: PathBuf,
     options: Options,
-    /// How many were begun.
+    /// The number of files created so far.
     count: AtomicU64,
 }
 
-impl Tables {
-    /// Tables of the database in `data`. What a crash left of others goes.
+impl BulkLoader {
+    /// Creates a loader for the database in `data`, and removes files left by a crash.
     pub(super) fn new(data: &Path, options: Options) -> io::Result<Self> {
-        let folder = data.join(FOLDER);
+        let folder = data.join(DIRECTORY);
         match fs::remove_dir_all(&folder) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             _ => Ok(Self { folder, options, count: AtomicU64::new(0) }),
         }
     }
 
-    /// Adds a table with these rows, whose keys ascend. RocksDB syncs it, and notes in its manifest that it is there.
+    /// Ingests `rows`, whose keys must ascend. RocksDB syncs the file and records it in the manifest.
     pub(super) fn add(&self, db: &DB, family: &ColumnFamily, rows: &WriteSet) -> EngineResult<()> {
         fs::create_dir_all(&self.folder).map_err(EngineError::read)?;
         let count = self.count.fetch_add(1, Ordering::Relaxed);
@@ -42,7 +42,7 @@ impl Tables {
                 .map_err(EngineError::write)
         });
         if added.is_err() {
-            // What is left of it goes at the next start, if not now.
+            // If this fails, the next start removes the file.
             let _ = fs::remove_file(path);
         }
         added
@@ -69,11 +69,11 @@ mod tests {
     use crate::engine::tests::{get, put, write_set};
 
     #[test]
-    fn what_a_crash_left_of_a_table_goes() {
+    fn a_partial_file_left_by_a_crash_is_removed() {
         let folder = tempfile::tempdir().unwrap();
         let open = || RocksDb::open(folder.path(), Tuning::default()).unwrap();
         put(&open(), b"\x01a", b"1").unwrap();
-        let incoming = folder.path().join("rocksdb").join(FOLDER);
+        let incoming = folder.path().join("rocksdb").join(DIRECTORY);
         fs::create_dir(&incoming).unwrap();
         fs::write(incoming.join("0.sst"), "half a table").unwrap();
         let db = open();

@@ -1,13 +1,13 @@
-//! Compacting a large store in parts, as RocksDB doesn't let go of a compaction that was asked for.
+//! Splits a manual compaction into key ranges, because RocksDB can't cancel one.
 
 use rocksdb::LiveFile;
 
-/// How many bytes of files a part has, roughly: a matter of seconds.
+/// The approximate file bytes per range, which compact in seconds.
 const PART_BYTES: usize = 256 << 20;
 
-/// Where the parts of a column family end, in order; `None`, the end of all, comes last.
+/// Returns the end keys of a column family's ranges in order. The last is `None`, for unbounded.
 pub(super) fn ends(files: &[LiveFile], family: &str) -> Vec<Option<Vec<u8>>> {
-    // New files have keys from everywhere, and say nothing of where the others are.
+    // Level-0 files span the whole key space, so they don't help to split it.
     let is_sorted = |file: &&LiveFile| file.column_family_name == family && file.level > 0;
     let mut files: Vec<&LiveFile> = files.iter().filter(is_sorted).collect();
     files.sort_by(|a, b| a.end_key.cmp(&b.end_key));
@@ -15,7 +15,7 @@ pub(super) fn ends(files: &[LiveFile], family: &str) -> Vec<Option<Vec<u8>>> {
     for file in files {
         bytes += file.size;
         if bytes >= PART_BYTES {
-            // Just behind the file, so that it is in one part only.
+            // End just after the file, so that it falls into one range only.
             ends.push(file.end_key.as_ref().map(|key| [key.as_slice(), &[0]].concat()));
             bytes = 0;
         }
@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_end_behind_files() {
+    fn ranges_end_after_files() {
         let half = PART_BYTES / 2;
         let files = [
             file("records", 6, "d", half),

@@ -1,18 +1,18 @@
-//! The database, opened as far as its log and its disk let it.
+//! Opens the database, including after WAL corruption and on a full disk.
 //!
-//! # A damaged log
-//! The log is first read strictly. Where it breaks off there may have been a loss of power: then the store
-//! opens with what is before that place, if no synced write is missing. Files of the log are not recycled,
-//! as RocksDB can't tell damage in them from what they held before.
+//! # WAL corruption
+//! The log is first read strictly. A torn tail may be the result of a power loss, so the store then opens with the
+//! valid prefix, unless a synced write is missing. Log files are not recycled, because RocksDB can't distinguish
+//! corruption in them from their old contents.
 //!
-//! There are several logs when column families are flushed at different times. If an older one is damaged or missing,
-//! tables hold newer writes than the lost ones, and there is no point in time to return to. Once the loss is accepted, every
-//! record that can still be read is recovered, and the folder records the gap.
+//! There are several logs when column families are flushed at different times. If an older one is corrupt or missing,
+//! tables hold newer writes than the lost ones, and there is no point in time to return to. Once the loss is accepted,
+//! every readable record is recovered, and the data directory records the gap.
 //!
 //! # A full disk
-//! RocksDB writes as it opens. Where there is no room for that, the database is opened to read only, and to
-//! write with the first write that the store lets through. The one to read is closed then, once nobody reads
-//! there any more: it keeps the files that it has open on the disk, and what was in the log in memory.
+//! RocksDB writes while it opens. On a full disk the database is therefore opened read-only, and opened for writing on
+//! the first write that the store admits. The read-only handle is closed after its last reader, because it pins files
+//! on disk and keeps the log's contents in memory.
 
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -31,21 +31,21 @@ use crate::format::stored_key::RowKind;
 /// An open database.
 pub(super) struct Database {
     writable: OnceLock<DB>,
-    /// The same as it was when the disk was full, until it is open to write.
+    /// The read-only handle used on a full disk, until `writable` is set.
     readable: Mutex<Option<Arc<DB>>>,
     options: Options,
     pub(super) horizon: ExpiryHorizon,
-    /// Held by who opens it to write.
+    /// Serializes opening for writing.
     opening: Mutex<()>,
 }
 
-/// The database for one read.
-pub(super) enum ToRead<'a> {
+/// A database handle for one read.
+pub(super) enum ReadHandle<'a> {
     Writable(&'a DB),
     Readable(Arc<DB>),
 }
 
-impl Deref for ToRead<'_> {
+impl Deref for ReadHandle<'_> {
     type Target = DB;
 
     fn deref(&self) -> &DB {
@@ -83,25 +83,25 @@ impl Database {
         }
     }
 
-    /// The database, unless it can only be read.
+    /// Returns the writable handle, or `None` while the database is read-only.
     pub(super) fn writable(&self) -> Option<&DB> {
         self.writable.get()
     }
 
-    /// The database for one read: the next one may get another.
-    pub(super) fn to_read(&self) -> EngineResult<ToRead<'_>> {
+    /// Returns a handle for one read. The next call may return a different one.
+    pub(super) fn to_read(&self) -> EngineResult<ReadHandle<'_>> {
         if let Some(db) = self.writable() {
-            return Ok(ToRead::Writable(db));
+            return Ok(ReadHandle::Writable(db));
         }
         let readable = self.readable.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match readable {
-            Some(db) => Ok(ToRead::Readable(db)),
-            // It was opened to write meanwhile.
-            None => self.opened().map(ToRead::Writable),
+            Some(db) => Ok(ReadHandle::Readable(db)),
+            // The database was opened for writing concurrently.
+            None => self.opened().map(ReadHandle::Writable),
         }
     }
 
-    /// The database for a write. If it can only be read so far, there is room again.
+    /// Returns the writable handle. Opens it if necessary, since an admitted write means that there is space again.
     pub(super) fn to_write(&self, wait: Wait, folder: &Folder) -> EngineResult<&DB> {
         if let Some(db) = self.writable() {
             return Ok(db);
@@ -113,25 +113,25 @@ impl Database {
         if self.writable().is_none() {
             let db =
                 open(self.options.clone(), &self.horizon, folder).map_err(EngineError::read)?;
-            // Nobody else sets it.
+            // Can't fail, because `opening` is held.
             let _ = self.writable.set(db);
             let readable = self.readable.lock().unwrap_or_else(PoisonError::into_inner).take();
-            // Closing it takes a while, in which nobody else is to wait.
+            // Closing is slow, so do it outside the lock.
             drop(readable);
         }
         self.opened()
     }
 
     fn opened(&self) -> EngineResult<&DB> {
-        self.writable().ok_or_else(|| EngineError::read("it is not open"))
+        self.writable().ok_or_else(|| EngineError::read("the database is not open"))
     }
 }
 
-/// Opens the database to write, if it has all that was synced.
+/// Opens the database for writing, unless synced writes are missing.
 fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Result<DB> {
     let problem = |error| folder.problem("RocksDB can't open its data", error);
     let data = folder.data();
-    // Every database that was ever opened has a log, but RocksDB would not miss it.
+    // Every existing database has a log, but RocksDB doesn't notice if it is gone.
     if data.join("CURRENT").exists() && logs::list(data).is_empty() {
         folder.check_synced(None)?;
     }
@@ -144,9 +144,9 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Resul
             DB::open_cf_descriptors(&options, data, families(&options, horizon))
         }
         Err(error) if error.kind() == ErrorKind::Corruption => {
-            // Opened to write, it would remove what follows.
+            // Check read-only first, because opening for writing discards everything after the corruption.
             drop(open_to_read(&mut options, folder)?);
-            // Older releases recycled logs: a new one ends where the rest of an old one begins.
+            // Older releases recycled logs, so stale data after the last record is normal there.
             if folder.knows_synced() {
                 folder.breaks_off(&error);
             }
@@ -156,7 +156,7 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Resul
     };
     let db = opened.map_err(problem)?;
     folder.check_synced(Some(db.latest_sequence_number()))?;
-    // What was in the log has become tables.
+    // Recovery has flushed the log to tables.
     folder.synced(db.latest_sequence_number());
     Ok(db)
 }
@@ -185,11 +185,11 @@ fn skip_damage(options: &mut Options, folder: &Folder) -> Result<()> {
     folder.check_gap()?;
     options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
     logs::blank_unfinished_batches(folder.data())
-        .map_err(|error| folder.problem("a damaged log can't be repaired", error))
+        .map_err(|error| folder.problem("can't repair a corrupt log", error))
 }
 
-/// A column family for each kind of rows. The default one is always there, and empty. With its own options
-/// RocksDB would wait for room for its usual write buffer, 64 MiB, before it goes on after a full disk.
+/// Returns a column family for each row kind, and the mandatory empty default one. With its own options, the default
+/// family would make RocksDB wait for 64 MiB of free space before it resumes after a full disk.
 fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescriptor> {
     let names = RowKind::ALL.map(RowKind::name).into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
     let family = |name| {
@@ -208,8 +208,8 @@ fn families(options: &Options, horizon: &ExpiryHorizon) -> Vec<ColumnFamilyDescr
     names.map(family).collect()
 }
 
-/// Whether a database was not opened because one of several logs is gone, or shorter than it was when it was
-/// synced: RocksDB notes how long those are that are no longer written.
+/// Returns whether opening failed because a closed log is missing or shorter than its synced length, which RocksDB
+/// records in the manifest.
 fn lacks_logs(error: &rocksdb::Error) -> bool {
     let text = error.as_ref();
     text.contains("Missing WAL") || text.contains("Size mismatch: WAL")
@@ -222,19 +222,21 @@ mod tests {
     use crate::engine::tests::put;
 
     #[test]
-    fn what_was_opened_to_read_is_closed_once_it_is_open_to_write() {
+    fn the_read_only_handle_is_closed_after_the_first_write() {
         let folder = tempfile::tempdir().unwrap();
         put(&RocksDb::open(folder.path(), Tuning::default()).unwrap(), b"\x01a", b"1").unwrap();
         let folder = Folder::open(folder.path(), "rocksdb").unwrap();
         let options = Tuning::default().options();
-        // As on a full disk.
+        // Simulates a full disk.
         let readable = open_to_read(&mut options.clone(), &folder).unwrap();
         let database = Database::new(None, Some(readable), options, ExpiryHorizon::default());
-        let ToRead::Readable(reading) = database.to_read().unwrap() else { panic!("it is open") };
+        let ReadHandle::Readable(reading) = database.to_read().unwrap() else {
+            panic!("already writable")
+        };
         assert!(matches!(database.to_write(Wait::Never, &folder), Err(EngineError::WouldBlock)));
         database.to_write(Wait::Allowed, &folder).unwrap();
-        assert!(matches!(database.to_read().unwrap(), ToRead::Writable(_)));
-        assert_eq!(Arc::strong_count(&reading), 1, "somebody else holds it");
+        assert!(matches!(database.to_read().unwrap(), ReadHandle::Writable(_)));
+        assert_eq!(Arc::strong_count(&reading), 1, "the handle is still shared");
         let family = reading.cf_handle(RowKind::Plain.name()).unwrap();
         assert_eq!(reading.get_cf(family, b"\x01a").unwrap().unwrap(), b"1");
     }

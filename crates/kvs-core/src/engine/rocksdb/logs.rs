@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::engine::log_format::{self, HEADER_BYTES};
 
-/// The logs in `data`, the one in use last.
+/// Lists the logs in `data`, the active one last.
 pub(super) fn list(data: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(data).into_iter().flatten().flatten().map(|file| file.path());
     let mut logs: Vec<_> =
@@ -16,19 +16,19 @@ pub(super) fn list(data: &Path) -> Vec<PathBuf> {
     logs
 }
 
-/// The logs that are no longer written.
+/// Lists the logs that are no longer written.
 fn closed(data: &Path) -> Vec<PathBuf> {
     let mut logs = list(data);
     logs.pop();
     logs
 }
 
-/// The size of the logs that are no longer written. They stay until every column family in them is flushed.
+/// Returns the size of the closed logs. They stay until every column family in them is flushed.
 pub(super) fn closed_bytes(data: &Path) -> u64 {
     closed(data).iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
 }
 
-/// Whether a log that is no longer written is damaged or cut off.
+/// Returns whether a closed log is corrupt or truncated.
 pub(super) fn is_closed_log_damaged(data: &Path) -> bool {
     closed(data).iter().filter_map(|path| fs::read(path).ok()).any(|log| {
         log_format::valid_bytes(&log) != Ok(log.len())

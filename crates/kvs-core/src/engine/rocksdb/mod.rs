@@ -1,13 +1,12 @@
-//! RocksDB, the default engine on disk.
+//! RocksDB, the default persistent engine.
 //!
-//! Each [`RowKind`] has its column family. Blocks are compressed with LZ4. A read that memtables and block cache can
-//! answer is answered at once; one that needs the disk says so first, unless the whole store is no
-//! larger than the block cache: then each block is read from disk once at most, and a change of
-//! threads would cost more than that. Point reads also go to the files at once while they have been fast, as they
-//! are from the page cache (`read_latency`). A write waits only for the log in the page cache, unless it is
-//! to be synced or RocksDB is holding writers back.
+//! Each [`RowKind`] has its own column family. Blocks are compressed with LZ4. A read served by the memtables or the
+//! block cache runs on the caller's thread. One that needs the disk returns `WouldBlock`, unless the whole store fits
+//! in the block cache: each block is then read at most once, which is cheaper than switching threads. Point reads also
+//! access files on the caller's thread while they have been fast, as they are from the page cache (`read_latency`). A
+//! write blocks only if it is synced or RocksDB is stalling writers.
 //!
-//! `database` opens it, whatever state its log and its disk are in; `bulk` makes tables of many new rows.
+//! `database` handles opening and recovery, and `bulk` handles SST ingestion.
 
 mod bulk;
 mod compaction;
@@ -39,44 +38,44 @@ use crate::env::open_files_max;
 use crate::error::{Outcome, Result};
 use crate::format::stored_key::RowKind;
 use crate::scan::{Order, Range, half_open};
-use bulk::Tables;
+use bulk::BulkLoader;
 use database::Database;
 
-/// What RocksDB puts before a batch, and at most before each write in it.
+/// The size of a write batch's header, and the maximum overhead per write in it.
 const BATCH_HEADER_BYTES: usize = 12;
 const RECORD_HEADER_BYTES: usize = 16;
 
-/// On a small file system a compaction into the first level writes up to twenty buffers: the eight files
-/// on which writers stop, and the level itself, which may have three times its due. The store's reserve
-/// has room for twelve of them.
+/// On a small file system a compaction into level 1 writes up to twenty buffers: the eight level-0 files at which
+/// writes stop, and level 1 itself at up to three times its target size. The store's reserve covers twelve of them.
 const FIRST_COMPACTION_BUFFERS: u64 = 8;
 
-/// A table is compacted if half of its rows are tombstones, or half of any run of so many rows: scans step over them.
+/// A table is compacted if half of its rows, or half of any run of this many rows, are tombstones, which slow down
+/// scans.
 const TOMBSTONE_WINDOW_ROWS: usize = 32_768;
 
-/// After so many reads it is asked again how large the store is.
-const READS_BETWEEN_LOOKS: u32 = 4_096;
+/// The store's size is measured again after this many reads.
+const READS_PER_SIZE_CHECK: u32 = 4_096;
 
-/// Sizes of RocksDB's memory.
+/// Memory and statistics settings for RocksDB.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuning {
-    /// Bytes of uncompressed blocks kept for reads. More is faster up to the size of the data.
+    /// Size of the cache of uncompressed blocks in bytes. Larger is faster, up to the size of the data.
     pub block_cache_bytes: usize,
-    /// Bytes of writes collected before they go to a sorted file, over all column families. One family collects half of it.
+    /// Total memtable size in bytes across all column families. One memtable holds half of it.
     pub write_buffer_bytes: usize,
-    /// Whether it counts what it does, as cache hits: see [`EngineStats`]. Costs each call a little.
+    /// Whether to collect statistics such as cache hits (see [`EngineStats`]). Adds a small cost to each call.
     pub counts: bool,
 }
 
 impl Default for Tuning {
-    /// 256 MiB of blocks, 64 MiB of writes, nothing is counted.
+    /// A block cache of 256 MiB, a write buffer of 64 MiB, and no statistics.
     fn default() -> Self {
         Self { block_cache_bytes: 256 << 20, write_buffer_bytes: 64 << 20, counts: false }
     }
 }
 
 impl Tuning {
-    /// The options of the database and of every column family in it.
+    /// Returns the options for the database and each column family.
     pub fn options(&self) -> Options {
         let mut blocks = BlockBasedOptions::default();
         // Its shards have at least 32 MiB, so they also hold the unpartitioned filters of older releases.
@@ -96,8 +95,8 @@ impl Tuning {
         // One half is filled while the other is flushed.
         options.set_write_buffer_size(self.write_buffer_bytes / 2);
         options.set_db_write_buffer_size(self.write_buffer_bytes);
-        // Most keys that are written are new, and most that are read have left the write buffer long ago.
-        // The filters of all column families, empty ones too, count towards the size above.
+        // Most lookups miss the memtable, so a bloom filter pays off. The filters of all column families, even empty
+        // ones, count towards the size above.
         options.set_memtable_prefix_bloom_ratio(0.02);
         options.set_memtable_whole_key_filtering(true);
         options.set_max_total_wal_size(4 * self.write_buffer_bytes as u64);
@@ -121,8 +120,8 @@ impl Tuning {
 /// The RocksDB engine.
 pub struct RocksDb {
     database: Database,
-    tables: Tables,
-    /// The counts of the database, if there are any.
+    tables: BulkLoader,
+    /// The options that hold the statistics, if they are enabled.
     counts: Option<Options>,
     size: Size,
     latency: ReadLatency,
@@ -130,22 +129,22 @@ pub struct RocksDb {
     write_buffer_bytes: u64,
     read_cached: ReadOptions,
     read: ReadOptions,
-    write_at_once: WriteOptions,
+    write_nonblocking: WriteOptions,
     write: WriteOptions,
     write_synced: WriteOptions,
-    /// What the largest compactions need beyond the store's reserve.
+    /// Disk space that the largest compactions need beyond the store's reserve.
     working_bytes: u64,
-    /// The last write has met a full disk. RocksDB can't sync its log then; once there is room it begins
-    /// another one.
+    /// Whether the last write hit a full disk. RocksDB then can't sync its log, and starts a new one once there is
+    /// space.
     is_full: AtomicBool,
-    // Last, so that the lock is held until the database is closed.
+    // Dropped last, so that the directory lock is held until the database is closed.
     folder: Folder,
 }
 
 impl RocksDb {
     /// Opens or creates the store in `path`, with memory sized by `tuning`.
     ///
-    /// On a small file system the write buffer shrinks with it, so that there is room to flush it.
+    /// On a small file system the write buffer is scaled down, so that there is space to flush it.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Self> {
         let folder = Folder::open(path, "rocksdb")?;
         let write_buffer_bytes = tuning.write_buffer_bytes.min(folder.write_buffer_bytes_max());
@@ -159,14 +158,13 @@ impl RocksDb {
         options.create_if_missing(folder.is_new());
         options.create_missing_column_families(folder.is_new());
         let counts = tuning.counts.then(|| options.clone());
-        let tables = Tables::new(folder.data(), options.clone()).map_err(|error| {
-            folder.problem("what is left of new tables can't be removed", error)
-        })?;
+        let tables = BulkLoader::new(folder.data(), options.clone())
+            .map_err(|error| folder.problem("can't remove partial SST files", error))?;
         let database = Database::open(options, ExpiryHorizon::opening(), &folder)?;
         folder.ready()?;
 
-        let mut write_at_once = WriteOptions::default();
-        write_at_once.set_no_slowdown(true);
+        let mut write_nonblocking = WriteOptions::default();
+        write_nonblocking.set_no_slowdown(true);
         let mut write_synced = WriteOptions::default();
         write_synced.set_sync(true);
         let engine = Self {
@@ -179,7 +177,7 @@ impl RocksDb {
             write_buffer_bytes: write_buffer_bytes as u64,
             read_cached: read_options(Wait::Never),
             read: read_options(Wait::Allowed),
-            write_at_once,
+            write_nonblocking,
             write: WriteOptions::default(),
             write_synced,
             working_bytes,
@@ -228,13 +226,13 @@ fn family<'a>(db: &'a DB, key: &[u8]) -> EngineResult<&'a ColumnFamily> {
     family.ok_or_else(|| EngineError::read(format!("no column family {}", kind.name())))
 }
 
-/// How many flushes and compactions have failed since the database was opened.
+/// Returns the number of failed flushes and compactions since the database was opened.
 fn background_errors(db: &DB) -> EngineResult<u64> {
     let errors = db.property_int_value(properties::BACKGROUND_ERRORS);
     Ok(errors.map_err(EngineError::read)?.unwrap_or(0))
 }
 
-/// How large the files of the store are, compared with the cache for their blocks.
+/// Tracks whether the store's files exceed the block cache.
 #[derive(Default)]
 struct Size {
     cache_bytes: u64,
@@ -243,14 +241,14 @@ struct Size {
 }
 
 impl Size {
-    /// Whether the files were larger than the cache at the last look. Each read asks once.
+    /// Returns whether the files exceeded the cache when last measured. Call once per read.
     fn exceeds_cache(&self, db: &DB) -> bool {
-        if self.reads.fetch_add(1, Ordering::Relaxed).is_multiple_of(READS_BETWEEN_LOOKS) {
+        if self.reads.fetch_add(1, Ordering::Relaxed).is_multiple_of(READS_PER_SIZE_CHECK) {
             let bytes = |kind: RowKind| {
                 let family = db.cf_handle(kind.name())?;
                 db.property_int_value_cf(family, properties::LIVE_SST_FILES_SIZE).ok()?
             };
-            // What isn't known counts as too large.
+            // An unknown size counts as too large.
             let bytes = RowKind::ALL.iter().try_fold(0, |sum, kind| Some(sum + bytes(*kind)?));
             let exceeds = bytes.is_none_or(|bytes| bytes > self.cache_bytes);
             self.exceeds_cache.store(exceeds, Ordering::Relaxed);
@@ -291,7 +289,7 @@ impl Engine for RocksDb {
         let options = match (sync, wait) {
             (true, Wait::Never) => return Err(EngineError::WouldBlock),
             (true, Wait::Allowed) => &self.write_synced,
-            (false, Wait::Never) => &self.write_at_once,
+            (false, Wait::Never) => &self.write_nonblocking,
             (false, Wait::Allowed) => &self.write,
         };
         let db = self.database.to_write(wait, &self.folder)?;
@@ -321,7 +319,7 @@ impl Engine for RocksDb {
             self.is_full.store(false, Ordering::Relaxed);
         }
         if let Some(before) = before {
-            // Each write has a number, and these have greater ones than those before.
+            // Each write takes one sequence number, greater than all earlier ones.
             self.folder.synced(before + writes.len() as u64);
         }
         Ok(())
@@ -382,7 +380,7 @@ impl Engine for RocksDb {
         let Some(db) = self.database.writable() else { return Ok(()) };
         let written = db.latest_sequence_number();
         if self.is_full.load(Ordering::Relaxed) {
-            // RocksDB would take the error of its log for one that nothing mends.
+            // RocksDB would treat a failed log sync as unrecoverable.
             self.folder.sync_files("log").map_err(EngineError::write)?;
         } else {
             db.flush_wal(true).map_err(EngineError::write)?;
@@ -430,25 +428,25 @@ impl Engine for RocksDb {
                 start = end;
             }
         }
-        // The call itself doesn't tell.
+        // `compact_range_cf` doesn't return errors.
         if background_errors(db)? > failed_before {
             return Err(EngineError::Failed {
                 outcome: Outcome::NotApplied,
-                source: "work in the background failed; RocksDB's file LOG says why".into(),
+                source: "a flush or compaction failed; see RocksDB's LOG file".into(),
             });
         }
         Ok(())
     }
 }
 
-/// Keeps compactions small on a small file system: a file of a level and the ten that it overlaps in
-/// the next fit into what the store keeps in reserve, and writers are held back before work piles up
-/// that would not. On a large one bursts are worth more than the last GiB.
+/// Keeps compactions small on a small file system. One file and the ten that it overlaps on the next level must fit in
+/// the store's reserve, and writers are stalled before more work than that piles up. On a large file system, absorbing
+/// bursts matters more than the last GiB.
 fn bound_compactions(options: &mut Options, write_buffer_bytes: usize) {
     let buffers = |count: usize| count * write_buffer_bytes;
     options.set_target_file_size_base(buffers(1) as u64);
     options.set_max_bytes_for_level_base(buffers(4) as u64);
-    // RocksDB takes further files into a compaction up to twice as much.
+    // RocksDB may expand a compaction to twice this size.
     options.set_max_compaction_bytes(buffers(6) as u64);
     options.set_level_zero_slowdown_writes_trigger(6);
     options.set_level_zero_stop_writes_trigger(8);
@@ -486,7 +484,7 @@ fn walk(
     Ok(ControlFlow::Continue(()))
 }
 
-/// RocksDB says *incomplete* for what it was told not to wait for.
+/// Converts an error. RocksDB returns `Incomplete` for a call that would block.
 fn failed(error: rocksdb::Error, other: fn(rocksdb::Error) -> EngineError) -> EngineError {
     match error.kind() {
         ErrorKind::Incomplete => EngineError::WouldBlock,

@@ -13,8 +13,8 @@ use crate::format::stored_key::RowKind;
 const ROW_BYTES: u64 = 128;
 
 impl RocksDb {
-    /// Flushes if old logs take more space than the tables do. RocksDB lets them grow to four write buffers, even if nothing
-    /// is left of the rows in them.
+    /// Flushes if old logs take more space than the tables do. RocksDB lets them grow to four write buffers, even if
+    /// all their rows are obsolete.
     pub(super) fn release_logs(&self) -> EngineResult<()> {
         let allowed = self.stats().tables_bytes.unwrap_or(0).max(self.write_buffer_bytes);
         if logs::closed_bytes(self.folder.data()) > allowed { self.flush_all() } else { Ok(()) }
@@ -69,7 +69,7 @@ impl Lsm for RocksDb {
     }
 }
 
-/// The table in a file named like `/000123.sst`.
+/// Describes the table in a file named like `/000123.sst`.
 fn table(file: LiveFile) -> Option<Table> {
     let bytes = file.size as u64;
     Some(Table {

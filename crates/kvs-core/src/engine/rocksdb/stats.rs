@@ -1,4 +1,4 @@
-//! What RocksDB tells of itself.
+//! RocksDB's statistics.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use rocksdb::{DB, Options};
 use crate::engine::EngineStats;
 use crate::format::stored_key::RowKind;
 
-/// The figures of a database, and its `counts` if it was opened with them.
+/// Collects the database's properties, and its tickers if statistics are enabled.
 pub(super) fn of(db: &DB, counts: Option<&Options>) -> EngineStats {
-    let figure = |name: &PropName| db.property_int_value(name).ok().flatten();
+    let property = |name: &PropName| db.property_int_value(name).ok().flatten();
     let sum = |name: &PropName| {
         RowKind::ALL.iter().try_fold(0, |sum, kind| {
             let family = db.cf_handle(kind.name())?;
@@ -19,17 +19,17 @@ pub(super) fn of(db: &DB, counts: Option<&Options>) -> EngineStats {
         })
     };
     let count = |ticker: Ticker| counts.map(|counts| counts.get_ticker_count(ticker));
-    let is_stopped = figure(properties::IS_WRITE_STOPPED).map(|stopped| stopped > 0);
-    let is_slowed = figure(properties::ACTUAL_DELAYED_WRITE_RATE).map(|rate| rate > 0);
+    let is_stopped = property(properties::IS_WRITE_STOPPED).map(|stopped| stopped > 0);
+    let is_slowed = property(properties::ACTUAL_DELAYED_WRITE_RATE).map(|rate| rate > 0);
     EngineStats {
         tables_bytes: sum(properties::LIVE_SST_FILES_SIZE),
         write_buffer_bytes: sum(properties::CUR_SIZE_ALL_MEM_TABLES),
-        cache_bytes: figure(properties::BLOCK_CACHE_USAGE),
+        cache_bytes: property(properties::BLOCK_CACHE_USAGE),
         cache_hits: count(Ticker::BlockCacheHit),
         cache_misses: count(Ticker::BlockCacheMiss),
-        compactions_running: figure(properties::NUM_RUNNING_COMPACTIONS),
+        compactions_running: property(properties::NUM_RUNNING_COMPACTIONS),
         compacted_bytes: count(Ticker::CompactWriteBytes),
-        background_errors: figure(properties::BACKGROUND_ERRORS),
+        background_errors: property(properties::BACKGROUND_ERRORS),
         stalled: count(Ticker::StallMicros).map(Duration::from_micros),
         is_stalled: is_stopped.zip(is_slowed).map(|(stopped, slowed)| stopped || slowed),
     }

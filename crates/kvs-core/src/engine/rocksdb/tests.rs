@@ -1,4 +1,4 @@
-//! What is particular to RocksDB: its memory, its block cache and its logs.
+//! Tests specific to RocksDB: memory, block cache and logs.
 
 use std::fs;
 use std::ops::Bound;
@@ -14,7 +14,7 @@ use crate::error::DbaError;
 fn filters_leave_the_write_buffer_to_writes() {
     let (folder, tuning) = (tempfile::tempdir().unwrap(), Tuning::default());
     let db = RocksDb::open(folder.path(), tuning).unwrap();
-    // RocksDB tells the memory of a column family from its first write on.
+    // RocksDB reports a column family's memory only after its first write.
     for kind in RowKind::ALL {
         put(&db, &[kind as u8], b"").unwrap();
     }
@@ -23,7 +23,7 @@ fn filters_leave_the_write_buffer_to_writes() {
 }
 
 #[test]
-fn rows_that_are_read_once_take_no_room_in_the_cache() {
+fn scan_once_does_not_fill_the_cache() {
     let folder = tempfile::tempdir().unwrap();
     let db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
     let kind = RowKind::Replica as u8;
@@ -57,7 +57,7 @@ fn even_rows(end: u32) -> WriteSet {
     rows
 }
 
-/// How many blocks are read from the files by lookups that repeat earlier ones.
+/// Returns the number of cache misses caused by repeating earlier lookups.
 fn misses_of_repeated_lookups(db: &RocksDb) -> u64 {
     let look_up = || {
         for n in 1_000..1_100 {
@@ -88,13 +88,13 @@ fn the_unpartitioned_filter_of_an_older_release_stays_in_the_cache() {
     // A filter of 1 MB, an eighth of the cache.
     blocks.set_bloom_filter(40.0, false);
     options.set_block_based_table_factory(&blocks);
-    db.tables = Tables::new(db.folder.data(), options).unwrap();
+    db.tables = BulkLoader::new(db.folder.data(), options).unwrap();
     db.bulk_load(&even_rows(400_000)).unwrap();
     assert_eq!(misses_of_repeated_lookups(&db), 0);
 }
 
 #[test]
-fn point_reads_go_to_the_files_at_once_only_while_they_are_fast() {
+fn point_reads_access_files_inline_only_while_they_are_fast() {
     let folder = tempfile::tempdir().unwrap();
     let tuning = Tuning { block_cache_bytes: 64 << 10, ..Tuning::default() };
     let open = || RocksDb::open(folder.path(), tuning).unwrap();
@@ -148,7 +148,7 @@ fn damage_in_any_block_of_an_older_log_is_skipped() {
         fs::write(older, &bytes).unwrap();
 
         assert!(matches!(open(), Err(DbaError::LostWrites { .. })), "block {block}");
-        assert!(fs::read(older).unwrap() == bytes, "it was refused, and changed");
+        assert!(fs::read(older).unwrap() == bytes, "a refused open changed the log");
         Folder::accept_loss(folder.path()).unwrap();
         let db = open().unwrap();
         assert_eq!(get(&db, &key(0)).unwrap(), Some(vec![4; 70_000]));
