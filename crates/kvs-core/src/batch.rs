@@ -1,31 +1,31 @@
-//! Writes to one partition that happen together or not at all.
+//! Atomic batches of writes to one partition.
 
 /// One write to a row of the batch's partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
     /// Sets the row to a value.
     Put {
-        /// The row.
+        /// The row's clustering key.
         clustering: Vec<u8>,
-        /// Its new value.
+        /// The new value.
         value: Vec<u8>,
     },
-    /// Removes the row, if it is there.
+    /// Removes the row if it exists.
     Delete {
-        /// The row.
+        /// The row's clustering key.
         clustering: Vec<u8>,
     },
 }
 
 impl Op {
-    /// The row that is written.
+    /// Returns the row's clustering key.
     pub fn clustering(&self) -> &[u8] {
         match self {
             Self::Put { clustering, .. } | Self::Delete { clustering } => clustering,
         }
     }
 
-    /// The row's new value; `None` if it is removed.
+    /// Returns the new value, or `None` for a delete.
     pub fn value(&self) -> Option<&[u8]> {
         match self {
             Self::Put { value, .. } => Some(value),
@@ -53,44 +53,44 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// An empty batch.
+    /// Creates an empty batch.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds: set the row `clustering` to `value`.
+    /// Adds a put of `value` to the row `clustering`.
     #[must_use]
     pub fn put(mut self, clustering: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
         self.push(Op::Put { clustering: clustering.into(), value: value.into() });
         self
     }
 
-    /// Adds: remove the row `clustering`.
+    /// Adds a delete of the row `clustering`.
     #[must_use]
     pub fn delete(mut self, clustering: impl Into<Vec<u8>>) -> Self {
         self.push(Op::Delete { clustering: clustering.into() });
         self
     }
 
-    /// Says that these writes make room, or let room be made later, as a small note that something
-    /// large is no longer wanted does. On a disk with hardly any room left a store refuses them last.
+    /// Marks the batch as freeing disk space now or later, as a small deletion marker for a large entity does. On a
+    /// nearly full disk, such batches are the last to be refused.
     #[must_use]
     pub fn making_room(self) -> Self {
         Self { makes_room: true, ..self }
     }
 
-    /// Whether these writes [make room](Self::making_room): also those that only delete.
+    /// Returns whether the batch only deletes, or is [marked](Self::making_room) as freeing disk space.
     pub fn makes_room(&self) -> bool {
         self.makes_room || (!self.is_empty() && self.ops.iter().all(|op| op.value().is_none()))
     }
 
-    /// Says that several writes to one row were folded into the last of them: what is put may be there already,
-    /// and what is deleted may never have been.
+    /// Marks that several writes to a row were collapsed into the last one. A put may then hit an existing row, and a
+    /// delete a missing one.
     pub(crate) fn folded(self) -> Self {
         Self { is_folded: true, ..self }
     }
 
-    /// Whether writes were [folded](Self::folded).
+    /// Returns whether writes were [collapsed](Self::folded).
     pub(crate) fn is_folded(&self) -> bool {
         self.is_folded
     }
@@ -101,22 +101,22 @@ impl Batch {
         self.ops.push(op);
     }
 
-    /// The operations, in order.
+    /// Returns the operations in order.
     pub fn ops(&self) -> &[Op] {
         &self.ops
     }
 
-    /// How many operations there are.
+    /// Returns the number of operations.
     pub fn len(&self) -> usize {
         self.ops.len()
     }
 
-    /// Whether there is nothing to do.
+    /// Returns whether the batch is empty.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
     }
 
-    /// Bytes of clustering keys and values together.
+    /// Returns the total size of the clustering keys and values in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }

@@ -1,4 +1,4 @@
-//! Identities of commands.
+//! Idempotency keys for commands.
 
 use std::fmt;
 
@@ -7,10 +7,10 @@ use uuid::{Builder, Uuid};
 use crate::env::Env;
 use crate::error::{DbaError, Result};
 
-/// Identifies a command on an entity, so that it is applied once however often it is sent.
+/// An idempotency key: a command on an entity is applied once, however often it is sent with this id.
 ///
-/// A UUID of version 7 (RFC 9562): ids order by the time they were made. Make one before the first
-/// try and send the same one with each repetition; the newest 1,024 results of an entity are kept.
+/// It is a version 7 UUID (RFC 9562), so ids sort by creation time. Create one before the first attempt and reuse it
+/// for every retry. An entity keeps the results of at least its last 1,024 commands.
 ///
 /// ```
 /// use kvs_core::CommandId;
@@ -24,25 +24,25 @@ use crate::error::{DbaError, Result};
 pub struct CommandId(Uuid);
 
 impl CommandId {
-    /// A new id.
+    /// Creates an id from the current time and random bytes.
     pub fn new(env: &Env) -> Self {
         let mut random = [0; 10];
         env.random.fill(&mut random);
         Self(Builder::from_unix_timestamp_millis(env.clock.now_ms(), &random).into_uuid())
     }
 
-    /// When the id was made, in milliseconds since 1970, by the clock of its maker.
+    /// Returns the creation time by the creator's clock, in milliseconds since 1970 UTC.
     pub fn made_ms(&self) -> u64 {
         // The first 48 bits (RFC 9562, section 5.7).
         u64::try_from(self.0.as_u128() >> 80).unwrap_or(u64::MAX)
     }
 
-    /// The id's 16 bytes.
+    /// Returns the id's 16 bytes.
     pub fn as_bytes(&self) -> &[u8; 16] {
         self.0.as_bytes()
     }
 
-    /// The id with these bytes.
+    /// Creates an id from its bytes.
     pub fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(Uuid::from_bytes(bytes))
     }

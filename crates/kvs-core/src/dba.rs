@@ -1,16 +1,17 @@
-//! The contract of a store.
+//! The storage contract that data types are written against.
 //!
-//! Every backend implements [`Dba`], and so do the ring and the view that a command has of its entity.
-//! Feeds, sorted sets and files need nothing else. The conformance suite (feature `conformance`) tests
-//! this contract:
+//! [`Dba`] is implemented by a store's [`Rows`](crate::store::Rows), by the ring, by remote records, and by the
+//! [`Scope`](crate::entity::Scope) through which a command accesses its entity. Storage backends implement the
+//! lower-level [`Engine`](crate::engine::Engine) instead. The conformance suite (feature `conformance`) tests this
+//! contract:
 //!
 //! - **Order.** Rows of a partition are ordered by the bytes of their clustering keys.
-//! - **Atomicity.** [`write`](Dba::write) applies all of a batch or nothing; within a batch a later
-//!   operation on a row wins. A reader sees all of the batch, or nothing of it.
-//! - **Visibility.** What was acknowledged is seen by every call that begins afterwards. A page of a
-//!   scan shows one state of its partition; the next page may show a later one.
-//! - **Cancellation.** A write whose future is dropped has the outcome *unknown*: it happens whole,
-//!   or not at all.
+//! - **Atomicity.** [`write`](Dba::write) applies all of a batch or none of it, and readers never see a part of one.
+//!   Within a batch, the last operation on a row wins.
+//! - **Visibility.** An acknowledged write is visible to every call that starts afterwards. Each page of a scan is a
+//!   snapshot of its partition, and the next page may show a later state.
+//! - **Cancellation.** A write whose future is dropped has an *unknown* outcome: it is applied completely or not at
+//!   all.
 //! - **Durability** is chosen for the whole store: see [`Durability`](crate::store::Durability).
 
 use std::sync::Arc;
@@ -35,7 +36,7 @@ pub use crate::page_stream::BoxStream;
 
 /// A store of rows, addressed by [`Key`].
 ///
-/// Methods without options are for the defaults; implementors write those with options.
+/// Implement the `_with` methods. The others call them with default options.
 ///
 /// ```
 /// use kvs_core::{Batch, Dba, Key, RowKind, Scan, Store};
@@ -52,21 +53,21 @@ pub use crate::page_stream::BoxStream;
 /// ```
 #[async_trait]
 pub trait Dba: Send + Sync + 'static {
-    /// The value of a row; `None` if there is none.
+    /// Returns the value of a row, or `None` if it doesn't exist.
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>>;
 
     /// Sets a row to a value of at most 16 MiB.
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()>;
 
-    /// Removes a row. Removing what isn't there is no error.
+    /// Deletes a row. Deleting a missing row is not an error.
     async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()>;
 
-    /// Applies a batch to a partition, atomically.
+    /// Atomically applies a batch to a partition.
     async fn write_with(&self, partition: &[u8], batch: Batch, options: &CallOptions)
     -> Result<()>;
 
-    /// [`write`](Self::write) without waiting. `None`, and nothing was written, if it takes more than that; or if the batch
-    /// is refused, for which `write` tells the reason.
+    /// Attempts a [`write`](Self::write) without waiting. Returns `None`, having written nothing, if the write would
+    /// wait or would be refused. Call `write` then, which reports the reason.
     ///
     /// ```
     /// use kvs_core::{Batch, Dba, RowKind, Store};
@@ -78,15 +79,14 @@ pub trait Dba: Send + Sync + 'static {
         None
     }
 
-    /// Applies batches to several partitions, all of them or none. Only stores that have all partitions in one
-    /// place can do this.
+    /// Atomically applies batches to several partitions. Only stores that hold all partitions locally support this.
     async fn write_all_with(&self, _: Vec<(Arc<[u8]>, Batch)>, _: &CallOptions) -> Result<()> {
         let operation = "writing to several partitions at once";
         Err(DbaError::Unsupported { operation, on: "in this store" })
     }
 
-    /// One page of a partition's rows. A page ends at the scan's limit or after 4 MiB; one that says
-    /// where to go on has at least one row.
+    /// Returns one page of a partition's rows. A page ends at the scan's limit or after 4 MiB. A page with a resume
+    /// token has at least one row.
     async fn scan_with(&self, partition: &[u8], scan: &Scan, options: &CallOptions)
     -> Result<Page>;
 
@@ -142,33 +142,33 @@ pub trait Dba: Send + Sync + 'static {
         }
     }
 
-    /// [`get_with`](Self::get_with) the default options.
+    /// Calls [`get_with`](Self::get_with) with default options.
     async fn get(&self, key: &Key) -> Result<Option<Vec<u8>>> {
         self.get_with(key, &CallOptions::default()).await
     }
 
-    /// [`put_with`](Self::put_with) the default options.
+    /// Calls [`put_with`](Self::put_with) with default options.
     async fn put(&self, key: &Key, value: Vec<u8>) -> Result<()> {
         self.put_with(key, value, &CallOptions::default()).await
     }
 
-    /// [`delete_with`](Self::delete_with) the default options.
+    /// Calls [`delete_with`](Self::delete_with) with default options.
     async fn delete(&self, key: &Key) -> Result<()> {
         self.delete_with(key, &CallOptions::default()).await
     }
 
-    /// [`write_with`](Self::write_with) the default options.
+    /// Calls [`write_with`](Self::write_with) with default options.
     async fn write(&self, partition: &[u8], batch: Batch) -> Result<()> {
         self.write_with(partition, batch, &CallOptions::default()).await
     }
 
-    /// [`scan_with`](Self::scan_with) the default options.
+    /// Calls [`scan_with`](Self::scan_with) with default options.
     async fn scan(&self, partition: &[u8], scan: &Scan) -> Result<Page> {
         self.scan_with(partition, scan, &CallOptions::default()).await
     }
 
-    /// All rows of a scan as a lazy stream that holds one page at a time. For a stream that owns its
-    /// store see [`stream::rows`](crate::stream::rows).
+    /// Returns all rows of a scan as a lazy stream that holds one page at a time. For a stream that owns its store, see
+    /// [`stream::rows`](crate::stream::rows).
     fn stream(&self, partition: &[u8], scan: Scan) -> BoxStream<'_, Row> {
         let partition: Arc<[u8]> = partition.into();
         page_stream::lazy_pages(scan, move |scan| {
@@ -181,43 +181,41 @@ pub trait Dba: Send + Sync + 'static {
     }
 }
 
-/// Saves and loads all rows of a store.
+/// Backup and restore of all rows of a store.
 #[async_trait]
 pub trait Snapshot: Send + Sync + 'static {
-    /// All rows, of every kind, as of one moment, in pages in key order.
+    /// Streams a point-in-time snapshot of the rows of every kind, in pages in key order.
     ///
-    /// Writers are not stopped; at most a few pages are held in memory.
+    /// Writes continue concurrently, and only a few pages are held in memory.
     fn save(&self) -> BoxStream<'static, Vec<StoredRow>>;
 
-    /// Takes in pages that [`save`](Self::save) gave, over what is stored: a plain row replaces the
-    /// row of the same key, an entity replaces the whole entity of the same name. Gives the number
-    /// of rows taken in. After a [`Halfway`](DbaError::Halfway) some pages are in and some are not;
-    /// loading again mends that.
+    /// Loads pages from [`save`](Self::save) over the existing data, and returns the number of rows loaded. A plain row
+    /// replaces the row with the same key, and an entity replaces the whole entity with the same name. After a
+    /// [`Halfway`](DbaError::Halfway) error only some pages are loaded, and loading again completes the restore.
     async fn load(&self, pages: BoxStream<'static, Vec<StoredRow>>) -> Result<u64>;
 }
 
-/// Gives back the room of what was deleted or overwritten.
+/// Reclaims disk space from deleted and overwritten data.
 #[async_trait]
 pub trait Compact: Send + Sync + 'static {
-    /// Rewrites the store without what is gone. May take minutes; reads and writes go on. If the future is dropped it
-    /// ends after the part that is under way; what is done stays.
+    /// Compacts the store. May take minutes, while reads and writes continue. Dropping the future stops it after the
+    /// current step and keeps the progress.
     async fn compact(&self) -> Result<()>;
 }
 
-/// Walks and clears whole stores.
+/// Iteration and deletion across partitions.
 #[async_trait]
 pub trait Iterate: Send + Sync + 'static {
-    /// All keys whose partition begins with `prefix`, in order; an empty prefix means all keys.
+    /// Streams all keys whose partition starts with `prefix`, in order. An empty prefix matches all keys.
     fn keys(&self, prefix: &[u8]) -> BoxStream<'static, Key>;
 
-    /// Deletes all rows whose partition begins with `prefix`, a page at a time, and gives their
-    /// number. Not atomic: after a [`Halfway`](DbaError::Halfway) some are gone and some are not; the
-    /// same call goes on.
+    /// Deletes all rows whose partition starts with `prefix`, one page at a time, and returns their number. Not atomic:
+    /// after a [`Halfway`](DbaError::Halfway) error only some are deleted, and the same call deletes the rest.
     async fn delete_prefix(&self, prefix: &[u8]) -> Result<u64>;
 }
 
-/// Deletes rows by their `keys`, those of one partition together, and gives their number. Not atomic: after a
-/// [`Halfway`](DbaError::Halfway) some are gone and some are not.
+/// Deletes the rows with these `keys`, batched by partition, and returns their number. Not atomic: after a
+/// [`Halfway`](DbaError::Halfway) error only some are deleted.
 ///
 /// ```
 /// use kvs_core::{Dba, Iterate, Key, RowKind, Store, delete_all};
@@ -251,9 +249,9 @@ pub async fn delete_all(dba: &dyn Dba, mut keys: BoxStream<'_, Key>) -> Result<u
     Ok(deleted)
 }
 
-/// Tells whether a store can serve.
+/// A readiness check.
 #[async_trait]
 pub trait Ready: Send + Sync + 'static {
-    /// `Ok` when reads and writes are served, otherwise the error that they would get.
+    /// Returns `Ok` if the store serves reads and writes, and otherwise the error that they would get.
     async fn ready(&self) -> Result<()>;
 }

@@ -1,4 +1,4 @@
-//! What can go wrong, whether anything changed, and whether to try again.
+//! Errors, each with its outcome and whether it can be retried.
 
 use std::error::Error as StdError;
 use std::path::PathBuf;
@@ -7,90 +7,90 @@ use thiserror::Error;
 
 use crate::limits::LimitError;
 
-/// What a failed write left behind.
+/// Whether a failed write may have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nothing changed and nothing will: it is safe to do it again.
+    /// The write was not and will not be applied, so a retry is safe.
     NotApplied,
-    /// It may have been applied, or may still be. Read to find out, or repeat it with the same
-    /// command id.
+    /// The write may have been applied, or may still be. Read to find out, or retry with the same command id.
     Unknown,
 }
 
-/// An error of a store.
+/// An error from a store.
 ///
-/// Each variant says what happened and on what; [`outcome`](Self::outcome) says whether anything
-/// may have changed and [`is_retryable`](Self::is_retryable) whether the same call may succeed
-/// later.
+/// [`outcome`](Self::outcome) tells whether anything may have changed, and [`is_retryable`](Self::is_retryable) whether
+/// the same call may succeed later.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum DbaError {
-    /// A key, value, batch or page passed a limit. Not applied; final.
+    /// A key, value, batch or page exceeded a limit. Not applied; not retryable.
     #[error(transparent)]
     Limit(#[from] LimitError),
 
-    /// The call's time was up before its work began. Not applied; may be retried.
-    #[error("{operation}: the deadline passed before the work began; nothing was done")]
+    /// The deadline passed before the operation started. Not applied; retryable.
+    #[error("{operation}: the deadline passed before it started; nothing was done")]
     Deadline {
-        /// What was asked for.
+        /// The requested operation.
         operation: &'static str,
     },
 
-    /// The name belongs to an entity of another type. Not applied; final.
+    /// The name belongs to an entity of another type. Not applied; not retryable.
     #[error("{name:?} is of type {found}, not {expected}")]
     WrongType {
         /// The entity's name.
         name: String,
-        /// The type it has.
+        /// The entity's actual type.
         found: String,
-        /// The type that was asked for.
+        /// The requested type.
         expected: &'static str,
     },
 
-    /// A value could not be turned into bytes. Not applied; final.
-    #[error("{what} can't be encoded: {detail}")]
+    /// A value could not be serialized. Not applied; not retryable.
+    #[error("{} can't be encoded: {detail}", without_paths(what))]
     Encode {
         /// The type of the value.
         what: &'static str,
-        /// What the encoder said.
+        /// The encoder's message.
         detail: String,
     },
 
-    /// Stored bytes could not be read as what they should be. Nothing changed; final.
-    #[error("{what} can't be decoded: {detail}")]
+    /// Stored bytes could not be deserialized. Nothing changed; not retryable.
+    #[error("{} can't be decoded: {detail}", without_paths(what))]
     Decode {
-        /// What was being read.
+        /// The type or item that was being read.
         what: &'static str,
-        /// What was found there.
+        /// The reason.
         detail: String,
     },
 
-    /// A resume token was not made by this store for such a scan. Nothing changed; final.
+    /// The resume token doesn't belong to this scan. Nothing changed; not retryable.
     #[error("not a resume token of this scan: {detail}")]
     ResumeToken {
-        /// What is wrong with it.
+        /// The reason.
         detail: &'static str,
     },
 
-    /// The command's id is older than the results that are kept, so it is not known whether it
-    /// ran, and it is never run again. Unknown; final.
+    /// The command's id is older than the retained results, so the store can't tell whether it ran and refuses to run
+    /// it. Outcome unknown; not retryable.
     #[error(
-        "command {id} on {name:?} is older than the {kept} results that are kept, so it isn't known whether it \
-         ran; if it was never sent before, the clock that made its id is more than a minute late: make a new one \
-         by the server's clock, as `Kvs::command_id` does"
+        "command {id} on {name:?} is older than the {kept} results that are kept, so it is unknown whether it \
+         ran; if this is its first attempt, the client's clock is more than a minute behind: create the id from \
+         the server's clock, as `Kvs::command_id` does"
     )]
     CommandForgotten {
         /// The command's id.
         id: String,
         /// The entity's name.
         name: String,
-        /// How many results are kept for each entity.
+        /// The number of results retained per entity.
         kept: usize,
     },
 
-    /// The command's id was used before, for another command. This one was not applied; final: make
-    /// an id for each command.
-    #[error("command {id} on {name:?} was another command before; this one was not applied")]
+    /// The command's id was already used for a different command. Not applied; not retryable. Create a new id for each
+    /// command.
+    #[error(
+        "command id {id} on {name:?} was already used for a different command; this one was not applied"
+    )]
     CommandReused {
         /// The command's id.
         id: String,
@@ -98,21 +98,20 @@ pub enum DbaError {
         name: String,
     },
 
-    /// The command's id was made further in the future than the owner of the entity allows: results
-    /// are kept by the time of their ids, and such an id would push out those of others. Not
-    /// applied; final until the clock that is wrong is set right.
+    /// The command's id is too far ahead of the clock of the entity's owner. Results are retained in id order, so such
+    /// an id would evict those of other commands. Not applied; fails until the wrong clock is fixed.
     #[error(
-        "command {id} on {name:?} was made {ahead_ms} ms ahead of the clock of the entity's owner, \
-         {limit_ms} ms are allowed; one of the two clocks is wrong; nothing was changed"
+        "command id {id} on {name:?} is {ahead_ms} ms ahead of the owner's clock, and the limit is {limit_ms} ms; \
+         fix the clock of the client or the server; nothing was changed"
     )]
     CommandAhead {
         /// The command's id.
         id: String,
         /// The entity's name.
         name: String,
-        /// How far it is ahead, in milliseconds.
+        /// The id's lead over the owner's clock, in milliseconds.
         ahead_ms: u64,
-        /// How far it may be ahead, in milliseconds.
+        /// The allowed lead, in milliseconds.
         limit_ms: u64,
     },
 
@@ -126,123 +125,121 @@ pub enum DbaError {
         name: String,
     },
 
-    /// Two entities of a transaction are in different buckets of a ring. Not applied; final.
+    /// Two entities of a transaction are in different buckets of a ring. Not applied; not retryable.
     #[error(
-        "{name:?} and {other:?} can't be changed in one step, as they are in different buckets of the ring; \
+        "{name:?} and {other:?} can't be changed atomically because they are in different buckets of the ring; \
          nothing was done"
     )]
     Apart {
-        /// One of them.
+        /// The first entity's name.
         name: String,
-        /// The other.
+        /// The second entity's name.
         other: String,
     },
 
-    /// A write would leave less of the disk free than the store keeps in reserve, or the store can't be opened
-    /// for want of room. Not applied; may be retried once there is room. Reads still work, and deletes down to
-    /// the last part of the reserve.
+    /// A write would cut into the disk space reserve, or there is too little space to open the store. Not applied;
+    /// retryable once space is freed. Reads still work, and deletes may use half of the reserve.
     #[error(
         "the disk of {} is full: {free} bytes are free, the store keeps {reserve} in reserve; \
-         the write was refused: make room there", path.display()
+         the write was refused; free up disk space", path.display()
     )]
     DiskFull {
-        /// The data folder.
+        /// The data directory.
         path: PathBuf,
-        /// Bytes free on its file system.
+        /// The free bytes on its file system.
         free: u64,
-        /// Bytes the store leaves free so that it can go on working.
+        /// The bytes that the store keeps free for flushes and compactions.
         reserve: u64,
     },
 
-    /// Work that takes many writes was stopped after some of them. What was done stays done: Unknown.
-    /// Doing all of it again is harmless; may be retried if what stopped it may.
-    #[error("{operation} stopped halfway, so a part of it is done; it can be done again: {source}")]
+    /// A multi-write operation failed after some of its writes, which remain applied. Outcome unknown. Repeating the
+    /// operation is safe, and it is retryable if the cause is.
+    #[error("{operation} stopped halfway and is partly applied; it is safe to repeat: {source}")]
     Halfway {
-        /// What was asked for.
+        /// The requested operation.
         operation: &'static str,
-        /// What stopped it.
+        /// The cause.
         source: Box<Self>,
     },
 
-    /// The data folder can't be used. Nothing changed; final until the folder is mended.
-    #[error("data folder {}: {problem}", path.display())]
+    /// The data directory can't be used. Nothing changed; fails until the directory is fixed.
+    #[error("data directory {}: {problem}", path.display())]
     Folder {
-        /// The data folder.
+        /// The data directory.
         path: PathBuf,
-        /// What was found there.
+        /// A description of the problem.
         problem: String,
-        /// The error of the operating system, if there was one.
+        /// The underlying error, if any.
         #[source]
         source: Option<Box<dyn StdError + Send + Sync>>,
     },
 
-    /// The store lacks writes that were synced: the disk has altered or lost a part of the engine's log.
-    /// Nothing changed; final until the folder is put back, or opened with what is left.
+    /// Synced writes are missing because the engine's log is corrupt or incomplete. Nothing changed; fails until the
+    /// directory is restored or the loss is accepted.
     #[error(
-        "data folder {}: writes that were synced are missing: the disk has altered or lost a part of the \
-         log, or the folder was copied while it was in use; nothing was changed; put the folder back from \
-         a backup, or create a file LOST in it to go on with what is left", path.display()
+        "data directory {}: synced writes are missing: the log is corrupt or incomplete, or the directory was \
+         copied while in use; nothing was changed; restore it from a backup, or create a file named LOST in it \
+         to continue with the remaining data", path.display()
     )]
     LostWrites {
-        /// The data folder.
+        /// The data directory.
         path: PathBuf,
     },
 
     /// The engine failed.
     #[error("{operation} failed in the {engine} engine: {source}")]
     Engine {
-        /// What was asked for.
+        /// The requested operation.
         operation: &'static str,
         /// The engine's name.
         engine: &'static str,
         /// Whether anything may have changed.
         outcome: Outcome,
-        /// What the engine said.
+        /// The engine's error.
         source: Box<dyn StdError + Send + Sync>,
     },
 
-    /// An earlier flush to disk failed, or the thread that flushes can't be started, so no write can
-    /// be promised any more; the store refuses them until it is opened again. Not applied; final for
-    /// this handle.
-    #[error("writes are refused since they can't be flushed to disk: {reason}")]
+    /// A sync failed or the sync thread can't be started, so durability can't be guaranteed. The store refuses writes
+    /// until it is reopened. Not applied; not retryable on this handle.
+    #[error("writes are refused because they can't be synced to disk: {reason}")]
     Poisoned {
-        /// What went wrong.
+        /// The cause.
         reason: String,
     },
 
-    /// This kind of store can't do it. Nothing was done; final.
+    /// This kind of store doesn't support the operation. Not applied; not retryable.
     #[error("{operation} is not available {on}")]
     Unsupported {
-        /// What was asked for.
+        /// The requested operation.
         operation: &'static str,
         /// The kind of store, as in `on a cluster`.
         on: &'static str,
     },
 
-    /// Too few replicas answered. May be retried.
+    /// Too few replicas responded. Retryable.
     #[error(
         "{operation}: {needed} replicas had to answer; answered: {}; failed: {}{}",
         list(answered), list(failed), consequence(*outcome, "")
     )]
     Quorum {
-        /// What was asked for.
+        /// The requested operation.
         operation: &'static str,
-        /// How many replicas had to answer.
+        /// The size of the quorum.
         needed: usize,
-        /// Those that did.
+        /// The replicas that responded.
         answered: Vec<String>,
-        /// Those that didn't, and why.
+        /// The replicas that failed, with their errors.
         failed: Vec<String>,
         /// Whether anything may have changed.
         outcome: Outcome,
     },
 
-    /// The ring could not serve the call for another reason than too few answers.
+    /// The ring could not serve the call, for a reason other than a missed quorum.
     #[error("{operation}: {reason}{}", consequence(*outcome, reason))]
     Ring {
-        /// What was asked for.
+        /// The requested operation.
         operation: &'static str,
-        /// What happened, and where.
+        /// The cause, and the node on which it occurred.
         reason: String,
         /// Whether anything may have changed.
         outcome: Outcome,
@@ -250,16 +247,16 @@ pub enum DbaError {
         is_retryable: bool,
     },
 
-    /// A backup blocks all writes to the ring until it is done. Not applied; may be retried afterwards.
+    /// A backup blocks all writes to the ring. Not applied; retryable once the backup is done.
     #[error(
-        "the ring takes no writes while {by} saves it: try again when that is done; nothing was changed"
+        "writes are blocked while {by} backs up the ring; retry when the backup is done; nothing was changed"
     )]
     WritesBlocked {
-        /// Who takes the backup.
+        /// The node that is taking the backup.
         by: String,
     },
 
-    /// The entity belongs to another node at present. Not applied; may be retried there.
+    /// Another node currently owns the entity. Not applied; retryable on that node.
     #[error(
         "{name:?} is owned by {}; nothing was changed",
         owner.as_deref().unwrap_or("another node")
@@ -267,22 +264,22 @@ pub enum DbaError {
     NotOwner {
         /// The entity's name.
         name: String,
-        /// The node that owns it, as far as is known.
+        /// The owner, if known.
         owner: Option<String>,
     },
 
-    /// The source or target of a stream outside the store failed.
+    /// I/O on a source or destination outside the store failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was being read or written.
+        /// The item that was being read or written.
         what: String,
-        /// The error of the operating system.
+        /// The operating system's error.
         source: std::io::Error,
     },
 }
 
 impl DbaError {
-    /// Whether anything may have changed.
+    /// Returns whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Engine { outcome, .. }
@@ -295,8 +292,9 @@ impl DbaError {
         }
     }
 
-    /// Whether a transaction lost against a concurrent change. Nothing was applied, and running the whole transaction
-    /// again may succeed. Every later command of that transaction, and its commit, report the same conflict.
+    /// Returns whether a transaction conflicted with a concurrent change. Nothing was applied, and running the whole
+    /// transaction again may succeed. Every later command of that transaction, and its commit, report the same
+    /// conflict.
     ///
     /// ```
     /// let error = kvs_core::DbaError::Changed { name: "goals".to_owned() };
@@ -309,7 +307,7 @@ impl DbaError {
         }
     }
 
-    /// Whether the same call may succeed later. Inside a transaction, retry the whole transaction.
+    /// Returns whether the same call may succeed later. Inside a transaction, retry the whole transaction.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Deadline { .. }
@@ -324,7 +322,7 @@ impl DbaError {
         }
     }
 
-    /// This error, after `operation` has written something: a [`DbaError::Halfway`].
+    /// Wraps the error in [`DbaError::Halfway`], for use after `operation` has written something.
     pub(crate) fn halfway(self, operation: &'static str) -> Self {
         match self {
             Self::Halfway { .. } => self,
@@ -332,22 +330,28 @@ impl DbaError {
         }
     }
 
-    /// A [`DbaError::Decode`].
+    /// Creates a [`DbaError::Decode`].
     pub fn decode(what: &'static str, detail: impl ToString) -> Self {
         Self::Decode { what, detail: detail.to_string() }
     }
 
-    /// A [`DbaError::Encode`].
+    /// Creates a [`DbaError::Encode`].
     pub fn encode(what: &'static str, detail: impl ToString) -> Self {
         Self::Encode { what, detail: detail.to_string() }
     }
+}
+
+/// Removes the module paths from a type name: `alloc::vec::Vec<game::Match>` becomes `Vec<Match>`.
+fn without_paths(type_name: &str) -> String {
+    let is_separator = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
+    type_name.split_inclusive(is_separator).filter_map(|path| path.rsplit("::").next()).collect()
 }
 
 fn list(nodes: &[String]) -> String {
     if nodes.is_empty() { "none".to_owned() } else { nodes.join(", ") }
 }
 
-/// What an error left behind, unless its reason, which may be the text of another error, says so.
+/// Returns a message suffix that states the outcome, unless `reason` (which may quote another error) already does.
 fn consequence(outcome: Outcome, reason: &str) -> &'static str {
     match outcome {
         Outcome::NotApplied if reason.contains("nothing was changed") => "",

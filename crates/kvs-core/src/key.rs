@@ -1,4 +1,4 @@
-//! The key of a row: which partition, and where in it.
+//! Row keys: a partition and a position within it.
 
 use std::fmt;
 
@@ -6,11 +6,11 @@ use crate::limits::{self, LimitError};
 
 /// The address of a row.
 ///
-/// The **partition** decides where a row lives; all rows of a partition live together, can be
-/// scanned in order and written in one atomic batch. The **clustering** part orders the rows inside
-/// their partition, byte by byte; a plain key has an empty one.
+/// The **partition** decides where a row is stored. A partition's rows are stored together, and can be scanned in order
+/// and written in one atomic batch. The **clustering** key orders the rows within their partition, bytewise. A plain
+/// key has an empty one.
 ///
-/// A partition has 1 to 1,024 bytes, a clustering part 0 to 1,024; the store checks both.
+/// A partition has 1 to 1,024 bytes and a clustering key 0 to 1,024. The store checks both.
 ///
 /// ```
 /// use kvs_core::Key;
@@ -29,17 +29,17 @@ pub struct Key {
 }
 
 impl Key {
-    /// The key of the row `clustering` in `partition`.
+    /// Creates the key of the row `clustering` in `partition`.
     pub fn new(partition: impl Into<Vec<u8>>, clustering: impl Into<Vec<u8>>) -> Self {
         Self { partition: partition.into(), clustering: clustering.into() }
     }
 
-    /// The part that decides where the row lives.
+    /// Returns the partition key, which decides where the row is stored.
     pub fn partition(&self) -> &[u8] {
         &self.partition
     }
 
-    /// The part that orders the row inside its partition.
+    /// Returns the clustering key, which orders the row within its partition.
     pub fn clustering(&self) -> &[u8] {
         &self.clustering
     }

@@ -1,8 +1,8 @@
-//! The base of all crates of `kvs`: keys, the contract of a store, and stores that implement it.
+//! The foundation of `kvs`: keys, the storage contract, and local storage engines.
 //!
-//! A row is addressed by a [`Key`]: its **partition** decides where it lives, its **clustering**
-//! part orders it among the rows of that partition. The crates above need three operations on
-//! partitions: point reads, ordered scans, and atomic batches. [`Dba`] is that contract.
+//! A row is addressed by a [`Key`]. As in Cassandra, its **partition** decides where the row is stored, and its
+//! **clustering** key orders it within the partition. Higher layers need three operations on a partition: point reads,
+//! ordered scans and atomic batches. The [`Dba`] trait is that contract.
 //!
 //! ```
 //! use kvs_core::{Batch, Dba, Key, RowKind, Scan, Store};
@@ -16,22 +16,21 @@
 //! # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 //! ```
 //!
-//! # The parts
-//! - [`dba`]: the contract, and the extras that only some stores have.
-//! - [`engine`]: the backends, each a feature of this crate. [`store`] implements the contract over any
-//!   of them.
-//! - [`entity`]: names whose commands run one at a time, and are applied once. Feeds, sorted sets and
-//!   files build on it.
-//! - [`codec`]: values to bytes and back, with schema versions and migrations, and an encoding whose
-//!   bytes sort as the values do.
-//! - [`format`](mod@format): the bytes that are stored.
-//! - [`file`](mod@file): files in chunks.
-//! - [`session`]: reads that never go back in time.
-//! - [`limits`], [`DbaError`]: what is refused, and with which error.
+//! # Modules
+//! - [`dba`]: the contract, and optional traits for backup, compaction and iteration.
+//! - [`engine`]: the storage backends, selected by Cargo features. [`store`] provides the contract on top of any of
+//!   them.
+//! - [`entity`]: named objects whose commands are serialized, atomic and idempotent. Feeds, sorted sets and files are
+//!   entities.
+//! - [`codec`]: value serialization with schema versions and migrations, and an order-preserving encoding.
+//! - [`format`](mod@format): the on-disk formats of keys and values.
+//! - [`file`](mod@file): files stored in chunks.
+//! - [`session`]: monotonic reads and read-your-writes on replicas.
+//! - [`limits`], [`DbaError`]: size limits and errors.
 //! - [`env`](mod@env): time, randomness, network and tasks, which tests and simulations replace.
 #![cfg_attr(
     feature = "conformance",
-    doc = "- [`conformance`]: the contract as tests, for every implementation."
+    doc = "- [`conformance`]: a test suite for implementations of the contract."
 )]
 
 pub mod codec;

@@ -1,7 +1,8 @@
-//! Every limit of the store, in one place.
+//! The size limits of keys, values, batches and pages, which every [`Dba`](crate::Dba) enforces.
 //!
-//! A limit that is passed gives [`DbaError::Limit`](crate::DbaError::Limit), which names the thing,
-//! what was found and what is allowed. Nothing has changed then.
+//! Exceeding one changes nothing and returns [`DbaError::Limit`](crate::DbaError::Limit), which reports the actual and
+//! the allowed size. Other limits, such as those of files, sessions and data types, are defined next to the code that
+//! enforces them.
 
 use std::sync::Arc;
 
@@ -9,36 +10,36 @@ use thiserror::Error;
 
 use crate::batch::Batch;
 
-/// Longest partition part of a key, in bytes.
+/// The maximum length of a partition key, in bytes.
 pub const PARTITION_BYTES_MAX: usize = 1 << 10;
-/// Longest clustering part of a key, in bytes.
+/// The maximum length of a clustering key, in bytes.
 pub const CLUSTERING_BYTES_MAX: usize = 1 << 10;
-/// Largest value, in bytes.
+/// The maximum size of a value, in bytes.
 pub const VALUE_BYTES_MAX: usize = 16 << 20;
-/// Most operations in one batch.
+/// The maximum number of operations in a batch.
 pub const BATCH_OPS_MAX: usize = 10_000;
-/// Largest batch, in bytes of clustering keys and values together.
+/// The maximum size of a batch's clustering keys and values, in bytes.
 pub const BATCH_BYTES_MAX: usize = 16 << 20;
-/// Most operations in one transaction on several partitions; together they have the bytes of one batch.
+/// The maximum number of operations in a multi-partition transaction. Its size is limited like that of one batch.
 pub const TRANSACTION_OPS_MAX: usize = 100_000;
-/// Most rows in one page of a scan.
+/// The maximum number of rows in a page.
 pub const PAGE_ROWS_MAX: usize = 10_000;
-/// A page of a scan ends once it holds this many bytes; one row may pass it.
+/// A page ends once it holds this many bytes. Its last row may exceed the limit.
 pub const PAGE_BYTES_MAX: usize = 4 << 20;
 
-/// Something passed a limit; nothing was changed, and trying again won't help.
+/// A limit was exceeded. Nothing was changed, and a retry won't help.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{what} is {found}, the limit is {limit}")]
 pub struct LimitError {
-    /// What passed the limit, with its unit, as in `length in bytes of a key or name`.
+    /// The limited quantity with its unit, such as `length in bytes of a key or name`.
     pub what: &'static str,
-    /// What was found.
+    /// The actual value.
     pub found: usize,
-    /// The limit: the least or the most that is allowed.
+    /// The minimum or maximum that is allowed.
     pub limit: usize,
 }
 
-/// Checks `found` against the most that is allowed.
+/// Checks that `found` doesn't exceed `limit`.
 pub fn at_most(what: &'static str, found: usize, limit: usize) -> Result<(), LimitError> {
     if found <= limit { Ok(()) } else { Err(LimitError { what, found, limit }) }
 }
@@ -51,7 +52,7 @@ impl Batch {
         at_most("bytes in a batch", self.bytes(), BATCH_BYTES_MAX)
     }
 
-    /// Checks each of the operations.
+    /// Checks each operation's key and value.
     pub(crate) fn check_rows(&self) -> Result<(), LimitError> {
         self.ops().iter().try_for_each(|op| {
             check_clustering(op.clustering())?;
@@ -60,7 +61,7 @@ impl Batch {
     }
 }
 
-/// Checks writes to several partitions.
+/// Checks a multi-partition transaction.
 pub fn check_transaction(batches: &[(Arc<[u8]>, Batch)]) -> Result<(), LimitError> {
     let (mut ops, mut bytes) = (0, 0);
     for (partition, batch) in batches {

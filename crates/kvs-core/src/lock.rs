@@ -1,4 +1,4 @@
-//! A lock for each name in use.
+//! Per-name locks that serialize read-modify-write.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -11,19 +11,19 @@ use tokio::task::coop::consume_budget;
 use crate::error::{DbaError, Result};
 use crate::options::CallOptions;
 
-/// The names whose locks are held, each with those who wait for it.
+/// The locked names, each with its queue of waiters.
 type Table = HashMap<Arc<[u8]>, VecDeque<oneshot::Sender<Held>>, DefaultHashBuilder>;
 
-/// Locks by name. One that nobody holds takes no memory.
+/// A table of fair async locks by name. An unlocked name takes no memory.
 #[derive(Default)]
 pub struct Locks {
     table: Mutex<Table>,
 }
 
 impl Locks {
-    /// Waits for the lock of `name`; waiters are served in order.
+    /// Locks `name`. Waiters are served in FIFO order.
     pub async fn lock(self: &Arc<Self>, name: &Arc<[u8]>) -> Held {
-        // A loop of commands that never wait lets other tasks run all the same.
+        // Yield occasionally, so that a loop of uncontended commands doesn't starve other tasks.
         consume_budget().await;
         loop {
             if let Some(held) = self.try_lock(name) {
@@ -37,7 +37,7 @@ impl Locks {
         }
     }
 
-    /// The lock of `name`, if nobody holds it.
+    /// Locks `name` if it is free.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -54,7 +54,7 @@ impl Locks {
         Some(Held(Some((self.clone(), name.clone()))))
     }
 
-    /// The same, but no longer than until the deadline in `options`.
+    /// Like [`lock`](Self::lock), but fails at the deadline in `options`.
     pub async fn lock_with(
         self: &Arc<Self>,
         name: &Arc<[u8]>,
@@ -63,7 +63,7 @@ impl Locks {
         within(options, self.lock(name)).await
     }
 
-    /// The locks of all these names. Whoever wants several takes them in this order, so nobody waits for ever.
+    /// Locks all `names` in sorted order, which prevents deadlocks.
     pub async fn lock_all(self: &Arc<Self>, names: &BTreeSet<Arc<[u8]>>) -> Vec<Held> {
         let mut held = Vec::with_capacity(names.len());
         for name in names {
@@ -72,7 +72,7 @@ impl Locks {
         held
     }
 
-    /// Waits until everybody has let go of the locks that they hold now.
+    /// Waits until every lock that is currently held has been released.
     pub async fn settled(self: &Arc<Self>) {
         let names: Vec<_> = self.table().keys().cloned().collect();
         for name in names {
@@ -80,12 +80,12 @@ impl Locks {
         }
     }
 
-    /// A place behind those who wait for the lock of `name`; `None` if that is free by now.
+    /// Joins the queue for `name`. Returns `None` if the lock has become free.
     fn queue_up(&self, name: &[u8]) -> Option<oneshot::Receiver<Held>> {
         let mut table = self.table();
         let waiters = table.get_mut(name)?;
         if waiters.len() == waiters.capacity() {
-            // The queue doesn't grow for those who have given up.
+            // Drop cancelled waiters before the queue grows.
             waiters.retain(|waiter| !waiter.is_closed());
             waiters.reserve(waiters.len());
         }
@@ -94,7 +94,7 @@ impl Locks {
         Some(handed_over)
     }
 
-    /// Who gets the lock of `name` next. If nobody does, it is free.
+    /// Dequeues the next waiter for `name`, or frees the lock if there is none.
     fn next(&self, name: &Arc<[u8]>) -> Option<oneshot::Sender<Held>> {
         let mut table = self.table();
         let (name, mut waiters) = table.remove_entry(name)?;
@@ -108,7 +108,7 @@ impl Locks {
     }
 }
 
-/// Waits for locks no longer than until the deadline in `options`.
+/// Awaits `locking` until the deadline in `options`.
 pub(crate) async fn within<T>(
     options: &CallOptions,
     locking: impl Future<Output = T>,
@@ -121,7 +121,7 @@ pub(crate) async fn within<T>(
     }
 }
 
-/// A held lock; dropping it lets the next one in.
+/// A lock guard. Dropping it passes the lock to the next waiter.
 pub struct Held(Option<(Arc<Locks>, Arc<[u8]>)>);
 
 impl Drop for Held {
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lock_lets_one_in_at_a_time() {
+    async fn a_lock_is_exclusive() {
         let locks = Arc::new(Locks::default());
         let (one, two) = (name(1), name(2));
         for _ in 0..2 {
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_settles_once_all_are_released() {
+    async fn settled_waits_for_the_locks_held_at_the_call() {
         let locks = Arc::new(Locks::default());
         let (first, second) = (locks.lock(&name(1)).await, locks.lock(&name(2)).await);
         let mut settled = Box::pin(locks.settled());
@@ -174,27 +174,27 @@ mod tests {
         assert!(!is_settled().await);
         drop(second);
         assert!(!is_settled().await);
-        // Who comes later isn't waited for.
+        // Locks taken later are not waited for.
         let _third = locks.lock(&name(3)).await;
         drop(first);
         assert!(is_settled().await);
     }
 
     #[tokio::test]
-    async fn waiters_are_served_in_order_whoever_gives_up() {
+    async fn waiters_are_served_in_order_despite_cancellations() {
         let (locks, name) = (Arc::new(Locks::default()), name(1));
         let held = locks.lock(&name).await;
         let mut waiters = [(); 4].map(|()| Box::pin(locks.lock(&name)));
         assert!(waiters.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
-        let [before_its_turn, in_its_turn, third, mut last] = waiters;
-        drop((before_its_turn, held, in_its_turn));
+        let [cancelled_early, cancelled_on_handover, third, mut last] = waiters;
+        drop((cancelled_early, held, cancelled_on_handover));
         assert!(locks.try_lock(&name).is_none() && last.as_mut().now_or_never().is_none());
         drop(third.now_or_never().unwrap());
         drop(last.now_or_never().unwrap());
     }
 
     #[tokio::test]
-    async fn locks_that_nobody_uses_take_bounded_memory() {
+    async fn cancelled_waiters_take_bounded_memory() {
         let (locks, name) = (Arc::new(Locks::default()), name(1));
         let held = locks.lock(&name).await;
         for _ in 0..1_000 {

@@ -4,9 +4,9 @@ use std::fmt;
 
 use crate::scan::ResumeToken;
 
-/// Some rows of a scan, and where to go on.
+/// One page of a scan: its rows and a resume token.
 ///
-/// All rows lie in one buffer, so a page costs a few allocations, however many rows it has.
+/// All rows share one buffer, so a page costs a few allocations regardless of its size.
 ///
 /// ```
 /// use kvs_core::Page;
@@ -20,56 +20,56 @@ use crate::scan::ResumeToken;
 pub struct Page {
     bytes: Vec<u8>,
     ends: Vec<Ends>,
-    /// Where to go on; `None` if there are no more rows.
+    /// The token for the next page, or `None` on the last page.
     pub resume: Option<ResumeToken>,
 }
 
-/// Where the parts of a row end; the first part begins where the row before ends.
+/// The end offsets of a row's key and value. The key starts where the previous row ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Ends {
     clustering: usize,
     value: usize,
 }
 
-/// A row within a page.
+/// A row borrowed from a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RowRef<'a> {
-    /// Where in the partition.
+    /// The clustering key.
     pub clustering: &'a [u8],
-    /// What is there.
+    /// The value.
     pub value: &'a [u8],
 }
 
-/// A row on its own.
+/// An owned row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Where in the partition.
+    /// The clustering key.
     pub clustering: Vec<u8>,
-    /// What is there.
+    /// The value.
     pub value: Vec<u8>,
 }
 
 impl RowRef<'_> {
-    /// A copy of the row.
+    /// Copies the row.
     pub fn to_row(self) -> Row {
         Row { clustering: self.clustering.to_vec(), value: self.value.to_vec() }
     }
 }
 
 impl Row {
-    /// The row, borrowed.
+    /// Borrows the row.
     pub fn as_ref(&self) -> RowRef<'_> {
         RowRef { clustering: &self.clustering, value: &self.value }
     }
 }
 
 impl Page {
-    /// An empty page with room for `rows` rows of `bytes` bytes together.
+    /// Creates an empty page with capacity for `rows` rows totalling `bytes` bytes.
     pub fn with_capacity(rows: usize, bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes), ends: Vec::with_capacity(rows), resume: None }
     }
 
-    /// Adds a row at the end.
+    /// Appends a row.
     pub fn push(&mut self, clustering: &[u8], value: &[u8]) {
         self.bytes.extend_from_slice(clustering);
         let clustering = self.bytes.len();
@@ -77,37 +77,37 @@ impl Page {
         self.ends.push(Ends { clustering, value: self.bytes.len() });
     }
 
-    /// The rows, in the scan's order.
+    /// Iterates over the rows in scan order.
     pub fn rows(&self) -> impl DoubleEndedIterator<Item = RowRef<'_>> + ExactSizeIterator {
         (0..self.ends.len()).map(|index| self.row(index))
     }
 
-    /// What `read` makes of each row, one at a time, by an iterator that owns the page.
+    /// Consumes the page and lazily maps each row with `read`.
     pub fn read<T>(self, mut read: impl FnMut(RowRef<'_>) -> T) -> impl Iterator<Item = T> {
         (0..self.len()).map(move |index| read(self.row(index)))
     }
 
-    /// The first row.
+    /// Returns the first row.
     pub fn first(&self) -> Option<RowRef<'_>> {
         self.rows().next()
     }
 
-    /// The last row.
+    /// Returns the last row.
     pub fn last(&self) -> Option<RowRef<'_>> {
         self.rows().next_back()
     }
 
-    /// How many rows there are.
+    /// Returns the number of rows.
     pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Whether there are no rows.
+    /// Returns whether the page has no rows.
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
-    /// Bytes of all rows together.
+    /// Returns the total size of the rows in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -118,7 +118,7 @@ impl Page {
         self.bytes.truncate(self.ends.last().map_or(0, |ends| ends.value));
     }
 
-    #[expect(clippy::indexing_slicing, reason = "the ends were measured in this very buffer")]
+    #[expect(clippy::indexing_slicing, reason = "the offsets were taken from this buffer")]
     fn row(&self, index: usize) -> RowRef<'_> {
         let start = if index == 0 { 0 } else { self.ends[index - 1].value };
         let Ends { clustering, value } = self.ends[index];
@@ -143,8 +143,8 @@ impl fmt::Debug for Page {
     }
 }
 
-/// A row as it is stored: encoded key (see [`format::stored_key`](crate::format::stored_key)) and
-/// enveloped value (see [`format::envelope`](crate::format::envelope)).
+/// A row in its stored form: an encoded key (see [`format::stored_key`](crate::format::stored_key)) and an enveloped
+/// value (see [`format::envelope`](crate::format::envelope)).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredRow {
     /// The stored key.

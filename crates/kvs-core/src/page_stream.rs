@@ -1,4 +1,4 @@
-//! Pages as lazy streams.
+//! Turns page fetches into lazy streams. The public path is [`stream`](crate::stream).
 
 use std::future::Future;
 use std::pin::Pin;
@@ -13,17 +13,16 @@ use crate::scan::Scan;
 /// A stream returned by a store. It is boxed so that [`Dba`](crate::Dba) and the related traits stay object-safe.
 pub type BoxStream<'a, T, E = DbaError> = Pin<Box<dyn Stream<Item = Result<T, E>> + Send + 'a>>;
 
-/// A fetched page: its items, and where the next page begins if there is one.
+/// A fetched page: its items, and the cursor of the next page if there is one.
 pub type Fetched<P, C, E = DbaError> = Result<(P, Option<C>), E>;
 
-/// The future of a page.
+/// A future that fetches a page.
 pub type Fetch<'a, P, C, E = DbaError> =
     Pin<Box<dyn Future<Output = Fetched<P, C, E>> + Send + 'a>>;
 
-/// A stream of the items of pages: `fetch` gets the page at a cursor, beginning with `first`.
+/// Streams the items of consecutive pages. `fetch` gets the page at a cursor, starting with `first`.
 ///
-/// A page is fetched when the one before it is used up, so one page is held at a time. After an
-/// error the stream ends.
+/// The next page is fetched only when the previous one is used up. The stream ends after an error.
 pub fn pages<'a, T, C, E>(
     first: C,
     mut fetch: impl FnMut(C) -> Fetch<'a, Vec<T>, C, E> + Send + 'a,
@@ -39,7 +38,7 @@ where
     })
 }
 
-/// [`pages`] whose items are made as they are asked for: a page is an iterator over them.
+/// Like [`pages`], but each page is an iterator that produces its items on demand.
 pub fn lazy_pages<'a, T, I, C, E>(
     first: C,
     fetch: impl FnMut(C) -> Fetch<'a, I, C, E> + Send + 'a,
@@ -53,7 +52,7 @@ where
     Box::pin(Pages { fetch, page: None, state: State::Next(first) })
 }
 
-/// The rows of a page of `scan`, and the scan for those after them.
+/// Returns the rows of a page, and the scan for the next page.
 pub(crate) fn rows_of(
     mut page: Page,
     scan: Scan,
@@ -62,8 +61,8 @@ pub(crate) fn rows_of(
     (page.read(|row| Ok(row.to_row())), next)
 }
 
-/// The next page of `scan` that has rows, or its end: `fetch` gets a page, and may find nothing left on it
-/// and more behind it.
+/// Calls `fetch` until it returns a non-empty page or the last page of `scan`. For sources that can return an empty
+/// page with a resume token.
 pub async fn filled<E, F>(scan: &Scan, fetch: impl Fn(Scan) -> F) -> Result<Page, E>
 where
     F: Future<Output = Result<Page, E>>,
@@ -78,7 +77,7 @@ where
     }
 }
 
-/// A stream that ends with an error before it begins.
+/// Returns a stream that yields only `error`.
 pub fn failed<T: Send + 'static>(error: DbaError) -> BoxStream<'static, T> {
     pages(Some(error), |error| {
         Box::pin(std::future::ready(match error {
@@ -88,7 +87,7 @@ pub fn failed<T: Send + 'static>(error: DbaError) -> BoxStream<'static, T> {
     })
 }
 
-/// The next item of a stream; `None` at its end.
+/// Returns the next item of a stream, or `None` at its end.
 pub async fn next<T, E>(stream: &mut BoxStream<'_, T, E>) -> Option<Result<T, E>> {
     std::future::poll_fn(|cx| stream.as_mut().poll_next(cx)).await
 }
@@ -105,7 +104,7 @@ enum State<'a, I, C, E> {
     Done,
 }
 
-// Nothing in it is pinned in place: the futures are boxed.
+// No field is structurally pinned, because the futures are boxed.
 impl<I, C, E, F> Unpin for Pages<'_, I, C, E, F> {}
 
 impl<'a, T, I, C, E, F> Stream for Pages<'a, I, C, E, F>

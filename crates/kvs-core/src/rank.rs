@@ -6,41 +6,41 @@ use crate::error::Result;
 use crate::options::CallOptions;
 use crate::scan::Order;
 
-/// What a row is ordered by, made of its key (without the prefix) and its value.
+/// Computes a row's sort key from its clustering key (without the prefix) and its value.
 pub type By = fn(&[u8], &[u8]) -> Result<Vec<u8>>;
 
-/// The rows of an entity that begin with a prefix. Their keys are given without it.
+/// The rows of an entity that share a key prefix. Rank queries take and return keys without the prefix.
 #[derive(Clone, Copy, Debug)]
 pub struct Part<'a> {
-    /// The entity.
+    /// The entity's name.
     pub name: &'a [u8],
-    /// What the clustering keys of the rows begin with.
+    /// The prefix of the rows' clustering keys.
     pub prefix: &'a [u8],
-    /// What the rows are ordered by, if not by their keys: it then takes the place of the key. As all of them have
-    /// to be in memory, this is for few; the count of more than 4,096 is given up with the next write.
+    /// A custom sort key, which replaces the key in queries. All such rows must be held in memory, so this is for small
+    /// sets: an index of more than 4,096 rows is dropped on the next write.
     pub by: Option<By>,
-    /// The clustering key at which counts of the rows may be stored, if these are ordered by their keys. All who write such
-    /// rows do so [with their counts](crate::entity::with_counts).
+    /// The clustering key of the stored block counts, for rows that are ordered by key. Every write to such rows must
+    /// go through [`with_counts`](crate::entity::with_counts).
     pub counts: Option<&'a [u8]>,
-    /// Whether the caller has the entity's turn, as a running command has.
+    /// Whether the caller holds the entity's lock, as a running command does.
     pub in_turn: bool,
-    /// Options of the call.
+    /// The call's options.
     pub options: &'a CallOptions,
 }
 
-/// Positions of rows: 0 is the first.
+/// Rank and select queries over an entity's rows. Ranks start at 0.
 ///
-/// Rows that are ordered by their keys have no values; they are put where they are not, and deleted where they are.
+/// Rows that are ordered by key have empty values. A put must create such a row, and a delete must remove an existing
+/// one.
 #[async_trait]
 pub trait Ranks: Send + Sync {
-    /// How many rows lie before `key`. If the caller knows that `key` is one of the rows (`is_there`), that is
-    /// found out sooner.
+    /// Returns the number of rows before `key`. Faster if the caller knows that `key` exists and sets `is_there`.
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64>;
 
-    /// The row with so many rows before it; `None` if there is none.
+    /// Returns the key of the row at rank `position`, if there is one.
     async fn select(&self, part: Part<'_>, position: u64) -> Result<Option<Vec<u8>>>;
 
-    /// Up to `n` rows beyond `key` in `order`, whether `key` is one or not; the empty key is the start.
+    /// Returns up to `n` keys after `key` in `order`. `key` need not exist, and an empty key means the start.
     async fn beyond(
         &self,
         part: Part<'_>,

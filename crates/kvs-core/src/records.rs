@@ -1,38 +1,38 @@
-//! All records of a store that is in parts, page by page.
+//! Pages for iterating over all records of a partitioned store.
 
 use crate::dba::StoredRow;
 use crate::key::Key;
 
-/// A record, or another row of its partition.
+/// A record, or another row of a record's partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordRow {
-    /// Its key.
+    /// The key.
     pub key: Key,
-    /// Its value.
+    /// The value.
     pub value: Vec<u8>,
-    /// From when on it reads as absent, in milliseconds since 1970 UTC.
+    /// The expiry time, in milliseconds since 1970 UTC.
     pub expires_at_ms: Option<u64>,
 }
 
-/// Where to go on: in a part of the store, behind a key.
+/// A cursor over all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordPlace {
-    /// The part, which is a bucket of a ring.
+    /// The part of the store, which is a bucket on a ring.
     pub part: u32,
-    /// The last key that was read there.
+    /// The last key that was read in that part.
     pub after: Option<Key>,
 }
 
-/// Some records.
+/// One page of records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordPage {
-    /// Sorted by key.
+    /// The records, sorted by key.
     pub records: Vec<RecordRow>,
-    /// Where the others are; `None` at the end.
+    /// The cursor of the next page, or `None` on the last page.
     pub next: Option<RecordPlace>,
 }
 
-/// Some rows of a ring's snapshot, in the form that an embedded store has them.
+/// One page of a ring's snapshot, in the stored form of an embedded store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotPage {
     /// The bucket of these rows.

@@ -1,4 +1,4 @@
-//! What to scan, and the pages that come back.
+//! Scan requests, key ranges and resume tokens.
 
 use std::ops::Bound;
 
@@ -18,10 +18,10 @@ pub enum Order {
 /// A range of clustering keys.
 pub type Range = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
-/// The range without bounds.
+/// The unbounded range.
 pub(crate) const EVERYTHING: Range = (Bound::Unbounded, Bound::Unbounded);
 
-/// Which rows of a partition to read, in which order, and how many at a time.
+/// A scan request: the range of a partition to read, the order and the page size.
 ///
 /// ```
 /// use kvs_core::Scan;
@@ -37,20 +37,20 @@ pub struct Scan {
 }
 
 impl Scan {
-    /// Rows of a page unless [`limit`](Self::limit) says otherwise.
+    /// The default page size in rows. See [`limit`](Self::limit).
     pub const LIMIT_DEFAULT: usize = 256;
 
-    /// All rows of the partition.
+    /// Scans all rows of the partition.
     pub fn all() -> Self {
         Self::range(EVERYTHING)
     }
 
-    /// The rows in `range`.
+    /// Scans the rows in `range`.
     pub fn range(range: Range) -> Self {
         Self { range, order: Order::Ascending, limit: Self::LIMIT_DEFAULT, resume: None }
     }
 
-    /// The rows whose clustering key begins with `prefix`.
+    /// Scans the rows whose clustering key starts with `prefix`.
     pub fn prefix(prefix: impl Into<Vec<u8>>) -> Self {
         let prefix = prefix.into();
         let end = match prefix_end(&prefix) {
@@ -60,55 +60,54 @@ impl Scan {
         Self::range((Bound::Included(prefix), end))
     }
 
-    /// From the highest clustering key down.
+    /// Sets descending order.
     #[must_use]
     pub fn descending(self) -> Self {
         self.order(Order::Descending)
     }
 
-    /// In this order.
+    /// Sets the order.
     #[must_use]
     pub fn order(self, order: Order) -> Self {
         Self { order, ..self }
     }
 
-    /// At most this many rows a page: 1 to 10,000.
+    /// Sets the page size: 1 to 10,000 rows.
     #[must_use]
     pub fn limit(self, limit: usize) -> Self {
         Self { limit, ..self }
     }
 
-    /// With a short page, for the beginning of a stream of which perhaps only the first item is
-    /// wanted.
+    /// Sets a small page size, for the start of a stream of which only the first item may be read.
     #[must_use]
     pub fn short(self) -> Self {
         self.limit(16)
     }
 
-    /// With pages four times as long, up to 1,024 rows: a stream that is read on pays for fewer.
+    /// Quadruples the page size, up to 1,024 rows, so that a long stream needs fewer fetches.
     #[must_use]
     pub fn longer(self) -> Self {
         let limit = self.limit.max(self.limit.saturating_mul(4).min(1_024));
         self.limit(limit)
     }
 
-    /// Goes on where the page that carried `token` ended.
+    /// Resumes after the page that returned `token`.
     #[must_use]
     pub fn resume(self, token: ResumeToken) -> Self {
         Self { resume: Some(token), ..self }
     }
 
-    /// The order of the rows.
+    /// Returns the order.
     pub fn ordering(&self) -> Order {
         self.order
     }
 
-    /// The most rows of a page.
+    /// Returns the page size in rows.
     pub fn page_rows(&self) -> usize {
         self.limit
     }
 
-    /// Checks the limit and the token, and gives the range that is left to read.
+    /// Validates the page size and the token, and returns the range that is left to read.
     pub fn remaining(&self) -> Result<Range> {
         if self.limit == 0 {
             return Err(LimitError { what: "rows in a page", found: 0, limit: 1 }.into());
@@ -128,9 +127,9 @@ impl Scan {
     }
 }
 
-/// Whether a range holds a key.
+/// A membership test for key ranges.
 pub(crate) trait ContainsKey {
-    /// Whether `key` lies between the bounds.
+    /// Returns whether `key` lies between the bounds.
     fn contains_key(&self, key: &[u8]) -> bool;
 }
 
@@ -150,8 +149,8 @@ impl ContainsKey for Range {
     }
 }
 
-/// Whether no key can lie in the range. An engine asks before it hands the range to a library that
-/// takes a reversed one for a mistake.
+/// Returns whether no key can lie in the range. Engines check this first, because some libraries reject a reversed
+/// range.
 pub fn is_empty(range: &Range) -> bool {
     match range {
         (Bound::Included(start), Bound::Included(end)) => start > end,
@@ -163,9 +162,9 @@ pub fn is_empty(range: &Range) -> bool {
     }
 }
 
-/// The range as engines take it: from the first key on, up to but without the second.
+/// Converts a range to an inclusive start and an optional exclusive end.
 pub fn half_open(range: &Range) -> (Vec<u8>, Option<Vec<u8>>) {
-    // A zero byte appended makes the very next key.
+    // Appending a zero byte gives the immediate successor.
     let next = |key: &[u8]| [key, &[0]].concat();
     let start = match &range.0 {
         Bound::Included(start) => start.clone(),
@@ -180,7 +179,7 @@ pub fn half_open(range: &Range) -> (Vec<u8>, Option<Vec<u8>>) {
     (start, end)
 }
 
-/// The lowest key above every key that begins with `prefix`; `None` if there is none.
+/// Returns the lowest key above every key that starts with `prefix`, or `None` if there is none.
 pub fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     let mut end = prefix.to_vec();
     while let Some(last) = end.pop() {
@@ -192,40 +191,42 @@ pub fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     None
 }
 
-/// Where a page ended, to be given to the next scan of the same range and order.
+/// The position at which a page ended. Pass it to the next scan of the same range and order.
 ///
-/// Its bytes may be kept or sent elsewhere: a version, the order, and the last row's clustering key.
+/// Its bytes may be stored or sent elsewhere. They hold a version, the order and the last row's clustering key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResumeToken(Vec<u8>);
 
 impl ResumeToken {
     const VERSION: u8 = 1;
 
-    /// The token for a page in `order` that ended with the row `last`.
+    /// Creates the token for a page in `order` whose last row is `last`.
     pub fn new(order: Order, last: &[u8]) -> Self {
         let mut bytes = vec![Self::VERSION, order as u8];
         bytes.extend_from_slice(last);
         Self(bytes)
     }
 
-    /// The token's bytes.
+    /// Returns the token's bytes.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// A token from its bytes, checked when it is used.
+    /// Creates a token from its bytes, which are validated when it is used.
     pub fn from_bytes(bytes: impl Into<Vec<u8>>) -> Self {
         Self(bytes.into())
     }
 
-    /// The clustering key of the row behind which a scan in `order` goes on.
+    /// Returns the clustering key after which a scan in `order` resumes.
     ///
     /// # Errors
-    /// The token is of the other order, or is none.
+    /// The token is for the opposite order, or is invalid.
     pub fn last(&self, order: Order) -> Result<&[u8]> {
         match self.0.as_slice() {
             [Self::VERSION, tag, last @ ..] if *tag == order as u8 => Ok(last),
-            [Self::VERSION, ..] => Err(DbaError::ResumeToken { detail: "it is of another order" }),
+            [Self::VERSION, ..] => {
+                Err(DbaError::ResumeToken { detail: "it is for the opposite order" })
+            }
             _ => Err(DbaError::ResumeToken { detail: "its version is unknown" }),
         }
     }

@@ -1,13 +1,12 @@
-//! Sessions: what a reader has seen so far.
+//! Session guarantees for reads from replicas.
 //!
-//! A read at the owner of an entity sees everything. A read at any replica is cheaper, but a replica
-//! may lag: two reads at two replicas could show yesterday after today. So a reader carries along how
-//! far it has seen, and a replica that isn't there yet waits, or says so (Terry et al., *Session
-//! Guarantees for Weakly Consistent Replicated Data*, 1994: *monotonic reads* and *read your
-//! writes*).
+//! A read at an entity's owner sees every write. A read at any replica is cheaper, but replicas lag, so a second read
+//! could return older data than the first. A session records how far its client has read, and a replica that is behind
+//! waits or declines (Terry et al., *Session Guarantees for Weakly Consistent Replicated Data*, 1994: *monotonic reads*
+//! and *read your writes*).
 //!
-//! How far is a position in the log of a bucket. To the session it is bytes that a store handed out,
-//! of which the higher ones, byte by byte, are the later ones.
+//! Progress is a position in a bucket's log. The session treats positions as opaque bytes that compare
+//! lexicographically.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,20 +17,19 @@ use crate::codec::Bytes;
 use crate::error::{DbaError, Result};
 use crate::limits::at_most;
 
-/// How many buckets a session remembers. In all others it reads at their owners.
+/// The maximum number of buckets that a session tracks. Reads of other buckets go to their owners.
 pub const SESSION_BUCKETS_MAX: usize = 4_096;
 
-/// Longest position, in bytes.
+/// The maximum length of a position, in bytes.
 pub const POSITION_BYTES_MAX: usize = 64;
 
 const VERSION: u8 = 1;
 
-/// What a reader has seen so far, as a handle: clones share it, and a cluster advances it with each read
-/// and write of an entity made with it (see [`CallOptions::session`](crate::CallOptions::session)). An
-/// embedded store has no replicas, and leaves it as it is; so do reads and writes of plain records.
+/// A client's read progress. Clones share it, and a cluster advances it on each entity read and write that uses it (see
+/// [`CallOptions::session`](crate::CallOptions::session)). Embedded stores and plain records leave it unchanged.
 ///
-/// Its bytes may be kept or sent elsewhere, where the session goes on; at most 4,096 buckets of about
-/// a dozen bytes each. They say something only on the cluster that they come from.
+/// A session can be serialized and continued in another process. It holds at most 4,096 buckets of about a dozen bytes
+/// each, and is only meaningful on the cluster that it came from.
 ///
 /// ```
 /// use kvs_core::session::{Reached, Session};
@@ -52,28 +50,28 @@ pub struct Session(Arc<Mutex<Seen>>);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Seen {
     positions: BTreeMap<u32, Bytes>,
-    /// Whether buckets were left out because there were too many.
+    /// Whether some buckets are untracked because a limit was exceeded.
     is_partial: bool,
 }
 
-/// How far a session has seen the log of a bucket.
+/// A session's progress in a bucket's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reached {
-    /// Nothing of it: any replica will do.
+    /// The session has seen nothing of the bucket, so any replica can serve it.
     Nothing,
-    /// Up to this position: any replica that is there will do.
+    /// Any replica that has reached this position can serve the session.
     Position(Vec<u8>),
-    /// That was not remembered: only the owner will do.
+    /// The position is untracked, so only the owner can serve the session.
     Forgotten,
 }
 
 impl Session {
-    /// A session that has seen nothing yet.
+    /// Creates a session that has seen nothing yet.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// How far it has seen a bucket.
+    /// Returns the session's progress in a bucket.
     pub fn reached(&self, bucket: u32) -> Reached {
         let seen = self.seen();
         match seen.positions.get(&bucket) {
@@ -83,11 +81,11 @@ impl Session {
         }
     }
 
-    /// Notes that a bucket was seen up to `position`. A lower one than before changes nothing; one of
-    /// more than [`POSITION_BYTES_MAX`] bytes is not remembered.
+    /// Advances a bucket to `position`. A lower position is ignored. One longer than [`POSITION_BYTES_MAX`] bytes makes
+    /// the bucket untracked.
     pub fn advance(&self, bucket: u32, position: &[u8]) {
         let mut seen = self.seen();
-        let has_room = seen.positions.len() < SESSION_BUCKETS_MAX;
+        let has_capacity = seen.positions.len() < SESSION_BUCKETS_MAX;
         match seen.positions.get_mut(&bucket) {
             Some(before) if before.0.as_slice() >= position => {}
             _ if position.len() > POSITION_BYTES_MAX => {
@@ -95,14 +93,14 @@ impl Session {
                 seen.is_partial = true;
             }
             Some(before) => *before = Bytes(position.to_vec()),
-            None if has_room => {
+            None if has_capacity => {
                 seen.positions.insert(bucket, Bytes(position.to_vec()));
             }
             None => seen.is_partial = true,
         }
     }
 
-    /// Has seen, from here on, also all that `other` has. What either has forgotten stays forgotten.
+    /// Merges the progress of `other` into this session. A bucket that is untracked in either stays untracked.
     pub fn join(&self, other: &Self) {
         let Seen { positions, is_partial } = other.seen().clone();
         if is_partial {
@@ -117,14 +115,13 @@ impl Session {
         self.seen().is_partial |= is_partial;
     }
 
-    /// The session's bytes.
+    /// Serializes the session.
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
         let bytes = postcard::to_io(&*self.seen(), vec![VERSION]);
         bytes.map_err(|error| DbaError::encode("session", error))
     }
 
-    /// A session that goes on from these bytes. Another version, bytes left over, and more buckets or
-    /// longer positions than a session has are errors.
+    /// Deserializes a session. Fails on an unknown version, trailing bytes, too many buckets or an oversized position.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         let wrong = |detail: String| DbaError::decode("session", detail);
         let [VERSION, body @ ..] = bytes else {
@@ -152,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_no_room_is_read_at_the_owner() {
+    fn untracked_buckets_are_read_at_the_owner() {
         let session = Session::new();
         let many = SESSION_BUCKETS_MAX as u32;
         for bucket in 0..many {
@@ -199,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_session_is_refused() {
+    fn invalid_bytes_are_refused() {
         for (bytes, expected) in [
             (&[][..], "version"),
             (&[9, 0, 0], "version"),

@@ -9,7 +9,7 @@ use crate::scan::Scan;
 
 pub use crate::page_stream::{Fetch, Fetched, failed, filled, lazy_pages, next, pages};
 
-/// The rows of `scan` in `partition`, as a stream that owns its store.
+/// Returns the rows of `scan` in `partition` as a stream that owns its store.
 pub fn rows(dba: Arc<dyn Dba>, partition: Vec<u8>, scan: Scan) -> BoxStream<'static, Row> {
     let partition: Arc<[u8]> = partition.into();
     lazy_pages(scan, move |scan| {

@@ -1,18 +1,17 @@
-//! Bytes that pass through an encoding as they are.
+//! Wrappers for bytes that pass through the codec unchanged.
 
 use std::fmt;
 
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{TAG_POSTCARD, UNTOLD_VERSION, Value};
+use super::{TAG_POSTCARD, UNRECORDED_VERSION, Value};
 use crate::error::{DbaError, Result};
 
-/// A value that is encoded already: what carries values without knowing their type.
+/// An already encoded value, for code that handles values without knowing their type.
 ///
-/// It is read and written as it is, so a feed of `Encoded` holds the same rows as a feed of the type
-/// that the bytes are of. Bytes that don't begin as an encoded value does are refused both ways;
-/// whether the rest is one only its type can tell.
+/// The bytes are read and written unchanged, so a feed of `Encoded` has the same rows as a feed of the original type.
+/// Bytes without a valid codec tag are refused in both directions. Only the original type can validate the rest.
 ///
 /// ```
 /// use kvs_core::{Value, codec::Encoded};
@@ -26,18 +25,17 @@ use crate::error::{DbaError, Result};
 pub struct Encoded(pub Vec<u8>);
 
 impl Encoded {
-    /// The bytes of `value`.
+    /// Encodes `value`.
     pub fn new<T: Value>(value: &T) -> Result<Self> {
         value.to_bytes().map(Self)
     }
 
-    /// The value, if these are bytes of its type.
+    /// Decodes the bytes as a `T`.
     pub fn decode<T: Value>(&self) -> Result<T> {
         T::from_bytes(&self.0)
     }
 
-    /// The schema version that the value says it has. `None` if only its type can tell, or if these are no bytes of a
-    /// value.
+    /// Returns the schema version recorded in the bytes, or `None` if none is recorded or the bytes are invalid.
     ///
     /// ```
     /// use kvs_core::{Value, codec::Encoded};
@@ -49,10 +47,10 @@ impl Encoded {
     pub fn version(&self) -> Option<u32> {
         let rest = self.0.strip_prefix(&[TAG_POSTCARD])?;
         let version = postcard::take_from_bytes(rest).ok().map(|(version, _)| version);
-        version.filter(|_| !rest.starts_with(UNTOLD_VERSION))
+        version.filter(|_| !rest.starts_with(UNRECORDED_VERSION))
     }
 
-    /// Refuses bytes that don't begin as an encoded value does.
+    /// Checks that `bytes` start with a valid codec tag.
     pub fn check(bytes: &[u8]) -> Result<()> {
         match Self::problem(bytes) {
             Some(problem) => Err(DbaError::encode("encoded value", problem)),
@@ -62,7 +60,7 @@ impl Encoded {
 
     fn problem(bytes: &[u8]) -> Option<String> {
         match bytes {
-            [] => Some("it is empty".to_owned()),
+            [] => Some("the value is empty".to_owned()),
             [TAG_POSTCARD, ..] => None,
             [tag, ..] => Some(format!("unknown codec tag {tag:#04x}")),
         }
@@ -84,7 +82,7 @@ impl Value for Encoded {
     }
 }
 
-/// Bytes without any encoding, as clients that know no types store them. Every string of bytes is one.
+/// Unencoded bytes, as untyped clients store them. Every byte string is valid.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Raw(pub Vec<u8>);
 
@@ -99,7 +97,7 @@ impl Value for Raw {
     }
 }
 
-/// Bytes to `serde`. The same in postcard as a `Vec<u8>`, but copied as a whole and not one by one.
+/// A byte string for `serde`. In postcard it equals a `Vec<u8>`, but is copied in one piece instead of byte by byte.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bytes(pub Vec<u8>);
 
@@ -146,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_are_in_postcard_what_a_vector_is() {
+    fn bytes_encode_like_a_vector() {
         let vector = vec![7_u8; 300];
         let bytes = Bytes(vector.clone()).to_bytes().unwrap();
         assert_eq!(bytes, vector.to_bytes().unwrap());
@@ -154,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_encoded_value_is_refused_both_ways() {
+    fn invalid_tags_are_refused_in_both_directions() {
         for (bytes, expected) in [(vec![], "empty"), (vec![9, 1], "unknown codec tag 0x09")] {
             let read = Encoded::from_bytes(&bytes).unwrap_err().to_string();
             let written = Encoded(bytes).to_bytes().unwrap_err().to_string();

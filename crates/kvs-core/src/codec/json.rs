@@ -1,4 +1,4 @@
-//! Values as JSON, for types that need its names.
+//! JSON encoding, for types that need a self-describing format.
 
 use std::fmt::Display;
 use std::ops::{Deref, DerefMut};
@@ -11,12 +11,11 @@ use super::round_trip::{Trace, sum};
 use super::{Error, ordered};
 use crate::error::DbaError;
 
-/// A value that is stored as JSON: a text, with the names of its fields in it.
+/// A value that is stored as JSON text, with its field names.
 ///
-/// What is stored otherwise is a value's content alone, which only its type can read. So a value is refused
-/// if its type has to see names, or asks what comes next: `serde_json::Value`, enums that are `untagged` or
-/// have a `tag`, structs with `flatten`, and fields or variants that are skipped. Such types come back from
-/// JSON.
+/// The default encoding is not self-describing, so it refuses types that depend on field names or type tags:
+/// `serde_json::Value`, enums with `untagged` or `tag`, structs with `flatten`, and skipped fields or variants. Wrap
+/// such types in `Json`.
 ///
 /// ```
 /// use kvs_core::Value;
@@ -46,11 +45,11 @@ use crate::error::DbaError;
 /// # Ok::<(), kvs_core::DbaError>(())
 /// ```
 ///
-/// It may be a part of another type too (`struct Match { id: u32, details: Json<serde_json::Value> }`). To
-/// whoever reads it as a `String` it is the JSON. In sorted sets that text decides the order.
+/// It can also be a field of another type (`struct Match { id: u32, details: Json<serde_json::Value> }`). Read as a
+/// `String`, it is the JSON text. Sorted sets order it by that text.
 ///
-/// JSON is larger and slower, and each value is read back before it is stored, since JSON has no `NaN`, no
-/// infinity, and no `Some(None)`: a value that loses one of these is refused.
+/// JSON is larger and slower. Each value is parsed again before it is stored, and refused if it doesn't round-trip:
+/// JSON has no `NaN`, no infinity and no `Some(None)`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Json<T>(pub T);
 
@@ -80,18 +79,20 @@ impl<T: Serialize + DeserializeOwned> Serialize for Json<T> {
     }
 }
 
-/// The value as JSON, if it comes back from there.
+/// Serializes a value as JSON, and fails unless it round-trips.
 pub(super) fn write<T: Serialize + DeserializeOwned>(value: &T) -> Result<String, Error> {
-    let lost = |cause: &dyn Display| Error(format!("it would not come back from JSON: {cause}"));
+    let lost = |cause: &dyn Display| {
+        Error(format!("the value would not round-trip through JSON: {cause}"))
+    };
     let text = serde_json::to_string(value).map_err(|error| Error(error.to_string()))?;
     let back: T = serde_json::from_str(&text).map_err(|error| lost(&error))?;
-    match content(&back)? == content(value)? {
+    match fingerprint(&back)? == fingerprint(value)? {
         true => Ok(text),
-        false => Err(lost(&"a part of it is lost there")),
+        false => Err(lost(&"a part of it is lost")),
     }
 }
 
-/// Reads a value from its JSON.
+/// Parses a value from JSON.
 pub(super) fn read<T: DeserializeOwned>(text: &[u8]) -> crate::error::Result<T> {
     serde_json::from_slice(text)
         .map_err(|error| DbaError::decode(std::any::type_name::<T>(), error))
@@ -104,8 +105,8 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Json<T> {
     }
 }
 
-/// What a value consists of, in any order, as a `HashMap` has none.
-fn content<T: Serialize>(value: &T) -> Result<(u64, u64), Error> {
+/// Returns a fingerprint of a value that ignores element order, because a `HashMap` has none.
+fn fingerprint<T: Serialize>(value: &T) -> Result<(u64, u64), Error> {
     let (mut bytes, mut trace) = (Vec::new(), Trace::unchecked());
     ordered::write(&mut bytes, value, &mut trace)?;
     Ok((trace.form(), sum(&bytes)))

@@ -1,6 +1,6 @@
-//! Values to bytes and back.
+//! Value serialization.
 //!
-//! A stored value says how to read it:
+//! A stored value starts with its format and schema version:
 //!
 //! ```text
 //! ┌──────────┬─────────────────┬──────────────────────┐
@@ -8,11 +8,10 @@
 //! └──────────┴─────────────────┴──────────────────────┘
 //! ```
 //!
-//! Any type of `serde` is a [`Value`]; its version is 1. A type whose shape changes over time tells
-//! its history by implementing [`Schema`] and is stored as [`Versioned`]: old bytes are migrated as
-//! they are read. A type that can't be read without its names is stored as [`Json`]. [`ordered`] is another
-//! encoding, for keys. What carries values without knowing their type takes them [`Encoded`]. Tables keep
-//! [records](Record).
+//! Every `serde` type is a [`Value`] with version 1. A type whose shape changes over time implements [`Schema`] and is
+//! stored as [`Versioned`], which migrates old values when they are read. A type that needs a self-describing format is
+//! stored as [`Json`]. [`ordered`] is an order-preserving encoding for keys. [`Encoded`] carries values of unknown
+//! type, and tables store [records](Record).
 
 mod encoded;
 mod json;
@@ -29,7 +28,7 @@ use serde::de::DeserializeOwned;
 
 use crate::error::{DbaError, Result};
 use round_trip::{Rewritten, Trace};
-use versioned::has_past;
+use versioned::has_older_versions;
 
 pub use encoded::{Bytes, Encoded, Raw};
 pub use json::Json;
@@ -39,11 +38,11 @@ pub use versioned::{Initial, Schema, Versioned};
 const TAG_POSTCARD: u8 = 0x01;
 const FIRST_VERSION: u32 = 1;
 
-/// The version of a value whose type has a past, but was not put as [`Versioned`]: the number 1 in two bytes.
-const UNTOLD_VERSION: &[u8] = &[0x81, 0x00];
+/// The version marker for a later [`Schema`] version that was stored without [`Versioned`]: an overlong varint for 1.
+const UNRECORDED_VERSION: &[u8] = &[0x81, 0x00];
 
-/// What can be stored as a value: every `serde` type, [`Versioned`] if its shape changes over time, and [`Json`]
-/// if its names are needed to read it.
+/// A type that can be stored as a value: any `serde` type, [`Versioned`] if its shape changes over time, or [`Json`] if
+/// it needs a self-describing format.
 ///
 /// ```
 /// use kvs_core::Value;
@@ -53,13 +52,13 @@ const UNTOLD_VERSION: &[u8] = &[0x81, 0x00];
 /// # Ok::<(), kvs_core::DbaError>(())
 /// ```
 pub trait Value: Sized + Send + Sync + 'static {
-    /// Appends the value's bytes.
+    /// Appends the encoded value to `out`.
     fn encode_into(&self, out: &mut Vec<u8>) -> Result<()>;
 
-    /// Reads a value back. An unknown tag, a newer version, missing or left-over bytes are errors.
+    /// Decodes a value. Fails on an unknown tag, a newer version, and missing or trailing bytes.
     fn from_bytes(bytes: &[u8]) -> Result<Self>;
 
-    /// The value's bytes.
+    /// Encodes the value.
     fn to_bytes(&self) -> Result<Vec<u8>> {
         let mut out = Vec::with_capacity(128);
         self.encode_into(&mut out)?;
@@ -69,9 +68,10 @@ pub trait Value: Sized + Send + Sync + 'static {
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Value for T {
     /// # Errors
-    /// [`Encode`](DbaError::Encode) if the value would not come back: see [`Json`].
+    /// [`Encode`](DbaError::Encode) if the value would not round-trip. See [`Json`].
     fn encode_into(&self, out: &mut Vec<u8>) -> Result<()> {
-        let version = if has_past::<T>() { UNTOLD_VERSION } else { &[FIRST_VERSION as u8] };
+        let version =
+            if has_older_versions::<T>() { UNRECORDED_VERSION } else { &[FIRST_VERSION as u8] };
         out.push(TAG_POSTCARD);
         out.extend_from_slice(version);
         encode(self, out)
@@ -86,7 +86,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Value for T {
     }
 }
 
-/// Appends what follows the version.
+/// Appends the body, which follows the version.
 fn encode<T>(value: &T, out: &mut Vec<u8>) -> Result<()>
 where
     T: Serialize + DeserializeOwned + 'static,
@@ -97,7 +97,7 @@ where
         .map_err(|error| DbaError::encode(std::any::type_name::<T>(), error))
 }
 
-/// Reads a value and writes it again.
+/// Decodes a value and encodes it again.
 fn rewrite<T: Serialize + DeserializeOwned>(body: &[u8]) -> Result<Rewritten, Error> {
     let value = read::<T>(body)?;
     let (mut bytes, mut trace) = (Vec::new(), Trace::unchecked());
@@ -106,10 +106,10 @@ fn rewrite<T: Serialize + DeserializeOwned>(body: &[u8]) -> Result<Rewritten, Er
     Ok(Rewritten { bytes, form: trace.form(), writes_unread })
 }
 
-/// The version and what follows it.
+/// Splits encoded bytes into version and body.
 fn split_version<T>(bytes: &[u8]) -> Result<(u32, &[u8])> {
     let what = std::any::type_name::<T>();
-    let [tag, rest @ ..] = bytes else { return Err(DbaError::decode(what, "it is empty")) };
+    let [tag, rest @ ..] = bytes else { return Err(DbaError::decode(what, "the value is empty")) };
     if *tag != TAG_POSTCARD {
         return Err(DbaError::decode(what, format!("unknown codec tag {tag:#04x}")));
     }
@@ -128,24 +128,27 @@ fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
 }
 
 fn newer<T>(found: u32, known: u32) -> DbaError {
-    let detail = format!("it has schema version {found}, this program knows {known}");
+    let detail = format!(
+        "the stored value has schema version {found}, but this type reads only up to version {known}; read it \
+         with the type that wrote it"
+    );
     DbaError::decode(std::any::type_name::<T>(), detail)
 }
 
-/// What `serde` gets to hear when a value can't be encoded or decoded.
+/// The error type of this module's serializers and deserializers.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Error(String);
 
-/// What a type hears that asks the bytes what comes next.
-const UNTYPED: &str = "its type asks the bytes what they are, and they don't say";
+/// The error for a type that calls `deserialize_any`.
+const NOT_SELF_DESCRIBING: &str = "the type needs a self-describing format";
 
 impl From<postcard::Error> for Error {
     fn from(error: postcard::Error) -> Self {
         match error {
-            postcard::Error::WontImplement => Self(UNTYPED.to_owned()),
+            postcard::Error::WontImplement => Self(NOT_SELF_DESCRIBING.to_owned()),
             postcard::Error::SerdeDeCustom => {
-                Self("its type does not accept what is there".to_owned())
+                Self("the bytes are not a valid value of this type".to_owned())
             }
             error => Self(error.to_string()),
         }

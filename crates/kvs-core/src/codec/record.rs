@@ -1,4 +1,4 @@
-//! Records that tables keep: JSON with the version of its schema.
+//! Table records: JSON with a schema version.
 //!
 //! ```text
 //! ┌──────────┬─────────────────┬──────────────────────┐
@@ -9,18 +9,17 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::versioned::{self, Schema, Versioned, has_past};
+use super::versioned::{self, Schema, Versioned, has_older_versions};
 use super::{FIRST_VERSION, Value, json, newer};
 use crate::error::{DbaError, Result};
 
 const TAG_JSON: u8 = 0x02;
 const WHAT: &str = "record";
 
-/// What a table can keep: any type that `serde` makes a JSON object of, and [`Versioned`] if its shape changes over
-/// time.
+/// A type that a table can store: any type that `serde` serializes as a JSON object, or [`Versioned`] if its shape
+/// changes over time.
 ///
-/// Unlike the bytes of a [`Value`], a record has the names of its fields in it. So whoever holds it can find it by
-/// them, without knowing its type.
+/// Unlike a [`Value`], a record includes its field names, so a table can index and query it without knowing its type.
 ///
 /// ```
 /// use kvs_core::codec::{JsonRecord, Record};
@@ -35,24 +34,24 @@ const WHAT: &str = "record";
 /// # Ok::<(), kvs_core::DbaError>(())
 /// ```
 pub trait Record: Sized + Send + Sync + 'static {
-    /// The record as JSON.
+    /// Serializes the record as JSON.
     ///
     /// # Errors
-    /// [`Encode`](DbaError::Encode) if it would not come back from there; see [`Json`](super::Json).
+    /// [`Encode`](DbaError::Encode) if the record would not round-trip. See [`Json`](super::Json).
     fn to_record(&self) -> Result<JsonRecord>;
 
-    /// Reads a record back. A newer version is an error.
+    /// Deserializes a record. Fails on a newer version.
     fn from_record(record: &JsonRecord) -> Result<Self>;
 }
 
-/// A record of any type and version, as its text.
+/// A record of any type and version, as JSON text.
 ///
-/// Its [bytes](Value::to_bytes) are what a table stores.
+/// A table stores its [bytes](Value::to_bytes).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JsonRecord {
-    /// The version of its schema; 1 for types without a history.
+    /// The schema version, which is 1 for unversioned types.
     pub version: u32,
-    /// The JSON.
+    /// The JSON text.
     pub text: String,
 }
 
@@ -68,8 +67,8 @@ impl Record for JsonRecord {
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Record for T {
     fn to_record(&self) -> Result<JsonRecord> {
-        if has_past::<T>() {
-            let problem = "its type has earlier versions: put it as `Versioned`";
+        if has_older_versions::<T>() {
+            let problem = "the type has earlier versions; store it as `Versioned`";
             return Err(DbaError::encode(std::any::type_name::<T>(), problem));
         }
         text(self, FIRST_VERSION)
@@ -109,12 +108,12 @@ impl Value for JsonRecord {
 
     fn from_bytes(bytes: &[u8]) -> Result<Self> {
         let [TAG_JSON, rest @ ..] = bytes else {
-            return Err(DbaError::decode(WHAT, "its tag is unknown"));
+            return Err(DbaError::decode(WHAT, "the tag is unknown"));
         };
         let (version, text) =
             postcard::take_from_bytes(rest).map_err(|error| DbaError::decode(WHAT, error))?;
         if version == 0 {
-            return Err(DbaError::decode(WHAT, "it has schema version 0, which never was"));
+            return Err(DbaError::decode(WHAT, "schema version 0 is invalid"));
         }
         let text = String::from_utf8(text.to_vec());
         Ok(Self { version, text: text.map_err(|error| DbaError::decode(WHAT, error))? })
@@ -164,14 +163,17 @@ mod tests {
         assert_eq!(Versioned::<V2>::from_record(&stored).unwrap(), new);
         for error in [Versioned::<V1>::from_record(&stored).err(), V1::from_record(&stored).err()] {
             let error = error.unwrap().to_string();
-            assert!(error.contains("version 2, this program knows 1"), "{error}");
+            assert!(
+                error.contains("version 2, but this type reads only up to version 1"),
+                "{error}"
+            );
         }
         let error = new.0.to_record().unwrap_err().to_string();
         assert!(error.contains("`Versioned`"), "{error}");
     }
 
     #[test]
-    fn the_bytes_stay_as_they_are() {
+    fn the_format_is_pinned() {
         let record = JsonRecord { version: 300, text: r#"{"a":1}"#.into() };
         let bytes = record.to_bytes().unwrap();
         assert_eq!(bytes, [&[2, 0xAC, 2][..], br#"{"a":1}"#].concat());
@@ -180,7 +182,7 @@ mod tests {
             (&[][..], "tag is unknown"),
             (&[1, 1, 7], "tag is unknown"),
             (&[2], "end"),
-            (&[2, 0, b'{', b'}'], "never was"),
+            (&[2, 0, b'{', b'}'], "is invalid"),
             (&[2, 1, 0xFF], "utf-8"),
         ] {
             let error = JsonRecord::from_bytes(bytes).unwrap_err().to_string();
@@ -189,12 +191,12 @@ mod tests {
     }
 
     #[test]
-    fn a_record_comes_back_or_is_refused() {
+    fn a_record_round_trips_or_is_refused() {
         for value in [json!({ "a": [0.1 + 0.2, null, { "b": true }] }), json!({})] {
             let record = value.to_record().unwrap();
             assert_eq!(serde_json::Value::from_record(&record).unwrap(), value);
         }
         let error = vec![f64::NAN].to_record().unwrap_err().to_string();
-        assert!(error.contains("would not come back from JSON"), "{error}");
+        assert!(error.contains("would not round-trip through JSON"), "{error}");
     }
 }

@@ -1,14 +1,14 @@
-//! Finds out whether a value comes back before it is stored.
+//! Verifies that a value round-trips before it is stored.
 //!
-//! The encodings hold neither names nor types: a type has to read exactly what it writes. Most do. With
-//! some attributes of `serde` a type writes fewer fields than it reads (`skip_serializing_if`), counts its
-//! variants in two ways (`skip`), or asks the bytes what comes next (`untagged`, `serde_json::Value`).
-//! Such a value would fail to come back, or come back as another.
+//! The encodings store neither names nor types, so a type must read exactly what it writes. Some `serde` attributes
+//! break that: a type may write fewer fields than it reads (`skip_serializing_if`), number its variants differently in
+//! each direction (`skip`), or need a self-describing format (`untagged`, `serde_json::Value`). Such a value would fail
+//! to decode, or decode as a different value.
 //!
-//! So what was written is read again before it is stored. Doing that each time would double the work, and
-//! isn't needed: whether a type reads what it writes depends only on which of its *parts* are there, that is,
-//! on which variants it has, which options are `Some`, and which lists have elements. Each part is tried
-//! once, when a value of the type has it for the first time. After that it costs to look it up in a table.
+//! The encoded bytes are therefore decoded before they are stored. Doing that for every value would double the cost,
+//! and is unnecessary: whether a value round-trips depends only on which *parts* it has, meaning its variants, its
+//! `Some` options and its non-empty lists. Each part is verified the first time that a value of the type contains it.
+//! After that, the check is a table lookup.
 
 use std::any::{TypeId, type_name};
 use std::hash::{Hash, Hasher};
@@ -16,91 +16,91 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Error;
 
-/// Reads the bytes of a value, and writes that anew.
-pub(super) type Again<'a> = &'a dyn Fn(&[u8]) -> Result<Rewritten, Error>;
+/// Decodes a value and encodes it again.
+pub(super) type Rewrite<'a> = &'a dyn Fn(&[u8]) -> Result<Rewritten, Error>;
 
-/// A value that was read and written again.
+/// A value that was decoded and encoded again.
 pub(super) struct Rewritten {
     pub(super) bytes: Vec<u8>,
-    /// The [form](Trace::form) of the value.
+    /// The value's [form](Trace::form).
     pub(super) form: u64,
-    /// Whether it has a field that is written by a name that none is read by.
+    /// Whether the value serializes a field under a name that it never deserializes.
     pub(super) writes_unread: bool,
 }
 
-/// What a serializer notes of a value as it writes it.
+/// The structure of a value, as recorded during serialization.
 pub(super) struct Trace {
-    /// The type of the value; `None` if it need not come back.
-    whole: Option<u64>,
-    /// The part noted last: in lists it is often the same.
+    /// A hash of the value's type, or `None` if the value need not be verified.
+    type_hash: Option<u64>,
+    /// The last recorded part, which often repeats in lists.
     last: u64,
-    /// Parts that no value of this type had so far.
-    untried: Vec<u64>,
-    /// The number of its parts and which variants they are, in any order, as a `HashMap` has none.
+    /// Parts not yet verified for this type.
+    unverified: Vec<u64>,
+    /// A hash of the number of parts and their variants. It ignores order, because a `HashMap` has none.
     form: u64,
-    /// The names of the fields of its structs, if they are wanted.
+    /// The field names of the value's structs, if requested.
     names: Option<Vec<&'static str>>,
 }
 
 impl Trace {
-    /// Of a value that has to come back.
+    /// Creates a trace for a value that must round-trip.
     pub(super) fn of<T: ?Sized + 'static>() -> Self {
         let mut hasher = IdHasher(0);
         TypeId::of::<T>().hash(&mut hasher);
-        let mut trace = Self { whole: Some(hasher.0), ..Self::unchecked() };
+        let mut trace = Self { type_hash: Some(hasher.0), ..Self::unchecked() };
         trace.note(1);
         trace
     }
 
-    /// Of a value that is only compared with others, or was checked before.
+    /// Creates a trace for a value that is only compared, or was verified before.
     pub(super) fn unchecked() -> Self {
-        Self { whole: None, last: 0, untried: Vec::new(), form: 0, names: None }
+        Self { type_hash: None, last: 0, unverified: Vec::new(), form: 0, names: None }
     }
 
-    /// Of a value whose fields are to be known by name.
+    /// Creates a trace that collects field names.
     pub(super) fn with_names() -> Self {
         Self { names: Some(Vec::new()), ..Self::unchecked() }
     }
 
-    /// Notes the name of a field.
+    /// Records a field name.
     pub(super) fn field(&mut self, name: &'static str) {
         if let Some(names) = &mut self.names {
             names.push(name);
         }
     }
 
-    /// The names that were noted.
+    /// Returns the recorded field names.
     pub(super) fn names(&self) -> &[&'static str] {
         self.names.as_deref().unwrap_or_default()
     }
 
-    /// Notes a value that need not be there: what is in an option, a list or a variant.
+    /// Records an optional part: the content of an option, a list or a variant.
     pub(super) fn part<T: ?Sized>(&mut self) {
         self.form = self.form.wrapping_add(1);
         self.note(number(type_name::<T>()));
     }
 
-    /// Notes which variant an enum has.
+    /// Records an enum's variant.
     pub(super) fn variant(&mut self, index: u32, name: &'static str) {
         let index = u64::from(index).wrapping_add(1).wrapping_mul(SPREAD);
         self.form = self.form.wrapping_add(index);
         self.note(number(name) ^ index);
     }
 
-    /// Notes how many fields a tuple struct or variant has: `skip_serializing_if` makes them fewer.
+    /// Records the field count of a tuple struct or variant, which `skip_serializing_if` can reduce.
     pub(super) fn fields(&mut self, name: &'static str, count: usize) {
         self.note(number(name) ^ (count as u64).wrapping_mul(SPREAD));
     }
 
-    /// Refuses a struct that leaves out a field which it would read.
+    /// Refuses a struct that skips a field which it would deserialize.
     pub(super) fn skipped(&self, field: &'static str) -> Result<(), Error> {
-        match self.whole {
-            Some(_) => Err(lost(format!("its field `{field}` is left out"))),
+        match self.type_hash {
+            Some(_) => Err(lost(format!("the field `{field}` is skipped"))),
             None => Ok(()),
         }
     }
 
-    /// The same for values with the same number of parts and the same variants.
+    /// Returns a hash that is equal for values with the same number of parts and the same variants.
     pub(super) fn form(&self) -> u64 {
         self.form
     }
@@ -110,65 +110,65 @@ impl Trace {
             return;
         }
         self.last = part;
-        let Some(whole) = self.whole else { return };
-        let part = (whole ^ part).wrapping_mul(SPREAD);
-        if !is_tried(part) && !self.untried.contains(&part) {
-            self.untried.push(part);
+        let Some(type_hash) = self.type_hash else { return };
+        let part = (type_hash ^ part).wrapping_mul(SPREAD);
+        if !is_verified(part) && !self.unverified.contains(&part) {
+            self.unverified.push(part);
         }
     }
 
-    /// Reads `written` back if there is something new in it.
-    pub(super) fn check(self, written: &[u8], again: Again<'_>) -> Result<(), Error> {
-        if self.untried.is_empty() { Ok(()) } else { self.try_out(written, again) }
+    /// Verifies that `written` round-trips, if it contains unverified parts.
+    pub(super) fn check(self, written: &[u8], rewrite: Rewrite<'_>) -> Result<(), Error> {
+        if self.unverified.is_empty() { Ok(()) } else { self.verify(written, rewrite) }
     }
 
     #[cold]
-    fn try_out(self, written: &[u8], again: Again<'_>) -> Result<(), Error> {
+    fn verify(self, written: &[u8], rewrite: Rewrite<'_>) -> Result<(), Error> {
         let (mut bytes, mut before) = (written.to_vec(), (written.len(), self.form));
-        // Types that tidy up what they read (trim a text, say) settle at the second time. Those that read
-        // other fields than they write never do.
+        // Types that normalize their input, such as by trimming a string, are stable after the second pass. Types that
+        // read different fields than they write never are.
         for _ in 0..2 {
-            let rewritten = again(&bytes).map_err(|error| lost(error.0))?;
+            let rewritten = rewrite(&bytes).map_err(|error| lost(error.0))?;
             if rewritten.writes_unread && sum(&rewritten.bytes) != sum(written) {
-                return Err(lost("a field that is only written stands where another is read"));
+                return Err(lost("a write-only field takes the position of another field"));
             }
             let after = (rewritten.bytes.len(), rewritten.form);
             if after == before {
-                // A field that has two names looks like two that go one way each, if these are as they are by
-                // default: then the next value is tried as well.
+                // A field with two names looks like a write-only and a read-only field that hold default values. Don't
+                // cache that result, so that the next value is verified too.
                 if !rewritten.writes_unread {
-                    self.untried.into_iter().for_each(set_tried);
+                    self.unverified.into_iter().for_each(set_verified);
                 }
                 return Ok(());
             }
             (bytes, before) = (rewritten.bytes, after);
         }
-        Err(lost("it would be read as another value"))
+        Err(lost("it would decode as a different value"))
     }
 }
 
-/// What bytes consist of, in any order.
+/// Returns a checksum that ignores byte order.
 pub(super) fn sum(bytes: &[u8]) -> u64 {
     bytes.iter().map(|byte| u64::from(*byte) + (1 << 32)).sum()
 }
 
-/// Why a value is refused, and the way out.
+/// Creates the error for a value that doesn't round-trip, with the workaround.
 pub(super) fn lost(cause: impl std::fmt::Display) -> Error {
     Error(format!(
-        "it would not come back: {cause}. Names and types are not stored, so `serde_json::Value`, `flatten`, \
+        "the value would not round-trip: {cause}. Names and types are not stored, so `serde_json::Value`, `flatten`, \
          `tag`, `untagged` and skipped fields or variants need a `Json` around them"
     ))
 }
 
-/// An odd number with bits all over.
+/// An odd multiplier that mixes bits well.
 const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
 
-/// Names are told apart by where they are: each is a constant of the program.
+/// Identifies a static name by its address and length.
 fn number(name: &'static str) -> u64 {
     (name.as_ptr().addr() as u64).rotate_left(16) ^ name.len() as u64
 }
 
-/// Takes the hash that a [`TypeId`] is as it is.
+/// A pass-through hasher, since a [`TypeId`] is already a hash.
 struct IdHasher(u64);
 
 impl Hasher for IdHasher {
@@ -187,23 +187,23 @@ impl Hasher for IdHasher {
     }
 }
 
-/// The parts that came back, of all types in this process: a part's highest bits say in which row it is. One
-/// that finds no room there takes another's place, which is tried again then.
-static TRIED: [[AtomicU64; 8]; 1 << ROW_BITS] =
+/// A process-wide set-associative cache of verified parts, indexed by a part's highest bits. An evicted part is simply
+/// verified again.
+static VERIFIED: [[AtomicU64; 8]; 1 << ROW_BITS] =
     [const { [const { AtomicU64::new(0) }; 8] }; 1 << ROW_BITS];
 const ROW_BITS: u32 = 9;
 
 fn row(part: u64) -> impl Iterator<Item = &'static AtomicU64> {
-    TRIED.get((part >> (u64::BITS - ROW_BITS)) as usize).into_iter().flatten()
+    VERIFIED.get((part >> (u64::BITS - ROW_BITS)) as usize).into_iter().flatten()
 }
 
-fn is_tried(part: u64) -> bool {
-    row(part).any(|place| place.load(Ordering::Relaxed) == part)
+fn is_verified(part: u64) -> bool {
+    row(part).any(|slot| slot.load(Ordering::Relaxed) == part)
 }
 
-fn set_tried(part: u64) {
-    let free = row(part).find(|place| place.load(Ordering::Relaxed) == 0);
-    if let Some(place) = free.or_else(|| row(part).next()) {
-        place.store(part, Ordering::Relaxed);
+fn set_verified(part: u64) {
+    let free = row(part).find(|slot| slot.load(Ordering::Relaxed) == 0);
+    if let Some(slot) = free.or_else(|| row(part).next()) {
+        slot.store(part, Ordering::Relaxed);
     }
 }

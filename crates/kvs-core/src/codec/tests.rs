@@ -1,4 +1,4 @@
-//! Every value comes back as it was, or is refused.
+//! Tests that every value either round-trips or is refused.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -17,28 +17,28 @@ use super::*;
 trait Any: Serialize + DeserializeOwned + PartialEq + Debug + Send + Sync + 'static {}
 impl<T: Serialize + DeserializeOwned + PartialEq + Debug + Send + Sync + 'static> Any for T {}
 
-/// Both encodings keep it, at the first and at each later time.
-fn kept<T: Any>(value: T) {
+/// Asserts that the value round-trips in both encodings, before and after its parts are cached.
+fn round_trips<T: Any>(value: T) {
     for _ in 0..2 {
         assert_eq!(T::from_bytes(&value.to_bytes().unwrap()).unwrap(), value);
         assert_eq!(ordered::from_bytes::<T>(&ordered::to_key(&value).unwrap()).unwrap(), value);
     }
 }
 
-/// Both encodings refuse it, each time, and say what to do; as JSON it is kept.
+/// Asserts that both encodings always refuse the value and suggest `Json`, and that it round-trips as JSON.
 fn refused<T: Any>(value: T) {
     let value = Json(value);
     for _ in 0..2 {
         for error in [value.0.to_bytes().unwrap_err(), ordered::to_key(&value.0).unwrap_err()] {
             assert!(matches!(error, DbaError::Encode { .. }));
             let error = error.to_string();
-            assert!(error.contains("would not come back") && error.contains("`Json`"), "{error}");
+            assert!(error.contains("would not round-trip") && error.contains("`Json`"), "{error}");
         }
     }
-    kept(value);
+    round_trips(value);
 }
 
-/// A type that is read as it is written.
+/// Declares a type with derived `serde` implementations.
 macro_rules! plain {
     ($(#[$attribute:meta])* $kind:ident $name:ident $($rest:tt)*) => {
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,7 +48,7 @@ macro_rules! plain {
 }
 
 #[test]
-fn ordinary_values_are_kept() {
+fn ordinary_values_round_trip() {
     plain! { struct Unit; }
     plain! { struct Empty {} }
     plain! { struct Pair(u8, String); }
@@ -79,9 +79,9 @@ fn ordinary_values_are_kept() {
         }
     }
 
-    kept(());
-    kept((Unit, Empty {}, vec![(); 3], Pair(1, "é\0".to_owned())));
-    kept(Player::default());
+    round_trips(());
+    round_trips((Unit, Empty {}, vec![(); 3], Pair(1, "é\0".to_owned())));
+    round_trips(Player::default());
     let shapes = vec![
         Shape::Box { width: 1, height: None },
         Shape::Line(-1, 1),
@@ -90,22 +90,42 @@ fn ordinary_values_are_kept() {
         Shape::Circle(-0.5),
     ];
     let next = Some(Box::new(Player { shapes, ..Player::default() }));
-    kept(Player { points: Some(Some(3)), next, ..Player::default() });
-    kept([None, Some(None), Some(Some(0_u8))]);
-    kept((u128::MAX, i128::MIN, u64::MAX, i64::MIN, '\0', char::MAX, f32::MIN, f64::INFINITY));
-    kept((Uuid::from_u128(7), IpAddr::from([127, 0, 0, 1]), PathBuf::from("a/b"), [7_u8; 32]));
-    kept((Duration::from_millis(1_500), UNIX_EPOCH, 1..5, Cow::Borrowed("a"), Ok::<u8, String>(1)));
-    kept(BTreeMap::from([
+    round_trips(Player { points: Some(Some(3)), next, ..Player::default() });
+    round_trips([None, Some(None), Some(Some(0_u8))]);
+    round_trips((
+        u128::MAX,
+        i128::MIN,
+        u64::MAX,
+        i64::MIN,
+        '\0',
+        char::MAX,
+        f32::MIN,
+        f64::INFINITY,
+    ));
+    round_trips((
+        Uuid::from_u128(7),
+        IpAddr::from([127, 0, 0, 1]),
+        PathBuf::from("a/b"),
+        [7_u8; 32],
+    ));
+    round_trips((
+        Duration::from_millis(1_500),
+        UNIX_EPOCH,
+        1..5,
+        Cow::Borrowed("a"),
+        Ok::<u8, String>(1),
+    ));
+    round_trips(BTreeMap::from([
         (BTreeSet::from([1, 2]), "a".to_owned()),
         (BTreeSet::new(), String::new()),
     ]));
-    // Each `HashMap` has another order.
-    kept((0..100).map(|n| (n.to_string(), n)).collect::<HashMap<_, _>>());
-    kept((0..100).collect::<HashSet<u8>>());
+    // Each `HashMap` iterates in a different order.
+    round_trips((0..100).map(|n| (n.to_string(), n)).collect::<HashMap<_, _>>());
+    round_trips((0..100).collect::<HashSet<u8>>());
 }
 
 #[test]
-fn values_that_ask_for_types_are_refused() {
+fn self_describing_types_are_refused() {
     plain! { #[serde(untagged)] enum Id { Number(u64), Name(String), Nothing } }
     plain! { #[serde(tag = "type")] enum Event { Start, Goal { by: String }, Card(Details) } }
     plain! { struct Details { minute: u8 } }
@@ -156,22 +176,22 @@ fn values_with_parts_left_out_are_refused() {
         }
     }
 
-    kept(Sparse { a: Some(1), b: None });
+    round_trips(Sparse { a: Some(1), b: None });
     refused(Sparse { a: None, b: Some(0) });
     refused(vec![Sparse::default(), Sparse::default()]);
-    kept(Few(1, 1));
+    round_trips(Few(1, 1));
     refused(Few(1, 0));
-    kept(Status::Open);
+    round_trips(Status::Open);
     for status in [Status::Won, Status::Lost, Status::Drawn(0)] {
         refused(status.clone());
         refused(vec![Status::Open, status]);
     }
-    kept(vec![Status::Open]);
+    round_trips(vec![Status::Open]);
 }
 
-/// Fields that are only read, or only written, have no name by which to tell that.
+/// Read-only and write-only fields must be detected although names are not stored.
 #[test]
-fn fields_of_one_way_are_refused() {
+fn read_only_and_write_only_fields_are_refused() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Computed {
         a: u8,
@@ -195,7 +215,7 @@ fn fields_of_one_way_are_refused() {
     assert!(secrets.to_bytes().is_err());
     assert!(ordered::to_key(&secrets).is_err());
 
-    // One of each, of one type: as many are read as are written.
+    // One of each with the same type, so that the field counts match.
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Both {
         #[serde(skip_deserializing)]
@@ -204,43 +224,43 @@ fn fields_of_one_way_are_refused() {
         password: u8,
         a: u8,
     }
-    kept(Both { double: 0, password: 0, a: 1 });
+    round_trips(Both { double: 0, password: 0, a: 1 });
     for value in [Both { double: 2, password: 0, a: 1 }, Both { double: 1, password: 0, a: 0 }] {
         assert!(value.to_bytes().is_err());
         assert!(ordered::to_key(&value).is_err());
     }
-    // A field that has another name when it is read is still one field.
+    // A field with different names for reading and writing is still one field.
     plain! { struct Renamed { #[serde(rename(serialize = "b"))] a: u8, c: u8 } }
-    kept(Renamed { a: 1, c: 2 });
-    kept(Renamed { a: 2, c: 0 });
+    round_trips(Renamed { a: 1, c: 2 });
+    round_trips(Renamed { a: 2, c: 0 });
 }
 
-/// What is found of a type at first doesn't hide what comes later.
+/// A cached success for a type must not hide a part that appears later.
 #[test]
-fn each_part_is_tried_when_it_comes() {
+fn each_part_is_verified_when_it_first_appears() {
     plain! { enum Note { Text(String), Any { value: serde_json::Value }, Both(u8, serde_json::Value) } }
     plain! { struct Post { id: u8, note: Option<Note>, more: Vec<serde_json::Value>, by_name: BTreeMap<String, Note> } }
 
     let post = Post { id: 1, note: None, more: vec![], by_name: BTreeMap::new() };
     let text = Note::Text("a".to_owned());
-    kept(post.clone());
+    round_trips(post.clone());
     refused(Post { more: vec![json!(1)], ..post.clone() });
     refused(Post { note: Some(Note::Any { value: json!(1) }), ..post.clone() });
-    kept(Post { note: Some(text.clone()), ..post.clone() });
+    round_trips(Post { note: Some(text.clone()), ..post.clone() });
     refused(Post { note: Some(Note::Both(1, json!(1))), ..post.clone() });
-    kept(Post { by_name: [("a".to_owned(), text)].into(), ..post.clone() });
+    round_trips(Post { by_name: [("a".to_owned(), text)].into(), ..post.clone() });
     refused(Post {
         by_name: [("a".to_owned(), Note::Any { value: json!(1) })].into(),
         ..post.clone()
     });
-    kept(post);
+    round_trips(post);
 }
 
 #[test]
 fn types_of_one_name_are_told_apart() {
     {
         plain! { struct Row { a: u8, b: u8 } }
-        kept(Row { a: 1, b: 2 });
+        round_trips(Row { a: 1, b: 2 });
     }
     {
         plain! { #[serde(tag = "type")] struct Row { a: u8, b: u8 } }
@@ -248,9 +268,9 @@ fn types_of_one_name_are_told_apart() {
     }
 }
 
-/// A type may put right what it reads.
+/// A type may normalize its input.
 #[test]
-fn types_that_tidy_up_are_kept() {
+fn normalizing_types_round_trip() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Name(#[serde(deserialize_with = "trimmed")] String, u8);
 
@@ -271,21 +291,21 @@ fn json_refuses_what_it_would_lose() {
     assert!(Json(f64::NAN).to_bytes().is_err());
     assert!(Json(Some(None::<u8>)).to_bytes().is_err());
     assert!(Json(BTreeMap::from([((1, 2), 3)])).to_bytes().is_err());
-    // The nearest number to this text is not what a quick reader finds.
+    // A fast float parser would round these values incorrectly.
     for value in [0.1 + 0.2, 1e-320, 123_456_789.123_456_78, f64::MAX, 9.007_199_254_740_993e15] {
-        kept(Json(value));
+        round_trips(Json(value));
     }
 }
 
 #[test]
-fn json_is_a_text_to_others() {
+fn json_reads_as_a_string() {
     let bytes = Json(json!({ "a": 1 })).to_bytes().unwrap();
     assert_eq!(String::from_bytes(&bytes).unwrap(), r#"{"a":1}"#);
 }
 
-/// The reason that a type itself gives is passed on.
+/// A type's own error message is passed on.
 #[test]
-fn refusals_of_a_type_say_why() {
+fn errors_include_the_reason_of_the_type() {
     struct Never;
     impl Serialize for Never {
         fn serialize<S: serde::Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {

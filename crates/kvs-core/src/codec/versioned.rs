@@ -1,4 +1,4 @@
-//! Types whose shape changes over time.
+//! Schema versions and migrations.
 
 use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut};
@@ -7,14 +7,13 @@ use std::rc::Rc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{FIRST_VERSION, TAG_POSTCARD, UNTOLD_VERSION, Value};
+use super::{FIRST_VERSION, TAG_POSTCARD, UNRECORDED_VERSION, Value};
 use crate::error::{DbaError, Result};
 
-/// A type with a history: each version knows the one before it.
+/// A versioned type. Each version names its predecessor and migrates from it.
 ///
-/// Versions count from 1, and each is its predecessor's plus one (checked when compiling). The first
-/// one names [`Initial`] as its predecessor. Bytes that were written before a type had a history
-/// (as a plain `serde` type) have version 1.
+/// Versions are consecutive and start at 1, which is checked at compile time. The first version's predecessor is
+/// [`Initial`]. Values stored as a plain `serde` type, before the type was versioned, have version 1.
 ///
 /// ```
 /// use kvs_core::codec::Initial;
@@ -48,14 +47,14 @@ pub trait Schema: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// This version's number.
     const VERSION: u32;
 
-    /// The version before this one.
+    /// The previous version.
     type Previous: Schema;
 
-    /// Makes this version of the one before it.
+    /// Converts the previous version to this one.
     fn migrate(previous: Self::Previous) -> Self;
 }
 
-/// What comes before the first version: nothing.
+/// The uninhabited predecessor of the first version.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Initial {}
 
@@ -102,24 +101,24 @@ impl<T: Schema> Value for Versioned<T> {
 
     fn from_bytes(bytes: &[u8]) -> Result<Self> {
         let (version, body) = super::split_version::<T>(bytes)?;
-        let is_untold = bytes.get(1..).is_some_and(|rest| rest.starts_with(UNTOLD_VERSION));
-        let at_least = if is_untold { FIRST_VERSION + 1 } else { version };
+        let is_unrecorded = bytes.get(1..).is_some_and(|rest| rest.starts_with(UNRECORDED_VERSION));
+        let at_least = if is_unrecorded { FIRST_VERSION + 1 } else { version };
         if at_least > T::VERSION {
             return Err(super::newer::<T>(at_least, T::VERSION));
         }
-        if is_untold {
+        if is_unrecorded {
             return newest::<T>(body).map(Self);
         }
         let value = read::<T>(version, body, Form::Postcard);
         if version != FIRST_VERSION {
             return value.map(Self);
         }
-        // Values of later versions once had this version too, if they were not put as `Versioned`.
+        // Earlier releases also stored later versions as version 1 if they were not wrapped in `Versioned`.
         value.or_else(|error| newest::<T>(body).map_err(|_of_others| error)).map(Self)
     }
 }
 
-/// Reads the newest version after the first that these are exactly the bytes of.
+/// Decodes `body` as the newest version after the first that consumes it exactly.
 fn newest<T: Schema>(body: &[u8]) -> Result<T> {
     super::body_from_bytes::<T>(body).or_else(|error| {
         if T::VERSION <= FIRST_VERSION + 1 {
@@ -129,11 +128,11 @@ fn newest<T: Schema>(body: &[u8]) -> Result<T> {
     })
 }
 
-/// Whether `T` is a [`Schema`] with versions before it.
+/// Returns whether `T` is a [`Schema`] with earlier versions.
 ///
-/// Generic code can't ask whether a type has a trait, but [`Rc`] can: it compares equal to itself whatever it
-/// holds if that is [`Eq`], and otherwise asks it.
-pub(super) fn has_past<T>() -> bool {
+/// Stable Rust has no specialization, but [`Rc`] uses it internally: an `Rc` equals itself without a comparison if its
+/// content is [`Eq`].
+pub(super) fn has_older_versions<T>() -> bool {
     fn is_eq<T: PartialEq>(probe: T) -> bool {
         let probe = Rc::new(probe);
         Rc::eq(&probe, &probe)
@@ -141,10 +140,10 @@ pub(super) fn has_past<T>() -> bool {
     is_eq(IsSchema::<T>(PhantomData)) && !is_eq(IsFirst::<T>(PhantomData))
 }
 
-/// [`Eq`] if `T` is a [`Schema`], and not equal to itself.
+/// A probe that is [`Eq`] if `T` is a [`Schema`], and never compares equal.
 struct IsSchema<T>(PhantomData<T>);
 
-/// The same for the first version of one.
+/// A probe that is [`Eq`] if `T` is the first version of a [`Schema`], and never compares equal.
 struct IsFirst<T>(PhantomData<T>);
 
 impl<T> PartialEq for IsSchema<T> {
@@ -162,7 +161,7 @@ impl<T> PartialEq for IsFirst<T> {
 impl<T: Schema> Eq for IsSchema<T> {}
 impl<T: Schema<Previous = Initial>> Eq for IsFirst<T> {}
 
-/// Reads `version` of `T`'s history from JSON and migrates it up to `T`.
+/// Parses `version` of `T` from JSON and migrates it to `T`.
 pub(super) fn from_json<T: Schema>(version: u32, text: &[u8]) -> Result<T> {
     if version > T::VERSION {
         return Err(super::newer::<T>(version, T::VERSION));
@@ -170,14 +169,14 @@ pub(super) fn from_json<T: Schema>(version: u32, text: &[u8]) -> Result<T> {
     read(version, text, Form::Json)
 }
 
-/// How a value is written.
+/// The encoding of a value's body.
 #[derive(Clone, Copy)]
 enum Form {
     Postcard,
     Json,
 }
 
-/// Reads `version` of `T`'s history and migrates it up to `T`.
+/// Decodes `version` of `T` and migrates it to `T`.
 fn read<T: Schema>(version: u32, body: &[u8], form: Form) -> Result<T> {
     const {
         let is_initial = T::VERSION == 0;
@@ -187,7 +186,7 @@ fn read<T: Schema>(version: u32, body: &[u8], form: Form) -> Result<T> {
         );
     }
     if T::VERSION == 0 {
-        let detail = format!("it has schema version {version}, which never was");
+        let detail = format!("schema version {version} is invalid");
         return Err(DbaError::decode(std::any::type_name::<T>(), detail));
     }
     if version == T::VERSION {
@@ -244,12 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_exactly_known_is_refused() {
+    fn unknown_versions_and_invalid_bytes_are_refused() {
         let cases: [(&[u8], &str); 6] = [
             (&[], "empty"),
             (&[2, 1, 7], "unknown codec tag"),
-            (&[1, 3, 7, 8, 9], "version 3, this program knows 2"),
-            (&[1, 0, 7], "never was"),
+            (&[1, 3, 7, 8, 9], "version 3, but this type reads only up to version 2"),
+            (&[1, 0, 7], "is invalid"),
             (&[1, 2, 7, 8, 9], "left over"),
             (&[1, 2, 7], "Hit the end"),
         ];
@@ -259,7 +258,7 @@ mod tests {
         }
     }
 
-    /// The same shape in each version, so that only the version tells them apart.
+    /// Has the same shape as `V1`, so that only the version distinguishes them.
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Tens(u8);
     impl Schema for Tens {
@@ -271,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_comes_back_however_it_is_put() {
+    fn a_value_round_trips_with_and_without_the_wrapper() {
         let (plain, versioned) =
             (Tens(3).to_bytes().unwrap(), Versioned(Tens(3)).to_bytes().unwrap());
         assert_eq!(read::<Tens>(&plain).unwrap(), Tens(3));
@@ -281,12 +280,12 @@ mod tests {
         assert_eq!(read::<V3>(&V2(7, 8).to_bytes().unwrap()).unwrap(), V3(7, 8, 30));
         assert_eq!(read::<V3>(&V3(7, 8, 9).to_bytes().unwrap()).unwrap(), V3(7, 8, 9));
         let error = read::<V1>(&plain).unwrap_err().to_string();
-        assert!(error.contains("version 2, this program knows 1"), "{error}");
+        assert!(error.contains("version 2, but this type reads only up to version 1"), "{error}");
     }
 
-    /// As they were stored before plain values of later versions were marked.
+    /// The format from before unwrapped values of later versions were marked.
     #[test]
-    fn stored_values_of_later_versions_are_told_by_their_shape() {
+    fn unmarked_later_versions_are_recognized_by_their_shape() {
         assert_eq!(read::<V3>(&[1, 1, 7, 8, 9]).unwrap(), V3(7, 8, 9));
         assert_eq!(read::<V3>(&[1, 1, 7, 8]).unwrap(), V3(7, 8, 30));
         assert_eq!(read::<Tens>(&[1, 1, 3]).unwrap(), Tens(30));
@@ -295,9 +294,25 @@ mod tests {
     }
 
     #[test]
-    fn only_later_versions_have_a_past() {
-        assert!(has_past::<V2>() && has_past::<V3>() && has_past::<Tens>());
-        assert!(!has_past::<V1>() && !has_past::<u8>() && !has_past::<Vec<V2>>());
+    fn errors_name_the_type_without_module_paths() {
+        let error =
+            Vec::<String>::from_bytes(&Versioned(V2(7, 8)).to_bytes().unwrap()).unwrap_err();
+        let expected = "Vec<String> can't be decoded: the stored value has schema version 2";
+        assert!(error.to_string().starts_with(expected), "{error}");
+    }
+
+    #[test]
+    fn only_later_versions_have_older_ones() {
+        assert!(
+            has_older_versions::<V2>()
+                && has_older_versions::<V3>()
+                && has_older_versions::<Tens>()
+        );
+        assert!(
+            !has_older_versions::<V1>()
+                && !has_older_versions::<u8>()
+                && !has_older_versions::<Vec<V2>>()
+        );
         assert_eq!(V1(7).to_bytes().unwrap(), [1, 1, 7]);
         assert_eq!(vec![V2(7, 8)].to_bytes().unwrap(), [1, 1, 1, 7, 8]);
     }

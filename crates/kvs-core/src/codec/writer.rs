@@ -1,4 +1,4 @@
-//! Values to postcard, with a [`Trace`] of what they are made of.
+//! A postcard serializer that records a [`Trace`] of the value's structure.
 
 use postcard::ser_flavors::Flavor;
 use serde::ser::{
@@ -9,7 +9,7 @@ use serde::ser::{
 use super::Error;
 use super::round_trip::{Trace, lost};
 
-/// Appends the value's postcard to `out`.
+/// Appends the value's postcard encoding to `out`.
 pub(super) fn write<T: Serialize>(
     value: &T,
     out: &mut Vec<u8>,
@@ -49,14 +49,14 @@ impl Writer<'_> {
         self.serialize_u32(index)
     }
 
-    /// A value that need not be there.
+    /// Serializes an optional part, and records it in the trace.
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.trace.part::<T>();
         value.serialize(self)
     }
 }
 
-/// What postcard does alone.
+/// Forwards methods to postcard unchanged.
 macro_rules! as_postcard {
     ($($method:ident($($value:ident: $type:ty)?)),* $(,)?) => {$(
         fn $method(self, $($value: $type)?) -> Result<(), Error> {
@@ -140,7 +140,7 @@ impl Serializer for &mut Writer<'_> {
     }
 
     fn serialize_seq(self, len: Option<usize>) -> Result<Self, Error> {
-        let len = len.ok_or_else(|| lost("the length of a list or map in it is not known"))?;
+        let len = len.ok_or_else(|| lost("a list or map has an unknown length"))?;
         self.postcard.serialize_seq(Some(len))?;
         Ok(self)
     }
@@ -203,8 +203,8 @@ impl SerializeMap for &mut Writer<'_> {
     }
 }
 
-/// Elements and fields, one after another. Those of a tuple or struct are there whenever it is; others need
-/// not be.
+/// Implements the compound serializers. Fields of tuples and structs are always present, and other elements are
+/// optional parts.
 macro_rules! fields {
     ($($trait:ident $method:ident($($name:ident)?) $write:ident),*) => {$(
         impl $trait for &mut Writer<'_> {

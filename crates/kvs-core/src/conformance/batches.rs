@@ -1,11 +1,11 @@
-//! Batches: all of it, in order, or nothing.
+//! Batches are atomic and ordered.
 
 use super::case::Case;
 use crate::batch::Batch;
 use crate::key::Key;
 use crate::limits::{BATCH_BYTES_MAX, BATCH_OPS_MAX, CLUSTERING_BYTES_MAX, VALUE_BYTES_MAX};
 
-/// Name, batch, and the rows that it leaves.
+/// A case's name, its batch, and the resulting rows.
 type Expected = (&'static str, Batch, &'static [(&'static str, &'static str)]);
 
 pub(super) async fn apply_in_order(case: &Case) {
@@ -39,7 +39,7 @@ pub(super) async fn empty_one_changes_nothing(case: &Case) {
     assert_eq!(case.rows(&partition).await, [(b"a".to_vec(), b"1".to_vec())]);
 }
 
-pub(super) async fn are_of_one_partition(case: &Case) {
+pub(super) async fn affect_one_partition(case: &Case) {
     let (one, other) = (case.partition("one"), case.partition("one\0other"));
     case.fill(&other, [("a", "other")]).await;
     case.store.write(&one, Batch::new().put("a", "one").delete("b").put("", "x")).await.unwrap();
@@ -48,7 +48,7 @@ pub(super) async fn are_of_one_partition(case: &Case) {
     assert_eq!(case.store.get(&a).await.unwrap(), Some(b"one".to_vec()));
 }
 
-/// A batch fails as a whole, whichever of its operations is the one above a limit.
+/// A batch fails as a whole if any of its operations exceeds a limit.
 pub(super) async fn refused_one_changes_nothing(case: &Case) {
     let first = Batch::new().put("a", "new").delete("b");
     let long_key = vec![b'k'; CLUSTERING_BYTES_MAX + 1];

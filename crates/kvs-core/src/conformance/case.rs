@@ -1,4 +1,4 @@
-//! What a case works with.
+//! The test case runner and its helpers.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use crate::limits::PAGE_BYTES_MAX;
 use crate::page::{Row, RowRef};
 use crate::scan::Scan;
 
-/// A store, and partitions in it that belong to one case.
+/// The store under test, and a namespace of partitions for one case.
 pub(super) struct Case<S: ?Sized = dyn Dba> {
     pub(super) store: Arc<S>,
     name: &'static str,
 }
 
-/// A case by name.
+/// A named test case.
 pub(super) type Named<S> = (&'static str, for<'a> fn(&'a Case<S>) -> LocalBoxFuture<'a, ()>);
 
 /// Lists functions as cases, named by their paths.
@@ -29,7 +29,7 @@ macro_rules! cases {
 }
 pub(super) use cases;
 
-/// Runs each case; a panic goes on with the case's name in front.
+/// Runs each case, and prefixes a panic's message with the case's name.
 pub(super) async fn run<S: ?Sized>(store: &Arc<S>, cases: &[Named<S>]) {
     for (name, case) in cases {
         let context = Case { store: store.clone(), name };
@@ -45,12 +45,12 @@ pub(super) async fn run<S: ?Sized>(store: &Arc<S>, cases: &[Named<S>]) {
 }
 
 impl<S: ?Sized> Case<S> {
-    /// A partition of this case: its name, then `suffix`.
+    /// Returns a partition in this case's namespace.
     pub(super) fn partition(&self, suffix: impl AsRef<[u8]>) -> Vec<u8> {
         [self.name.as_bytes(), b"/", suffix.as_ref()].concat()
     }
 
-    /// A plain key of this case.
+    /// Returns a plain key in this case's namespace.
     pub(super) fn key(&self, suffix: impl AsRef<[u8]>) -> Key {
         Key::from(self.partition(suffix))
     }
@@ -68,8 +68,8 @@ impl Case {
         self.store.write(partition, batch).await.unwrap();
     }
 
-    /// All rows of a scan, page after page. Each page is checked: it is full unless it is the last
-    /// one, and it names a next one only if there are more rows.
+    /// Returns all rows of a scan. Checks that every page but the last is full, and has a resume token only if more
+    /// rows follow.
     pub(super) async fn all(&self, partition: &[u8], scan: Scan) -> Vec<Row> {
         let mut rows: Vec<Row> = Vec::new();
         let mut next = scan.clone();
@@ -94,20 +94,20 @@ impl Case {
         }
     }
 
-    /// All rows of a partition: clustering keys and values.
+    /// Returns the clustering keys and values of a partition.
     pub(super) async fn rows(&self, partition: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
         let rows = self.all(partition, Scan::all()).await.into_iter();
         rows.map(|row| (row.clustering, row.value)).collect()
     }
 }
 
-/// Does everything side by side, each as a task of its own, and gives the results in order.
-pub(super) async fn side_by_side<T, F>(work: impl IntoIterator<Item = F>) -> Vec<T>
+/// Runs each future as its own task, and returns the results in order.
+pub(super) async fn concurrently<T, F>(work: impl IntoIterator<Item = F>) -> Vec<T>
 where
     T: Send + 'static,
     F: Future<Output = T> + Send + 'static,
 {
-    // What isn't done when first asked goes on as a task.
+    // `uncancelled` spawns a task only for a future that is pending on its first poll.
     let tasks = work.into_iter().map(|work| {
         uncancelled(async move {
             tokio::task::yield_now().await;

@@ -1,11 +1,11 @@
-//! Many writers and readers at once.
+//! Concurrent writers and readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use futures_util::future::join;
 
-use super::case::{Case, side_by_side};
+use super::case::{Case, concurrently};
 use super::scans::ORDERS;
 use crate::batch::Batch;
 use crate::dba::Dba;
@@ -15,14 +15,14 @@ use crate::scan::Scan;
 const WRITERS: u8 = 8;
 const WRITES: u8 = 25;
 
-/// How many rows readers watch, and how often each sees them change.
+/// The number of rows that readers scan, and the number of changes that each must observe.
 const ROWS: u8 = 20;
 const CHANGES: u32 = 30;
 
 pub(super) async fn writers_of_many_partitions(case: &Case) {
     let partition = |writer: u8| case.partition([writer]);
     let work = (0..WRITERS).map(|writer| write_rows(case.store.clone(), partition(writer), writer));
-    side_by_side(work).await;
+    concurrently(work).await;
     for writer in 0..WRITERS {
         let expected = (0..WRITES).map(|n| (vec![writer, n], vec![n])).collect::<Vec<_>>();
         assert_eq!(case.rows(&partition(writer)).await, expected, "writer {writer}");
@@ -32,12 +32,12 @@ pub(super) async fn writers_of_many_partitions(case: &Case) {
 pub(super) async fn writers_of_one_partition(case: &Case) {
     let partition = case.partition("");
     let work = (0..WRITERS).map(|writer| write_rows(case.store.clone(), partition.clone(), writer));
-    side_by_side(work).await;
+    concurrently(work).await;
     let rows = (0..WRITERS).flat_map(|writer| (0..WRITES).map(move |n| (vec![writer, n], vec![n])));
     assert_eq!(case.rows(&partition).await, rows.collect::<Vec<_>>());
 }
 
-/// Writes the rows of one writer, by puts and batches in turn, and reads each back at once.
+/// Writes one writer's rows, alternating puts and batches, and reads each back immediately.
 async fn write_rows(store: Arc<dyn Dba>, partition: Vec<u8>, writer: u8) {
     for n in 0..WRITES {
         let key = Key::new(partition.clone(), [writer, n]);
@@ -47,7 +47,7 @@ async fn write_rows(store: Arc<dyn Dba>, partition: Vec<u8>, writer: u8) {
             store.write(&partition, Batch::new().put([writer, n], [n])).await.unwrap();
         }
         let read = store.get(&key).await.unwrap();
-        assert_eq!(read, Some(vec![n]), "writer {writer}: what was acknowledged is not read");
+        assert_eq!(read, Some(vec![n]), "writer {writer}: an acknowledged write is not visible");
     }
 }
 
@@ -58,19 +58,19 @@ pub(super) async fn writers_of_one_row(case: &Case) {
         async move {
             for n in 0..WRITES {
                 store.put(&key, vec![writer, n]).await.unwrap();
-                let read = store.get(&key).await.unwrap().expect("nobody deletes it");
+                let read = store.get(&key).await.unwrap().expect("the row is never deleted");
                 let own = read[0] == writer;
                 assert!(!own || read[1] == n, "writer {writer} wrote {n} and reads {}", read[1]);
             }
         }
     });
-    side_by_side(work).await;
-    let last = case.store.get(&key).await.unwrap().expect("nobody deletes it");
+    concurrently(work).await;
+    let last = case.store.get(&key).await.unwrap().expect("the row is never deleted");
     assert_eq!(last[1], WRITES - 1, "the last write of all was some writer's last");
 }
 
-/// While readers scan, a writer sets all rows of the partition to the same number, batch after batch:
-/// a page is always of one batch, and of none older than the one acknowledged last.
+/// A writer repeatedly sets all rows to the same number while readers scan. Each page must show exactly one batch, no
+/// older than the last acknowledged one.
 pub(super) async fn readers_see_whole_batches(case: &Case) {
     let partition = case.partition("");
     let batch =
@@ -105,7 +105,7 @@ pub(super) async fn readers_see_whole_batches(case: &Case) {
             for n in 1.. {
                 store.write(&partition, batch(n)).await.unwrap();
                 acknowledged.store(n, Ordering::SeqCst);
-                // Were there many writes for each page, some engines would step over all of them.
+                // Wait for a read between writes, because some engines scan over every overwritten version.
                 let read = pages.load(Ordering::SeqCst);
                 while pages.load(Ordering::SeqCst) == read {
                     if Arc::strong_count(&reading) == 1 {
@@ -116,5 +116,5 @@ pub(super) async fn readers_see_whole_batches(case: &Case) {
             }
         }
     };
-    join(side_by_side([writer]), side_by_side(readers)).await;
+    join(concurrently([writer]), concurrently(readers)).await;
 }

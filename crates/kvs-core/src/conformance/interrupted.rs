@@ -1,4 +1,4 @@
-//! Writes that are cut short: by their deadline, or because nobody waits any more.
+//! Writes that time out or are cancelled.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn batch(value: u8) -> Batch {
     (0..ROWS).fold(Batch::new(), |batch, n| batch.put([n], [value]))
 }
 
-/// The value that all rows have.
+/// Returns the value that all rows share.
 async fn value(case: &Case, partition: &[u8]) -> u8 {
     let page = case.store.scan(partition, &Scan::all()).await.unwrap();
     let values: Vec<u8> = page.rows().map(|row| row.value[0]).collect();
@@ -25,7 +25,7 @@ async fn value(case: &Case, partition: &[u8]) -> u8 {
     values[0]
 }
 
-/// A call without any time is in time, or it says that it was not and did nothing.
+/// A call with a zero deadline either succeeds, or fails with `Deadline` and changes nothing.
 pub(super) async fn deadlines(case: &Case) {
     let partition = case.partition("");
     let no_time = CallOptions::default().deadline(Duration::ZERO);
@@ -52,7 +52,7 @@ pub(super) async fn deadlines(case: &Case) {
     assert_eq!(value(case, &partition).await, 50);
 }
 
-/// A write whose future is dropped after some polls happens whole or not at all, sooner or later.
+/// A write whose future is dropped after a few polls is eventually applied completely or not at all.
 pub(super) async fn dropped_writes(case: &Case) {
     let partition = case.partition("");
     case.store.write(&partition, batch(0)).await.unwrap();
@@ -69,7 +69,7 @@ pub(super) async fn dropped_writes(case: &Case) {
         assert!(value(case, &partition).await <= n);
         tokio::task::yield_now().await;
     }
-    // The store goes on, and a write that is waited for is there.
+    // The store still works, and an awaited write is visible.
     let other = case.partition("other");
     case.store.write(&other, batch(61)).await.unwrap();
     assert_eq!(value(case, &other).await, 61);

@@ -1,4 +1,4 @@
-//! Walking and clearing whole stores.
+//! Iteration and deletion by prefix.
 
 use futures_util::TryStreamExt;
 
@@ -37,7 +37,7 @@ const PREFIXES: [&[u8]; 11] = [
     b"\xFF\xFF",
 ];
 
-/// Puts the keys, each into a partition of `group`, and gives them.
+/// Puts the keys into partitions under `group`, and returns them.
 async fn fill<S: Dba>(case: &Case<S>, group: &str) -> Vec<Key> {
     let key = |(partition, clustering): &(&[u8], &[u8])| {
         Key::new(within(case, group, partition), *clustering)
@@ -64,7 +64,7 @@ fn starting_with(keys: &[Key], prefix: &[u8]) -> Vec<Key> {
 pub(super) async fn keys_in_order<S: Dba + Iterate>(case: &Case<S>) {
     let expected = fill(case, "").await;
     assert_eq!(keys(case, &case.partition("")).await, expected);
-    // An empty prefix means all keys: also those of other cases.
+    // An empty prefix matches all keys, including those of other cases.
     let all = keys(case, b"").await;
     assert!(all.is_sorted(), "keys are out of order");
     assert_eq!(starting_with(&all, &case.partition("")), expected);
@@ -77,7 +77,7 @@ pub(super) async fn prefixes<S: Dba + Iterate>(case: &Case<S>) {
         let shown = prefix.escape_ascii();
         assert_eq!(keys(case, &prefix).await, starting_with(&all, &prefix), "{shown}");
     }
-    // A prefix of nothing but the highest byte has nothing above it.
+    // A prefix of only `0xFF` bytes has no upper bound.
     let highest = Key::from([0xFF; 3].as_slice());
     case.store.put(&highest, vec![]).await.unwrap();
     assert_eq!(keys(case, &[0xFF; 2]).await, std::slice::from_ref(&highest));

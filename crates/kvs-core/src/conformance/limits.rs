@@ -1,4 +1,4 @@
-//! Limits: what is at the limit is taken, what is above it is refused by name, and nothing happens.
+//! Sizes at a limit are accepted. Larger ones are refused with an error that names the limit, and change nothing.
 
 use super::case::Case;
 use crate::batch::Batch;
@@ -10,7 +10,7 @@ use crate::limits::{
 };
 use crate::scan::Scan;
 
-/// A partition of the case with exactly `len` bytes.
+/// Returns a partition of the case with exactly `len` bytes.
 fn partition(case: &Case, len: usize) -> Vec<u8> {
     let mut partition = case.partition("");
     partition.resize(len, 0);
@@ -20,7 +20,7 @@ fn partition(case: &Case, len: usize) -> Vec<u8> {
 pub(super) async fn at_the_limit(case: &Case) {
     let store = &case.store;
     let longest = Key::new(
-        // Zeros are what escaping makes longer.
+        // Zeros are the worst case, because escaping doubles them.
         partition(case, PARTITION_BYTES_MAX),
         vec![0; CLUSTERING_BYTES_MAX],
     );
@@ -91,8 +91,8 @@ pub(super) async fn above_the_limit(case: &Case) {
     assert_eq!(store.get(&row).await.unwrap(), Some(new()), "no writes after a refused one");
 }
 
-fn refused<T: std::fmt::Debug>(expected: &str, answer: Result<T>) {
-    match answer {
+fn refused<T: std::fmt::Debug>(expected: &str, result: Result<T>) {
+    match result {
         Err(error @ DbaError::Limit(_)) => {
             let text = error.to_string();
             assert!(text.contains(expected), "{text:?} does not name {expected:?}");

@@ -1,13 +1,11 @@
-//! The contract of a store as tests: what keeps it passes, whatever is underneath.
+//! A conformance suite for implementations of the storage contract.
 //!
-//! [`dba`] checks [`Dba`], [`iterate`] checks [`Iterate`], [`model`] compares a store with an ordered
-//! map over many random histories. Each takes an empty store and panics with the name of the case
-//! that was violated and with what was expected and found there. A store that is reached in several
-//! ways is checked through all of them as [`InTurn`].
+//! [`dba`] checks [`Dba`], [`iterate`] checks [`Iterate`], and [`model`] compares a store with an ordered map over many
+//! random histories. Each takes an empty store, and panics with the failed case's name and the expected and actual
+//! results. Use [`InTurn`] to test a store through several handles, such as each node of a ring.
 //!
-//! The cases are functions; each works in partitions of its own, so all of them share one store. A
-//! case asks for nothing that the contract does not promise: a call with a deadline may be in time
-//! or not, a dropped write may happen or not.
+//! Each case uses its own partitions, so all cases share one store. Cases assert only what the contract guarantees: a
+//! call with a deadline may or may not time out, and a dropped write may or may not be applied.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -18,8 +16,7 @@
 //! # });
 //! ```
 //!
-//! Tasks run side by side only on a runtime with several threads: use one, unless the store is
-//! simulated.
+//! Tasks run in parallel only on a multi-threaded runtime. Use one, unless the store is simulated.
 #![allow(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -50,34 +47,33 @@ use case::{Named, cases};
 
 pub use round_robin::InTurn;
 
-/// How many random histories [`dba`] compares.
+/// The number of random histories that [`dba`] runs.
 const HISTORIES: u32 = 24;
 
-/// Checks that an empty store keeps the contract of [`Dba`].
+/// Checks that an empty store satisfies the [`Dba`] contract.
 ///
-/// Takes a second or so on an engine in memory. Writes about 80 MiB, a few of them in batches of
-/// 10,000 rows.
+/// Takes about a second on the memory engine. Writes about 80 MiB, including batches of 10,000 rows.
 ///
 /// # Panics
-/// With the name of the case, if the contract is violated.
+/// Panics with the case's name if the contract is violated.
 pub async fn dba(store: Arc<dyn Dba>) {
     let cases: &[Named<dyn Dba>] = cases![
         semantics::puts_gets_and_deletes,
         semantics::overwrites,
-        semantics::records_that_end,
+        semantics::expiring_records,
         semantics::values_of_any_bytes,
         semantics::keys_of_any_bytes,
         semantics::partitions_do_not_mix,
         batches::apply_in_order,
         batches::empty_one_changes_nothing,
-        batches::are_of_one_partition,
+        batches::affect_one_partition,
         batches::refused_one_changes_nothing,
         scans::every_range,
         scans::prefixes,
         scans::page_sizes,
         scans::end_by_bytes,
         scans::streams,
-        tokens::can_be_kept,
+        tokens::can_be_stored,
         tokens::outlive_their_row,
         tokens::see_what_was_written_since,
         tokens::of_another_scan_are_refused,
@@ -94,10 +90,10 @@ pub async fn dba(store: Arc<dyn Dba>) {
     model(store, HISTORIES, Env::system().random.next_u64()).await;
 }
 
-/// Checks that an empty store keeps the contract of [`Iterate`].
+/// Checks that an empty store satisfies the [`Iterate`] contract.
 ///
 /// # Panics
-/// With the name of the case, if the contract is violated.
+/// Panics with the case's name if the contract is violated.
 pub async fn iterate<S: Dba + Iterate>(store: Arc<S>) {
     let cases: &[Named<S>] = cases![
         iteration::keys_in_order,
@@ -109,11 +105,11 @@ pub async fn iterate<S: Dba + Iterate>(store: Arc<S>) {
     case::run(&store, cases).await;
 }
 
-/// Compares a store with an ordered map over `histories` random sequences of operations, which
-/// `seed` determines. A violation is shrunk to the shortest sequence found that shows it.
+/// Compares a store with an ordered map over `histories` random operation sequences generated from `seed`. A failing
+/// sequence is shrunk.
 ///
 /// # Panics
-/// With that sequence and the seed, if the two differ.
+/// Panics with the shrunk sequence and the seed if the two differ.
 pub async fn model(store: Arc<dyn Dba>, histories: u32, seed: u64) {
     model::check(store, histories, seed).await;
 }

@@ -1,9 +1,8 @@
-//! A store beside an ordered map that is given the same operations.
+//! Model-based testing of a store against an ordered map.
 //!
-//! The map is the reference of a state machine test: it makes up histories in which each operation
-//! suits the state before it, and says what each should answer. A history that shows a difference is
-//! shrunk to a short one. (The technique is Claessen and Hughes, *Testing monadic code with
-//! QuickCheck*, 2002; the histories are made and shrunk by `proptest-state-machine`.)
+//! The map is the reference state machine: it generates histories of valid operations and predicts each result. A
+//! history that shows a difference is shrunk. (The technique is from Claessen and Hughes, *Testing monadic code with
+//! QuickCheck*, 2002. `proptest-state-machine` generates and shrinks the histories.)
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
@@ -22,14 +21,14 @@ use crate::error::Result;
 use crate::key::Key;
 use crate::scan::{Order, Range, ResumeToken, Scan};
 
-/// The most operations of a history.
+/// The maximum length of a history.
 const OPERATIONS_MAX: usize = 40;
-/// The most attempts to shorten a history.
+/// The maximum number of shrinking attempts.
 const SHRINKS_MAX: usize = 2_000;
-/// How many partitions a history uses.
+/// The number of partitions that a history uses.
 const PARTITIONS: u8 = 2;
 
-/// What is done to a store and to its model. The first number is the partition.
+/// An operation on the store and the model. The first number is the partition.
 #[derive(Clone, Debug)]
 enum Operation {
     Put(u8, Vec<u8>, Vec<u8>),
@@ -38,13 +37,13 @@ enum Operation {
     Get(u8, Vec<u8>),
     /// Reads the first page.
     Scan(u8, Range, Order, usize),
-    /// Reads the page after the one that was read last.
+    /// Reads the next page of the last scan.
     Resume(usize),
 }
 
-/// What an operation reads.
+/// The result of an operation.
 #[derive(Clone, Debug, Default, PartialEq)]
-enum Answer {
+enum Output {
     #[default]
     Nothing,
     Value(Option<Vec<u8>>),
@@ -65,15 +64,15 @@ pub(super) async fn check(store: Arc<dyn Dba>, histories: u32, seed: u64) {
             let (mut model, history, seen) = tree.current();
             let mut subject = Subject::new(store.clone(), replay);
             let mut difference = None;
-            for operation in history.iter().chain(&Model::last_look()) {
+            for operation in history.iter().chain(&Model::final_scans()) {
                 if let Some(seen) = &seen {
                     seen.fetch_add(1, SeqCst);
                 }
                 model = Model::apply(model, operation);
-                let answer = subject.apply(operation).await;
-                if !answer.as_ref().is_ok_and(|answer| *answer == model.answer) {
-                    let expected = &model.answer;
-                    difference = Some(format!("{operation:?} gives {answer:?}, not {expected:?}"));
+                let output = subject.apply(operation).await;
+                if !output.as_ref().is_ok_and(|output| *output == model.output) {
+                    let expected = &model.output;
+                    difference = Some(format!("{operation:?} gives {output:?}, not {expected:?}"));
                     break;
                 }
             }
@@ -95,7 +94,7 @@ pub(super) async fn check(store: Arc<dyn Dba>, histories: u32, seed: u64) {
     }
 }
 
-/// The store under test, and the page it read last.
+/// The store under test, and its unfinished scan.
 struct Subject {
     store: Arc<dyn Dba>,
     replay: u64,
@@ -103,7 +102,7 @@ struct Subject {
 }
 
 impl Subject {
-    /// The partitions are those of one replay.
+    /// Each replay uses its own partitions.
     fn new(store: Arc<dyn Dba>, replay: u64) -> Self {
         Self { store, replay, open: None }
     }
@@ -112,7 +111,7 @@ impl Subject {
         format!("model/{}/{partition}", self.replay).into_bytes()
     }
 
-    async fn apply(&mut self, operation: &Operation) -> Result<Answer> {
+    async fn apply(&mut self, operation: &Operation) -> Result<Output> {
         let key = |partition, clustering: &[u8]| Key::new(self.partition(partition), clustering);
         match operation.clone() {
             Operation::Put(partition, clustering, value) => {
@@ -127,7 +126,7 @@ impl Subject {
                 self.store.write(&self.partition(partition), batch).await?;
             }
             Operation::Get(partition, clustering) => {
-                return self.store.get(&key(partition, &clustering)).await.map(Answer::Value);
+                return self.store.get(&key(partition, &clustering)).await.map(Output::Value);
             }
             Operation::Scan(partition, range, order, limit) => {
                 return self.page(partition, Scan::range(range).order(order).limit(limit)).await;
@@ -137,30 +136,30 @@ impl Subject {
                 return self.page(partition, scan.limit(limit).resume(token)).await;
             }
         }
-        Ok(Answer::Nothing)
+        Ok(Output::Nothing)
     }
 
-    async fn page(&mut self, partition: u8, scan: Scan) -> Result<Answer> {
+    async fn page(&mut self, partition: u8, scan: Scan) -> Result<Output> {
         let page = self.store.scan(&self.partition(partition), &scan).await?;
         let rows = page.rows().map(|row| (row.clustering.to_vec(), row.value.to_vec())).collect();
         self.open = page.resume.map(|token| (partition, scan, token));
-        Ok(Answer::Page(rows, self.open.is_some()))
+        Ok(Output::Page(rows, self.open.is_some()))
     }
 }
 
-/// An ordered map, and where the last scan stands.
+/// An ordered map, and its unfinished scan.
 #[derive(Clone, Debug, Default)]
 struct Model {
     rows: BTreeMap<(u8, Vec<u8>), Vec<u8>>,
-    /// The scan whose last page was not the end, and the last row of that page.
+    /// The unfinished scan, and the last row that it returned.
     open: Option<(u8, Range, Order, Vec<u8>)>,
-    /// What the last operation reads.
-    answer: Answer,
+    /// The result of the last operation.
+    output: Output,
 }
 
 impl Model {
-    /// What is done at the end of each history: all partitions are read.
-    fn last_look() -> Vec<Operation> {
+    /// Returns the scans of all partitions that end each history.
+    fn final_scans() -> Vec<Operation> {
         let everything = (Bound::Unbounded, Bound::Unbounded);
         let scan = |n| Operation::Scan(n, everything.clone(), Order::Ascending, 1_000);
         (0..PARTITIONS).map(scan).collect()
@@ -174,7 +173,7 @@ impl Model {
         }
     }
 
-    /// Reads a page of what lies in `range` and, in `order`, beyond `after`.
+    /// Reads a page of `range` in `order`, starting after `after`.
     fn page(&mut self, n: u8, range: &Range, order: Order, after: Option<Vec<u8>>, limit: usize) {
         let is_beyond = |key: &[u8]| match (&after, order) {
             (None, _) => true,
@@ -192,7 +191,7 @@ impl Model {
         rows.truncate(limit);
         let last = rows.last().filter(|_| has_more);
         self.open = last.map(|(key, _)| (n, range.clone(), order, key.clone()));
-        self.answer = Answer::Page(rows, has_more);
+        self.output = Output::Page(rows, has_more);
     }
 }
 
@@ -231,7 +230,7 @@ impl ReferenceStateMachine for Model {
     }
 
     fn apply(mut model: Self, operation: &Operation) -> Self {
-        model.answer = Answer::Nothing;
+        model.output = Output::Nothing;
         match operation {
             Operation::Put(n, clustering, value) => model.set(*n, clustering, Some(value)),
             Operation::Delete(n, clustering) => model.set(*n, clustering, None),
@@ -240,7 +239,7 @@ impl ReferenceStateMachine for Model {
             }
             Operation::Get(n, clustering) => {
                 let value = model.rows.get(&(*n, clustering.clone()));
-                model.answer = Answer::Value(value.cloned());
+                model.output = Output::Value(value.cloned());
             }
             Operation::Scan(n, range, order, limit) => model.page(*n, range, *order, None, *limit),
             Operation::Resume(limit) => {
@@ -252,7 +251,7 @@ impl ReferenceStateMachine for Model {
     }
 }
 
-/// Few different keys, so that operations meet.
+/// Generates few distinct keys, so that operations collide.
 fn clustering() -> impl Strategy<Value = Vec<u8>> + Clone {
     vec(prop_oneof![Just(0), Just(1), Just(b'a'), Just(0xFF)], 0..3)
 }

@@ -1,4 +1,4 @@
-//! One store, reached in several ways.
+//! Round-robin access to one store through several handles.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -12,21 +12,20 @@ use crate::options::CallOptions;
 use crate::page::Page;
 use crate::scan::Scan;
 
-/// A store that is reached in several ways, as a ring is through each of its nodes: each call takes the
-/// next one.
+/// A store that sends each call to the next of several handles, such as the nodes of a ring.
 pub struct InTurn<S> {
-    ways: Vec<S>,
+    handles: Vec<S>,
     next: AtomicUsize,
 }
 
 impl<S> InTurn<S> {
-    /// The store behind `ways`, of which there is at least one.
-    pub fn new(ways: Vec<S>) -> Self {
-        Self { ways, next: AtomicUsize::new(0) }
+    /// Creates a store from `handles`, which must not be empty.
+    pub fn new(handles: Vec<S>) -> Self {
+        Self { handles, next: AtomicUsize::new(0) }
     }
 
     fn next(&self) -> &S {
-        &self.ways[self.next.fetch_add(1, Ordering::SeqCst) % self.ways.len()]
+        &self.handles[self.next.fetch_add(1, Ordering::SeqCst) % self.handles.len()]
     }
 }
 

@@ -1,4 +1,4 @@
-//! Scans: every range, both orders, in pages.
+//! Scans of every range, in both orders and with all page sizes.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
@@ -28,7 +28,7 @@ const KEYS: [&[u8]; 11] = [
     b"\xFF\xFF",
 ];
 
-/// Partitions with the same rows around the one that is scanned.
+/// Fills the scanned partition and its neighbours with the same rows.
 async fn fill(case: &Case) -> Vec<u8> {
     for suffix in ["p", "p\0", "p\u{1}", "p ", "o", "q"] {
         case.fill(&case.partition(suffix), KEYS.map(|key| (key, suffix))).await;
@@ -36,7 +36,7 @@ async fn fill(case: &Case) -> Vec<u8> {
     case.partition("p")
 }
 
-/// What a scan of the keys should give.
+/// Returns the keys that a scan should return.
 fn expected(range: &Range, order: Order) -> Vec<&'static [u8]> {
     let mut keys: Vec<_> = KEYS.into_iter().filter(|key| range.contains(&key.to_vec())).collect();
     if order == Order::Descending {
@@ -62,7 +62,7 @@ pub(super) async fn every_range(case: &Case) {
         .collect();
     for start in &bounds {
         for end in &bounds {
-            // Also where the end is before the start: there is nothing then, and no error.
+            // A reversed range is empty, not an error.
             let range = (start.clone(), end.clone());
             for order in ORDERS {
                 let scan = Scan::range(range.clone()).order(order).limit(4);

@@ -1,4 +1,4 @@
-//! Rows: what was put is there, what was deleted is not, and nothing else changes.
+//! Basic semantics of put, get and delete.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::batch::Batch;
 use crate::key::Key;
 use crate::options::CallOptions;
 
-/// Parts of keys that an encoding could confuse.
+/// Key parts that an encoding could confuse.
 const PARTS: [&[u8]; 13] = [
     b"a",
     b"a\x00",
@@ -46,7 +46,7 @@ pub(super) async fn overwrites(case: &Case) {
     assert_eq!(case.rows(key.partition()).await.len(), 1);
 }
 
-pub(super) async fn records_that_end(case: &Case) {
+pub(super) async fn expiring_records(case: &Case) {
     let (partition, store) = (case.partition("rows"), &case.store);
     let row = |clustering: &str| Key::new(&*partition, clustering);
     let over = CallOptions::default().lasting(Duration::ZERO);
@@ -56,7 +56,7 @@ pub(super) async fn records_that_end(case: &Case) {
     store.put_with(&row("b"), b"1".to_vec(), &over).await.unwrap();
     store.write_with(&partition, Batch::new().put("c", "1").put("d", "1"), &over).await.unwrap();
     store.write_with(&partition, Batch::new().put("e", "1").delete("f"), &hour).await.unwrap();
-    assert_eq!(store.get(&row("b")).await.unwrap(), None, "ended, with a value before it");
+    assert_eq!(store.get(&row("b")).await.unwrap(), None, "expired, over an older value");
     let there = |names: &[&str]| -> Vec<_> {
         names.iter().map(|name| (name.as_bytes().to_vec(), b"1".to_vec())).collect()
     };
@@ -100,7 +100,7 @@ pub(super) async fn keys_of_any_bytes(case: &Case) {
 }
 
 pub(super) async fn partitions_do_not_mix(case: &Case) {
-    // A plain key beside clustered ones: the empty clustering key is a row like any other.
+    // The empty clustering key is an ordinary row, even next to clustered ones.
     for part in PARTS {
         let rows = [(vec![], part), (vec![0], part), (vec![0xFF, 0xFF], part)];
         case.fill(&case.partition(part), rows).await;

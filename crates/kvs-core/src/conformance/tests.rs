@@ -1,4 +1,4 @@
-//! The suite passes where the contract is kept, and names what is violated where it is not.
+//! Tests that the suite passes on a correct store and names the failed case on a faulty one.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ async fn a_store_in_memory_keeps_the_contract() {
     iterate(Arc::new(rows())).await;
 }
 
-/// What a store can get wrong.
+/// A bug to inject into a store.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
     DeletesNothing,
@@ -43,7 +43,7 @@ enum Fault {
     IsAlwaysLate,
 }
 
-/// A store with a fault.
+/// A store with an injected bug.
 struct Faulty(Rows, Fault);
 
 impl Faulty {
@@ -58,11 +58,11 @@ impl Faulty {
         }
     }
 
-    fn answer<T: Default>(&self, answer: Result<T>) -> Result<T> {
-        match (self.1, answer) {
+    fn filter<T: Default>(&self, result: Result<T>) -> Result<T> {
+        match (self.1, result) {
             (Fault::TakesAnyToken, Err(DbaError::ResumeToken { .. })) => Ok(T::default()),
             (Fault::TakesAnySize, Err(DbaError::Limit(_))) => Ok(T::default()),
-            (_, answer) => answer,
+            (_, result) => result,
         }
     }
 }
@@ -70,21 +70,21 @@ impl Faulty {
 #[async_trait]
 impl Dba for Faulty {
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
-        self.answer(self.0.get_with(&self.key(key), options).await)
+        self.filter(self.0.get_with(&self.key(key), options).await)
     }
 
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
         if self.1 == Fault::KeepsTheFirstValue && self.0.get(key).await?.is_some() {
             return Ok(());
         }
-        self.answer(self.0.put_with(&self.key(key), value, options).await)
+        self.filter(self.0.put_with(&self.key(key), value, options).await)
     }
 
     async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()> {
         if self.1 == Fault::DeletesNothing {
             return Ok(());
         }
-        self.answer(self.0.delete_with(&self.key(key), options).await)
+        self.filter(self.0.delete_with(&self.key(key), options).await)
     }
 
     async fn write_with(&self, name: &[u8], batch: Batch, options: &CallOptions) -> Result<()> {
@@ -109,12 +109,12 @@ impl Dba for Faulty {
                 self.0.write(name, batch).await?;
                 Err(DbaError::Deadline { operation: "write" })
             }
-            _ => self.answer(self.0.write_with(name, batch, options).await),
+            _ => self.filter(self.0.write_with(name, batch, options).await),
         }
     }
 
     async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
-        let mut page = self.answer(self.0.scan_with(name, scan, options).await)?;
+        let mut page = self.filter(self.0.scan_with(name, scan, options).await)?;
         let token = |row: Option<crate::RowRef<'_>>| {
             row.map(|row| ResumeToken::new(scan.ordering(), row.clustering))
         };
@@ -133,7 +133,7 @@ impl Dba for Faulty {
     }
 }
 
-/// What a future panics with.
+/// Returns a future's panic message.
 async fn panic_of(work: impl Future<Output = ()>) -> String {
     let panic = AssertUnwindSafe(work).catch_unwind().await.expect_err("nothing was found");
     *panic.downcast::<String>().unwrap()
@@ -160,8 +160,7 @@ async fn each_fault_is_found() {
     }
 }
 
-/// The model finds faults as well, and shows a short history: one operation to fill, one that goes
-/// wrong.
+/// The model also finds bugs, and shrinks the history to one write and the failing operation.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_is_shrunk() {
     let message = panic_of(model(Arc::new(Faulty(rows(), Fault::DeletesNothing)), 100, 1)).await;

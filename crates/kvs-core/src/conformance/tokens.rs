@@ -1,4 +1,4 @@
-//! Resume tokens: a scan goes on where its page ended, whenever that is.
+//! A resume token continues a scan after its page, at any later time.
 
 use super::case::Case;
 use super::scans::ORDERS;
@@ -9,7 +9,7 @@ use crate::scan::{Order, ResumeToken, Scan};
 
 const ROWS: [&str; 6] = ["b", "d", "f", "h", "j", "l"];
 
-/// A partition with the rows, and the first page of two of them in `order`, with its token.
+/// Fills a partition and reads its first two rows in `order`. Returns the partition, the scan and the token.
 async fn first_page(case: &Case, order: Order) -> (Vec<u8>, Scan, ResumeToken) {
     let partition = case.partition(format!("{order:?}"));
     case.fill(&partition, ROWS.map(|key| (key, key))).await;
@@ -19,12 +19,12 @@ async fn first_page(case: &Case, order: Order) -> (Vec<u8>, Scan, ResumeToken) {
     (partition, scan, page.resume.expect("there is another page"))
 }
 
-/// The clustering keys of a page, one after another.
+/// Concatenates the clustering keys of a page.
 fn text(page: &Page) -> String {
     page.rows().map(|row| String::from_utf8_lossy(row.clustering)).collect()
 }
 
-/// All that is left of a scan.
+/// Reads the rest of a scan.
 async fn rest(case: &Case, partition: &[u8], scan: &Scan, token: ResumeToken) -> String {
     let mut found = String::new();
     let mut next = Some(token);
@@ -36,12 +36,12 @@ async fn rest(case: &Case, partition: &[u8], scan: &Scan, token: ResumeToken) ->
     found
 }
 
-pub(super) async fn can_be_kept(case: &Case) {
+pub(super) async fn can_be_stored(case: &Case) {
     for (order, expected) in ORDERS.into_iter().zip(["fhjl", "hfdb"]) {
         let (partition, scan, token) = first_page(case, order).await;
         let kept = token.as_bytes().to_vec();
         assert_eq!(rest(case, &partition, &scan, token).await, expected);
-        // A token is used as often as one likes, and with another page size.
+        // A token can be reused, also with a different page size.
         for limit in [1, 3, 100] {
             let token = ResumeToken::from_bytes(kept.clone());
             let scan = scan.clone().limit(limit);
@@ -65,7 +65,7 @@ pub(super) async fn outlive_their_row(case: &Case) {
 pub(super) async fn see_what_was_written_since(case: &Case) {
     for (order, expected) in ORDERS.into_iter().zip(["efhjlm", "ihfdba"]) {
         let (partition, scan, token) = first_page(case, order).await;
-        // Behind the token and ahead of it.
+        // New rows both before and after the token.
         let new = if order == Order::Ascending { ["c", "e", "m"] } else { ["k", "i", "a"] };
         case.fill(&partition, new.map(|key| (key, key))).await;
         assert_eq!(rest(case, &partition, &scan, token).await, expected);

@@ -366,7 +366,10 @@ impl Marker {
             "ready" => State::Ready,
             "creating" => State::Creating,
             other => {
-                return Err(refused(path, &format!("the KVS file has the unknown state {other:?}")));
+                return Err(refused(
+                    path,
+                    &format!("the KVS file has the unknown state {other:?}"),
+                ));
             }
         };
         Ok(Some(Self { engine, state }))

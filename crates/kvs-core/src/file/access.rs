@@ -1,4 +1,4 @@
-//! A directory from where its files are used.
+//! The client side of a directory: sends its commands and decodes the replies.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use crate::entity::{self, EntityStore};
 use crate::options::CallOptions;
 use crate::stream;
 
-/// How many entries are listed at a time.
+/// The number of entries per page of a listing.
 const PAGE: u32 = 256;
 
-/// Where directories are: runs their commands one at a time for each.
+/// Runs directory commands, locally or remotely, one at a time per directory.
 #[async_trait]
 pub trait Directories: Send + Sync + 'static {
-    /// Runs a command on the directory `name`. A query sees what was committed before it began.
+    /// Runs a command on the directory `name`. A query sees everything committed before it started.
     async fn run(&self, name: Arc<[u8]>, command: DirectoryCommand) -> Result<DirectoryAnswer>;
 }
 
-/// Directories among entities of this process.
+/// Directories stored as entities in this process.
 pub(super) struct LocalDirectories(pub(super) Arc<dyn EntityStore>);
 
 #[async_trait]
@@ -36,7 +36,7 @@ impl Directories for LocalDirectories {
     }
 }
 
-/// One directory.
+/// A handle to one directory.
 #[derive(Clone)]
 pub(super) struct Access {
     pub(super) directories: Arc<dyn Directories>,
@@ -48,22 +48,22 @@ impl Access {
         self.directories.run(self.name.clone(), DirectoryCommand(step)).await
     }
 
-    /// Whether there is such a directory.
+    /// Returns whether the directory exists.
     pub(super) async fn exists(&self) -> Result<bool> {
         self.run(Step::Exists).await?.whether()
     }
 
-    /// The file of that name, if there is one.
+    /// Returns the file `name`, if it exists.
     pub(super) async fn file(&self, name: &str) -> Result<Option<FileRow>> {
         self.run(Step::File { name: name.to_owned() }).await?.file()
     }
 
-    /// The file of that name, which must be there.
+    /// Returns the file `name`, or `NotFound`.
     pub(super) async fn existing(&self, name: &str) -> Result<FileRow> {
         self.file(name).await?.ok_or_else(|| FileError::NotFound { name: name.to_owned() })
     }
 
-    /// The last extent of a file that begins at `position` or before, and where it begins.
+    /// Returns the last extent of a file that starts at or before `position`, with its offset.
     pub(super) async fn extent_at(
         &self,
         file: FileId,
@@ -72,7 +72,7 @@ impl Access {
         self.run(Step::Extent { file, position }).await?.extent()
     }
 
-    /// The files whose names begin with `prefix`.
+    /// Lists the files whose names start with `prefix`.
     pub(super) fn files(&self, prefix: &str) -> FileStream<FileInfo> {
         let prefix = prefix.to_owned();
         let query = move |after| Step::Files { prefix: prefix.clone(), after, limit: PAGE };
@@ -80,19 +80,19 @@ impl Access {
         self.list(query, DirectoryAnswer::files, |(name, _)| name.clone(), info)
     }
 
-    /// What is to be removed.
+    /// Lists the garbage markers.
     pub(super) fn garbage(&self) -> FileStream<(FileId, Garbage)> {
         let query = |after| Step::Garbage { after, limit: PAGE };
         self.list(query, DirectoryAnswer::garbage, |(id, _)| *id, |entry| entry)
     }
 
-    /// The extents of a file, and where they begin.
+    /// Lists a file's extents with their offsets.
     pub(super) fn extents(&self, file: FileId) -> FileStream<(u64, Extent)> {
         let query = move |after| Step::Extents { file, after, limit: PAGE };
         self.list(query, DirectoryAnswer::extents, |(start, _)| *start, |entry| entry)
     }
 
-    /// Forgets extents of a file, and, at the end, that it is to be removed.
+    /// Deletes a file's extents at `starts`, and its garbage marker if `note` is set.
     pub(super) async fn forget(&self, id: FileId, starts: Vec<u64>, note: bool) -> Result<()> {
         self.run(Step::Forget { id, starts, note }).await.map(drop)
     }
@@ -101,7 +101,7 @@ impl Access {
         self.run(step).await?.span()
     }
 
-    /// All that `query` lists, a page at a time; the next page begins behind the last entry's `key`.
+    /// Streams all results of `query`. Each page starts after the `key` of the previous page's last entry.
     fn list<E: Clone + Send + 'static, K: Send + 'static, T: Send + 'static>(
         &self,
         query: impl Fn(Option<K>) -> Step + Send + 'static,

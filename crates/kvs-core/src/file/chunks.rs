@@ -1,4 +1,4 @@
-//! The rows of chunks.
+//! Chunk storage.
 //!
 //! ```text
 //! partition:  run id (16 bytes), group (u64, big-endian)
@@ -6,7 +6,7 @@
 //! value:      the bytes
 //! ```
 //!
-//! A group is a partition, so that on a cluster a large file spreads over all nodes.
+//! Each group is its own partition, so that on a cluster a large file spreads over all nodes.
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use crate::key::Key;
 use crate::page::RowRef;
 use crate::scan::Scan;
 
-/// Chunks of a run in one partition.
+/// The number of chunks per partition.
 const GROUP_CHUNKS: u64 = 64;
 
-/// The store of chunks.
+/// The chunk store.
 #[derive(Clone)]
 pub(super) struct Chunks(Arc<dyn Dba>);
 
@@ -38,8 +38,7 @@ impl Chunks {
         self.0.get(&key(run, chunk)).await
     }
 
-    /// How many chunks of a run there are, if nobody says. They were written in order, so there are
-    /// none behind a gap.
+    /// Counts the chunks of a run of unknown length. Chunks are written in order, so none follows a gap.
     pub(super) async fn count(&self, run: FileId) -> Result<u64> {
         let last = Scan::all().descending().limit(1);
         let mut chunks = 0;
@@ -57,8 +56,8 @@ impl Chunks {
         }
     }
 
-    /// Removes the first `chunks` chunks of a run, from the last one down: whatever stops it, those
-    /// that are left can still be counted.
+    /// Deletes the first `chunks` chunks of a run, last group first, so that the remainder can still be counted after
+    /// an interruption.
     pub(super) async fn remove(&self, run: FileId, chunks: u64) -> Result<()> {
         for group in (0..chunks.div_ceil(GROUP_CHUNKS)).rev() {
             let first = group * GROUP_CHUNKS;
@@ -70,8 +69,8 @@ impl Chunks {
     }
 }
 
-/// The keys of all chunks of a directory's files, given all rows of the directory in order. Chunks of deleted files
-/// and of unfinished uploads are left out.
+/// Returns the keys of all chunks of a directory's files, given all rows of the directory in order. Chunks of deleted
+/// files and of unfinished uploads are left out.
 ///
 /// ```
 /// use kvs_core::RowRef;
@@ -104,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_keys_stay_as_they_are() {
+    fn the_key_format_is_pinned() {
         let key = key(FileId([7; 16]), 64 * 258 + 3);
         assert_eq!(key.partition(), [&[7; 16][..], &[0, 0, 0, 0, 0, 0, 1, 2]].concat());
         assert_eq!(key.clustering(), [3]);

@@ -1,29 +1,29 @@
-//! Removing what no file uses any more.
+//! Garbage collection of unreferenced chunks.
 
 use super::command::Step;
 use super::rows::{FileId, Garbage};
 use super::{Files, Result};
 use crate::stream;
 
-/// Extents that are forgotten in one command.
+/// The number of extents deleted per command.
 const EXTENTS: usize = 256;
 
-/// What a [cleanup](Files::cleanup) removed.
+/// The counts of what a [cleanup](Files::cleanup) removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Cleaned {
-    /// Runs: what single appends, puts and copies had brought.
+    /// The number of runs. A run is the data of one append, put or copy.
     pub runs: u64,
-    /// Chunks of these runs.
+    /// The number of chunks in those runs.
     pub chunks: u64,
 }
 
 impl Files {
-    /// Removes the chunks of files that were deleted or replaced, of uploads that failed, and of
-    /// those that gave no sign of life for the grace period.
+    /// Removes the chunks of deleted and replaced files, of failed uploads, and of uploads that have been idle for the
+    /// grace period.
     ///
-    /// Costs what there is to remove, in small batches; reads and writes go on. After an error some
-    /// of it is removed; the same call goes on. Two at a time do no harm.
+    /// The cost is proportional to the garbage, which is removed in small batches while reads and writes continue.
+    /// After an error, call it again to resume. Concurrent cleanups are safe.
     pub async fn cleanup(&self) -> Result<Cleaned> {
         let mut cleaned = Cleaned::default();
         let directory = self.directory();
@@ -46,17 +46,17 @@ impl Files {
         Ok(cleaned)
     }
 
-    /// Removes a run whose length nobody knows.
+    /// Removes a run of unknown length.
     async fn remove_run(&self, run: FileId, cleaned: &mut Cleaned) -> Result<()> {
         let chunks = self.chunks.count(run).await?;
-        // One more: a write that failed with an unknown outcome may still show up.
+        // Remove one more, because a write with an unknown outcome may still appear.
         self.chunks.remove(run, chunks + 1).await?;
         cleaned.runs += 1;
         cleaned.chunks += chunks;
         self.directory().forget(run, Vec::new(), true).await
     }
 
-    /// Removes the runs of a file that has no name any more.
+    /// Removes the runs of a deleted or replaced file.
     async fn remove_file(&self, file: FileId, cleaned: &mut Cleaned) -> Result<()> {
         let mut done = Vec::new();
         let directory = self.directory();
@@ -73,8 +73,7 @@ impl Files {
         directory.forget(file, done, true).await
     }
 
-    /// Ends the hope that an upload goes on; `false` if it has gone on meanwhile. From then on it
-    /// can't commit.
+    /// Aborts an overdue upload, so that it can no longer commit. Returns `false` if it has made progress since.
     async fn abandon_overdue(&self, run: FileId) -> Result<bool> {
         let (now_ms, grace_ms) = (self.env.clock.now_ms(), self.grace_ms());
         self.directory().run(Step::AbandonOverdue { run, now_ms, grace_ms }).await?.whether()

@@ -1,4 +1,4 @@
-//! Compare-and-set on files: writes that apply only if a file is still as the caller saw it.
+//! Compare-and-set on files: writes that apply only if a file is unchanged since the caller read it.
 
 use std::ops::Range;
 
@@ -7,16 +7,16 @@ use super::source::Source;
 use super::{FileId, FileInfo, Files, Result};
 
 impl Files {
-    /// [`put`](Self::put) that fails if there is a file of that name.
+    /// Like [`put`](Self::put), but fails if the file exists.
     ///
     /// # Errors
-    /// [`FileError::Exists`](super::FileError::Exists), and those of [`put`](Self::put).
+    /// [`FileError::Exists`](super::FileError::Exists), and the errors of [`put`](Self::put).
     pub async fn put_new(&self, name: &str, source: Source<'_>) -> Result<u64> {
         self.upload(name, Mode::New, source).await.map(|range| range.end)
     }
 
-    /// [`put`](Self::put), unless the file was replaced, appended to or deleted since `seen` was read.
-    /// The check and the write are atomic.
+    /// Like [`put`](Self::put), but fails if the file was replaced, appended to or deleted since `seen` was read. The
+    /// check and the write are atomic.
     ///
     /// On a cluster, the `_if_unchanged` methods need feature level 2: nodes of earlier releases
     /// refuse them.
@@ -42,13 +42,13 @@ impl Files {
     /// ```
     ///
     /// # Errors
-    /// [`FileError::Replaced`](super::FileError::Replaced) if the file has changed, and those of
+    /// [`FileError::Replaced`](super::FileError::Replaced) if the file has changed, and the errors of
     /// [`put`](Self::put).
     pub async fn put_if_unchanged(&self, seen: &FileInfo, source: Source<'_>) -> Result<u64> {
         self.upload_if_unchanged(seen, Mode::Replace, source).await.map(|range| range.end)
     }
 
-    /// [`append`](Self::append) under the condition of [`put_if_unchanged`](Self::put_if_unchanged).
+    /// Like [`append`](Self::append), with the condition of [`put_if_unchanged`](Self::put_if_unchanged).
     pub async fn append_if_unchanged(
         &self,
         seen: &FileInfo,
@@ -57,7 +57,7 @@ impl Files {
         self.upload_if_unchanged(seen, Mode::Append, source).await
     }
 
-    /// [`delete`](Self::delete) under the condition of [`put_if_unchanged`](Self::put_if_unchanged).
+    /// Like [`delete`](Self::delete), with the condition of [`put_if_unchanged`](Self::put_if_unchanged).
     pub async fn delete_if_unchanged(&self, seen: &FileInfo) -> Result<()> {
         let step = Step::DeleteIfUnchanged { name: seen.name.clone(), seen: revision(seen) };
         self.directory().run(step).await.map(drop)

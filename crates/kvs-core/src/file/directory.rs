@@ -1,4 +1,4 @@
-//! A directory as its rows: the committed ones, or those that a running command sees.
+//! Row-level access to a directory, either to its committed rows or through a running command's scope.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::options::CallOptions;
 use crate::page::RowRef;
 use crate::scan::{Range, Scan};
 
-/// Longest name of a file, in bytes.
+/// The maximum length of a file name, in bytes.
 pub const NAME_BYTES_MAX: usize = 512;
 
 pub(super) struct Directory {
@@ -28,14 +28,14 @@ impl Directory {
         Self { rows, name }
     }
 
-    /// Whether there is such a directory.
+    /// Returns whether the directory exists.
     pub(super) async fn exists(&self) -> Result<bool> {
         let options = CallOptions::default();
         let state = header::load::<()>(&*self.rows, &self.name, Files::TYPE, &options).await?;
         Ok(state.is_some())
     }
 
-    /// Makes the directory if it isn't there.
+    /// Creates the directory if it doesn't exist.
     pub(super) async fn ensure(&self) -> Result<()> {
         if self.exists().await? {
             return Ok(());
@@ -44,7 +44,7 @@ impl Directory {
         Ok(self.rows.put(&key, header::encode(Files::TYPE, &())?).await?)
     }
 
-    /// The file of that name, if there is one.
+    /// Returns the file `name`, if it exists.
     pub(super) async fn file(&self, name: &str) -> Result<Option<FileRow>> {
         check_name(name)?;
         if !self.exists().await? {
@@ -53,7 +53,7 @@ impl Directory {
         self.get(file_key(name)).await
     }
 
-    /// The last extent of a file that begins at `position` or before, and where it begins.
+    /// Returns the last extent of a file that starts at or before `position`, with its offset.
     pub(super) async fn extent_at(
         &self,
         file: FileId,
@@ -84,7 +84,7 @@ impl Directory {
         Ok(self.rows.delete(&Key::new(&*self.name, clustering)).await?)
     }
 
-    /// The first `limit` rows in a range, as `read` reads them; none if there is no directory.
+    /// Decodes the first `limit` rows of a range with `read`. Returns none if the directory doesn't exist.
     pub(super) async fn list<T>(
         &self,
         range: Range,

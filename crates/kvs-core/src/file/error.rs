@@ -1,4 +1,4 @@
-//! What can go wrong with files.
+//! File errors.
 
 use std::io;
 
@@ -7,73 +7,73 @@ use thiserror::Error;
 use crate::error::{DbaError, Outcome};
 use crate::limits::LimitError;
 
-/// An error of an operation on files.
+/// An error from a file operation.
 ///
-/// Each variant says what happened and on what; [`outcome`](Self::outcome) says whether anything may
-/// have changed and [`is_retryable`](Self::is_retryable) whether the same call may succeed later.
+/// [`outcome`](Self::outcome) tells whether anything may have changed, and [`is_retryable`](Self::is_retryable) whether
+/// the same call may succeed later.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum FileError {
-    /// There is no file of that name. Nothing changed; final.
+    /// The file doesn't exist. Nothing changed; not retryable.
     #[error("there is no file {name:?}")]
     NotFound {
-        /// The file.
+        /// The file's name.
         name: String,
     },
 
-    /// There is a file of that name already. Nothing changed; final.
-    #[error("there is a file {name:?} already")]
+    /// The file already exists. Nothing changed; not retryable.
+    #[error("file {name:?} already exists")]
     Exists {
-        /// The file.
+        /// The file's name.
         name: String,
     },
 
-    /// No file can have that name. Nothing changed; final.
-    #[error("not a name for a file: {problem}")]
+    /// The file name is invalid. Nothing changed; not retryable.
+    #[error("invalid file name: {problem}")]
     Name {
-        /// What is wrong with it.
+        /// The reason.
         problem: String,
     },
 
-    /// The range begins behind the end of the file, or behind its own end. Final for this range.
+    /// The range starts after the end of the file, or is reversed. Not retryable.
     #[error("bytes {start}..{end} of {name:?} can't be read: it has {size} bytes")]
     Range {
-        /// The file.
+        /// The file's name.
         name: String,
-        /// The first byte asked for.
+        /// The start of the range.
         start: u64,
-        /// The end of what was asked for: the size of the file if it wasn't said.
+        /// The end of the range, which defaults to the file's size.
         end: u64,
         /// The size of the file.
         size: u64,
     },
 
-    /// The file was deleted or replaced while it was read, and cleaned up. Reading may begin again.
+    /// The file was deleted or replaced during the read, and its chunks were garbage collected. Retry the read from the
+    /// start.
     #[error("{name:?} was deleted or replaced while it was read")]
     Changed {
-        /// The file.
+        /// The file's name.
         name: String,
     },
 
-    /// The store lost a part of the file. Final until the store is mended.
-    #[error("{name:?} is damaged: what is stored for byte {position} is missing or cut off")]
+    /// A chunk of the file is missing or truncated. Fails until the store is repaired.
+    #[error("{name:?} is damaged: the chunk at byte {position} is missing or truncated")]
     Damaged {
-        /// The file.
+        /// The file's name.
         name: String,
         /// The first byte that can't be read.
         position: u64,
     },
 
-    /// The source of an upload failed. The file is as it was; an upload of another source may
-    /// succeed.
+    /// Reading the upload's source failed. The file is unchanged.
     #[error("the source failed, nothing was changed: {0}")]
     Source(#[from] io::Error),
 
-    /// An upload paused for longer than the grace period, and a cleanup removed its chunks. The file
-    /// is as it was; the upload may begin again.
-    #[error("the upload of {name:?} paused for so long that it was cleaned up")]
+    /// The upload stalled for longer than the grace period, and its chunks were garbage collected. The file is
+    /// unchanged; restart the upload.
+    #[error("the upload of {name:?} stalled for too long and was cleaned up; start it again")]
     Expired {
-        /// The file.
+        /// The file's name.
         name: String,
     },
 
@@ -81,21 +81,21 @@ pub enum FileError {
     /// before retrying.
     #[error("{name:?} was created, changed or deleted by another writer; nothing was changed")]
     Replaced {
-        /// The file.
+        /// The file's name.
         name: String,
     },
 
-    /// The directory holds the files of a search index, which only the index may change. Nothing changed; final.
+    /// The directory holds the files of a search index, which only the index may change. Nothing changed; not
+    /// retryable.
     #[error("{name:?} can't be changed: this directory is reserved for {owner}")]
     Reserved {
-        /// The file.
+        /// The file's name.
         name: String,
-        /// What the directory belongs to.
+        /// The component that owns the directory.
         owner: String,
     },
 
-    /// The store failed before an upload was complete. The file is as it was; whether to retry is as
-    /// the store says.
+    /// The store failed during an upload. The file is unchanged; retryable if the store's error is.
     #[error("the upload failed, nothing was changed: {0}")]
     Upload(#[source] DbaError),
 
@@ -105,7 +105,7 @@ pub enum FileError {
 }
 
 impl FileError {
-    /// Whether anything may have changed.
+    /// Returns whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Dba(error) => error.outcome(),
@@ -113,12 +113,12 @@ impl FileError {
         }
     }
 
-    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
     pub fn is_conflict(&self) -> bool {
         matches!(self, Self::Dba(error) | Self::Upload(error) if error.is_conflict())
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Changed { .. } | Self::Expired { .. } => true,
@@ -127,7 +127,7 @@ impl FileError {
         }
     }
 
-    /// The same error, known to have come before a commit: nothing changed.
+    /// Marks the error as having occurred before the commit, so that nothing changed.
     pub(super) fn before_commit(self) -> Self {
         match self {
             Self::Dba(error) => Self::Upload(error),

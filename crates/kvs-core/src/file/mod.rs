@@ -1,13 +1,12 @@
-//! Files in chunks.
+//! Files stored in chunks.
 //!
-//! A file may be larger than any value, is read in ranges, and grows while others read it. So its
-//! bytes are kept apart from what is known of it, as in the Google File System (Ghemawat, Gobioff
-//! and Leung, 2003):
+//! A file may be larger than any value, is read in ranges, and can grow while it is read. Its data is therefore stored
+//! separately from its metadata, as in the Google File System (Ghemawat, Gobioff and Leung, 2003):
 //!
-//! - The bytes are cut into **chunks** of 1 MiB, plain rows that never change once they are written.
-//!   What one append brought is a *run* of chunks, all full but the last.
-//! - A **directory** is an [entity](crate::entity): it knows the names of the files, their sizes,
-//!   and which run holds which part of a file (an *extent*).
+//! - The data is split into **chunks** of 1 MiB, which are immutable rows. The chunks of one append form a *run*, in
+//!   which all but the last are full.
+//! - A **directory** is an [entity](crate::entity). It holds the files' names and sizes, and *extents* that map each
+//!   part of a file to a run.
 //!
 //! ```text
 //! the directory "photos": an entity             chunks: plain rows, 64 in a partition
@@ -21,22 +20,20 @@
 //! ```
 //!
 //! # Chunks first, then one commit
-//! An append first notes its new run as *pending*, then writes the run's chunks, which nobody looks
-//! at yet. Then one command on the directory makes them part of the file: extent, new size and the
-//! removal of the note are one atomic batch. So a reader sees all of an append or nothing of it, and
-//! of two appends at once each uploads at its own pace and comes in whole, in the order of the
-//! commits. [`put`](Files::put) commits a new file in place of the old one in the same way.
+//! An append first marks its new run as *pending*, then writes the run's chunks, which are not yet visible. One command
+//! on the directory then commits them: the extent, the new size and the removal of the marker are one atomic batch.
+//! Readers therefore see all of an append or none of it. Concurrent appends upload independently and appear in commit
+//! order. [`put`](Files::put) replaces a file in the same way.
 //!
-//! # What a crash leaves
-//! Either the commit happened or the file is as it was. Chunks that no file uses any more always
-//! have a note in the directory, written before the first of them, or in the batch that cut them
-//! off. [`cleanup`](Files::cleanup) goes through the notes: it removes what was deleted, replaced or
-//! given up at once, and what is pending only after a grace period of an hour. An upload renews its
-//! note as it goes, so it may last as long as it likes; one that pauses for longer than the grace
-//! period may be taken for dead, and fails with [`FileError::Expired`].
+//! # Crashes
+//! Either the commit happened or the file is unchanged. Unreferenced chunks always have a garbage marker in the
+//! directory, written before the first chunk or in the batch that unlinked them. [`cleanup`](Files::cleanup) processes
+//! the markers. It removes deleted, replaced and abandoned data immediately, and pending uploads after a grace period
+//! of an hour. An upload renews its marker as it progresses, so it may take any time. One that stalls for longer than
+//! the grace period may be cleaned up, and then fails with [`FileError::Expired`].
 //!
-//! A reader holds no lock. If its file is deleted or replaced and cleaned up under it, it gets
-//! [`FileError::Changed`], and never bytes of another file: chunks belong to one run for ever.
+//! A reader holds no lock. If its file is deleted or replaced and then cleaned up, it gets [`FileError::Changed`]. It
+//! never sees another file's bytes, because run ids are never reused.
 //!
 //! # Example
 //! ```
@@ -66,26 +63,23 @@
 //! ```
 //!
 //! # Costs
-//! | operation | commands on the directory | rows of chunks |
+//! | operation | directory commands | chunk rows |
 //! |---|---|---|
 //! | `create`, `delete` | 1 | – |
-//! | `append`, `put`, `put_if`, `copy` | 2, and 1 for each quarter of the grace period | 1 write a chunk |
-//! | `read` | – | 1 read a chunk, and 1 of an extent for each append |
-//! | `cleanup` | 1 or 2 for each run or file | 1 batch for 64 chunks |
+//! | `append`, `put`, `put_if`, `copy` | 2, plus 1 per quarter of the grace period | 1 write per chunk |
+//! | `read` | – | 1 read per chunk, plus 1 extent read per append |
+//! | `cleanup` | 1 or 2 per run or file | 1 batch per 64 chunks |
 //!
-//! A transfer holds one chunk and one piece of the source, however long the file. An append has a
-//! chunk and an extent of its own, so a file of many small appends reads slowly: gather what is
-//! small. Commands of one directory run one after another: files that are written all the time are
-//! better spread over several directories.
+//! A transfer buffers one chunk and one piece of the source, regardless of the file's size. Each append has its own
+//! chunks and extent, so a file made of many small appends reads slowly: batch small appends. Commands on one directory
+//! are serialized, so spread heavily written files over several directories.
 //!
 //! # Limits
-//! File names have 1 to 512 bytes of UTF-8 without NUL, and no structure: `/` is a byte like others,
-//! good for [`list`](Files::list). A directory's name has 1 to 1,024 bytes. Chunks have 1 KiB to
-//! 8 MiB. Sizes are 64-bit.
+//! File names are 1 to 512 bytes of UTF-8 without NUL. They are flat: `/` is an ordinary character, useful as a prefix
+//! for [`list`](Files::list). A directory's name has 1 to 1,024 bytes. Chunks are 1 KiB to 8 MiB. Sizes are 64-bit.
 //!
-//! What isn't here: writing into the middle of a file, renaming, and noticing an upload that is
-//! stopped for most of the grace period between two of its steps, then writes one more chunk, and
-//! dies. The chunk stays.
+//! Writing into the middle of a file and renaming are not supported. One chunk can leak if an upload stalls between two
+//! steps for most of the grace period, then writes that chunk and crashes.
 
 mod access;
 mod chunks;
@@ -129,26 +123,26 @@ pub use open::{FileInfo, OpenFile};
 pub use orphans::Orphans;
 pub use rows::FileId;
 
-/// The result of an operation on files.
+/// The result of a file operation.
 pub type Result<T, E = FileError> = std::result::Result<T, E>;
 
-/// What a directory hands out piece by piece.
+/// A stream returned by a directory.
 pub type FileStream<T> = BoxStream<'static, T, FileError>;
 
-/// Bytes of a chunk, unless [`Files::chunk_bytes`] says otherwise.
+/// The default chunk size in bytes. See [`Files::chunk_bytes`].
 pub const CHUNK_BYTES_DEFAULT: u32 = 1 << 20;
-/// The smallest chunks.
+/// The minimum chunk size in bytes.
 pub const CHUNK_BYTES_MIN: u32 = 1 << 10;
-/// The largest chunks.
+/// The maximum chunk size in bytes.
 pub const CHUNK_BYTES_MAX: u32 = 8 << 20;
-/// How long an upload may pause, unless [`Files::grace`] says otherwise.
+/// The default time for which an upload may stall. See [`Files::grace`].
 pub const GRACE_DEFAULT: Duration = Duration::from_secs(60 * 60);
 
 /// The files of one directory. See the [module](self).
 ///
-/// A handle is cheap, and clones are handles of the same directory. The directory exists from its
-/// first file on; before that it is empty. Every method fails with
-/// [`WrongType`](crate::DbaError::WrongType) if the name belongs to an entity of another type.
+/// Handles are cheap, and clones refer to the same directory. The directory is created with its first file, and reads
+/// as empty until then. Every method fails with [`WrongType`](crate::DbaError::WrongType) if the name belongs to an
+/// entity of another type.
 #[derive(Clone)]
 pub struct Files {
     directory: Access,
@@ -159,10 +153,10 @@ pub struct Files {
 }
 
 impl Files {
-    /// The type in the header of a directory.
+    /// The type name in a directory's header.
     pub const TYPE: &'static str = "directory";
 
-    /// The directory `name` among `entities`, with its chunks in `chunks`.
+    /// Creates a handle to the directory `name` in `entities`, with its chunks in `chunks`.
     pub fn new(
         entities: Arc<dyn EntityStore>,
         chunks: Arc<dyn Dba>,
@@ -172,7 +166,7 @@ impl Files {
         Self::over(Arc::new(LocalDirectories(entities)), chunks, name, env)
     }
 
-    /// The directory `name` of those that may be elsewhere, with its chunks in `chunks`.
+    /// Creates a handle to the directory `name`, which may be remote, with its chunks in `chunks`.
     pub fn over(
         directories: Arc<dyn Directories>,
         chunks: Arc<dyn Dba>,
@@ -188,9 +182,9 @@ impl Files {
         }
     }
 
-    /// Writes in chunks of `bytes`: 1 KiB to 8 MiB. What is written already stays as it is.
+    /// Sets the chunk size for new writes: 1 KiB to 8 MiB. Existing data is unaffected.
     ///
-    /// Larger chunks make fewer rows, smaller ones cheaper reads of small ranges.
+    /// Larger chunks mean fewer rows, and smaller chunks mean cheaper reads of small ranges.
     pub fn chunk_bytes(self, bytes: u32) -> Result<Self, LimitError> {
         let what = "chunk size in bytes";
         let limit = |limit: u32| LimitError { what, found: bytes as usize, limit: limit as usize };
@@ -199,60 +193,58 @@ impl Files {
         Ok(Self { chunk_bytes: chunk_bytes.ok_or_else(|| limit(CHUNK_BYTES_MIN))?, ..self })
     }
 
-    /// Lets [`cleanup`](Self::cleanup) take an upload for dead after a pause of this length. Give
-    /// the same to every handle of a directory, and much more than clocks may differ.
+    /// Sets how long an upload may stall before [`cleanup`](Self::cleanup) removes it. Use the same value for every
+    /// handle of a directory, and keep it well above the clock skew.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
         Self { grace, ..self }
     }
 
-    /// Makes an empty file.
+    /// Creates an empty file.
     ///
     /// # Errors
-    /// [`FileError::Exists`] if there is a file of that name.
+    /// [`FileError::Exists`] if the file already exists.
     pub async fn create(&self, name: &str) -> Result<()> {
         self.commit(name, Mode::New, None).await.map(drop)
     }
 
-    /// Adds all that `source` gives to the end of a file, and says where in the file it is now.
+    /// Appends the contents of `source` to a file, and returns the byte range that they occupy.
     ///
-    /// The bytes appear together, when `source` has ended. They go to the file that has the name at
-    /// that moment. Appends at the same time don't wait for each other's sources. After an error,
-    /// or if the future is dropped, the file is as it was, unless the error's
+    /// The bytes appear atomically when `source` ends, in whichever file has the name at that time. Concurrent appends
+    /// don't wait for each other's sources. After an error or a cancellation the file is unchanged, unless the error's
     /// [outcome](FileError::outcome) is unknown.
     ///
     /// # Errors
-    /// [`FileError::NotFound`] if there is no such file: [`create`](Self::create) it first.
-    /// [`FileError::Source`] if the source fails.
+    /// [`FileError::NotFound`] if the file doesn't exist: [`create`](Self::create) it first. [`FileError::Source`] if
+    /// the source fails.
     pub async fn append(&self, name: &str, source: Source<'_>) -> Result<Range<u64>> {
         self.upload(name, Mode::Append, source).await
     }
 
-    /// [`append`](Self::append) of bytes that are in memory.
+    /// [Appends](Self::append) bytes from memory.
     pub async fn append_bytes(&self, name: &str, bytes: &[u8]) -> Result<Range<u64>> {
         self.append(name, source::bytes(bytes)).await
     }
 
-    /// Makes a file of all that `source` gives, in place of the one that has the name if there is
-    /// one, and gives its size.
+    /// Creates or replaces a file with the contents of `source`, and returns its size.
     ///
-    /// Until `source` has ended the old file stays; then the new one takes its place at once. Errors
-    /// and a dropped future leave the same as with [`append`](Self::append).
+    /// The old file remains until `source` ends, and is then replaced atomically. Errors and cancellation behave as in
+    /// [`append`](Self::append).
     pub async fn put(&self, name: &str, source: Source<'_>) -> Result<u64> {
         self.upload(name, Mode::Replace, source).await.map(|range| range.end)
     }
 
-    /// [`put`](Self::put) of bytes that are in memory.
+    /// [Puts](Self::put) bytes from memory.
     pub async fn put_bytes(&self, name: &str, bytes: &[u8]) -> Result<u64> {
         self.put(name, source::bytes(bytes)).await
     }
 
-    /// [`put`](Self::put), but only if the file that has the name now is the one with the id `expected`, and
-    /// with `None` only if there is none. The files `dropping` are deleted in the same step. So several writers
-    /// can agree on a file that says what holds, and on the files that belong to it.
+    /// Like [`put`](Self::put), but only if the current file has the id `expected`, or doesn't exist if that is `None`.
+    /// The files in `dropping` are deleted atomically with the write. This lets several writers agree on a manifest and
+    /// the files that it lists.
     ///
-    /// `new` is the id that the file gets ([`FileId::random`]). If it is unknown whether a call did its work,
-    /// the same call again finds out, and does it if it was not done.
+    /// `new` is the id for the new file ([`FileId::random`]). It makes the call idempotent: after an unknown outcome,
+    /// repeat the same call.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -273,7 +265,7 @@ impl Files {
     /// let second = FileId::random(&env);
     /// files.put_if("list", Some(first), second, source::bytes(b"photo-2"), &["photo-1"]).await?;
     ///
-    /// // Who still knows the first list only is refused.
+    /// // A writer that still expects the first list is refused.
     /// let late = files.put_if("list", Some(first), FileId::random(&env), source::bytes(b""), &[]);
     /// assert!(matches!(late.await, Err(FileError::Replaced { .. })));
     /// assert_eq!(files.stat("list").await?.id, second);
@@ -281,8 +273,8 @@ impl Files {
     /// ```
     ///
     /// # Errors
-    /// [`FileError::Replaced`] if the name has another file; and those of [`append`](Self::append). An owner of
-    /// the last release refuses it while a cluster is upgraded.
+    /// [`FileError::Replaced`] if the current file has a different id, and the errors of [`append`](Self::append).
+    /// During a cluster upgrade, an owner that predates this command refuses it.
     pub async fn put_if(
         &self,
         name: &str,
@@ -301,33 +293,32 @@ impl Files {
         self.upload_then(name, Mode::Replace, source, commit).await.map(|range| range.end)
     }
 
-    /// Makes a file of the content that another has now, and gives its size. The chunks are copied.
-    /// Errors and a dropped future leave the same as with [`append`](Self::append).
+    /// Copies a file's current contents, chunk by chunk, to a new file and returns the size. Errors and cancellation
+    /// behave as in [`append`](Self::append).
     ///
     /// # Errors
-    /// [`FileError::NotFound`] if there is no file `from`, [`FileError::Exists`] if there is a file
-    /// `to`.
+    /// [`FileError::NotFound`] if `from` doesn't exist, and [`FileError::Exists`] if `to` does.
     pub async fn copy(&self, from: &str, to: &str) -> Result<u64> {
         let content = self.read(from).await?;
         self.upload(to, Mode::New, content).await.map(|range| range.end)
     }
 
-    /// The file as it is now, for reading.
+    /// Opens a snapshot of a file for reading.
     ///
     /// # Errors
-    /// [`FileError::NotFound`] if there is no such file.
+    /// [`FileError::NotFound`] if the file doesn't exist.
     pub async fn open(&self, name: &str) -> Result<OpenFile> {
         let directory = self.directory();
         let row = directory.existing(name).await?;
         Ok(OpenFile::new(directory, self.chunks.clone(), name, row))
     }
 
-    /// All bytes of a file: [`OpenFile::read`].
+    /// Streams a whole file. See [`OpenFile::read`].
     pub async fn read(&self, name: &str) -> Result<FileStream<Vec<u8>>> {
         self.read_range(name, ..).await
     }
 
-    /// The bytes of a file in a range: [`OpenFile::read`].
+    /// Streams a byte range of a file. See [`OpenFile::read`].
     pub async fn read_range(
         &self,
         name: &str,
@@ -336,29 +327,27 @@ impl Files {
         self.open(name).await?.read(range)
     }
 
-    /// The size of a file in bytes.
+    /// Returns a file's size in bytes.
     pub async fn size(&self, name: &str) -> Result<u64> {
         Ok(self.stat(name).await?.size)
     }
 
-    /// What the directory knows of a file.
+    /// Returns a file's metadata.
     pub async fn stat(&self, name: &str) -> Result<FileInfo> {
         let row = self.directory().existing(name).await?;
         Ok(FileInfo::new(name.to_owned(), &row))
     }
 
-    /// The files whose names begin with `prefix`, in the order of their names' bytes; an empty
-    /// prefix means all. The stream is lazy and holds one page. Files made or deleted while it runs
-    /// may be in it or not.
+    /// Lists the files whose names start with `prefix`, in bytewise order. An empty prefix matches all. The stream is
+    /// lazy and holds one page. Files created or deleted concurrently may or may not appear.
     pub async fn list(&self, prefix: &str) -> Result<FileStream<FileInfo>> {
         let directory = self.directory();
         directory.exists().await?;
         Ok(directory.files(prefix))
     }
 
-    /// Deletes a file, and tells whether there was one. Its chunks go with the next
-    /// [`cleanup`](Self::cleanup), of which it leaves a small row: a store whose disk is full
-    /// refuses that.
+    /// Deletes a file, and returns whether it existed. The next [`cleanup`](Self::cleanup) removes its chunks. This
+    /// writes a small garbage marker, so it fails if the disk is completely full.
     pub async fn delete(&self, name: &str) -> Result<bool> {
         self.directory().run(Step::Delete { name: name.to_owned() }).await?.whether()
     }

@@ -1,4 +1,4 @@
-//! Reading.
+//! Reading files.
 
 use std::ops::{Bound, Range, RangeBounds};
 
@@ -8,20 +8,19 @@ use super::rows::{Extent, FileId, FileRow};
 use super::{FileError, FileStream, Result};
 use crate::stream::{self, Fetched};
 
-/// What a directory knows of a file.
+/// A file's metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FileInfo {
-    /// The name.
+    /// The file's name.
     pub name: String,
-    /// The file's id: another one once another file has taken its place.
+    /// The file's id, which changes when the file is replaced.
     pub id: FileId,
-    /// Bytes in the file.
+    /// The size in bytes.
     pub size: u64,
-    /// When the file was made, in milliseconds since 1970 UTC. A file that replaces another one is
-    /// a new file.
+    /// The creation time, in milliseconds since 1970 UTC. Replacing a file creates a new one.
     pub created_ms: u64,
-    /// When it was last appended to, in milliseconds since 1970 UTC.
+    /// The time of the last append, in milliseconds since 1970 UTC.
     pub modified_ms: u64,
 }
 
@@ -32,8 +31,8 @@ impl FileInfo {
     }
 }
 
-/// A file as it was when it was [opened](super::Files::open): what is appended later is not seen,
-/// and another file that takes its name is never mixed with it.
+/// A snapshot of a file at the time it was [opened](super::Files::open). It sees neither later appends nor a file that
+/// replaces it.
 #[derive(Clone)]
 pub struct OpenFile {
     directory: Access,
@@ -47,22 +46,21 @@ impl OpenFile {
         Self { directory, chunks, name: name.to_owned(), row }
     }
 
-    /// What the directory knew of the file.
+    /// Returns the file's metadata at the time it was opened.
     pub fn info(&self) -> FileInfo {
         FileInfo::new(self.name.clone(), &self.row)
     }
 
-    /// The bytes in a range, in order, in pieces of at most a chunk.
+    /// Streams the bytes in `range`, in pieces of at most one chunk.
     ///
-    /// What the range asks for behind the end of the file is left out. The stream is lazy: it reads
-    /// a chunk when it is asked for a piece, and holds no other. It gives [`FileError::Changed`] if
-    /// the file was deleted or replaced and cleaned up meanwhile.
+    /// The range is clamped to the end of the file. The stream is lazy, and fetches one chunk per piece. It yields
+    /// [`FileError::Changed`] if the file is concurrently deleted or replaced and then cleaned up.
     ///
     /// # Errors
-    /// [`FileError::Range`] if the range begins behind the end of the file or behind its own end. A
-    /// range that begins at the end is empty.
+    /// [`FileError::Range`] if the range is reversed or starts after the end of the file. A range that starts exactly
+    /// at the end is empty.
     pub fn read(&self, range: impl RangeBounds<u64>) -> Result<FileStream<Vec<u8>>> {
-        let Range { start, end } = self.cut(range)?;
+        let Range { start, end } = self.clamp(range)?;
         let file = self.clone();
         let cursor = Cursor { position: start, end, extent: None };
         Ok(stream::pages(cursor, move |cursor| {
@@ -71,8 +69,8 @@ impl OpenFile {
         }))
     }
 
-    /// The part of a range that is in the file.
-    fn cut(&self, range: impl RangeBounds<u64>) -> Result<Range<u64>> {
+    /// Clamps a range to the file's size.
+    fn clamp(&self, range: impl RangeBounds<u64>) -> Result<Range<u64>> {
         let size = self.row.size;
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
@@ -90,7 +88,7 @@ impl OpenFile {
         Ok(start..end.min(size))
     }
 
-    /// The piece at a cursor: a chunk, or what of it is asked for.
+    /// Reads the requested part of the chunk at `cursor`.
     async fn piece(&self, cursor: Cursor) -> Fetched<Vec<Vec<u8>>, Cursor, FileError> {
         let Cursor { position, end, extent } = cursor;
         if position >= end {
@@ -100,26 +98,27 @@ impl OpenFile {
             Some(found) => Some(found),
             None => self.directory.extent_at(self.row.id, position).await?,
         };
-        let place =
-            found.as_ref().and_then(|(start, extent)| extent.place(position.checked_sub(*start)?));
-        let (Some((start, extent)), Some(place)) = (found, place) else {
+        let location =
+            found.as_ref().and_then(|(start, extent)| extent.locate(position.checked_sub(*start)?));
+        let (Some((start, extent)), Some(location)) = (found, location) else {
             return Err(self.lost(position).await);
         };
-        let chunk = self.chunks.get(extent.run, place.chunk).await?;
-        let Some(mut piece) = chunk.filter(|chunk| chunk.len() as u64 == place.chunk_bytes) else {
+        let chunk = self.chunks.get(extent.run, location.chunk).await?;
+        let Some(mut piece) = chunk.filter(|chunk| chunk.len() as u64 == location.chunk_bytes)
+        else {
             return Err(self.lost(position).await);
         };
-        // Neither is more than the length of the chunk.
-        let until = place.chunk_bytes.min(place.offset.saturating_add(end - position));
+        // Both offsets are within the chunk.
+        let until = location.chunk_bytes.min(location.offset.saturating_add(end - position));
         piece.truncate(until as usize);
-        piece.drain(..place.offset as usize);
+        piece.drain(..location.offset as usize);
 
-        let position = position + (until - place.offset);
-        let extent = extent.place(position - start).map(|_more| (start, extent));
+        let position = position + (until - location.offset);
+        let extent = extent.locate(position - start).map(|_more| (start, extent));
         Ok((vec![piece], Some(Cursor { position, end, extent })))
     }
 
-    /// Why a part of the file isn't there.
+    /// Returns the error for a missing part: the file is either corrupt or was replaced.
     async fn lost(&self, position: u64) -> FileError {
         let name = self.name.clone();
         match self.directory.file(&name).await {
@@ -130,10 +129,10 @@ impl OpenFile {
     }
 }
 
-/// How far a file has been read.
+/// The position of a read.
 struct Cursor {
     position: u64,
     end: u64,
-    /// The extent that holds the byte at `position`, if it is known, and where it begins.
+    /// The extent that contains `position`, with its offset, if known.
     extent: Option<(u64, Extent)>,
 }

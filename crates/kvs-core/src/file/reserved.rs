@@ -9,8 +9,8 @@ use super::command::{DirectoryAnswer, DirectoryCommand, Step};
 use super::{FileError, Files, Result};
 
 impl Files {
-    /// A handle that refuses to change files while the directory contains the file `marker`, and
-    /// never writes `marker` itself. `owner` says whose directory it then is, for the error.
+    /// Returns a handle that refuses to change files while the directory contains the file `marker`, and never writes
+    /// `marker` itself. `owner` names the owning component in the error.
     ///
     /// This guards against mistakes, not races: the check and the change are separate commands.
     #[doc(hidden)]

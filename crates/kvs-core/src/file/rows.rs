@@ -1,4 +1,4 @@
-//! The rows of a directory.
+//! The row format of a directory.
 //!
 //! | clustering key | value |
 //! |---|---|
@@ -21,15 +21,14 @@ const FILE: u8 = 0x10;
 const EXTENT: u8 = 0x11;
 const GARBAGE: u8 = 0x12;
 
-/// Identifies a file, or a run of its chunks: 16 random bytes, never used twice.
+/// Identifies a file or a run of chunks: 16 random bytes that are never reused.
 ///
-/// A file keeps its id while it grows; one that takes its place has another. So the id tells whether a file
-/// that is [replaced](super::Files::put) as a whole is still the same.
+/// A file keeps its id when it is appended to, and gets a new one when it is [replaced](super::Files::put).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FileId(pub(super) [u8; 16]);
 
 impl FileId {
-    /// A new one.
+    /// Generates a random id.
     pub fn random(env: &Env) -> Self {
         let mut id = [0; 16];
         env.random.fill(&mut id);
@@ -49,7 +48,7 @@ impl fmt::Debug for FileId {
     }
 }
 
-/// A file. A name that is used again gets another id.
+/// A file's metadata. A reused name gets a new id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileRow {
     pub(super) id: FileId,
@@ -58,7 +57,7 @@ pub(super) struct FileRow {
     pub(super) modified_ms: u64,
 }
 
-/// A part of a file: the whole of a run.
+/// A part of a file, consisting of one whole run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Extent {
     pub(super) run: FileId,
@@ -67,53 +66,53 @@ pub(super) struct Extent {
     pub(super) chunk_bytes: NonZeroU32,
 }
 
-/// Where in a run a byte is.
+/// The location of a byte within a run.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Place {
-    /// The chunk, counted from the start of the run.
+pub(super) struct Location {
+    /// The chunk's index in the run.
     pub(super) chunk: u64,
-    /// How many bytes the chunk has.
+    /// The chunk's length.
     pub(super) chunk_bytes: u64,
-    /// Which of them it is.
+    /// The byte's offset in the chunk.
     pub(super) offset: u64,
 }
 
 impl Extent {
-    /// How many chunks the run has.
+    /// Returns the number of chunks in the run.
     pub(super) fn chunks(&self) -> u64 {
         self.bytes.div_ceil(self.chunk_bytes.get().into())
     }
 
-    /// Where the byte `offset` of the run is; `None` if the run is shorter.
-    pub(super) fn place(&self, offset: u64) -> Option<Place> {
+    /// Locates the byte at `offset` in the run, or returns `None` if the run is shorter.
+    pub(super) fn locate(&self, offset: u64) -> Option<Location> {
         let full = u64::from(self.chunk_bytes.get());
         let left = self.bytes.checked_sub(offset).filter(|left| *left > 0)?;
         let chunk_offset = offset % full;
         let chunk_bytes = full.min(left.saturating_add(chunk_offset));
-        Some(Place { chunk: offset / full, chunk_bytes, offset: chunk_offset })
+        Some(Location { chunk: offset / full, chunk_bytes, offset: chunk_offset })
     }
 }
 
-/// Why something is to be removed.
+/// A garbage marker: the reason why a run or a file may have to be removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Garbage {
-    /// A run that is being uploaded, or was, when its uploader last said so.
+    /// A run that is being uploaded, with the time of its last renewal.
     Pending { since_ms: u64 },
-    /// A run that no file will get.
+    /// A run that will never be committed.
     Abandoned,
-    /// A file that was deleted or replaced; its extents are still there.
+    /// A deleted or replaced file whose extents still exist.
     Dropped,
 }
 
 impl Garbage {
-    /// Whether it is an upload that has not gone on for longer than `grace_ms`.
+    /// Returns whether this is an upload that has been idle for longer than `grace_ms`.
     pub(super) fn is_overdue(&self, now_ms: u64, grace_ms: u64) -> bool {
         let Self::Pending { since_ms } = self else { return false };
         now_ms.saturating_sub(*since_ms) > grace_ms
     }
 }
 
-/// The key of a file; with the beginning of a name, the prefix of such keys.
+/// Returns a file's key. A prefix of a name gives a prefix of such keys.
 pub(super) fn file_key(name: &str) -> Vec<u8> {
     [&[FILE], name.as_bytes()].concat()
 }
@@ -123,7 +122,7 @@ pub(super) fn file_name(row: RowRef<'_>) -> Result<String> {
     String::from_utf8(name.to_vec()).map_err(|error| DbaError::decode("file name", error))
 }
 
-/// What the keys of all extents of a file begin with.
+/// Returns the key prefix of a file's extents.
 pub(super) fn extents_key(file: FileId) -> Vec<u8> {
     [&[EXTENT], file.0.as_slice()].concat()
 }
@@ -132,13 +131,13 @@ pub(super) fn extent_key(file: FileId, start: u64) -> Vec<u8> {
     [&[EXTENT], file.0.as_slice(), &start.to_be_bytes()].concat()
 }
 
-/// Where in its file an extent begins.
+/// Returns an extent's offset in its file.
 pub(super) fn extent_start(row: RowRef<'_>) -> Result<u64> {
     let start = row.clustering.last_chunk().copied().map(u64::from_be_bytes);
-    start.ok_or_else(|| DbaError::decode("extent", "its key is cut off"))
+    start.ok_or_else(|| DbaError::decode("extent", "its key is truncated"))
 }
 
-/// What the keys of all garbage begin with.
+/// Returns the key prefix of all garbage markers.
 pub(super) fn garbages_key() -> Vec<u8> {
     vec![GARBAGE]
 }
@@ -152,20 +151,20 @@ pub(super) fn garbage_id(row: RowRef<'_>) -> Result<FileId> {
     id.map(FileId).ok_or_else(|| DbaError::decode("garbage", "its key is not an id"))
 }
 
-/// The run whose chunks a row of a directory knows of, if it does.
+/// Returns the run that a directory row references, if any.
 pub(super) fn run_of(row: RowRef<'_>) -> Result<Option<FileId>> {
     Ok(match row.clustering.first() {
         Some(&EXTENT) => Some(Extent::from_bytes(row.value)?.run),
         Some(&GARBAGE) => match Garbage::from_bytes(row.value)? {
             Garbage::Pending { .. } | Garbage::Abandoned => Some(garbage_id(row)?),
-            // Its extents are still there.
+            // The file's extents reference its runs.
             Garbage::Dropped => None,
         },
         _ => None,
     })
 }
 
-/// The extents of all files that exist, given all rows of a directory in order.
+/// Returns the extents of all existing files, given all rows of a directory in order.
 pub(super) fn live_extents<'a>(rows: impl IntoIterator<Item = RowRef<'a>>) -> Result<Vec<Extent>> {
     let (mut files, mut extents) = (BTreeSet::new(), Vec::new());
     for row in rows {
@@ -191,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stored_bytes_stay_as_they_are() {
+    fn the_format_is_pinned() {
         let id = FileId([7; 16]);
         let file = FileRow { id, size: 300, created_ms: 1, modified_ms: 2 };
         let garbage = |garbage: Garbage| garbage.to_bytes().unwrap();
@@ -221,18 +220,18 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_has_its_place() {
-        let place = |chunk, chunk_bytes, offset| Some(Place { chunk, chunk_bytes, offset });
+    fn every_byte_is_located() {
+        let location = |chunk, chunk_bytes, offset| Some(Location { chunk, chunk_bytes, offset });
         let run = extent(25, 10);
         assert_eq!(run.chunks(), 3);
-        assert_eq!(run.place(0), place(0, 10, 0));
-        assert_eq!(run.place(9), place(0, 10, 9));
-        assert_eq!(run.place(10), place(1, 10, 0));
-        assert_eq!(run.place(24), place(2, 5, 4));
-        assert_eq!(run.place(25), None);
+        assert_eq!(run.locate(0), location(0, 10, 0));
+        assert_eq!(run.locate(9), location(0, 10, 9));
+        assert_eq!(run.locate(10), location(1, 10, 0));
+        assert_eq!(run.locate(24), location(2, 5, 4));
+        assert_eq!(run.locate(25), None);
         assert_eq!(extent(20, 10).chunks(), 2);
-        assert_eq!(extent(20, 10).place(19), place(1, 10, 9));
-        assert_eq!(extent(u64::MAX, 10).place(u64::MAX), None);
-        assert_eq!(extent(u64::MAX, 10).place(u64::MAX - 1), place(u64::MAX / 10, 5, 4));
+        assert_eq!(extent(20, 10).locate(19), location(1, 10, 9));
+        assert_eq!(extent(u64::MAX, 10).locate(u64::MAX), None);
+        assert_eq!(extent(u64::MAX, 10).locate(u64::MAX - 1), location(u64::MAX / 10, 5, 4));
     }
 }

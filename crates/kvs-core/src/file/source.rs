@@ -1,7 +1,7 @@
-//! Where the bytes of an upload come from.
+//! Sources of upload data.
 //!
-//! A [`Source`] is a stream of pieces of any size. [`bytes`] and [`reader`] make the usual ones;
-//! others, such as the body of a request, are streams already.
+//! A [`Source`] is a stream of pieces of any size. [`bytes`] and [`reader`] create the common ones. Others, such as a
+//! request body, are already streams.
 
 use std::io::{self, Read};
 
@@ -9,13 +9,13 @@ use crate::dba::BoxStream;
 use crate::env::blocking;
 use crate::stream;
 
-/// A stream of pieces, of any size, empty ones included.
+/// A stream of byte pieces of any size, including empty ones.
 pub type Source<'a> = BoxStream<'a, Vec<u8>, io::Error>;
 
-/// Bytes of a piece of [`bytes`] and [`reader`].
+/// The piece size of [`bytes`] and [`reader`].
 const PIECE_BYTES: usize = 256 << 10;
 
-/// Bytes that are in memory.
+/// Creates a source from bytes in memory.
 pub fn bytes(bytes: &[u8]) -> Source<'_> {
     stream::pages(bytes, |bytes| {
         let (piece, rest) = bytes.split_at_checked(PIECE_BYTES).unwrap_or((bytes, &[]));
@@ -24,9 +24,9 @@ pub fn bytes(bytes: &[u8]) -> Source<'_> {
     })
 }
 
-/// All that `reader` gives, up to its end: an open file, say, or the standard input.
+/// Creates a source that reads `reader` to its end, such as an open file or standard input.
 ///
-/// It is read in pieces of 256 KiB where waiting harms nobody: see [`blocking`].
+/// Reads pieces of 256 KiB on the blocking pool. See [`blocking`].
 pub fn reader(reader: impl Read + Send + 'static) -> Source<'static> {
     stream::pages(reader, |mut reader| {
         Box::pin(blocking(move || {

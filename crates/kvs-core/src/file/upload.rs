@@ -1,4 +1,4 @@
-//! Writing: chunks first, then one commit.
+//! Uploads: chunks are written first, then committed in one command.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::error::Outcome;
 use crate::stream;
 
 impl Files {
-    /// Writes all that `source` gives to a file, and says where in the file it is.
+    /// Uploads `source` to a file, and returns the byte range that it occupies.
     pub(super) async fn upload<E: Into<FileError>>(
         &self,
         name: &str,
@@ -21,7 +21,7 @@ impl Files {
         self.upload_then(name, mode, source, |staged| self.commit(name, mode, Some(staged))).await
     }
 
-    /// Writes all that `source` gives, and has `commit` make it part of the directory.
+    /// Writes the chunks of `source`, then calls `commit` to link them into the directory.
     pub(super) async fn upload_then<E: Into<FileError>, F>(
         &self,
         name: &str,
@@ -41,13 +41,13 @@ impl Files {
         if let Err(error) = &done
             && error.outcome() == Outcome::NotApplied
         {
-            // If this fails too, the run stays pending, and is cleaned up all the same, but later.
+            // If this fails too, the run stays pending and is cleaned up after the grace period.
             self.directory().run(Step::Abandon { run }).await.ok();
         }
         done
     }
 
-    /// Notes that chunks of `run` may be there from now on.
+    /// Marks `run` as pending before its first chunk is written.
     async fn begin(&self, name: &str, mode: Mode, run: FileId) -> Result<()> {
         let (name, now_ms) = (name.to_owned(), self.env.clock.now_ms());
         self.directory().run(Step::Begin { name, mode, run, now_ms }).await.map(drop)
@@ -73,8 +73,8 @@ impl Files {
             staging.renew().await?;
             let mut rest = piece.as_slice();
             while !rest.is_empty() {
-                let room = chunk_bytes - chunk.len();
-                let (fits, later) = rest.split_at_checked(room).unwrap_or((rest, &[]));
+                let remaining = chunk_bytes - chunk.len();
+                let (fits, later) = rest.split_at_checked(remaining).unwrap_or((rest, &[]));
                 chunk.extend_from_slice(fits);
                 rest = later;
                 if chunk.len() == chunk_bytes {
@@ -88,7 +88,7 @@ impl Files {
         Ok(staging.extent)
     }
 
-    /// Makes what is staged part of a file, or an empty file of nothing.
+    /// Commits a staged run to a file. With `None`, creates an empty file.
     pub(super) async fn commit(
         &self,
         name: &str,
@@ -106,7 +106,7 @@ struct Staging<'a> {
     files: &'a Files,
     name: &'a str,
     extent: Extent,
-    /// When the note of the run was last renewed, by the clock that never goes back.
+    /// The monotonic time at which the run's pending marker was last renewed.
     renewed: Duration,
 }
 
@@ -120,7 +120,7 @@ impl Staging<'_> {
         Ok(())
     }
 
-    /// Says that the upload goes on, if it is time to.
+    /// Renews the pending marker if a quarter of the grace period has passed.
     async fn renew(&mut self) -> Result<()> {
         let now = self.files.env.clock.monotonic();
         if now.saturating_sub(self.renewed) > self.files.grace / 4 {

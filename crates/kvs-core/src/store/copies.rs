@@ -1,4 +1,4 @@
-//! Room beside the data, for copies of what is in the store.
+//! Disk space next to the store for local file copies of its data.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -10,39 +10,38 @@ use crate::data_dir;
 use crate::data_dir::space::DiskReserve;
 use crate::error::Result;
 
-/// The folder in the data folder that holds the copies.
-const FOLDER: &str = "copies";
+/// The subdirectory of the data directory that holds the copies.
+const DIRECTORY: &str = "copies";
 
-/// Where a library that needs plain files keeps a copy of what is in a store: the folder `copies` in the data
-/// folder.
+/// The `copies` subdirectory of the data directory, where a library that needs plain files caches data from the store.
 ///
-/// Nothing there is the only one of its kind, so the folder may be deleted while nothing uses the store.
+/// Everything in it can be rebuilt, so it may be deleted while the store is closed.
 ///
-/// It doesn't keep the store open: the threads of such a library may outlast the last handle.
+/// This handle doesn't keep the store open, because such a library's threads may outlive the last store handle.
 #[derive(Clone)]
 pub struct Copies(Option<Arc<DiskReserve>>);
 
 impl Copies {
-    /// Copies that are kept in memory.
+    /// Creates a handle whose copies must be kept in memory.
     pub fn in_memory() -> Self {
         Self(None)
     }
 
-    /// The folder `name` for a copy, which is made if it isn't there. `None` if the copy has to be in memory, as the
-    /// store is, or is elsewhere.
+    /// Returns the directory for the copy `name`, creating it if necessary. Returns `None` if the copy must be kept in
+    /// memory because the store is in memory or remote.
     pub fn folder(&self, name: &str) -> Result<Option<PathBuf>> {
         let Some(data) = self.0.as_ref().and_then(|disk| disk.folder()) else { return Ok(None) };
-        let path = data.join(FOLDER).join(name);
+        let path = data.join(DIRECTORY).join(name);
         match fs::create_dir_all(&path) {
             Ok(()) => Ok(Some(path)),
-            Err(error) => Err(data_dir::problem(&path, "it can't be created", error)),
+            Err(error) => Err(data_dir::problem(&path, "can't be created", error)),
         }
     }
 
-    /// Removes the folders of all copies but those whose name `is_needed`.
+    /// Removes every copy for whose name `is_needed` returns false.
     pub fn retain(&self, is_needed: impl Fn(&str) -> bool) -> Result<()> {
         let Some(data) = self.0.as_ref().and_then(|disk| disk.folder()) else { return Ok(()) };
-        let copies = data.join(FOLDER);
+        let copies = data.join(DIRECTORY);
         let removed = || -> io::Result<()> {
             for copy in fs::read_dir(&copies)? {
                 let copy = copy?;
@@ -54,13 +53,13 @@ impl Copies {
         };
         match removed() {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(data_dir::problem(&copies, "what is of no use there can't be removed", error))
+                Err(data_dir::problem(&copies, "can't remove unused copies", error))
             }
             _ => Ok(()),
         }
     }
 
-    /// Checks that `bytes` more leave the disk enough room for the store.
+    /// Checks that writing `bytes` more would leave the store's disk reserve intact.
     ///
     /// # Errors
     /// [`DiskFull`](crate::DbaError::DiskFull), before anything is written.
@@ -73,7 +72,7 @@ impl Copies {
 }
 
 impl Store {
-    /// Where copies of what is in this store may be kept.
+    /// Returns the location for copies of this store's data.
     pub fn copies(&self) -> Copies {
         Copies(Some(self.disk.clone()))
     }
@@ -84,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_store_ends_before_the_copies_of_it() {
+    fn copies_do_not_keep_the_store_open() {
         let store = Store::memory();
         let (copies, engine) = (store.copies(), Arc::downgrade(&store.engine));
         drop(store);

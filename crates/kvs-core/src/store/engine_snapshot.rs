@@ -1,11 +1,12 @@
 //! An engine snapshot that stays open for many reads.
 
-use std::ops::{Bound, ControlFlow};
+use std::ops::Bound;
 use std::sync::mpsc;
 use std::thread::Builder;
 
 use tokio::sync::oneshot;
 
+use super::stored_rows::StoredPage;
 use super::{Store, engine_error};
 use crate::dba::StoredRow;
 use crate::engine::{Engine, EngineError, EngineResult, SnapshotScan};
@@ -29,7 +30,8 @@ struct Request {
 }
 
 impl Store {
-    /// Takes a snapshot; `None` if the engine has none. The cost doesn't depend on the size of the store.
+    /// Takes a snapshot, or returns `None` if the engine doesn't support them. The cost doesn't depend on the size of
+    /// the store.
     ///
     /// ```
     /// use kvs_core::engine::WriteSet;
@@ -77,14 +79,14 @@ impl EngineSnapshot {
         found.map_err(|error| failed(self.engine, error))
     }
 
-    /// The value of a stored key.
+    /// Returns the value of a stored key.
     pub async fn get(&self, key: Vec<u8>) -> Result<Option<Vec<u8>>> {
         let range = (Bound::Included(key.clone()), Bound::Included(key));
         Ok(self.scan(range, Order::Ascending, 1, 1).await?.pop().map(|row| row.value))
     }
 }
 
-/// Takes a snapshot, reports whether there is one, and answers requests until their sender is dropped.
+/// Takes a snapshot, reports whether that is supported, and serves requests until their sender is dropped.
 fn serve(
     engine: &dyn Engine,
     report: oneshot::Sender<EngineResult<bool>>,
@@ -93,7 +95,7 @@ fn serve(
     let mut report = Some(report);
     let ended = engine.with_snapshot(&mut |scan| {
         if report.take().is_some_and(|report| report.send(Ok(true)).is_ok()) {
-            requests.iter().for_each(|request| request.answer(scan));
+            requests.iter().for_each(|request| request.run(scan));
         }
     });
     if let Some(report) = report {
@@ -102,19 +104,11 @@ fn serve(
 }
 
 impl Request {
-    fn answer(self, scan: SnapshotScan<'_>) {
-        let (mut found, mut bytes) = (Vec::new(), 0);
-        let scanned = scan(&self.range, self.order, &mut |key, value| {
-            bytes += key.len() + value.len();
-            found.push(StoredRow { key: key.to_vec(), value: value.to_vec() });
-            if found.len() < self.rows && bytes < self.bytes {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            }
-        });
+    fn run(self, scan: SnapshotScan<'_>) {
+        let mut page = StoredPage::new(self.rows, self.bytes);
+        let scanned = scan(&self.range, self.order, &mut |key, value| page.visit(key, value));
         // The caller may have given up.
-        let _ = self.reply.send(scanned.map(|()| found));
+        let _ = self.reply.send(scanned.map(|()| page.rows));
     }
 }
 
@@ -132,7 +126,7 @@ mod tests {
     use crate::engine::WriteSet;
     use crate::{Compact, RowKind};
 
-    async fn shows_the_past(store: Store) {
+    async fn check_snapshot_isolation(store: Store) {
         let key = |kind: RowKind, last: u8| vec![kind as u8, last];
         let write = async |rows: &[(u8, Option<&[u8]>)]| {
             let mut writes = WriteSet::default();
@@ -158,7 +152,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_snapshot_in_memory_outlasts_writes_and_compaction() {
-        shows_the_past(Store::memory()).await;
+        check_snapshot_isolation(Store::memory()).await;
     }
 
     #[cfg(feature = "rocksdb")]
@@ -167,7 +161,12 @@ mod tests {
         use crate::engine::rocksdb::{RocksDb, Tuning};
         let directory = tempfile::tempdir().unwrap();
         let engine = RocksDb::open(directory.path(), Tuning::default()).unwrap();
-        shows_the_past(Store::new(engine, crate::Durability::Os, crate::env::Env::system())).await;
+        check_snapshot_isolation(Store::new(
+            engine,
+            crate::Durability::Os,
+            crate::env::Env::system(),
+        ))
+        .await;
     }
 
     #[cfg(feature = "fjall")]
@@ -176,6 +175,11 @@ mod tests {
         use crate::engine::fjall::{Fjall, Tuning};
         let directory = tempfile::tempdir().unwrap();
         let engine = Fjall::open(directory.path(), Tuning::default()).unwrap();
-        shows_the_past(Store::new(engine, crate::Durability::Os, crate::env::Env::system())).await;
+        check_snapshot_isolation(Store::new(
+            engine,
+            crate::Durability::Os,
+            crate::env::Env::system(),
+        ))
+        .await;
     }
 }

@@ -1,4 +1,4 @@
-//! The first rows of partitions, without a look at the others.
+//! A skip scan over the head rows of partitions.
 
 use std::ops::{Bound, ControlFlow};
 
@@ -10,29 +10,29 @@ use crate::options::CallOptions;
 use crate::page::StoredRow;
 use crate::scan::{Order, Range, is_empty, prefix_end};
 
-/// How many partitions are looked at for one page, those without a first row among them.
-const LOOKS_MAX: usize = 4_096;
+/// The maximum number of partitions visited for one page, including those without a head row.
+const VISITS_MAX: usize = 4_096;
 
 impl StoredRows {
-    /// The rows of `range` whose clustering key is empty, at most `limit` of them. The other rows of a
-    /// partition are skipped in one step. `front` bytes of each key are another layer's, and stand before
-    /// the stored key of the row.
-    pub async fn heads(&self, range: Range, front: usize, limit: usize) -> Result<Heads> {
+    /// Returns up to `limit` rows of `range` whose clustering key is empty. One seek skips a partition's other rows.
+    /// `prefix_len` is the length of a prefix, such as a bucket number, that a higher layer puts before each stored
+    /// key.
+    pub async fn heads(&self, range: Range, prefix_len: usize, limit: usize) -> Result<Heads> {
         let options = CallOptions::default();
         let scan = self.store.run("names", &options, move |engine, wait| {
             let mut heads = Heads::default();
-            let (mut looks, mut last) = (0, Vec::new());
+            let (mut visits, mut last) = (0, Vec::new());
             let mut rest = Some(range.clone());
             while let Some(range) = rest.take().filter(|range| !is_empty(range)) {
                 engine.scan(&range, Order::Ascending, wait, &mut |key, value| {
-                    if heads.rows.len() >= limit || looks >= LOOKS_MAX {
+                    if heads.rows.len() >= limit || visits >= VISITS_MAX {
                         heads.next = Some(std::mem::take(&mut last));
                         return ControlFlow::Break(());
                     }
-                    looks += 1;
-                    let inner = key.get(front..).unwrap_or_default();
+                    visits += 1;
+                    let inner = key.get(prefix_len..).unwrap_or_default();
                     let length = stored_key::partition_length(inner).unwrap_or(inner.len());
-                    let partition = key.get(..front + length).unwrap_or(key);
+                    let partition = key.get(..prefix_len + length).unwrap_or(key);
                     last.clear();
                     last.extend_from_slice(partition);
                     if partition.len() < key.len() {

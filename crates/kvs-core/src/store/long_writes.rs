@@ -1,7 +1,7 @@
-//! Writes that take a while.
+//! A dedicated thread for large writes.
 //!
-//! On the caller's thread they would keep others waiting that run there. They share one thread of their own: allocators
-//! keep what was freed for the thread that had it, so that a pool of them would hold several write buffers.
+//! On the caller's thread, a large write would delay other tasks. All large writes share one thread because allocators
+//! cache freed memory per thread, so a pool would retain several write buffers.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::OnceLock;
@@ -12,29 +12,29 @@ use tokio::sync::oneshot;
 
 use crate::env::blocking;
 
-/// A write of more bytes counts as long.
+/// The size above which a write goes to the dedicated thread.
 pub(super) const LONG_BYTES: usize = 64 << 10;
-/// So many may wait for the thread; others are made where all work is done that may wait.
-const WAITING_MAX: usize = 64;
+/// The queue's capacity. Further writes run on the blocking pool.
+const QUEUED_MAX: usize = 64;
 
 type Write = Box<dyn FnOnce() + Send>;
 
-/// The thread for long writes, which starts with the first of them and ends with this.
+/// The thread for large writes. It starts with the first one and exits when this is dropped.
 #[derive(Default)]
 pub(super) struct LongWrites(OnceLock<SyncSender<Write>>);
 
 impl LongWrites {
-    /// Makes a write, also if the future is dropped. A panic goes on in the caller.
+    /// Runs `write` to completion, even if the future is dropped. A panic propagates to the caller.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         write: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         let (done, outcome) = oneshot::channel();
         let write = Box::new(move || {
-            // Who no longer waits needs no answer.
+            // The caller may have stopped waiting.
             let _ = done.send(catch_unwind(AssertUnwindSafe(write)));
         });
-        // The thread may not have started.
+        // The queue is full, or the thread failed to start.
         if let Err(TrySendError::Full(write) | TrySendError::Disconnected(write)) =
             self.0.get_or_init(start).try_send(write)
         {
@@ -43,19 +43,19 @@ impl LongWrites {
         match outcome.await {
             Ok(Ok(done)) => done,
             Ok(Err(panic)) => resume_unwind(panic),
-            // A runtime that ends drops what it has not begun; nobody will look at the result.
+            // The runtime is shutting down and dropped the write, so the result will never be used.
             Err(_dropped) => std::future::pending().await,
         }
     }
 }
 
 fn start() -> SyncSender<Write> {
-    let (queue, writes) = sync_channel::<Write>(WAITING_MAX);
+    let (queue, writes) = sync_channel::<Write>(QUEUED_MAX);
     let started = Builder::new().name("kvs-write".to_owned()).spawn(move || {
         writes.into_iter().for_each(|write| write());
     });
     if let Err(error) = started {
-        tracing::warn!(%error, "the thread for long writes can't be started; others make them");
+        tracing::warn!(%error, "can't start the thread for large writes; using the blocking pool");
     }
     queue
 }
@@ -73,12 +73,12 @@ mod tests {
         let writes = LongWrites::default();
         let name = || thread::current().name().map(str::to_owned);
         assert_eq!(writes.run(name).await.as_deref(), Some("kvs-write"));
-        let all = join_all((0..3 * WAITING_MAX).map(|n| writes.run(move || n))).await;
-        assert!(all.into_iter().eq(0..3 * WAITING_MAX));
+        let all = join_all((0..3 * QUEUED_MAX).map(|n| writes.run(move || n))).await;
+        assert!(all.into_iter().eq(0..3 * QUEUED_MAX));
     }
 
     #[tokio::test]
-    async fn a_write_that_panics_harms_its_caller_alone() {
+    async fn a_panicking_write_only_affects_its_caller() {
         let writes = std::sync::Arc::new(LongWrites::default());
         let panics = crate::env::spawn({
             let writes = writes.clone();

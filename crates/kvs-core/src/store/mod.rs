@@ -1,7 +1,7 @@
-//! A store: the contract of [`Dba`](crate::Dba) over an [`Engine`].
+//! [`Store`], which provides the [`Dba`](crate::Dba) contract on top of an [`Engine`].
 //!
-//! What is the same for every engine is here, once: stored keys and envelopes, limits, pages,
-//! durability, the reserve of disk space, saving and loading.
+//! Everything that engines have in common is implemented here: stored keys and envelopes, limits, pagination,
+//! durability, the disk space reserve, and backup and restore.
 
 mod copies;
 mod engine_snapshot;
@@ -40,8 +40,8 @@ use crate::options::CallOptions;
 use group::GroupSync;
 use long_writes::{LONG_BYTES, LongWrites};
 use reclaim::ReclaimThread;
-use sync::{Failure, Syncer};
-use sync_marker::SyncedMark;
+use sync::{Poison, Syncer};
+use sync_marker::SyncMarker;
 use tombstones::Tombstones;
 use write_gate::WriteGate;
 
@@ -58,51 +58,51 @@ pub use write_gate::WritePause;
 /// The earlier name of [`StoredRows`].
 pub type Raw = StoredRows;
 
-/// A store on one engine. Clones are handles of the same store.
+/// A store on one engine. Clones are handles to the same store.
 #[derive(Clone)]
 pub struct Store {
     engine: Arc<dyn Engine>,
     durability: Durability,
-    /// Its writes may use the last of the disk's reserve.
+    /// Whether writes through this handle may use the part of the disk reserve that is kept for deletes.
     is_vital: bool,
     disk: Arc<DiskReserve>,
     syncer: Arc<Syncer>,
     _reclaim: Arc<ReclaimThread>,
     syncs: Arc<GroupSync>,
-    /// Whether writes are synced through this handle, and through others aren't: who waits for no sync must not wait for
-    /// these, as engines have everybody do.
-    syncs_apart: bool,
+    /// Whether this handle syncs its writes while other handles don't. Its writes then sync separately through group
+    /// commit, because an engine's synced write would block the unsynced writers too.
+    syncs_separately: bool,
     long_writes: Arc<LongWrites>,
     gate: Arc<WriteGate>,
-    failure: Arc<Failure>,
-    mark: Option<Arc<SyncedMark>>,
+    poison: Arc<Poison>,
+    mark: Option<Arc<SyncMarker>>,
     locks: Arc<Locks>,
     tombstones: Arc<Tombstones>,
     env: Env,
 }
 
 impl Store {
-    /// A store on `engine`.
+    /// Creates a store on `engine`.
     ///
-    /// With [`Durability::Interval`] a thread syncs once a second; it ends with the last handle,
-    /// after a last sync. Should the thread not start, all writes are refused
-    /// ([`DbaError::Poisoned`]) and [`ready`](Ready::ready) says why.
+    /// With [`Durability::Interval`] a thread syncs once a second, and one last time when the last handle is dropped.
+    /// If that thread can't be started, all writes fail with [`DbaError::Poisoned`], and [`ready`](Ready::ready)
+    /// reports the reason.
     pub fn new(engine: impl Engine, durability: Durability, env: Env) -> Self {
         Self::with_thread(Builder::new(), engine, durability, env)
     }
 
     fn with_thread(thread: Builder, engine: impl Engine, durability: Durability, env: Env) -> Self {
         let engine: Arc<dyn Engine> = Arc::new(engine);
-        let failure = Arc::<Failure>::default();
+        let poison = Arc::<Poison>::default();
         Self {
             disk: Arc::new(DiskReserve::new(engine.folder())),
-            syncer: Arc::new(Syncer::start(thread, engine.clone(), durability, failure.clone())),
+            syncer: Arc::new(Syncer::start(thread, engine.clone(), durability, poison.clone())),
             _reclaim: Arc::new(ReclaimThread::start(engine.clone(), reclaim::INTERVAL)),
-            syncs: Arc::new(GroupSync::new(engine.clone(), failure.clone())),
-            syncs_apart: false,
+            syncs: Arc::new(GroupSync::new(engine.clone(), poison.clone())),
+            syncs_separately: false,
             long_writes: Arc::default(),
             gate: Arc::default(),
-            failure,
+            poison,
             locks: Arc::default(),
             tombstones: Arc::new(Tombstones::new(engine.clone(), env.clock.clone())),
             engine,
@@ -113,74 +113,72 @@ impl Store {
         }
     }
 
-    /// An empty store in memory.
+    /// Creates an empty in-memory store.
     pub fn memory() -> Self {
         Self::new(Memory::default(), Durability::Os, Env::system())
     }
 
-    /// The rows of one kind.
+    /// Returns the rows of one kind.
     pub fn rows(&self, kind: RowKind) -> Rows {
         Rows::new(self.clone(), kind)
     }
 
-    /// Stored keys and values of all kinds, as they are.
+    /// Returns low-level access to the stored keys and values of all kinds.
     pub fn raw(&self) -> StoredRows {
         StoredRows::new(self.clone())
     }
 
-    /// Whether every write is synced before it is acknowledged.
+    /// Returns whether every write is synced before it is acknowledged.
     pub fn is_durable(&self) -> bool {
         self.durability == Durability::Always
     }
 
-    /// The same store, whose writes through this handle are synced before they are acknowledged,
-    /// whatever its durability.
+    /// Returns a handle whose writes are synced before they are acknowledged, regardless of the store's durability.
     #[must_use]
     pub fn synced(&self) -> Self {
-        let syncs_apart = self.syncs_apart || self.durability != Durability::Always;
-        Self { durability: Durability::Always, syncs_apart, ..self.clone() }
+        let syncs_separately = self.syncs_separately || self.durability != Durability::Always;
+        Self { durability: Durability::Always, syncs_separately, ..self.clone() }
     }
 
-    /// The same store for the few small writes without which its owner can't go on: they are synced, and
-    /// on a full disk refused as late as writes that make room.
+    /// Returns a handle for the few small writes that the store's owner needs to keep running. They are synced, and may
+    /// use the disk reserve as deletes do.
     #[must_use]
     pub fn vital(&self) -> Self {
         Self { is_vital: true, ..self.synced() }
     }
 
-    /// The name of the engine underneath.
+    /// Returns the engine's name.
     pub fn engine_name(&self) -> &'static str {
         self.engine.name()
     }
 
-    /// What the engine underneath tells of itself.
+    /// Returns the engine's statistics.
     pub fn engine_stats(&self) -> EngineStats {
         self.engine.stats()
     }
 
-    /// The time up to which the engine drops expired rows; `None` if it never drops any.
+    /// Returns the time up to which the engine drops expired rows, or `None` if it never drops them.
     pub fn expiry_horizon(&self) -> Option<&ExpiryHorizon> {
         self.engine.expiry_horizon()
     }
 
-    /// The room on the disk of its folder; `None` if it has none, or the system doesn't tell.
+    /// Returns the disk space of the data directory, or `None` if there is no directory or the query fails.
     pub fn disk_room(&self) -> Option<DiskRoom> {
         self.disk.room()
     }
 
-    /// Time and randomness as this store takes them.
+    /// Returns the store's clock and random source.
     pub fn env(&self) -> &Env {
         &self.env
     }
 
-    /// Whether it lacks writes that were synced, and was opened all the same: see
-    /// [`Folder::accept_loss`].
+    /// Returns whether the store was opened although synced writes are missing. See [`Folder::accept_loss`].
     pub fn has_lost_writes(&self) -> bool {
         self.engine.folder().is_some_and(sync_position::is_lost)
     }
 
-    /// Whether it [has lost writes](Self::has_lost_writes) while later ones survived. Then batches may be incomplete, and
-    /// rows of different kinds may disagree.
+    /// Returns whether the store [has lost writes](Self::has_lost_writes) while later ones survived. Then batches may
+    /// be incomplete, and rows of different kinds may disagree.
     ///
     /// ```
     /// assert!(!kvs_core::Store::memory().has_gap());
@@ -189,15 +187,14 @@ impl Store {
         self.engine.folder().is_some_and(sync_position::has_gap)
     }
 
-    /// Forgets that writes are lost: whoever has to know does.
+    /// Clears the record of lost writes, once the caller has handled the loss.
     pub fn forget_loss(&self) -> Result<()> {
         let Some(folder) = self.engine.folder() else { return Ok(()) };
         sync_position::forget_loss(folder)
-            .map_err(|error| data_dir::problem(folder, "its file LOST can't be removed", error))
+            .map_err(|error| data_dir::problem(folder, "can't remove the LOST file", error))
     }
 
-    /// Does `work` on the engine: at once if it can be answered from memory, otherwise where waiting
-    /// for the disk harms nobody.
+    /// Runs `work` inline if the engine can do it without blocking, and on the blocking pool otherwise.
     async fn run<T: Send + 'static>(
         &self,
         operation: &'static str,
@@ -206,23 +203,23 @@ impl Store {
     ) -> Result<T> {
         match work(&*self.engine, Wait::Never) {
             Err(EngineError::WouldBlock) => {
-                // In a place of its own, so that the futures of all other calls are small.
-                Box::pin(blocking(self.waiting(operation, options, work))).await
+                // Boxed, so that the slow path doesn't enlarge every call's future.
+                Box::pin(blocking(self.blocking_job(operation, options, work))).await
             }
-            answer => answer.map_err(|error| self.error(operation, error)),
+            result => result.map_err(|error| self.error(operation, error)),
         }
     }
 
-    /// `work` to be done where waiting for the disk harms nobody.
-    fn waiting<T>(
+    /// Wraps `work` in a job for a thread that may block. The job checks the deadline first.
+    fn blocking_job<T>(
         &self,
         operation: &'static str,
         options: &CallOptions,
         work: impl Fn(&dyn Engine, Wait) -> EngineResult<T> + Send + 'static,
     ) -> impl FnOnce() -> Result<T> + Send + 'static {
-        let (engine, late) = (self.engine.clone(), self.lateness(options));
+        let (engine, is_late) = (self.engine.clone(), self.deadline_check(options));
         move || {
-            if late() {
+            if is_late() {
                 return Err(DbaError::Deadline { operation });
             }
             work(&*engine, Wait::Allowed)
@@ -230,14 +227,14 @@ impl Store {
         }
     }
 
-    /// A question to ask later: has the deadline passed?
-    fn lateness(&self, options: &CallOptions) -> impl FnOnce() -> bool + Send + use<> {
+    /// Returns a closure that tells whether the call's deadline has passed.
+    fn deadline_check(&self, options: &CallOptions) -> impl FnOnce() -> bool + Send + use<> {
         let clock = self.env.clock.clone();
         let until = options.deadline.map(|deadline| clock.monotonic() + deadline);
         move || until.is_some_and(|until| clock.monotonic() > until)
     }
 
-    /// Applies all writes or none, as safe as the store's durability says.
+    /// Applies `writes` atomically, with the store's durability.
     async fn write(
         &self,
         operation: &'static str,
@@ -258,23 +255,24 @@ impl Store {
         if writes.is_empty() {
             return Ok(());
         }
-        self.failure.check()?;
+        self.poison.check()?;
         let writes = if self.is_vital {
-            // There are few, and they are not to run into a full disk.
+            // These writes are rare and must not hit a full disk, so check every time.
             self.disk.force_check();
             writes.making_room()
         } else {
             writes
         };
-        self.check_room(writes.bytes(), writes.makes_room()).await?;
+        self.check_space(writes.bytes(), writes.makes_room()).await?;
         let _writing = match &self.mark {
             Some(mark) if !sync => Some(mark.begin(self).await?),
             _ => None,
         };
-        let (syncs, syncs_apart) = (self.syncs.clone(), sync && self.syncs_apart);
-        let (syncer, syncs_alone) = (self.syncer.clone(), sync && !syncs_apart);
-        // Engines have writes that wait for a sync share it: these don't queue up for one thread.
-        let is_long = writes.bytes() > LONG_BYTES && !syncs_alone && self.engine.folder().is_some();
+        let (syncs, syncs_separately) = (self.syncs.clone(), sync && self.syncs_separately);
+        let (syncer, engine_syncs) = (self.syncer.clone(), sync && !syncs_separately);
+        // Synced writes bypass the dedicated thread, so that the engine can group their syncs.
+        let is_long =
+            writes.bytes() > LONG_BYTES && !engine_syncs && self.engine.folder().is_some();
         let tombstones = self.tombstones.clone();
         let admitted = match self.gate.try_admit() {
             Some(admitted) => admitted,
@@ -283,44 +281,46 @@ impl Store {
         let write = move |engine: &dyn Engine, wait| {
             // The write counts as running until the engine is done, even if the caller is gone.
             let _admitted = &admitted;
-            let written = tombstones.write(&writes, || engine.write(&writes, syncs_alone, wait));
-            // Here, as the caller may have gone; and after an error something may be written, too.
+            let written = tombstones.write(&writes, || engine.write(&writes, engine_syncs, wait));
+            // Mark the store dirty here, because the caller may be cancelled. A failed write may also have written
+            // something.
             if !matches!(written, Err(EngineError::WouldBlock)) {
                 syncer.written();
             }
             written?;
-            if !sync || syncs_apart {
+            if !sync || syncs_separately {
                 syncs.written();
             }
             Ok(())
         };
         let written = match is_long {
-            true => self.long_writes.run(self.waiting(operation, options, write)).await,
+            true => self.long_writes.run(self.blocking_job(operation, options, write)).await,
             false => self.run(operation, options, write).await,
         };
         written.inspect_err(|_| self.disk.force_check())?;
-        if syncs_apart { self.syncs.wait().await } else { Ok(()) }
+        if syncs_separately { self.syncs.wait().await } else { Ok(()) }
     }
 
-    /// Applies many writes that are synced for themselves.
+    /// Bulk-loads `writes`, which are synced independently of earlier writes.
     async fn bulk_load(&self, writes: WriteSet) -> Result<()> {
-        self.failure.check()?;
-        self.check_room(writes.bytes(), false).await?;
+        self.poison.check()?;
+        self.check_space(writes.bytes(), false).await?;
         let tombstones = self.tombstones.clone();
         let admitted = self.gate.admit().await;
         let load = move |engine: &dyn Engine, _| {
             let _admitted = &admitted;
             tombstones.write(&writes, || engine.bulk_load(&writes))
         };
-        let load = self.waiting("bulk load", &CallOptions::default(), load);
+        let load = self.blocking_job("bulk load", &CallOptions::default(), load);
         self.long_writes.run(load).await.inspect_err(|_| self.disk.force_check())
     }
 
-    /// Applies all writes on the caller's thread; `None` if that needs waiting, for a sync or for the disk, or is refused.
+    /// Applies `writes` on the caller's thread. Returns `None` if that would block on a sync or the disk, or if the
+    /// write is refused.
     fn try_write(&self, writes: &WriteSet) -> Option<Result<()>> {
         let waits = self.durability == Durability::Always
-            || self.failure.reason().is_some()
-            || self.look_for_room(writes.bytes(), writes.makes_room()).is_err();
+            || self.poison.reason().is_some()
+            || self.check_reserve(writes.bytes(), writes.makes_room()).is_err();
         let writing = self.mark.as_ref().map(|mark| mark.try_begin());
         if waits || matches!(writing, Some(None)) {
             return None;
@@ -337,18 +337,17 @@ impl Store {
         Some(written.inspect_err(|_| self.disk.force_check()))
     }
 
-    /// Refuses a write of so many bytes that the disk has no room for, also after the engine has given back what
-    /// it can spare.
-    async fn check_room(&self, bytes: usize, makes_room: bool) -> Result<()> {
-        let look = || self.look_for_room(bytes, makes_room);
-        let Err(DbaError::DiskFull { free, reserve, .. }) = look() else { return Ok(()) };
+    /// Fails if the disk has no space for `bytes`, even after the engine has freed what it can.
+    async fn check_space(&self, bytes: usize, makes_room: bool) -> Result<()> {
+        let check = || self.check_reserve(bytes, makes_room);
+        let Err(DbaError::DiskFull { free, reserve, .. }) = check() else { return Ok(()) };
         let missing = (reserve + 2 * bytes as u64).saturating_sub(free);
         let engine = self.engine.clone();
         blocking(move || engine.make_room(missing)).await;
-        look()
+        check()
     }
 
-    fn look_for_room(&self, bytes: usize, makes_room: bool) -> Result<()> {
+    fn check_reserve(&self, bytes: usize, makes_room: bool) -> Result<()> {
         match makes_room {
             true => self.disk.check_freeing(bytes),
             false => self.disk.check(bytes, self.engine.working_bytes()),
@@ -369,7 +368,7 @@ fn engine_error(operation: &'static str, engine: &'static str, error: EngineErro
             operation,
             engine,
             outcome: Outcome::NotApplied,
-            source: "it would not wait although it was allowed to".into(),
+            source: "the engine returned WouldBlock although blocking was allowed".into(),
         },
     }
 }
@@ -388,8 +387,8 @@ impl Compact for Store {
 #[async_trait]
 impl Ready for Store {
     async fn ready(&self) -> Result<()> {
-        self.failure.check()?;
+        self.poison.check()?;
         self.disk.force_check();
-        self.check_room(0, false).await
+        self.check_space(0, false).await
     }
 }

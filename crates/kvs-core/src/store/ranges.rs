@@ -1,4 +1,4 @@
-//! Ranges of stored keys, across partitions.
+//! Scans and deletes over ranges of stored keys, across partitions.
 
 use std::ops::{Bound, ControlFlow};
 
@@ -8,11 +8,11 @@ use crate::error::Result;
 use crate::options::CallOptions;
 use crate::scan::{Order, Range, is_empty};
 
-/// How many keys are deleted in one batch.
+/// The number of keys deleted per batch.
 const DELETE_PAGE: usize = 1_000;
 
 impl Store {
-    /// What `keep` takes of the first stored keys and values in `range`, up to `limit` things, in ascending order.
+    /// Scans `range` in ascending order, and returns the first `limit` items that `keep` produces.
     pub(super) async fn stored<T: Send + 'static>(
         &self,
         operation: &'static str,
@@ -31,8 +31,8 @@ impl Store {
         .await
     }
 
-    /// Deletes all rows in `range`, a page at a time, and gives the number of those whose stored values `count`.
-    /// An error after the first page is a [`Halfway`](crate::DbaError::Halfway).
+    /// Deletes all rows in `range`, one page at a time, and returns the number of those whose stored value satisfies
+    /// `count`. An error after the first page is a [`Halfway`](crate::DbaError::Halfway).
     pub(super) async fn delete_range(
         &self,
         operation: &'static str,
@@ -46,7 +46,7 @@ impl Store {
                     deleted += counted as u64;
                     is_begun = true;
                     let Some(last) = last else { return Ok(deleted) };
-                    // From the beginning it would go over all that is deleted each time.
+                    // Restarting from the beginning would rescan all tombstones each time.
                     range.0 = Bound::Excluded(last);
                     if is_empty(&range) {
                         return Ok(deleted);
@@ -58,7 +58,8 @@ impl Store {
         }
     }
 
-    /// Deletes the first rows in `range`, and gives the last one if there may be more, and how many of them count.
+    /// Deletes the first page of `range`. Returns its last key if more rows may follow, and the number of rows that
+    /// satisfy `count`.
     async fn delete_page(
         &self,
         operation: &'static str,

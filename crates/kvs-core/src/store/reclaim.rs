@@ -10,7 +10,7 @@ use crate::engine::{Engine, EngineError};
 /// The pause before each pass.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Calls [`Engine::reclaim_space`] periodically. Dropping it waits for the step that is under way.
+/// Calls [`Engine::reclaim_space`] periodically. Dropping it waits for the current step.
 pub(super) struct ReclaimThread {
     /// The thread stops when the sender is dropped.
     running: Option<(Sender<()>, JoinHandle<()>)>,

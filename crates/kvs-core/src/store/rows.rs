@@ -22,12 +22,12 @@ use crate::page::Page;
 use crate::scan::{Order, ResumeToken, Scan, is_empty};
 use crate::stream;
 
-/// Room that a page is given before anything is known of its rows.
-const ROOM_ROWS: usize = 1_024;
-const ROOM_ROW_BYTES: usize = 64;
+/// A page's initial capacity, in rows and in bytes per row.
+const INITIAL_ROWS: usize = 1_024;
+const INITIAL_ROW_BYTES: usize = 64;
 
-/// How many keys are read at a time.
-const KEYS: usize = 256;
+/// The number of keys that `keys` reads at a time.
+const KEYS_PER_PAGE: usize = 256;
 
 /// The rows of one kind in a store.
 #[derive(Clone)]
@@ -41,8 +41,7 @@ impl Rows {
         Self { store, kind }
     }
 
-    /// Puts rows of any partitions, all of them or none. They have the limits of a
-    /// [`Batch`](crate::Batch).
+    /// Atomically puts rows in any partitions. The limits of a [`Batch`](crate::Batch) apply.
     pub async fn put_all(&self, rows: &[(Key, Vec<u8>)]) -> Result<()> {
         limits::at_most("operations in a batch", rows.len(), BATCH_OPS_MAX)?;
         let mut bytes = 0;
@@ -59,25 +58,26 @@ impl Rows {
         self.store.write("put", writes, &CallOptions::default()).await
     }
 
-    /// When the rows end that are put with these options: only records do.
+    /// Returns the expiry time for rows put with `options`. Only records have one.
     fn expires_at_ms(&self, options: &CallOptions) -> Option<u64> {
         options.expires_at_ms(&*self.store.env.clock).filter(|_| self.kind == RowKind::Plain)
     }
 
-    /// The time by which rows have ended. Records end by the clock of the store; entities have their own, and see for
-    /// themselves whether a header has ended.
+    /// Returns the clock for expiry checks. Records use the store's clock. Other kinds never expire here, because
+    /// entities check their headers against their own clock.
     fn now_ms(&self) -> impl Fn() -> u64 + Clone + Send + use<> {
         let clock = (self.kind == RowKind::Plain).then(|| self.store.env.clock.clone());
         move || clock.as_ref().map_or(0, |clock| clock.now_ms())
     }
 
-    /// Whether a stored value is there for readers. What can't be read is: they are told of it.
-    fn is_there(&self) -> impl Fn(&[u8]) -> bool + Clone + Send + use<> {
+    /// Returns a predicate for stored values that have not expired. Undecodable values pass, so that readers get the
+    /// error.
+    fn is_live(&self) -> impl Fn(&[u8]) -> bool + Clone + Send + use<> {
         let now_ms = self.now_ms();
         move |value| !Envelope::decode(value).is_ok_and(|it| it.is_expired(&now_ms))
     }
 
-    /// A batch as it is stored, if it is within the limits.
+    /// Checks a batch against the limits and encodes it.
     fn write_set(
         &self,
         partition: &[u8],
@@ -131,7 +131,7 @@ impl Rows {
     }
 }
 
-/// About how many bytes a batch has as it is stored.
+/// Estimates the stored size of a batch.
 fn stored_bytes(partition: &[u8], batch: &Batch) -> usize {
     batch.bytes() + batch.len() * (partition.len() + 3 + OVERHEAD)
 }
@@ -142,7 +142,7 @@ impl Dba for Rows {
         self.read(key, options).await
     }
 
-    // The trait's own would put one boxed future into another.
+    // The default method would box the future twice.
     async fn get(&self, key: &Key) -> Result<Option<Vec<u8>>> {
         self.read(key, &CallOptions::default()).await
     }
@@ -226,7 +226,7 @@ impl Dba for Rows {
     }
 }
 
-/// Collects a page until it is full, and one row more to know whether there is another page.
+/// Collects rows until the page is full, and reads one more to find out whether another page follows.
 struct PageBuilder {
     page: Result<Page>,
     order: Order,
@@ -235,8 +235,8 @@ struct PageBuilder {
 
 impl PageBuilder {
     fn new(order: Order, rows_max: usize) -> Self {
-        let rows = rows_max.min(ROOM_ROWS);
-        Self { page: Ok(Page::with_capacity(rows, rows * ROOM_ROW_BYTES)), order, rows_max }
+        let rows = rows_max.min(INITIAL_ROWS);
+        Self { page: Ok(Page::with_capacity(rows, rows * INITIAL_ROW_BYTES)), order, rows_max }
     }
 
     fn visit(
@@ -277,14 +277,15 @@ impl Iterate for Rows {
         stream::pages(range, move |range| {
             let this = this.clone();
             Box::pin(async move {
-                let is_there = this.is_there();
-                let keep = move |key: &[u8], value: &[u8]| is_there(value).then(|| key.to_vec());
-                let stored = this.store.stored("iterate", range.clone(), KEYS, keep).await?;
+                let is_live = this.is_live();
+                let keep = move |key: &[u8], value: &[u8]| is_live(value).then(|| key.to_vec());
+                let stored =
+                    this.store.stored("iterate", range.clone(), KEYS_PER_PAGE, keep).await?;
                 let keys = stored
                     .iter()
                     .map(|stored| Ok(stored_key::decode(stored)?.1))
                     .collect::<Result<Vec<_>>>()?;
-                let rest = (stored.len() == KEYS)
+                let rest = (stored.len() == KEYS_PER_PAGE)
                     .then(|| stored.last().map(|last| (Bound::Excluded(last.clone()), range.1)))
                     .flatten();
                 Ok((keys, rest))
@@ -294,6 +295,6 @@ impl Iterate for Rows {
 
     async fn delete_prefix(&self, prefix: &[u8]) -> Result<u64> {
         let range = stored_key::prefix_range(self.kind, prefix);
-        self.store.delete_range("delete_prefix", range, self.is_there()).await
+        self.store.delete_range("delete_prefix", range, self.is_live()).await
     }
 }

@@ -1,4 +1,4 @@
-//! All rows of a store, out and in.
+//! Backup and restore of all rows of a store.
 
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,7 +20,7 @@ use crate::stream::{self, next};
 
 /// A page is sent once it holds this many bytes.
 const PAGE_BYTES: usize = 1 << 20;
-/// Pages that may wait for the reader.
+/// The number of pages buffered for the reader.
 const PAGES_AHEAD: usize = 2;
 
 #[async_trait]
@@ -31,14 +31,14 @@ impl Snapshot for Store {
 
     async fn load(&self, pages: BoxStream<'static, Vec<StoredRow>>) -> Result<u64> {
         let mut changed = false;
-        let loaded = self.take_in(pages, &mut changed).await;
+        let loaded = self.load_pages(pages, &mut changed).await;
         loaded.map_err(|error| if changed { error.halfway("load") } else { error })
     }
 }
 
 impl Store {
-    /// [`save`](Snapshot::save), on a thread of its own: it lives as long as the reader takes, which is too long for a
-    /// pool.
+    /// Runs [`save`](Snapshot::save) on a dedicated thread. It runs for as long as the reader takes, which is too long
+    /// for a pool.
     pub(super) fn save_on(&self, thread: Builder) -> BoxStream<'static, Vec<StoredRow>> {
         let (pages, received) = mpsc::channel(PAGES_AHEAD);
         let engine = self.engine.clone();
@@ -58,10 +58,10 @@ impl Store {
                     Err(_) => ControlFlow::Break(()),
                 }
             };
-            // The end of the pages would otherwise seem to be that of the rows.
+            // Report a panic, or the truncated stream would look complete.
             let scanned = catch_unwind(AssertUnwindSafe(|| engine.scan_all(&mut send)));
-            let scanned = scanned.unwrap_or_else(|_| Err(EngineError::read("it panicked")));
-            // A reader that has gone needs neither the rest nor the error.
+            let scanned = scanned.unwrap_or_else(|_| Err(EngineError::read("the scan panicked")));
+            // The reader may have dropped the stream.
             let _ = match scanned {
                 Ok(()) if page.is_empty() => Ok(()),
                 Ok(()) => pages.blocking_send(Ok(page)),
@@ -71,14 +71,14 @@ impl Store {
         match started {
             Ok(_thread) => Box::pin(Received(received)),
             Err(error) => {
-                let problem = format!("the thread that reads can't be started: {error}");
+                let problem = format!("the backup thread can't be started: {error}");
                 stream::failed(engine_error("save", name, EngineError::read(problem)))
             }
         }
     }
 
-    /// [`load`](Snapshot::load); `changed` is set once something was written.
-    async fn take_in(
+    /// Implements [`load`](Snapshot::load). Sets `changed` once anything is written.
+    async fn load_pages(
         &self,
         mut pages: BoxStream<'static, Vec<StoredRow>>,
         changed: &mut bool,
@@ -92,20 +92,20 @@ impl Store {
                 Envelope::decode(&row.value)?;
                 let (kind, key) = stored_key::decode(&row.key)?;
                 if kind == RowKind::Entity && replacing.as_deref() != Some(key.partition()) {
-                    self.put_in(std::mem::take(&mut writes), changed).await?;
+                    self.write_loaded(std::mem::take(&mut writes), changed).await?;
                     let entity = stored_key::partition_range(kind, key.partition(), &EVERYTHING);
                     *changed |= self.delete_range("load", entity, |_| true).await? > 0;
                     replacing = Some(key.partition().to_vec());
                 }
                 writes.stored(&row.key, Some(&row.value));
             }
-            self.put_in(writes, changed).await?;
+            self.write_loaded(writes, changed).await?;
             loaded += page.len() as u64;
         }
         Ok(loaded)
     }
 
-    async fn put_in(&self, writes: WriteSet, changed: &mut bool) -> Result<()> {
+    async fn write_loaded(&self, writes: WriteSet, changed: &mut bool) -> Result<()> {
         let changes = !writes.is_empty();
         self.write("load", writes, &CallOptions::default()).await?;
         *changed |= changes;

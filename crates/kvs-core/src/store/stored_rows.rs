@@ -1,4 +1,4 @@
-//! Stored keys and values as they are.
+//! Low-level access to stored keys and values.
 
 use std::ops::{Bound, ControlFlow};
 
@@ -11,10 +11,10 @@ use crate::format::stored_key::RowKind;
 use crate::options::CallOptions;
 use crate::scan::{Order, Range, is_empty, prefix_end};
 
-/// A store below the contract of [`Dba`](crate::Dba): stored keys, stored values, and batches across
-/// kinds. For a layer that brings its own layout, as the ring does for replicas.
+/// A view of a store below the [`Dba`](crate::Dba) contract: stored keys, stored values, and batches that span kinds.
+/// For layers with their own key layout, such as the ring's replicas.
 ///
-/// A key begins with the byte of its [`RowKind`](crate::RowKind), and a range lies within one kind.
+/// A key starts with its [`RowKind`](crate::RowKind) byte, and a range must lie within one kind.
 #[derive(Clone)]
 pub struct StoredRows {
     pub(super) store: Store,
@@ -25,7 +25,7 @@ impl StoredRows {
         Self { store }
     }
 
-    /// The value of a key.
+    /// Returns the value of a key.
     pub async fn get(&self, key: Vec<u8>) -> Result<Option<Vec<u8>>> {
         let options = CallOptions::default();
         let get = self.store.run("get", &options, move |engine, wait| {
@@ -36,41 +36,40 @@ impl StoredRows {
         get.await
     }
 
-    /// Applies all writes or none.
+    /// Applies `writes` atomically.
     pub async fn write(&self, writes: WriteSet) -> Result<()> {
         self.store.write("write", writes, &CallOptions::default()).await
     }
 
-    /// [`write`](Self::write) for who can't wait. Says whether it was done; if not, all of the writes or none may be
-    /// there, and they are to be made by `write`: it waits where this one would have to, and tells what fails.
+    /// Attempts a [`write`](Self::write) without blocking, and returns whether it succeeded. If not, the writes may or
+    /// may not have been applied: repeat them with `write`, which blocks if necessary and reports errors.
     pub fn try_write(&self, writes: &WriteSet) -> bool {
         self.store.try_write(writes).is_some_and(|written| written.is_ok())
     }
 
-    /// Applies all writes or none, and waits for no sync. They are visible when this returns; as safe as
-    /// the store's durability says once a call of [`synced`](Self::synced) that began after it returns.
+    /// Applies `writes` atomically without waiting for a sync. They are visible on return, and have the store's
+    /// durability once a later call to [`synced`](Self::synced) returns.
     pub async fn write_unsynced(&self, writes: WriteSet) -> Result<()> {
         self.store.apply("write", writes, false, &CallOptions::default()).await
     }
 
-    /// Whether [`bulk_load`](Self::bulk_load) is cheaper than a write for a few MiB.
+    /// Returns whether [`bulk_load`](Self::bulk_load) is cheaper than a write for a few MiB.
     pub fn can_bulk_load(&self) -> bool {
         self.store.engine.can_bulk_load()
     }
 
-    /// Applies all writes or none: many rows of one kind in ascending order, where none are. They survive the loss of
-    /// power when this returns; what was [written](Self::write_unsynced) before them may yet be lost then.
+    /// Atomically and durably loads many rows of one kind, in ascending order, into an empty key range. Earlier
+    /// [unsynced writes](Self::write_unsynced) are not synced by this.
     pub async fn bulk_load(&self, writes: WriteSet) -> Result<()> {
         self.store.bulk_load(writes).await
     }
 
-    /// Waits until all that was written before is as safe as the store's durability says: with
-    /// [`Durability::Always`] until it is synced, in one sync with what others wait for; otherwise it
-    /// is so at once.
+    /// Waits until all earlier writes have the store's durability. With [`Durability::Always`] that is a group commit,
+    /// and otherwise it returns immediately.
     ///
     /// # Errors
-    /// The sync failed, now or earlier. What was written is visible, and may not survive the loss of
-    /// power: *unknown*. The store takes no writes any more.
+    /// Fails if this or an earlier sync failed. The outcome is *unknown*: the writes are visible but may not survive a
+    /// power loss. The store then refuses all writes.
     pub async fn synced(&self) -> Result<()> {
         match self.store.durability {
             Durability::Always => self.store.syncs.wait().await,
@@ -78,9 +77,8 @@ impl StoredRows {
         }
     }
 
-    /// Rows of `range` in `order`: at most `rows` of them, and no more once they hold `bytes`
-    /// bytes. Fewer than asked for may be left out only for their bytes: go on behind the last one
-    /// until nothing comes back.
+    /// Returns up to `rows` rows of `range` in `order`, and stops early once they total `bytes` bytes. A short page is
+    /// therefore not the end: resume after its last row until a page is empty.
     pub async fn scan(
         &self,
         range: Range,
@@ -91,7 +89,8 @@ impl StoredRows {
         self.read(range, order, (rows, bytes), false).await
     }
 
-    /// The same for rows that nobody is likely to read again soon: what others read stays in memory.
+    /// Like [`scan`](Self::scan), but without filling the block cache. For rows that are unlikely to be read again
+    /// soon.
     pub async fn scan_once(
         &self,
         range: Range,
@@ -161,7 +160,7 @@ impl StoredRows {
         scan.await
     }
 
-    /// Whether there are rows of this kind.
+    /// Returns whether any row of this kind exists.
     pub async fn holds(&self, kind: RowKind) -> Result<bool> {
         let start = [kind as u8];
         let end = prefix_end(&start).map_or(Bound::Unbounded, Bound::Excluded);
@@ -169,25 +168,25 @@ impl StoredRows {
         Ok(!self.scan(range, Order::Ascending, 1, 1).await?.is_empty())
     }
 
-    /// Deletes all rows of `range`, a page at a time, and gives their number.
+    /// Deletes all rows of `range`, one page at a time, and returns their number.
     pub async fn delete_range(&self, range: Range) -> Result<u64> {
         self.store.delete_range("delete", range, |_| true).await
     }
 }
 
-/// Collects rows up to a number of them, or of their bytes.
-struct StoredPage {
-    rows: Vec<StoredRow>,
+/// Collects scanned rows up to a row limit and a byte limit.
+pub(super) struct StoredPage {
+    pub(super) rows: Vec<StoredRow>,
     rows_max: usize,
     bytes_left: usize,
 }
 
 impl StoredPage {
-    fn new(rows_max: usize, bytes_max: usize) -> Self {
+    pub(super) fn new(rows_max: usize, bytes_max: usize) -> Self {
         Self { rows: Vec::new(), rows_max, bytes_left: bytes_max }
     }
 
-    fn visit(&mut self, key: &[u8], value: &[u8]) -> ControlFlow<()> {
+    pub(super) fn visit(&mut self, key: &[u8], value: &[u8]) -> ControlFlow<()> {
         self.bytes_left = self.bytes_left.saturating_sub(key.len() + value.len());
         self.rows.push(StoredRow { key: key.to_vec(), value: value.to_vec() });
         if self.rows.len() < self.rows_max && self.bytes_left > 0 {

@@ -1,4 +1,4 @@
-//! When writes reach the disk for good.
+//! Durability modes and the periodic sync.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,13 +9,13 @@ use std::time::Duration;
 use crate::engine::{Engine, EngineError, Wait};
 use crate::error::{DbaError, Result};
 
-/// When an acknowledged write is safe from what.
+/// The failures that an acknowledged write survives.
 ///
-/// | | safe when the process dies | safe when power is lost |
+/// | | process crash | power loss |
 /// |---|---|---|
 /// | `Always` | yes | yes: synced before it is acknowledged |
 /// | `Interval` | yes | after at most a second |
-/// | `Os` | yes | when the operating system gets to it |
+/// | `Os` | yes | once the operating system has written it back |
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
     /// Sync each write before it is acknowledged.
@@ -23,19 +23,19 @@ pub enum Durability {
     /// Sync once a second.
     #[default]
     Interval,
-    /// Leave it to the operating system.
+    /// Leave syncing to the operating system.
     Os,
 }
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Whether a sync has ever failed: what the disk refused once can't be promised by asking again (the
-/// page cache may have dropped it), so writes end there. Nor is anything promised that nobody syncs.
+/// Poisons the store after a failed sync. A retry can't restore durability, because the kernel may have dropped the
+/// dirty pages. The store is also poisoned if the sync thread is not running.
 #[derive(Default)]
-pub(super) struct Failure(OnceLock<String>);
+pub(super) struct Poison(OnceLock<String>);
 
-impl Failure {
-    /// Refuses writes from then on.
+impl Poison {
+    /// Fails if the store is poisoned.
     pub(super) fn check(&self) -> Result<()> {
         match self.reason() {
             None => Ok(()),
@@ -43,16 +43,18 @@ impl Failure {
         }
     }
 
-    /// What went wrong first.
+    /// Returns the first failure.
     pub(super) fn reason(&self) -> Option<&str> {
         self.0.get().map(String::as_str)
     }
 
-    /// A sync failed: from here on nothing is written any more.
+    /// Records a failed sync, after which all writes are refused.
     pub(super) fn set(&self, engine: &dyn Engine, error: EngineError) {
         let reason = match error {
             EngineError::Failed { source, .. } => source.to_string(),
-            EngineError::WouldBlock => "the engine would not wait".to_owned(),
+            EngineError::WouldBlock => {
+                "the engine returned WouldBlock although blocking was allowed".to_owned()
+            }
         };
         self.refuse(engine, reason);
     }
@@ -71,22 +73,23 @@ pub(super) struct Syncer {
 
 struct Shared {
     dirty: AtomicBool,
-    failure: Arc<Failure>,
+    poison: Arc<Poison>,
     stop: Mutex<bool>,
     wake: Condvar,
 }
 
 impl Syncer {
-    /// Syncs on `thread`, if there is something to sync to. Should it not start, `failure` says so.
+    /// Starts `thread` if the engine is persistent and the durability is `Interval`. Poisons the store if it can't be
+    /// started.
     pub(super) fn start(
         thread: Builder,
         engine: Arc<dyn Engine>,
         durability: Durability,
-        failure: Arc<Failure>,
+        poison: Arc<Poison>,
     ) -> Self {
         let shared = Arc::new(Shared {
             dirty: AtomicBool::new(false),
-            failure,
+            poison,
             stop: Mutex::new(false),
             wake: Condvar::new(),
         });
@@ -98,22 +101,22 @@ impl Syncer {
             move || {
                 let run = AssertUnwindSafe(|| shared.run(&*engine));
                 if catch_unwind(run).is_err() {
-                    shared.failure.refuse(&*engine, "the engine panicked".to_owned());
+                    shared.poison.refuse(&*engine, "the engine panicked".to_owned());
                 }
             }
         });
         let thread = match started {
             Ok(thread) => Some(thread),
             Err(error) => {
-                let reason = format!("the thread that syncs can't be started: {error}");
-                shared.failure.refuse(&*engine, reason);
+                let reason = format!("the sync thread can't be started: {error}");
+                shared.poison.refuse(&*engine, reason);
                 None
             }
         };
         Self { shared, thread }
     }
 
-    /// Tells that there is something to sync.
+    /// Records that there are unsynced writes.
     pub(super) fn written(&self) {
         self.shared.dirty.store(true, Ordering::Release);
     }
@@ -126,7 +129,7 @@ impl Shared {
             if self.dirty.swap(false, Ordering::AcqRel)
                 && let Err(error) = engine.sync(Wait::Allowed)
             {
-                self.failure.set(engine, error);
+                self.poison.set(engine, error);
                 return;
             }
             if *stop {

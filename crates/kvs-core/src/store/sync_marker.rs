@@ -1,10 +1,9 @@
-//! A mark on disk that all is synced.
+//! An on-disk "clean" marker that proves that all writes are synced.
 //!
-//! A store that doesn't sync each write may have lost its last ones after a loss of power, and can't tell
-//! whether there were any. Here it can: when nothing has been written for a while, all is synced, and a row
-//! says so. The next write takes the row away, synced, before it is made. (Dirty bits of file systems and
-//! write-intent bitmaps of disk arrays work so.) So the first write after a pause costs a sync, and those
-//! that follow it nothing.
+//! A store that doesn't sync every write can't tell after a power loss whether it lost any. The marker tells it: once
+//! the store has been idle for a while, it syncs and writes a marker row. The next write first deletes that row, with a
+//! sync. This works like a file system's dirty bit or a RAID write-intent bitmap. Only the first write after an idle
+//! period pays for a sync.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,23 +16,23 @@ use crate::env::uncancelled;
 use crate::error::Result;
 use crate::options::CallOptions;
 
-/// The mark, and who writes.
-pub(super) struct SyncedMark {
+/// The marker row and its state.
+pub(super) struct SyncMarker {
     key: Vec<u8>,
     value: Vec<u8>,
-    /// Whether it is on disk. Writers hold this for as long as they write.
+    /// Whether the marker is on disk. Writers hold a read lock during their write.
     is_set: RwLock<bool>,
-    /// How many writes have begun.
+    /// The number of writes started.
     begun: AtomicU64,
-    /// How many that were at the last look.
+    /// The value of `begun` at the last idle check.
     seen: AtomicU64,
 }
 
-/// A write that is under way.
+/// The guard held during a write.
 pub(super) type Writing<'a> = RwLockReadGuard<'a, bool>;
 
-impl SyncedMark {
-    /// To be called before a write that isn't synced at once, and held until that is made.
+impl SyncMarker {
+    /// Clears the marker if it is set. Call it before an unsynced write, and hold the guard until the write is done.
     pub(super) async fn begin(&self, store: &Store) -> Result<Writing<'_>> {
         let mut writing = self.is_set.read().await;
         if *writing {
@@ -49,7 +48,7 @@ impl SyncedMark {
         Ok(writing)
     }
 
-    /// The same without waiting; `None` if the mark is there, or is being set.
+    /// Like `begin`, without waiting. Returns `None` if the marker is set or being set.
     pub(super) fn try_begin(&self) -> Option<Writing<'_>> {
         let writing = self.is_set.try_read().ok().filter(|is_set| !**is_set)?;
         self.begun.fetch_add(1, Ordering::Relaxed);
@@ -59,34 +58,34 @@ impl SyncedMark {
     async fn put(&self, store: &Store, value: Option<&[u8]>) -> Result<()> {
         let mut writes = WriteSet::default();
         writes.stored(&self.key, value);
-        store.failure.check()?;
-        store.check_room(writes.bytes(), true).await?;
+        store.poison.check()?;
+        store.check_space(writes.bytes(), true).await?;
         let write = move |engine: &dyn Engine, wait| engine.write(&writes, true, wait);
         store.run("write", &CallOptions::default(), write).await
     }
 
-    /// Sets the mark, unless more than `begun` writes have begun by now.
+    /// Sets the marker, unless more than `begun` writes have started.
     async fn set(&self, store: &Store, begun: u64) -> Result<()> {
-        // Whoever writes just now is in the way, and it is tried again later.
+        // A write is in progress, so try again later.
         let Ok(mut is_set) = self.is_set.try_write() else { return Ok(()) };
         if *is_set || self.begun.load(Ordering::Relaxed) != begun {
             return Ok(());
         }
-        // Also what an earlier process has written.
+        // Also sync what an earlier process wrote.
         store.syncs.written();
         store.syncs.wait().await?;
-        // Before it is there: if this fails it may be there all the same.
+        // Set the flag first, because a failed write may still reach the disk.
         *is_set = true;
         self.put(store, Some(&self.value)).await
     }
 }
 
 impl Store {
-    /// The same store, with a [mark](Self::mark_if_synced) on disk: the row `key`, a stored key, is `value`
-    /// only while all that was written through this handle and its clones is synced.
+    /// Returns a handle with a [sync marker](Self::mark_if_synced): the stored key `key` holds `value` only while all
+    /// writes through this handle and its clones are synced.
     #[must_use]
     pub fn with_synced_mark(&self, key: Vec<u8>, value: Vec<u8>) -> Self {
-        let mark = SyncedMark {
+        let mark = SyncMarker {
             key,
             value,
             is_set: RwLock::new(false),
@@ -96,19 +95,18 @@ impl Store {
         Self { mark: Some(Arc::new(mark)), ..self.clone() }
     }
 
-    /// Syncs everything and sets the store's mark, if it has one and nothing was written since the last
-    /// call. To be called now and then; the pause between two calls is how long a store is at rest before
-    /// it is marked.
+    /// Syncs the store and sets its marker, if it has one and nothing was written since the last call. Call it
+    /// periodically: the interval is how long the store must be idle before it is marked.
     ///
     /// # Errors
-    /// The mark is not set. If a sync failed the store takes no writes any more.
+    /// The marker is not set. After a failed sync the store refuses all writes.
     pub async fn mark_if_synced(&self) -> Result<()> {
         let Some(mark) = &self.mark else { return Ok(()) };
         let begun = mark.begun.load(Ordering::Relaxed);
         if mark.seen.swap(begun, Ordering::Relaxed) != begun {
             return Ok(());
         }
-        // To its end: nobody may write before it is known whether the mark is there.
+        // Run to completion, because no write may start until the marker's state is known.
         let (store, mark) = (self.clone(), mark.clone());
         uncancelled(async move { mark.set(&store, begun).await }).await
     }

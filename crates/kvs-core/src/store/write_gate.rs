@@ -1,4 +1,4 @@
-//! Pausing all writes to a store for a short time.
+//! Briefly pauses all writes to a store.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};

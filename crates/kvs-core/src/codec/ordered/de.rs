@@ -1,28 +1,28 @@
-//! Ordered bytes to values.
+//! The deserializer of the order-preserving encoding.
 
 use serde::de::{
     DeserializeSeed, EnumAccess, Error as _, IntoDeserializer, MapAccess, SeqAccess, VariantAccess,
     Visitor,
 };
 
-use super::{ABSENT, END, ESCAPE, ESCAPED_ZERO, Error, PRESENT, UNTYPED, raw};
+use super::{ABSENT, END, ESCAPE, ESCAPED_ZERO, Error, NOT_SELF_DESCRIBING, PRESENT, raw};
 
 pub(super) struct Deserializer<'a> {
     pub(super) input: &'a [u8],
-    /// Where the names go that fields of structs are read by, if somebody wants to know.
+    /// Collects the field names that structs deserialize, if set.
     pub(super) names: Option<&'a mut Vec<&'static str>>,
 }
 
 impl Deserializer<'_> {
     fn take<const N: usize>(&mut self) -> Result<[u8; N], Error> {
         let Some((taken, rest)) = self.input.split_first_chunk() else {
-            return Err(Error::custom("it ends too early"));
+            return Err(Error::custom("the input ends too early"));
         };
         self.input = rest;
         Ok(*taken)
     }
 
-    /// A flag: is there a value (or another element)?
+    /// Reads the flag that says whether a value or another element follows.
     fn present(&mut self) -> Result<bool, Error> {
         match self.take()? {
             [ABSENT] => Ok(false),
@@ -99,7 +99,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'_> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
-        Err(Error::custom(UNTYPED))
+        Err(Error::custom(NOT_SELF_DESCRIBING))
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -114,7 +114,7 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'_> {
         let code = u32::from_be_bytes(self.take()?);
         match char::from_u32(code) {
             Some(char) => visitor.visit_char(char),
-            None => Err(Error(format!("{code:#x} is no character"))),
+            None => Err(Error(format!("{code:#x} is not a character"))),
         }
     }
 
@@ -206,8 +206,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'_> {
     }
 }
 
-/// The elements of a sequence or map (`left` is `None`: each says whether there is one), or the
-/// fields of a tuple or struct.
+/// The fields of a tuple or struct, or the elements of a sequence or map. For the latter `left` is `None`, and a flag
+/// precedes each element.
 struct Elements<'a, 'b> {
     de: &'a mut Deserializer<'b>,
     left: Option<usize>,

@@ -1,15 +1,14 @@
-//! Keys whose bytes sort as their values do.
+//! An order-preserving encoding for keys.
 //!
-//! [`to_bytes`] keeps the order that `#[derive(PartialOrd, Ord)]` gives: for any two values of one
-//! type, comparing their bytes is comparing the values. (A hand-written `Ord` that orders otherwise
-//! is not seen here: what counts are the fields and variants in the order they are declared.)
+//! [`to_bytes`] preserves the order of `#[derive(PartialOrd, Ord)]`: two values of one type compare as their bytes do.
+//! A hand-written `Ord` is ignored. Only the declaration order of fields and variants counts.
 //!
 //! | value | bytes |
 //! |---|---|
 //! | `bool` | `00`, `01` |
 //! | unsigned integer | big-endian, at its width |
 //! | signed integer | the same with the sign bit flipped |
-//! | `f32`, `f64` | IEEE 754 bits; sign bit flipped if positive, all bits if negative; −0 as 0, so it comes back as 0 |
+//! | `f32`, `f64` | IEEE 754 bits; sign bit flipped if positive, all bits if negative; −0 is encoded as 0 |
 //! | `char` | as `u32` |
 //! | string, bytes | with `00` written as `00 FF`, then `00 01` |
 //! | option | `00`, or `01` and the value |
@@ -18,11 +17,11 @@
 //! | enum | the variant's index as `u32`, then its fields |
 //! | unit | nothing |
 //!
-//! `NaN` has a place too, as in [`f64::total_cmp`]: after infinity, or before −infinity if its sign bit is
-//! set; two of them are one value if all their bits are the same.
+//! `NaN` is ordered as in [`f64::total_cmp`]: after infinity, or before −infinity if its sign bit is set. Two `NaN`s
+//! are equal if their bits are.
 //!
-//! No value's bytes begin with another's, so they can be followed by more. (After the key encodings
-//! of FoundationDB's tuple layer and of toydb.)
+//! The encoding is prefix-free, so more bytes can follow a value. (Modelled on the key encodings of FoundationDB's
+//! tuple layer and of toydb.)
 
 mod de;
 mod raw;
@@ -32,7 +31,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::round_trip::{Rewritten, Trace};
-use super::{Error, UNTYPED};
+use super::{Error, NOT_SELF_DESCRIBING};
 use crate::error::{DbaError, Result};
 
 pub use raw::OrderedBytes;
@@ -43,7 +42,7 @@ const END: u8 = 0x01;
 const ABSENT: u8 = 0x00;
 const PRESENT: u8 = 0x01;
 
-/// The value's bytes.
+/// Encodes a value.
 ///
 /// ```
 /// use kvs_core::codec::ordered::{from_bytes, to_bytes};
@@ -59,14 +58,13 @@ pub fn to_bytes<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-/// Appends the value's bytes to `out`.
+/// Appends the encoded value to `out`.
 pub fn encode_into<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) -> Result<()> {
     write(out, value, &mut Trace::unchecked())
         .map_err(|error| DbaError::encode(std::any::type_name::<T>(), error))
 }
 
-/// The bytes of a value that is to be stored by them: the same as [`to_bytes`] gives, if the value comes
-/// back from them.
+/// Encodes a key that will be stored. Like [`to_bytes`], but verifies that the value round-trips.
 ///
 /// ```
 /// use kvs_core::codec::{Json, ordered};
@@ -80,15 +78,15 @@ pub fn encode_into<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) -> Resul
 /// ```
 ///
 /// # Errors
-/// [`Encode`](DbaError::Encode) if it would not come back: see [`Json`](super::Json).
+/// [`Encode`](DbaError::Encode) if the value would not round-trip. See [`Json`](super::Json).
 pub fn to_key<T: Serialize + DeserializeOwned + 'static>(value: &T) -> Result<Vec<u8>> {
     to_key_of::<T, T>(value)
 }
 
-/// What a `T` can be looked up by: its ordered bytes are those of the `T` that it stands for.
+/// A type that can be used to look up a `T`, because it has the same ordered encoding.
 ///
-/// That is each type for itself, `str` for `String`, and a slice for a `Vec`. It can be implemented for types of
-/// your own:
+/// Implemented for every type itself, for `str` as `String`, and for slices as `Vec`. You can implement it for your own
+/// types:
 ///
 /// ```
 /// use kvs_core::codec::ordered::{KeyOf, to_bytes, to_key_of};
@@ -107,10 +105,10 @@ impl<T: Serialize + 'static> KeyOf<T> for T {}
 impl KeyOf<String> for str {}
 impl<T: Serialize + 'static> KeyOf<Vec<T>> for [T] {}
 
-/// [`to_key`] of the `T` that `value` stands for.
+/// Like [`to_key`], for the `T` that `value` represents.
 ///
 /// # Errors
-/// [`Encode`](DbaError::Encode) if no `T` would come back.
+/// [`Encode`](DbaError::Encode) if the bytes would not round-trip as a `T`.
 pub fn to_key_of<T, Q>(value: &Q) -> Result<Vec<u8>>
 where
     T: Serialize + DeserializeOwned + 'static,
@@ -123,7 +121,7 @@ where
     Ok(out)
 }
 
-/// Reads a value and writes it again.
+/// Decodes a value and encodes it again.
 fn rewrite<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Rewritten, Error> {
     let value = read::<T>(bytes)?;
     let (mut bytes, mut trace) = (Vec::new(), Trace::unchecked());
@@ -131,7 +129,8 @@ fn rewrite<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Rewritten, E
     Ok(Rewritten { bytes, form: trace.form(), writes_unread: writes_unread(&value) })
 }
 
-/// Whether a field of a struct is written by a name that none is read by: it has two names, or is written only.
+/// Returns whether a struct serializes a field under a name that it never deserializes: the field is renamed in one
+/// direction, or write-only.
 pub(super) fn writes_unread<T: Serialize + DeserializeOwned>(value: &T) -> bool {
     let (mut bytes, mut trace) = (Vec::new(), Trace::with_names());
     let mut names = Vec::new();
@@ -147,7 +146,7 @@ where
     value.serialize(&mut ser::Serializer { out, is_raw: false, trace })
 }
 
-/// Reads a value back. Missing, left-over or impossible bytes are errors.
+/// Decodes a value. Fails on missing, trailing or invalid bytes.
 pub fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     read(bytes).map_err(|error| DbaError::decode(std::any::type_name::<T>(), error))
 }

@@ -1,4 +1,4 @@
-//! Ordered bytes in place of the value they are of.
+//! Keys that are already in the order-preserving encoding.
 
 use std::fmt;
 
@@ -9,15 +9,14 @@ use crate::codec::Bytes;
 use crate::codec::encoded::BytesVisitor;
 use crate::error::Result;
 
-/// By this name the ordered encoding knows that bytes are to be taken as they are.
+/// The newtype name that tells the ordered encoding to copy the bytes unchanged.
 pub(super) const NAME: &str = "kvs_core::codec::ordered::OrderedBytes";
 
-/// A value in [ordered bytes](super) already: what carries keys without knowing their type.
+/// A key that is already [encoded](super), for code that handles keys without knowing their type.
 ///
-/// In an ordered encoding it is the bytes themselves; they sort as the values do, so a sorted set of
-/// `OrderedBytes` holds the same rows in the same order as one of the type they are of. Reading takes
-/// all bytes that are left, so it must come last in what it is part of. In other encodings it is a
-/// string of bytes.
+/// The ordered encoding copies the bytes unchanged, so a sorted set of `OrderedBytes` has the same rows in the same
+/// order as one of the original type. Decoding consumes all remaining bytes, so it must be the last field of a
+/// composite key. Other encodings treat it as a byte string.
 ///
 /// ```
 /// use kvs_core::codec::ordered::{OrderedBytes, to_bytes};
@@ -32,12 +31,12 @@ pub(super) const NAME: &str = "kvs_core::codec::ordered::OrderedBytes";
 pub struct OrderedBytes(pub Vec<u8>);
 
 impl OrderedBytes {
-    /// The ordered bytes of `value`.
+    /// Encodes `value`.
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self> {
         super::to_bytes(value).map(Self)
     }
 
-    /// The value, if these are bytes of its type.
+    /// Decodes the bytes as a `T`.
     pub fn decode<T: serde::de::DeserializeOwned>(&self) -> Result<T> {
         super::from_bytes(&self.0)
     }
@@ -45,7 +44,7 @@ impl OrderedBytes {
 
 impl Serialize for OrderedBytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        /// The bytes, borrowed.
+        /// Serializes a slice as bytes.
         struct Borrowed<'a>(&'a [u8]);
 
         impl Serialize for Borrowed<'_> {
@@ -64,7 +63,7 @@ impl<'de> Deserialize<'de> for OrderedBytes {
     }
 }
 
-/// Takes the bytes as the ordered encoding gives them, or as any other does.
+/// Accepts the bytes from the ordered encoding or from any other.
 struct RawVisitor;
 
 impl<'de> Visitor<'de> for RawVisitor {

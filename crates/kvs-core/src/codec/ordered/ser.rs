@@ -1,4 +1,4 @@
-//! Values to ordered bytes.
+//! The serializer of the order-preserving encoding.
 
 use serde::ser::{
     Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
@@ -9,7 +9,7 @@ use super::{ABSENT, END, ESCAPE, ESCAPED_ZERO, Error, PRESENT, Trace, raw};
 
 pub(super) struct Serializer<'a> {
     pub(super) out: &'a mut Vec<u8>,
-    /// Whether the bytes that come next are in order already.
+    /// Whether the next bytes are already encoded.
     pub(super) is_raw: bool,
     pub(super) trace: &'a mut Trace,
 }
@@ -35,7 +35,7 @@ impl Serializer<'_> {
         self.part(value)
     }
 
-    /// A value that need not be there.
+    /// Serializes an optional part, and records it in the trace.
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.trace.part::<T>();
         value.serialize(self)
@@ -66,7 +66,7 @@ macro_rules! signed {
 macro_rules! float {
     ($($method:ident $type:ty, $sign:expr);*) => {$(
         fn $method(self, value: $type) -> Result<(), Error> {
-            // Adding 0 makes +0 of -0: equal values have equal bytes.
+            // Adding 0 turns -0 into +0, so that equal values have equal bytes.
             let bits = (value + 0.0).to_bits();
             let ordered = if bits & $sign == 0 { bits ^ $sign } else { !bits };
             self.bytes(&ordered.to_be_bytes())
@@ -231,7 +231,8 @@ impl SerializeMap for &mut Serializer<'_> {
     }
 }
 
-/// Tuples and structs: the fields, one after another. Those of a variant need not be there.
+/// Implements the serializers of tuples and structs, which concatenate their fields. A variant's fields are optional
+/// parts.
 macro_rules! fields {
     ($($trait:ident $method:ident($($name:ident)?) $write:ident),*) => {$(
         impl $trait for &mut Serializer<'_> {

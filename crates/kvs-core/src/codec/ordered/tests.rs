@@ -21,12 +21,12 @@ fn shape() -> impl Strategy<Value = Shape> {
     ]
 }
 
-/// Reads a value of the type of `_like`.
+/// Decodes a value of the same type as `_like`.
 fn read_like<T: serde::de::DeserializeOwned>(_like: &T, bytes: &[u8]) -> T {
     from_bytes(bytes).unwrap()
 }
 
-/// Text of few characters, so that prefixes and zeros are common.
+/// Generates strings from a small alphabet, so that shared prefixes and zeros are common.
 fn text() -> impl Strategy<Value = String> {
     "[\\x00\\x01a\u{ff}é]{0,4}"
 }
@@ -61,7 +61,7 @@ ordered! {
 }
 
 proptest! {
-    /// Bytes in order already stand for their value, in other encodings too.
+    /// `OrderedBytes` behave like the value that they encode, in other encodings too.
     #[test]
     fn ordered_bytes_stand_for_their_value(value in (text(), any::<i8>()), score: i64) {
         let bytes = OrderedBytes::new(&value).unwrap();
@@ -81,7 +81,7 @@ fn zeros_are_one_value() {
 }
 
 #[test]
-fn what_is_no_number_has_a_place() {
+fn nan_is_ordered() {
     let nan = f64::from_bits(f64::NAN.to_bits() & !(1 << 63));
     let in_order = [-nan, f64::NEG_INFINITY, f64::MIN, 0.0, f64::MAX, f64::INFINITY, nan];
     let keys = in_order.map(|number| to_key(&number).unwrap());
@@ -100,7 +100,7 @@ fn wrong_bytes_are_refused() {
         (from_bytes::<bool>(&[2]).map(drop).map_err(error), "neither"),
         (from_bytes::<String>(&[0, 2]).map(drop).map_err(error), "after an escape"),
         (from_bytes::<String>(&[0xFF, 0, 1]).map(drop).map_err(error), "utf-8"),
-        (from_bytes::<char>(&[0, 0, 0xD8, 0]).map(drop).map_err(error), "no character"),
+        (from_bytes::<char>(&[0, 0, 0xD8, 0]).map(drop).map_err(error), "not a character"),
         (from_bytes::<Shape>(&[0, 0, 0, 9]).map(drop).map_err(error), "variant"),
     ];
     for (found, expected) in cases {

@@ -197,8 +197,8 @@ impl Database {
         }
     }
 
-    /// Merges all tables, one keyspace after the other for as long as it `proceed`. `check_space` is asked before so many
-    /// bytes are written.
+    /// Compacts one keyspace after another while `proceed` returns true. Calls `check_space` first with the bytes to be
+    /// written.
     pub(super) fn compact(
         &self,
         proceed: &dyn Fn() -> bool,

@@ -1,4 +1,4 @@
-//! Every operation, its limits and its errors.
+//! Tests of every operation, its limits and its errors.
 
 use super::steps::kind;
 use super::*;
@@ -38,19 +38,19 @@ async fn a_reader_is_read_to_its_end() {
 }
 
 #[tokio::test]
-async fn appends_say_where_they_went() {
+async fn appends_return_their_byte_range() {
     let fixture = Fixture::new();
     fixture.files.create("f").await.unwrap();
     assert_eq!(fixture.files.append_bytes("f", &data(1, 1_500)).await.unwrap(), 0..1_500);
     assert_eq!(fixture.files.append_bytes("f", b"").await.unwrap(), 1_500..1_500);
     assert_eq!(fixture.files.append_bytes("f", &data(2, 10)).await.unwrap(), 1_500..1_510);
     assert_eq!(content(&fixture.files, "f").await.unwrap(), [data(1, 1_500), data(2, 10)].concat());
-    // The header, the file, two extents: nothing of the uploads is left.
+    // The header, the file and two extents: the uploads left nothing else.
     assert_eq!(fixture.directory_rows().await, 4);
 }
 
 #[tokio::test]
-async fn ranges_are_cut_at_the_end_and_refused_behind_it() {
+async fn ranges_are_clamped_to_the_end_and_refused_beyond_it() {
     let fixture = Fixture::new();
     fixture.files.create("f").await.unwrap();
     for size in [1_500, 10, 2_048] {
@@ -90,7 +90,7 @@ async fn an_open_file_does_not_grow() {
 }
 
 #[tokio::test]
-async fn what_is_asked_of_the_wrong_name_is_refused() {
+async fn operations_on_missing_or_existing_names_are_refused() {
     let fixture = Fixture::new();
     let files = &fixture.files;
     // Before the directory exists, and after.
@@ -111,7 +111,7 @@ async fn what_is_asked_of_the_wrong_name_is_refused() {
     for error in
         [files.create("some").await.unwrap_err(), files.copy("other", "some").await.unwrap_err()]
     {
-        assert_eq!(error.to_string(), "there is a file \"some\" already");
+        assert_eq!(error.to_string(), "file \"some\" already exists");
         assert_eq!((error.outcome(), error.is_retryable()), (crate::Outcome::NotApplied, false));
     }
     assert_eq!(content(files, "some").await.unwrap(), b"content");
@@ -180,7 +180,7 @@ async fn files_are_listed_by_prefix_in_name_order() {
 }
 
 #[tokio::test]
-async fn a_file_knows_its_times() {
+async fn a_file_has_timestamps() {
     let fixture = Fixture::new();
     let mut times = Vec::new();
     fixture.files.create("f").await.unwrap();
@@ -197,7 +197,7 @@ async fn a_file_knows_its_times() {
 }
 
 #[tokio::test]
-async fn what_is_deleted_or_replaced_is_cleaned_up() {
+async fn deleted_and_replaced_files_are_cleaned_up() {
     let fixture = Fixture::new();
     let files = &fixture.files;
     files.put_bytes("a", &data(1, 100_000)).await.unwrap();
@@ -207,7 +207,7 @@ async fn what_is_deleted_or_replaced_is_cleaned_up() {
     assert!(files.delete("b").await.unwrap());
     assert!(!files.delete("b").await.unwrap());
 
-    // Runs: of the old `a` a put and an append, and the copy.
+    // Three runs: the put and the append of the old `a`, and the copy.
     assert_eq!(files.cleanup().await.unwrap(), Cleaned { runs: 3, chunks: 98 + 1 + 98 });
     assert_eq!(files.cleanup().await.unwrap(), Cleaned::default());
     assert_eq!(content(files, "a").await.unwrap(), b"new");
@@ -229,7 +229,7 @@ async fn a_file_of_many_appends_is_deleted_in_one_batch() {
 }
 
 #[tokio::test]
-async fn a_name_that_is_something_else_is_refused() {
+async fn a_name_of_another_type_is_refused() {
     let fixture = Fixture::new();
     let files = &fixture.files;
     let header = header::encode("feed", &()).unwrap();

@@ -1,4 +1,4 @@
-//! A failure at every single write: nothing is half done, and nothing stays behind.
+//! Fails each write in turn, and checks that nothing is partly applied or leaked.
 
 use super::probe::{Failure, Power};
 use super::steps::{Model, Step};
@@ -21,8 +21,7 @@ fn script() -> Vec<Step> {
     ]
 }
 
-/// Runs the script until the power fails; what the files were before and after the step that was
-/// cut off, or `None` if the script came to its end.
+/// Runs the script until a write fails. Returns the states that the files may be in, or `None` if the script completed.
 async fn run(files: &Files) -> Option<[Model; 2]> {
     let mut model = Model::new();
     for step in script() {
@@ -36,7 +35,7 @@ async fn run(files: &Files) -> Option<[Model; 2]> {
     None
 }
 
-/// All files, and how many chunks they have.
+/// Reads all files, and counts their chunks.
 async fn read_all(files: &Files) -> (Model, usize) {
     let (mut model, mut chunks) = (Model::new(), 0);
     for info in all(files.list("").await.unwrap()).await.unwrap() {
@@ -47,7 +46,7 @@ async fn read_all(files: &Files) -> (Model, usize) {
     (model, chunks)
 }
 
-/// Whether the script got as far as this write.
+/// Fails the given write, and returns whether the script reached it.
 async fn fail_at(write: u64, failure: Failure) -> bool {
     let failing = Fixture::over(Store::memory(), Power::failing_at(write, failure));
     let Some(allowed) = run(&failing.files).await else { return false };
@@ -66,9 +65,11 @@ async fn fail_at(write: u64, failure: Failure) -> bool {
 }
 
 #[tokio::test]
-async fn a_failure_at_any_write_leaves_whole_files_and_nothing_for_good() {
-    for (write_happens, is_short) in [(false, false), (false, true), (true, false), (true, true)] {
-        let failure = Failure { write_happens, is_short };
+async fn a_failure_at_any_write_leaves_complete_files_and_no_leaks() {
+    for (write_happens, is_transient) in
+        [(false, false), (false, true), (true, false), (true, true)]
+    {
+        let failure = Failure { write_happens, is_transient };
         let mut write = 1;
         while fail_at(write, failure).await {
             write += 1;
@@ -78,7 +79,7 @@ async fn a_failure_at_any_write_leaves_whole_files_and_nothing_for_good() {
 }
 
 #[tokio::test]
-async fn a_cleanup_that_is_cut_off_goes_on() {
+async fn an_interrupted_cleanup_can_be_resumed() {
     for write in 1.. {
         let full = Fixture::new();
         full.files.put_bytes("a", &data(1, 200_000)).await.unwrap();
@@ -87,7 +88,7 @@ async fn a_cleanup_that_is_cut_off_goes_on() {
         let torn = pieces(vec![Ok(data(1, 200_000)), Err(std::io::Error::other("torn"))]);
         full.files.put("b", torn).await.unwrap_err();
 
-        let crash = Failure { write_happens: false, is_short: false };
+        let crash = Failure { write_happens: false, is_transient: false };
         let cut_off = Fixture::over(full.store, Power::failing_at(write, crash));
         let is_done = cut_off.files.cleanup().await.is_ok();
         let fixture = Fixture::over(cut_off.store, Power::unlimited());

@@ -1,4 +1,4 @@
-//! Files, seen from outside, and what they leave in the store.
+//! Tests of the file API and of the rows that it leaves in the store.
 
 mod basics;
 mod conditional;
@@ -23,7 +23,7 @@ use probe::Probe;
 const HOUR: Duration = Duration::from_secs(60 * 60);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A directory with chunks of 1 KiB, and what is underneath.
+/// A directory with 1 KiB chunks, and its underlying stores.
 struct Fixture {
     store: Store,
     chunks: Arc<Probe>,
@@ -37,7 +37,7 @@ impl Fixture {
         Self::over(Store::memory(), probe::Power::unlimited())
     }
 
-    /// The files in `store`, as long as there is power.
+    /// Opens the files in `store`, with failures injected by `power`.
     fn over(store: Store, power: probe::Power) -> Self {
         let clock = Arc::new(ManualClock::new(1_000_000_000));
         let env = Env { clock: clock.clone(), random: Arc::new(SystemRandom) };
@@ -49,18 +49,18 @@ impl Fixture {
         Self { store, chunks, entities, clock, files }
     }
 
-    /// How many chunks are stored.
+    /// Counts the stored chunks.
     async fn chunk_rows(&self) -> usize {
         all(self.store.rows(RowKind::Chunk).keys(b"")).await.unwrap().len()
     }
 
-    /// How many rows the directory has.
+    /// Counts the directory's rows.
     async fn directory_rows(&self) -> usize {
         all(self.store.rows(RowKind::Entity).keys(b"")).await.unwrap().len()
     }
 }
 
-/// All items of a stream.
+/// Collects a stream.
 async fn all<T, E>(mut stream: BoxStream<'_, T, E>) -> Result<Vec<T>, E> {
     let mut items = Vec::new();
     while let Some(item) = stream::next(&mut stream).await {
@@ -69,17 +69,17 @@ async fn all<T, E>(mut stream: BoxStream<'_, T, E>) -> Result<Vec<T>, E> {
     Ok(items)
 }
 
-/// The bytes of a file.
+/// Reads a whole file.
 async fn content(files: &Files, name: &str) -> Result<Vec<u8>> {
     Ok(all(files.read(name).await?).await?.concat())
 }
 
-/// Bytes that differ from one seed to another, and from one chunk to the next.
+/// Generates bytes that differ between seeds and between chunks.
 fn data(seed: u8, len: usize) -> Vec<u8> {
     (0..len).map(|n| (n % 251) as u8 ^ seed).collect()
 }
 
-/// A source that gives these pieces.
+/// Returns a source that yields these pieces.
 fn pieces(pieces: Vec<Result<Vec<u8>, std::io::Error>>) -> Source<'static> {
     stream::pages(pieces.into_iter(), |mut pieces| {
         Box::pin(std::future::ready(match pieces.next() {

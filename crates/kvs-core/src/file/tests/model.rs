@@ -1,4 +1,4 @@
-//! Any steps, in any order, against a model in memory.
+//! Random operation sequences, compared with an in-memory model.
 
 use proptest::prelude::*;
 
@@ -9,7 +9,7 @@ fn name() -> impl Strategy<Value = String> {
     prop::sample::select(vec!["a", "b", "c/d"]).prop_map(str::to_owned)
 }
 
-/// Lengths that end at, before and behind the ends of chunks and groups.
+/// Generates lengths at, just before and just after chunk and group boundaries.
 fn len() -> impl Strategy<Value = usize> {
     prop_oneof![
         4 => 0..5_000_usize,
@@ -29,7 +29,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Reads a part of a file, which lies between two fractions of its length.
+/// Checks the part of a file between two fractions of its length.
 async fn check_range(files: &Files, model: &Model, name: &str, ends: (f64, f64)) {
     let Some(content) = model.get(name) else {
         assert_eq!(kind(&files.read(name).await.err().unwrap()), "NotFound");
@@ -45,7 +45,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn files_do_as_their_model(
+    fn files_match_the_model(
         steps in prop::collection::vec((step(), name(), (0.0..=1.0, 0.0..=1.0)), 1..30),
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -71,7 +71,7 @@ proptest! {
             }
             files.cleanup().await.unwrap();
             assert_eq!(fixture.chunk_rows().await, 0);
-            // All that is left is the header, if there ever was a file.
+            // Only the header is left, if a file was ever created.
             assert!(fixture.directory_rows().await <= 1);
         });
     }

@@ -1,4 +1,4 @@
-//! A store that counts, and whose power can fail.
+//! A store that counts calls and simulates power loss.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use crate::store::Rows;
 use crate::{Batch, CallOptions, Dba, DbaError, Key, Outcome, Page, Result, Scan};
 
-/// Power for writes, shared by all stores that hang on it. One write meets a failure.
+/// A power supply shared by several stores, which fails at one write.
 #[derive(Clone)]
 pub(super) struct Power {
     writes_left: Arc<AtomicU64>,
@@ -18,29 +18,29 @@ pub(super) struct Power {
 /// How the power fails.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Failure {
-    /// Whether the write that meets it happens all the same, but nobody hears of it.
+    /// Whether the failing write is applied although it reports an error.
     pub(super) write_happens: bool,
-    /// Whether there is power again afterwards.
-    pub(super) is_short: bool,
+    /// Whether later writes succeed again.
+    pub(super) is_transient: bool,
 }
 
 impl Power {
     pub(super) fn unlimited() -> Self {
-        Self::failing_at(u64::MAX, Failure { write_happens: true, is_short: true })
+        Self::failing_at(u64::MAX, Failure { write_happens: true, is_transient: true })
     }
 
-    /// Power that fails at this write; the first one is 1.
+    /// Fails at the given write, counting from 1.
     pub(super) fn failing_at(write: u64, failure: Failure) -> Self {
         Self { writes_left: Arc::new(AtomicU64::new(write)), failure }
     }
 
-    /// Whether the next write happens, and whether it is heard of.
+    /// Returns whether the next write is applied, and whether it is acknowledged.
     fn draw(&self) -> (bool, bool) {
         let draw = |left: u64| left.checked_sub(1);
         match self.writes_left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, draw) {
             Ok(1) => (self.failure.write_happens, false),
             Ok(_) => (true, true),
-            Err(_) => (self.failure.is_short, self.failure.is_short),
+            Err(_) => (self.failure.is_transient, self.failure.is_transient),
         }
     }
 }
@@ -58,11 +58,11 @@ impl Probe {
     }
 
     async fn powered(&self, write: impl Future<Output = Result<()>>) -> Result<()> {
-        let (happens, is_heard) = self.power.draw();
+        let (happens, is_acknowledged) = self.power.draw();
         if happens {
             write.await?;
         }
-        if is_heard {
+        if is_acknowledged {
             return Ok(());
         }
         Err(DbaError::Engine {

@@ -1,10 +1,10 @@
-//! Replacing a file only if it is the expected one.
+//! Tests of replacing a file only if it has the expected id.
 
 use super::probe::{Failure, Power};
 use super::steps::kind;
 use super::*;
 
-/// Puts `content` in place of the list that has the id `expected`.
+/// Replaces the file `list` with `content` if its id is `expected`.
 async fn put_list(
     files: &Files,
     expected: Option<FileId>,
@@ -21,7 +21,7 @@ async fn names(files: &Files) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn only_who_knows_the_file_replaces_it() {
+async fn only_the_expected_id_replaces_a_file() {
     let fixture = Fixture::new();
     let files = &fixture.files;
     files.put_bytes("a", &data(1, 3_000)).await.unwrap();
@@ -38,7 +38,7 @@ async fn only_who_knows_the_file_replaces_it() {
     }
     assert_eq!(names(files).await, ["a", "b", "list"]);
 
-    // What isn't there need not be dropped, and the file itself isn't.
+    // Missing files in `dropping` are ignored, and so is the file itself.
     put_list(files, Some(ids[0]), ids[1], b"b", &["a", "list", "none"]).await.unwrap();
     assert_eq!(names(files).await, ["b", "list"]);
     assert_eq!(files.stat("list").await.unwrap().id, ids[1]);
@@ -49,20 +49,22 @@ async fn only_who_knows_the_file_replaces_it() {
     assert_eq!(fixture.chunk_rows().await, 3);
 }
 
-/// The same call again does what is left to do, whatever became of the first one.
+/// Repeating a call completes it, whatever the outcome of the first attempt.
 #[tokio::test]
 async fn a_call_that_failed_is_repeated() {
     let (first, second) = (FileId([1; 16]), FileId([2; 16]));
     let change =
         async |files: &Files| put_list(files, Some(first), second, &data(4, 2_500), &["a"]).await;
-    for (write_happens, is_short) in [(false, false), (false, true), (true, false), (true, true)] {
+    for (write_happens, is_transient) in
+        [(false, false), (false, true), (true, false), (true, true)]
+    {
         for write in 1.. {
             let case = format!("write {write} fails, and happens: {write_happens}");
             let before = Fixture::new();
             before.files.put_bytes("a", &data(1, 3_000)).await.unwrap();
             put_list(&before.files, None, first, b"a", &[]).await.unwrap();
 
-            let failure = Failure { write_happens, is_short };
+            let failure = Failure { write_happens, is_transient };
             let failing = Fixture::over(before.store, Power::failing_at(write, failure));
             let is_done = change(&failing.files).await.is_ok();
             let fixture = Fixture::over(failing.store, Power::unlimited());

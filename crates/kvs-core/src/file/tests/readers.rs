@@ -1,4 +1,4 @@
-//! Readers: what they hold, and what becomes of them when their file goes.
+//! Tests of what readers buffer, and of reads during a delete or replace.
 
 use std::sync::atomic::Ordering;
 
@@ -6,7 +6,7 @@ use super::steps::kind;
 use super::*;
 
 #[tokio::test]
-async fn a_reader_fetches_a_chunk_when_it_is_asked_for_one() {
+async fn a_reader_fetches_chunks_on_demand() {
     let fixture = Fixture::new();
     fixture.files.put_bytes("f", &data(1, 300 * 1_024)).await.unwrap();
     let mut stream = fixture.files.read_range("f", 500..).await.unwrap();
@@ -17,35 +17,35 @@ async fn a_reader_fetches_a_chunk_when_it_is_asked_for_one() {
     assert!(stream::next(&mut stream).await.is_none());
 }
 
-/// Reads the first chunk of a file of many, has `meanwhile` happen, and reads on.
-async fn read_on<F: Future<Output = ()>>(
+/// Reads the first chunk of a long file, runs `interleaved`, and reads the rest.
+async fn read_around<F: Future<Output = ()>>(
     fixture: &Fixture,
-    meanwhile: impl FnOnce() -> F,
+    interleaved: impl FnOnce() -> F,
 ) -> Result<Vec<u8>> {
     fixture.files.put_bytes("f", &data(1, 70_000)).await?;
     fixture.files.append_bytes("f", &data(2, 70_000)).await?;
     let mut stream = fixture.files.read("f").await?;
     let first = stream::next(&mut stream).await.transpose()?.unwrap();
-    meanwhile().await;
+    interleaved().await;
     Ok([first, all(stream).await?.concat()].concat())
 }
 
 #[tokio::test]
-async fn a_reader_goes_on_until_the_cleanup() {
+async fn a_reader_continues_until_the_cleanup() {
     let whole = [data(1, 70_000), data(2, 70_000)].concat();
     let fixture = &Fixture::new();
     let replaced = async || {
         fixture.files.put_bytes("f", &data(3, 140_000)).await.unwrap();
     };
-    assert!(read_on(fixture, replaced).await.unwrap() == whole);
+    assert!(read_around(fixture, replaced).await.unwrap() == whole);
     let deleted = async || {
         fixture.files.delete("f").await.unwrap();
     };
-    assert!(read_on(fixture, deleted).await.unwrap() == whole);
+    assert!(read_around(fixture, deleted).await.unwrap() == whole);
 }
 
 #[tokio::test]
-async fn a_reader_of_what_was_cleaned_up_gets_a_clear_error() {
+async fn a_reader_gets_a_clear_error_after_the_cleanup() {
     let fixture = &Fixture::new();
     let cleanup = async || {
         fixture.files.cleanup().await.unwrap();
@@ -59,8 +59,8 @@ async fn a_reader_of_what_was_cleaned_up_gets_a_clear_error() {
         cleanup().await;
     };
     for error in [
-        read_on(fixture, replaced).await.unwrap_err(),
-        read_on(fixture, deleted).await.unwrap_err(),
+        read_around(fixture, replaced).await.unwrap_err(),
+        read_around(fixture, deleted).await.unwrap_err(),
     ] {
         assert_eq!(error.to_string(), "\"f\" was deleted or replaced while it was read");
         assert!(error.is_retryable());

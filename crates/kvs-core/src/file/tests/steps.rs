@@ -1,11 +1,11 @@
-//! Steps that a test takes, on the files and on a model of them.
+//! Test operations that apply to both the files and a model of them.
 
 use std::collections::BTreeMap;
 
 use super::super::{FileError, Files, Result};
 use super::data;
 
-/// What the files should be.
+/// The expected contents of the files.
 pub(super) type Model = BTreeMap<String, Vec<u8>>;
 
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ impl Step {
         }
     }
 
-    /// Takes the step on the model; the name of the error if there is to be one.
+    /// Applies the step to the model, and returns the name of the expected error, if any.
     pub(super) fn model(&self, files: &mut Model) -> Option<&'static str> {
         match self {
             Self::Create(name) if files.contains_key(name) => return Some("Exists"),
@@ -54,7 +54,7 @@ impl Step {
     }
 }
 
-/// The name of an error.
+/// Returns an error's variant name.
 pub(super) fn kind(error: &FileError) -> String {
     let debug = format!("{error:?}");
     debug.split([' ', '(']).next().unwrap_or_default().to_owned()

@@ -1,4 +1,4 @@
-//! Uploads: at the same time, failing, given up, slow.
+//! Tests of concurrent, failing, abandoned and slow uploads.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,12 +10,12 @@ use super::steps::kind;
 use super::*;
 use crate::{CallOptions, Outcome};
 
-/// The length of the append that is marked with `tag`; each has another one.
+/// Returns the length of the append marked with `tag`, which is unique to the tag.
 fn tagged_len(tag: u8) -> usize {
     300 + usize::from(tag) * 61
 }
 
-/// The tags of the whole appends that a content is made of.
+/// Splits a file's content into complete appends, and returns their tags.
 fn tags(mut content: &[u8]) -> Vec<u8> {
     let mut tags = Vec::new();
     while let [tag, ..] = content {
@@ -28,7 +28,7 @@ fn tags(mut content: &[u8]) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn appends_at_the_same_time_come_in_whole() {
+async fn concurrent_appends_are_atomic() {
     let fixture = Fixture::new();
     fixture.files.create("f").await.unwrap();
     let is_done = Arc::new(AtomicBool::new(false));
@@ -68,10 +68,10 @@ async fn appends_at_the_same_time_come_in_whole() {
 }
 
 #[tokio::test]
-async fn a_slow_upload_holds_nobody_up() {
+async fn a_slow_upload_does_not_block_others() {
     let fixture = Fixture::new();
     fixture.files.create("f").await.unwrap();
-    // While its source is asked, another append comes and goes.
+    // Another append completes while this source is being read.
     let other = &fixture.files;
     let slow = stream::pages(0, move |n: u8| {
         Box::pin(async move {
@@ -117,7 +117,7 @@ async fn a_failing_source_changes_nothing() {
     assert_eq!(content(files, "f").await.unwrap(), b"before");
     assert_eq!(kind(&files.stat("g").await.unwrap_err()), "NotFound");
 
-    // What came before the failure goes at once: nobody is going to commit it.
+    // Chunks from before the failure are removed without a grace period, because they can't be committed.
     assert_eq!(files.cleanup().await.unwrap(), Cleaned { runs: 3, chunks: 3 * 97 });
     assert_eq!((fixture.chunk_rows().await, fixture.directory_rows().await), (1, 3));
 }
@@ -149,7 +149,7 @@ async fn an_upload_that_is_dropped_is_cleaned_up_after_the_grace_period() {
     assert_eq!(fixture.files.size("f").await.unwrap(), 0);
 }
 
-/// A source of ten chunks that lets time pass before each, and has the directory cleaned up.
+/// A source of ten chunks that advances the clock and runs a cleanup before each.
 fn paced<'a>(fixture: &'a Fixture, pause: Duration) -> Source<'a> {
     stream::pages(0, move |n: u8| {
         Box::pin(async move {
@@ -181,7 +181,7 @@ async fn an_upload_that_paused_for_too_long_is_refused() {
     assert_eq!((fixture.chunk_rows().await, fixture.directory_rows().await), (1, 3));
 }
 
-/// A source of one chunk, at whose end `last` happens.
+/// A source of one chunk that runs `last` at its end.
 fn one_chunk<'a, F: Future<Output = ()> + Send + 'a>(
     last: impl FnOnce() -> F + Send + 'a,
 ) -> Source<'a> {
@@ -197,7 +197,7 @@ fn one_chunk<'a, F: Future<Output = ()> + Send + 'a>(
 }
 
 #[tokio::test]
-async fn what_was_cleaned_up_is_not_committed() {
+async fn a_cleaned_up_upload_can_not_commit() {
     let fixture = &Fixture::new();
     let source = one_chunk(async || {
         fixture.clock.advance(2 * HOUR);
@@ -209,9 +209,9 @@ async fn what_was_cleaned_up_is_not_committed() {
 }
 
 #[tokio::test]
-async fn what_is_committed_is_not_cleaned_up() {
+async fn a_committed_upload_is_not_cleaned_up() {
     let fixture = &Fixture::new();
-    // The cleanup sees the note of an upload that is overdue, but the commit's turn comes first.
+    // The cleanup sees the overdue upload's marker, but the commit gets the lock first.
     let turn = &Mutex::new(None);
     let source = one_chunk(async move || {
         fixture.clock.advance(2 * HOUR);
@@ -227,10 +227,10 @@ async fn what_is_committed_is_not_cleaned_up() {
 }
 
 #[tokio::test]
-async fn an_upload_meets_what_happened_to_the_name_meanwhile() {
+async fn a_commit_sees_concurrent_changes_to_the_name() {
     let fixture = Fixture::new();
     let files = &fixture.files;
-    // A source of 2,000 bytes, and something that happens to the name before they are given.
+    // A source of 2,000 bytes that first applies `step` to the same name.
     let after = |step: steps::Step| -> Source<'_> {
         stream::pages(step, move |step| {
             Box::pin(async move {

@@ -1,4 +1,4 @@
-//! Writers that wait for an engine whose syncs take as long as the test wants.
+//! Group commit tests, on an engine whose syncs block until the test releases them.
 
 use std::path::Path;
 use std::sync::Condvar;
@@ -11,14 +11,14 @@ use crate::env::Env;
 use crate::scan::{Order, Range};
 use crate::store::{Durability, Store};
 
-/// Longer than anything takes.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// An upper bound that only a hang reaches.
+const TIMEOUT: Duration = Duration::from_secs(120);
 const KEY: &[u8] = b"\x01a";
 
 #[derive(Clone, Copy, Default)]
 struct Syncs {
     begun: u64,
-    /// How many may end.
+    /// The number of syncs that may finish.
     allowed: u64,
     ended: u64,
     fail: bool,
@@ -51,7 +51,7 @@ impl Slow {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, wait).await.unwrap();
+        tokio::time::timeout(TIMEOUT, wait).await.unwrap();
     }
 }
 
@@ -69,7 +69,7 @@ impl Engine for Slow {
     }
 
     fn write(&self, writes: &WriteSet, sync: bool, wait: Wait) -> EngineResult<()> {
-        assert!(!sync, "a sync of its own");
+        assert!(!sync, "the write bypassed group commit");
         self.memory.write(writes, sync, wait)
     }
 
@@ -92,8 +92,8 @@ impl Engine for Slow {
         syncs.ended += 1;
         let Syncs { fail, panic, .. } = *syncs;
         drop(syncs);
-        assert!(!panic, "the engine is mad");
-        if fail { Err(EngineError::write("the disk is silent")) } else { Ok(()) }
+        assert!(!panic, "injected panic");
+        if fail { Err(EngineError::write("injected sync failure")) } else { Ok(()) }
     }
 
     fn compact(&self) -> EngineResult<()> {
@@ -109,41 +109,41 @@ async fn write(store: &Store) {
 
 /// Writes, and waits until that is synced.
 #[expect(clippy::disallowed_methods, reason = "a test")]
-async fn waiting(store: &Store) -> tokio::task::JoinHandle<Result<()>> {
+async fn write_and_sync(store: &Store) -> tokio::task::JoinHandle<Result<()>> {
     write(store).await;
     let raw = store.raw();
     tokio::spawn(async move { raw.synced().await })
 }
 
 #[tokio::test]
-async fn those_who_wait_share_the_next_sync() {
+async fn waiters_share_the_next_sync() {
     let slow = Slow::default();
     let store = slow.store(Durability::Always);
-    let first = waiting(&store).await;
+    let first = write_and_sync(&store).await;
     slow.until(|syncs| syncs.begun == 1).await;
-    // It is there, and not yet safe.
+    // The write is visible but not yet durable.
     assert!(store.raw().get(KEY.to_vec()).await.unwrap().is_some());
     let mut later = Vec::new();
     for _ in 0..20 {
-        later.push(waiting(&store).await);
+        later.push(write_and_sync(&store).await);
     }
     assert!(!first.is_finished());
 
     slow.set(|syncs| syncs.allowed = 1);
     first.await.unwrap().unwrap();
-    // The sync that was under way says nothing of what was written meanwhile.
+    // The running sync doesn't cover the writes made during it.
     slow.until(|syncs| syncs.begun == 2).await;
     assert!(later.iter().all(|wait| !wait.is_finished()));
     slow.set(|syncs| syncs.allowed = 2);
     for wait in later {
         wait.await.unwrap().unwrap();
     }
-    // Nothing is left to do.
+    // No further sync is needed.
     store.raw().synced().await.unwrap();
     assert_eq!(slow.syncs().begun, 2);
-    // And it begins again.
+    // A new write starts a new sync.
     slow.set(|syncs| syncs.allowed = u64::MAX);
-    waiting(&store).await.await.unwrap().unwrap();
+    write_and_sync(&store).await.await.unwrap().unwrap();
     assert_eq!(slow.syncs().begun, 3);
 }
 
@@ -152,9 +152,9 @@ async fn other_durabilities_wait_for_nothing() {
     for durability in [Durability::Interval, Durability::Os] {
         let slow = Slow::default();
         let store = slow.store(durability);
-        waiting(&store).await.await.unwrap().unwrap();
+        write_and_sync(&store).await.await.unwrap().unwrap();
         assert_eq!(slow.syncs().begun, 0);
-        // Who wants it all the same waits also for what others wrote.
+        // A synced handle also waits for other handles' writes.
         slow.set(|syncs| syncs.allowed = 1);
         store.synced().raw().synced().await.unwrap();
         assert_eq!(slow.syncs().ended, 1);
@@ -162,23 +162,23 @@ async fn other_durabilities_wait_for_nothing() {
 }
 
 #[tokio::test]
-async fn a_sync_that_fails_is_the_last() {
+async fn a_failed_sync_poisons_the_store() {
     for panic in [false, true] {
         let slow = Slow::default();
         let store = slow.store(Durability::Always);
-        let first = waiting(&store).await;
+        let first = write_and_sync(&store).await;
         slow.until(|syncs| syncs.begun == 1).await;
-        let second = waiting(&store).await;
+        let second = write_and_sync(&store).await;
         slow.set(|syncs| {
             (syncs.fail, syncs.panic, syncs.allowed) = (true, panic, u64::MAX);
         });
         for wait in [first, second] {
             let error = wait.await.unwrap().unwrap_err();
             assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
-            let expected = if panic { "panicked" } else { "the disk is silent" };
+            let expected = if panic { "panicked" } else { "injected sync failure" };
             assert!(error.to_string().contains(expected), "{error}");
         }
-        // Asking again makes nothing safe.
+        // A retry doesn't restore durability.
         slow.set(|syncs| (syncs.fail, syncs.panic) = (false, false));
         assert_eq!(store.raw().synced().await.unwrap_err().outcome(), Outcome::Unknown);
         let mut writes = WriteSet::default();

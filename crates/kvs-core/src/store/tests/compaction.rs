@@ -1,4 +1,4 @@
-//! Compactions that nobody wants any more.
+//! Tests of cancelling compactions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use crate::store::Durability;
 use crate::store::reclaim::ReclaimThread;
 
 #[tokio::test]
-async fn a_compaction_ends_with_whoever_waits_for_it() {
+async fn a_compaction_stops_when_its_future_is_dropped() {
     let engine = Faulty::default();
     let store = engine.store(Durability::Os);
     tokio::select! {
         biased;
-        done = store.compact() => panic!("it was not to end by itself: {done:?}"),
+        done = store.compact() => panic!("the compaction finished on its own: {done:?}"),
         () = tokio::task::yield_now() => {}
     }
     until(|| engine.counts().compactions == 1).await;

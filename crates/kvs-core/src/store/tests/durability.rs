@@ -1,4 +1,4 @@
-//! What each durability syncs, and when.
+//! Tests of when each durability mode syncs.
 
 use std::thread::Builder;
 
@@ -29,7 +29,7 @@ async fn assert_refused(store: &Store, reason: &str) {
 }
 
 #[tokio::test]
-async fn interval_syncs_now_and_then() {
+async fn interval_syncs_periodically() {
     let engine = Faulty::default();
     let store = engine.store(Durability::Interval);
     for writes in 1..=2 {
@@ -41,7 +41,7 @@ async fn interval_syncs_now_and_then() {
 }
 
 #[tokio::test]
-async fn interval_syncs_at_the_end() {
+async fn interval_syncs_on_drop() {
     let engine = Faulty::default();
     let store = engine.store(Durability::Interval);
     put(&store, "value").await.unwrap();
@@ -53,39 +53,39 @@ async fn interval_syncs_at_the_end() {
 }
 
 #[tokio::test]
-async fn nothing_is_written_after_a_sync_that_failed() {
+async fn writes_are_refused_after_a_sync_fails() {
     let engine = Faulty::default();
     engine.set(|counts| counts.fail_syncs = true);
     let store = engine.store(Durability::Interval);
     put(&store, "first").await.unwrap();
-    until(|| store.failure.reason().is_some()).await;
-    // Asking again makes nothing safe.
+    until(|| store.poison.reason().is_some()).await;
+    // A retry doesn't restore durability.
     engine.set(|counts| counts.fail_syncs = false);
-    assert_refused(&store, "the disk is silent").await;
+    assert_refused(&store, "injected sync failure").await;
     assert_eq!(get(&store).await.unwrap(), b"first");
     drop(store);
     assert_eq!((engine.counts().writes, engine.counts().syncs), (1, 1));
 }
 
 #[tokio::test]
-async fn nor_after_a_sync_that_panicked() {
+async fn writes_are_refused_after_a_sync_panics() {
     let engine = Faulty::default();
     engine.set(|counts| counts.panic_in_syncs = true);
     let store = engine.store(Durability::Interval);
     put(&store, "first").await.unwrap();
-    until(|| store.failure.reason().is_some()).await;
+    until(|| store.poison.reason().is_some()).await;
     assert_refused(&store, "the engine panicked").await;
 }
 
 #[tokio::test]
-async fn nothing_is_written_that_nobody_syncs() {
-    // More than there is.
+async fn writes_are_refused_without_a_sync_thread() {
+    // A stack too large to allocate.
     let thread = || Builder::new().stack_size(1 << 60);
     let engine = Faulty::default();
     let open = |durability| Store::with_thread(thread(), engine.clone(), durability, Env::system());
-    assert_refused(&open(Durability::Interval), "the thread that syncs can't be started").await;
+    assert_refused(&open(Durability::Interval), "the sync thread can't be started").await;
     assert_eq!(engine.counts().writes, 0);
-    // The others need no thread.
+    // The other modes need no thread.
     for durability in [Durability::Always, Durability::Os] {
         put(&open(durability), "value").await.unwrap();
     }
@@ -113,7 +113,7 @@ async fn os_never_syncs() {
 }
 
 #[tokio::test]
-async fn a_mark_is_there_only_while_all_is_synced() {
+async fn the_marker_exists_only_while_everything_is_synced() {
     let engine = Faulty::default();
     let key = vec![RowKind::Meta as u8, b'm'];
     let plain = engine.store(Durability::Os);
@@ -123,17 +123,17 @@ async fn a_mark_is_there_only_while_all_is_synced() {
     for round in 1..=2 {
         put(&store, "value").await.unwrap();
         assert_eq!((mark().await, engine.counts().unsynced), (None, 1));
-        // Something was written a moment ago.
+        // The store has not been idle for a full interval.
         store.mark_if_synced().await.unwrap();
         assert_eq!((mark().await, engine.counts().unsynced), (None, 1), "{round}");
         store.mark_if_synced().await.unwrap();
         assert_eq!((mark().await, engine.counts().unsynced), (Some(b"all".to_vec()), 0));
-        // What is synced by itself leaves it there.
+        // A synced write leaves the marker in place.
         put(&store.synced(), "value").await.unwrap();
         assert!(mark().await.is_some());
     }
 
-    // No write before the mark is gone.
+    // A write is not applied unless the marker was removed first.
     engine.set(|counts| counts.fail_write = Some(counts.writes + 1));
     put(&store, "too early").await.unwrap_err();
     assert_eq!(get(&store).await.unwrap(), b"value");

@@ -1,4 +1,4 @@
-//! An engine that counts what a store asks of it, and fails when it is told to.
+//! An engine that counts calls and injects failures.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -13,24 +13,24 @@ use crate::store::{Durability, Store};
 #[derive(Clone, Copy, Default)]
 pub(super) struct Counts {
     pub(super) writes: u64,
-    /// Where the last one was made.
+    /// The thread of the last write.
     pub(super) written_on: Option<ThreadId>,
-    /// Writes that would be lost with the power.
+    /// Writes that a power loss would lose.
     pub(super) unsynced: u64,
-    /// Syncs that were asked for, those of writes not counted.
+    /// Explicit syncs, excluding synced writes.
     pub(super) syncs: u64,
-    /// Compactions that are over.
+    /// Finished compactions.
     pub(super) compactions: u64,
-    /// Passes that began to reclaim space.
+    /// Started reclaim passes.
     pub(super) reclaim_passes: u64,
     pub(super) fail_syncs: bool,
     pub(super) panic_in_syncs: bool,
     pub(super) panic_in_scans: bool,
-    /// The number of the write that fails, having changed nothing. The first one is 1.
+    /// The number of the write that fails without changing anything, counting from 1.
     pub(super) fail_write: Option<u64>,
 }
 
-/// It keeps its rows in memory but has a folder, so that it is worth syncing.
+/// An in-memory engine that claims to have a directory, so that the store syncs it.
 #[derive(Clone, Default)]
 pub(super) struct Faulty {
     memory: Arc<Memory>,
@@ -57,7 +57,7 @@ impl Engine for Faulty {
     }
 
     fn folder(&self) -> Option<&Path> {
-        Some(Path::new("no such folder"))
+        Some(Path::new("no such directory"))
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
@@ -69,8 +69,8 @@ impl Engine for Faulty {
         counts.writes += 1;
         counts.written_on = Some(thread::current().id());
         if counts.fail_write == Some(counts.writes) {
-            // Says that nothing changed, which is true of this write.
-            return Err(EngineError::read("the disk is deaf"));
+            // A read error reports that nothing changed, which is true here.
+            return Err(EngineError::read("injected write failure"));
         }
         counts.unsynced = if sync { 0 } else { counts.unsynced + 1 };
         self.memory.write(writes, sync, wait)
@@ -82,16 +82,16 @@ impl Engine for Faulty {
 
     fn scan_all(&self, visit: Visit<'_>) -> EngineResult<()> {
         self.memory.scan_all(visit)?;
-        assert!(!self.counts().panic_in_scans, "a panic that a test asked for");
+        assert!(!self.counts().panic_in_scans, "injected panic");
         Ok(())
     }
 
     fn sync(&self, _: Wait) -> EngineResult<()> {
-        assert!(!self.counts().panic_in_syncs, "a panic that a test asked for");
+        assert!(!self.counts().panic_in_syncs, "injected panic");
         let mut counts = self.counts.lock().unwrap();
         counts.syncs += 1;
         if counts.fail_syncs {
-            return Err(EngineError::write("the disk is silent"));
+            return Err(EngineError::write("injected sync failure"));
         }
         counts.unsynced = 0;
         Ok(())
@@ -113,7 +113,7 @@ impl Engine for Faulty {
         Ok(())
     }
 
-    /// Goes on for as long as anybody wants it.
+    /// Runs until it is cancelled.
     fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
         while proceed() {
             std::thread::yield_now();

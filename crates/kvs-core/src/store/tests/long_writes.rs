@@ -1,4 +1,4 @@
-//! Who makes a long write.
+//! Tests of which thread runs a large write.
 
 use std::thread;
 

@@ -1,4 +1,4 @@
-//! What stores make of engines that fail.
+//! Tests of how a store handles engine failures.
 
 mod compaction;
 mod durability;
@@ -8,8 +8,8 @@ mod partial_failure;
 
 use std::time::Duration;
 
-/// Longer than anything takes.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// An upper bound that only a hang reaches.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 async fn until(holds: impl Fn() -> bool) {
     let wait = async {
@@ -17,5 +17,5 @@ async fn until(holds: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.unwrap();
+    tokio::time::timeout(TIMEOUT, wait).await.unwrap();
 }

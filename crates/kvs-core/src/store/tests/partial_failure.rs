@@ -1,4 +1,4 @@
-//! What work of many writes says when one of them fails.
+//! Tests of the errors that multi-write operations return when one write fails.
 
 use std::thread::Builder;
 
@@ -25,7 +25,7 @@ async fn rows(store: &Store) -> Vec<StoredRow> {
     store.save().try_concat().await.unwrap()
 }
 
-/// What is stored after that, in pages of two rows.
+/// Returns a backup of a store with these rows, in pages of two rows.
 async fn saved(puts: &[(RowKind, &str, &str)]) -> Vec<Vec<StoredRow>> {
     let store = Store::memory();
     for (kind, partition, clustering) in puts {
@@ -48,13 +48,13 @@ fn assert_unchanged(error: &DbaError) {
     assert_eq!(error.outcome(), Outcome::NotApplied);
 }
 
-/// Loads over an older entity, and fails at every write there is.
+/// Loads over an older entity, and fails each write in turn.
 #[tokio::test]
 async fn a_load_that_changed_something_says_so() {
     use RowKind::{Entity, Plain};
     let plain = [(Plain, "a", ""), (Entity, "e", "1"), (Entity, "e", "2"), (Entity, "f", "1")];
     let entities = &plain[1..];
-    // A load writes first, or deletes first.
+    // A load starts with either a write or a delete.
     for (puts, writes) in [(&plain[..], 5), (entities, 3)] {
         let pages = saved(puts).await;
         let mut failed = 0;
@@ -75,10 +75,10 @@ async fn a_load_that_changed_something_says_so() {
             if is_unchanged {
                 assert_unchanged(&error);
             } else {
-                assert_halfway(&error, "load", "the disk is deaf");
+                assert_halfway(&error, "load", "injected write failure");
                 assert!(!error.is_retryable(), "{error}");
             }
-            // Again, and it is as it should be.
+            // Repeating the load completes it.
             let loaded = load(&store, pages.iter().cloned().map(Ok).collect()).await;
             assert_eq!(loaded.unwrap(), puts.len() as u64);
             assert_eq!(rows(&store).await, pages.concat());
@@ -101,7 +101,7 @@ async fn a_load_whose_source_fails_says_what_it_left() {
 }
 
 #[tokio::test]
-async fn a_deletion_of_many_rows_goes_on_where_it_stopped() {
+async fn a_failed_prefix_delete_can_be_resumed() {
     let mut left = Vec::new();
     for fail_write in 1..=3 {
         let engine = Faulty::default();
@@ -116,7 +116,7 @@ async fn a_deletion_of_many_rows_goes_on_where_it_stopped() {
         if fail_write == 1 {
             assert_unchanged(&error);
         } else {
-            assert_halfway(&error, "delete_prefix", "the disk is deaf");
+            assert_halfway(&error, "delete_prefix", "injected write failure");
         }
         left.push(plain.delete_prefix(b"a").await.unwrap());
         assert!(rows(&store).await.is_empty());
@@ -124,9 +124,9 @@ async fn a_deletion_of_many_rows_goes_on_where_it_stopped() {
     assert_eq!(left, [2_500, 1_500, 500]);
 }
 
-/// The rows that came before would otherwise seem to be all.
+/// Otherwise a truncated backup would look complete.
 #[tokio::test]
-async fn what_panics_while_it_is_saved_is_not_saved() {
+async fn a_panic_during_a_backup_is_an_error() {
     let engine = Faulty::default();
     let store = engine.store(Durability::Os);
     put(&store, RowKind::Plain, "a", "").await;
@@ -139,7 +139,7 @@ async fn what_panics_while_it_is_saved_is_not_saved() {
 async fn nothing_is_saved_without_a_thread() {
     let store = Store::memory();
     put(&store, RowKind::Plain, "a", "").await;
-    // More than there is.
+    // A stack too large to allocate.
     let saved: Result<Vec<_>> =
         store.save_on(Builder::new().stack_size(1 << 60)).try_collect().await;
     let error = saved.unwrap_err();

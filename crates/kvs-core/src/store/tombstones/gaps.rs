@@ -25,10 +25,10 @@ const PUTS_MAX: usize = 16_384;
 /// Partitions share this many write counters.
 const SLOTS: usize = 4_096;
 
-/// Stored keys among which there is no live row.
+/// A range of stored keys that contains no live row.
 pub(super) type Gap = Range<Vec<u8>>;
 
-/// Identifies a partition. A collision is harmless, as gaps consist of whole stored keys.
+/// Returns a partition's id. A collision is harmless, because gaps consist of whole stored keys.
 pub(super) fn partition_id(partition: &[u8]) -> u64 {
     xxh3_64(partition)
 }
@@ -67,7 +67,7 @@ struct Partition {
     puts: Vec<Vec<u8>>,
 }
 
-/// What was known of a partition when a scan began.
+/// The state of a partition at the start of a scan.
 pub(super) struct Ticket {
     pub(super) gaps: Arc<Vec<Gap>>,
     id: u64,
@@ -81,7 +81,7 @@ impl Gaps {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has the next scans of a partition look for gaps.
+    /// Makes later scans of a partition look for gaps.
     pub(super) fn track(&self, id: u64) {
         let mut state = self.lock();
         if !state.is_failing && !state.partitions.contains_key(&id) {
@@ -157,10 +157,10 @@ impl Gaps {
     }
 }
 
-/// The writes that matter to gaps, each with its partition if that is known, and with its key if it is a put.
+/// Returns the writes that affect gaps, each with its partition if that is known, and with its key if it is a put.
 ///
-/// Headers are never inside a gap, so writing a string costs nothing here. Deletions of stored keys don't matter either:
-/// they leave gaps empty, and belong to no batch that a reader has to see whole.
+/// Headers are never inside a gap, so writing a string costs nothing here. Deletes of stored keys don't matter either:
+/// they leave gaps empty, and belong to no batch that a reader must see atomically.
 fn rows(writes: &WriteSet) -> impl Iterator<Item = (Option<u64>, Option<&[u8]>)> {
     writes.iter().zip(writes.partitions()).filter_map(|((key, value), partition)| {
         let matters = partition.map_or(value.is_some(), |partition| partition.len() < key.len());

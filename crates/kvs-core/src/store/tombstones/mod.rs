@@ -19,7 +19,7 @@ use crate::scan::{Order, Range};
 use gaps::Gaps;
 use scan::Scanner;
 
-/// Sees every write to an engine, and runs the scans of partitions.
+/// Observes every write to an engine, and runs partition scans.
 pub(super) struct Tombstones {
     engine: Arc<dyn Engine>,
     clock: Arc<dyn Clock>,
@@ -29,7 +29,7 @@ pub(super) struct Tombstones {
 
 /// A scan within one partition.
 pub(super) struct PartitionScan {
-    /// What all stored keys of the partition begin with.
+    /// The prefix of all stored keys of the partition.
     pub(super) partition: Vec<u8>,
     pub(super) range: Range,
     pub(super) order: Order,

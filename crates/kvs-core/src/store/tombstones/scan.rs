@@ -1,8 +1,8 @@
 //! Scans that find gaps and skip them.
 //!
-//! Engines don't report how many tombstones a scan stepped over, so time stands in for that count. A slow scan has its
-//! partition tracked. Scans of a tracked partition time each step, and a slow step from one live row to the next is a
-//! gap. A wrong guess costs a seek, but never a row.
+//! Engines don't report how many tombstones a scan stepped over, so time stands in for that count. After a slow scan,
+//! its partition is tracked. Scans of a tracked partition time each step, and a slow step from one live row to the next
+//! is a gap. A wrong guess costs a seek, but never a row.
 
 use std::ops::{Bound, ControlFlow};
 use std::thread;
@@ -18,7 +18,7 @@ use crate::scan::{Order, half_open};
 /// The time that a scan may take before its first row, and for each row or further seek, without counting as slow.
 const START: Duration = Duration::from_micros(30);
 const STEP: Duration = Duration::from_micros(4);
-/// How often a scan is tried while writes overlap with it, and the pause in between. After that it skips nothing.
+/// Attempts for a scan that writes overlap with, and the pause between them. After that, the scan skips nothing.
 const TRIES: usize = 8;
 const PAUSE: Duration = Duration::from_micros(50);
 
@@ -28,7 +28,7 @@ fn step_time(value: &[u8]) -> Duration {
 }
 
 impl PartitionScan {
-    /// Whether it scans an entity's rows, and leaves out the header.
+    /// Returns whether the scan covers an entity's rows and excludes its header.
     pub(super) fn can_have_gaps(&self) -> bool {
         let is_after_header = match &self.range.0 {
             Bound::Included(start) => *start > self.partition,
@@ -96,7 +96,7 @@ struct Walk<'a> {
     range: Gap,
     /// The known gaps that overlap the range.
     known: &'a [Gap],
-    /// Where the stretch without live rows begins that the scan is in, and when the scan entered it.
+    /// The start of the current stretch without live rows, and the time at which the scan entered it.
     edge: Vec<u8>,
     entered: Duration,
     /// Whether a known gap was skipped in this stretch, and in the whole scan.
