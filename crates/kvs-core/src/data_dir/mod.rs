@@ -69,7 +69,7 @@ impl Folder {
         {
             return Err(refused(path, &format!("holds a {found} store, not a {engine} one")));
         }
-        let folder = Self {
+        let dir = Self {
             path: path.to_owned(),
             data: path.join(engine),
             engine,
@@ -77,10 +77,10 @@ impl Folder {
             synced: Synced::of(path),
             lock,
         };
-        if folder.is_new {
-            folder.begin().map_err(|error| problem("can't be initialized", error))?;
+        if dir.is_new {
+            dir.begin().map_err(|error| problem("can't be initialized", error))?;
         }
-        Ok(folder)
+        Ok(dir)
     }
 
     /// Returns the engine of the store in `path`, or `None` if there is no store yet.
@@ -249,13 +249,13 @@ impl Drop for Folder {
 }
 
 /// Replaces a file durably and atomically: a crash leaves either the old or the new contents.
-pub(crate) fn write_atomically(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let temporary = folder.join(format!("{name}.new"));
+pub(crate) fn write_atomically(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let temporary = dir.join(format!("{name}.new"));
     let mut file = File::create(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
-    fs::rename(temporary, folder.join(name))?;
-    File::open(folder)?.sync_all()
+    fs::rename(temporary, dir.join(name))?;
+    File::open(dir)?.sync_all()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -28,7 +28,7 @@ pub struct DiskRoom {
 
 /// Refuses writes when the free space is below the reserve.
 pub(crate) struct DiskReserve {
-    folder: Option<PathBuf>,
+    dir: Option<PathBuf>,
     /// Bytes written since the last successful check.
     unchecked: AtomicU64,
     /// The engine's compaction headroom at the last check.
@@ -38,20 +38,20 @@ pub(crate) struct DiskReserve {
 }
 
 impl DiskReserve {
-    pub(crate) fn new(folder: Option<&Path>) -> Self {
+    pub(crate) fn new(dir: Option<&Path>) -> Self {
         let unchecked = AtomicU64::new(CHECK_EVERY_BYTES);
         let (working_bytes, refused_bytes) = (AtomicU64::new(0), AtomicU64::new(0));
-        Self { folder: folder.map(Path::to_owned), unchecked, working_bytes, refused_bytes }
+        Self { dir: dir.map(Path::to_owned), unchecked, working_bytes, refused_bytes }
     }
 
     /// Returns the data directory, if there is one.
     pub(crate) fn folder(&self) -> Option<&Path> {
-        self.folder.as_deref()
+        self.dir.as_deref()
     }
 
     /// Returns the current disk space.
     pub(crate) fn room(&self) -> Option<DiskRoom> {
-        let space = Space::of(self.folder.as_ref()?)?;
+        let space = Space::of(self.dir.as_ref()?)?;
         let reserve = space.reserve(self.working_bytes.load(Ordering::Relaxed));
         if space.free >= reserve + self.refused_bytes.load(Ordering::Relaxed) {
             self.refused_bytes.store(0, Ordering::Relaxed);
@@ -88,7 +88,7 @@ impl DiskReserve {
 
     /// Compares the free space with the reserve if a check is due. Returns whether it did.
     fn check_if_due(&self, bytes: usize, reserve: impl Fn(Space) -> u64) -> Result<bool> {
-        let Some(path) = &self.folder else { return Ok(false) };
+        let Some(path) = &self.dir else { return Ok(false) };
         let bytes = bytes as u64;
         if self.unchecked.fetch_add(bytes, Ordering::Relaxed) + bytes < CHECK_EVERY_BYTES {
             return Ok(false);

@@ -32,8 +32,8 @@ pub(super) struct Synced {
 }
 
 impl Synced {
-    pub(super) fn of(folder: &Path) -> Self {
-        Self { path: folder.join(SYNCED), noted: Mutex::default() }
+    pub(super) fn of(dir: &Path) -> Self {
+        Self { path: dir.join(SYNCED), noted: Mutex::default() }
     }
 
     /// Returns the recorded sequence number, if any.
@@ -73,41 +73,41 @@ impl Synced {
 }
 
 /// Returns whether the loss of synced writes has been accepted.
-pub(crate) fn is_lost(folder: &Path) -> bool {
-    folder.join(LOST).exists()
+pub(crate) fn is_lost(dir: &Path) -> bool {
+    dir.join(LOST).exists()
 }
 
 /// Allows the store to open although synced writes are missing.
-pub(super) fn accept_loss(folder: &Path) -> io::Result<()> {
-    create(folder, LOST)
+pub(super) fn accept_loss(dir: &Path) -> io::Result<()> {
+    create(dir, LOST)
 }
 
 /// Returns whether the store holds writes that came after the lost ones.
-pub(crate) fn has_gap(folder: &Path) -> bool {
-    is_lost(folder) && folder.join(GAP).exists()
+pub(crate) fn has_gap(dir: &Path) -> bool {
+    is_lost(dir) && dir.join(GAP).exists()
 }
 
 /// Records that the store holds writes that came after the lost ones.
 #[cfg(any(feature = "fjall", feature = "rocksdb"))]
-pub(super) fn note_gap(folder: &Path) -> io::Result<()> {
-    create(folder, GAP)
+pub(super) fn note_gap(dir: &Path) -> io::Result<()> {
+    create(dir, GAP)
 }
 
-fn create(folder: &Path, name: &str) -> io::Result<()> {
-    File::create(folder.join(name))?;
-    File::open(folder)?.sync_all()
+fn create(dir: &Path, name: &str) -> io::Result<()> {
+    File::create(dir.join(name))?;
+    File::open(dir)?.sync_all()
 }
 
 /// Removes the loss markers, once the loss is recorded elsewhere or nothing was lost.
-pub(crate) fn forget_loss(folder: &Path) -> io::Result<()> {
-    remove(&folder.join(LOST))?;
-    remove(&folder.join(GAP))
+pub(crate) fn forget_loss(dir: &Path) -> io::Result<()> {
+    remove(&dir.join(LOST))?;
+    remove(&dir.join(GAP))
 }
 
 /// Removes all sync state, for a new store.
-pub(super) fn begin(folder: &Path) -> io::Result<()> {
-    remove(&folder.join(SYNCED))?;
-    forget_loss(folder)
+pub(super) fn begin(dir: &Path) -> io::Result<()> {
+    remove(&dir.join(SYNCED))?;
+    forget_loss(dir)
 }
 
 fn remove(path: &Path) -> io::Result<()> {
@@ -150,8 +150,8 @@ mod tests {
 
     #[test]
     fn the_position_only_grows_until_it_is_reset() {
-        let folder = tempfile::tempdir().unwrap();
-        let synced = Synced::of(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let synced = Synced::of(dir.path());
         assert_eq!(synced.read(), None);
         for (number, noted) in [(5, 5), (3, 5), (7, 7)] {
             synced.note(number).unwrap();
@@ -162,7 +162,7 @@ mod tests {
         synced.note(2).unwrap();
         assert_eq!(synced.read(), Some(2));
         // A new handle overrides the stored position.
-        Synced::of(folder.path()).note(1).unwrap();
+        Synced::of(dir.path()).note(1).unwrap();
         assert_eq!(synced.read(), Some(1));
     }
 }

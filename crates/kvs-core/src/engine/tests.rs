@@ -167,8 +167,8 @@ pub(super) fn agrees_with_a_map(
     open: impl Fn(&Path) -> Result<Box<dyn Engine>>,
     steps: &[Step],
 ) -> std::result::Result<(), TestCaseError> {
-    let folder = tempdir().unwrap();
-    let mut engine = open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let mut engine = open(dir.path()).unwrap();
     let mut model = BTreeMap::new();
     for step in steps {
         match step {
@@ -212,7 +212,7 @@ pub(super) fn agrees_with_a_map(
             Step::Compact => engine.compact().unwrap(),
             Step::Reopen => {
                 drop(engine);
-                engine = open(folder.path()).unwrap();
+                engine = open(dir.path()).unwrap();
             }
         }
     }
@@ -232,16 +232,16 @@ proptest! {
 
 /// Returns a directory with a closed store that holds one row.
 fn with_a_store(open: Open) -> TempDir {
-    let folder = tempdir().unwrap();
-    put(&*open(folder.path()).unwrap(), b"\x01key", b"value").unwrap();
-    folder
+    let dir = tempdir().unwrap();
+    put(&*open(dir.path()).unwrap(), b"\x01key", b"value").unwrap();
+    dir
 }
 
 #[test]
 fn the_last_write_of_a_key_in_a_batch_wins() {
     for open in engines() {
-        let folder = tempdir().unwrap();
-        let engine = open(folder.path()).unwrap();
+        let dir = tempdir().unwrap();
+        let engine = open(dir.path()).unwrap();
         put(&*engine, b"\x01b", b"before").unwrap();
         let write = |key: &[u8], value: Option<&[u8]>| (key.to_vec(), value.map(<[u8]>::to_vec));
         let writes = write_set(&[
@@ -256,26 +256,26 @@ fn the_last_write_of_a_key_in_a_batch_wins() {
         let expected = vec![(b"\x01a".to_vec(), b"2".to_vec()), (b"\x01c".to_vec(), b"2".to_vec())];
         assert_eq!(all(&*engine).unwrap(), expected, "{}", engine.name());
         drop(engine);
-        assert_eq!(all(&*open(folder.path()).unwrap()).unwrap(), expected);
+        assert_eq!(all(&*open(dir.path()).unwrap()).unwrap(), expected);
     }
 }
 
 #[test]
 fn large_batches_and_values_are_kept() {
     for open in engines() {
-        let folder = tempdir().unwrap();
+        let dir = tempdir().unwrap();
         let large = (b"\x02large".to_vec(), vec![7; 5 << 20]);
         let many: Rows = (0..1000_u32)
             .map(|n| ([&[1], &n.to_be_bytes()[..]].concat(), vec![n as u8; 9]))
             .collect();
-        let engine = open(folder.path()).unwrap();
+        let engine = open(dir.path()).unwrap();
         put(&*engine, &large.0, &large.1).unwrap();
         let writes: Vec<_> = many.iter().cloned().map(|(key, value)| (key, Some(value))).collect();
         engine.write(&write_set(&writes), false, Wait::Allowed).unwrap();
         let expected: Rows = many.into_iter().chain([large]).collect();
         assert!(all(&*engine).unwrap() == expected, "{}", engine.name());
         drop(engine);
-        assert!(all(&*open(folder.path()).unwrap()).unwrap() == expected);
+        assert!(all(&*open(dir.path()).unwrap()).unwrap() == expected);
     }
 }
 
@@ -304,8 +304,8 @@ fn compaction_drops_expired_rows() {
     };
     check(&super::memory::Memory::default());
     for open in engines() {
-        let folder = tempdir().unwrap();
-        check(&*open(folder.path()).unwrap());
+        let dir = tempdir().unwrap();
+        check(&*open(dir.path()).unwrap());
     }
 }
 
@@ -313,9 +313,9 @@ fn compaction_drops_expired_rows() {
 fn the_store_of_a_node_drops_expired_rows_only_up_to_the_limit_it_is_given() {
     let envelope = |ms: u64| Envelope { expires_at_ms: Some(ms), payload: b"v" }.encode();
     for open in engines() {
-        let folder = tempdir().unwrap();
-        put(&*open(folder.path()).unwrap(), &[RowKind::Meta as u8, b'n'], b"node").unwrap();
-        let engine = open(folder.path()).unwrap();
+        let dir = tempdir().unwrap();
+        put(&*open(dir.path()).unwrap(), &[RowKind::Meta as u8, b'n'], b"node").unwrap();
+        let engine = open(dir.path()).unwrap();
         put(&*engine, b"\x02early", &envelope(10)).unwrap();
         put(&*engine, b"\x02late", &envelope(20)).unwrap();
         let kept_by_a_compaction = || {
@@ -335,13 +335,13 @@ fn the_store_of_a_node_drops_expired_rows_only_up_to_the_limit_it_is_given() {
 #[test]
 fn a_second_handle_is_refused() {
     for open in engines() {
-        let folder = with_a_store(open);
-        let engine = open(folder.path()).unwrap();
-        let error = open(folder.path()).err().unwrap().to_string();
+        let dir = with_a_store(open);
+        let engine = open(dir.path()).unwrap();
+        let error = open(dir.path()).err().unwrap().to_string();
         assert!(error.contains("already in use"), "{error}");
         put(&*engine, b"\x01key", b"new").unwrap();
         drop(engine);
-        let engine = open(folder.path()).unwrap();
+        let engine = open(dir.path()).unwrap();
         assert_eq!(get(&*engine, b"\x01key").unwrap(), Some(b"new".to_vec()));
     }
 }
@@ -349,34 +349,34 @@ fn a_second_handle_is_refused() {
 #[test]
 fn the_directory_of_another_engine_is_refused() {
     for (n, open) in engines().into_iter().enumerate() {
-        let folder = with_a_store(open);
+        let dir = with_a_store(open);
         for (_, other) in engines().into_iter().enumerate().filter(|(other, _)| *other != n) {
-            let error = other(folder.path()).err().unwrap().to_string();
+            let error = other(dir.path()).err().unwrap().to_string();
             assert!(error.contains("holds a "), "{error}");
         }
-        assert_eq!(all(&*open(folder.path()).unwrap()).unwrap().len(), 1);
+        assert_eq!(all(&*open(dir.path()).unwrap()).unwrap().len(), 1);
     }
 }
 
 #[test]
 fn lost_files_are_not_replaced_by_an_empty_store() {
     for open in engines() {
-        let folder = with_a_store(open);
-        let data = folder.path().join(open(folder.path()).unwrap().name());
+        let dir = with_a_store(open);
+        let data = dir.path().join(open(dir.path()).unwrap().name());
         fs::remove_dir_all(&data).unwrap();
-        assert!(open(folder.path()).is_err());
+        assert!(open(dir.path()).is_err());
         // The failed attempt may have created the directory.
         fs::create_dir_all(&data).unwrap();
-        assert!(open(folder.path()).is_err());
-        assert!(open(folder.path()).is_err());
+        assert!(open(dir.path()).is_err());
+        assert!(open(dir.path()).is_err());
     }
 }
 
 #[test]
 fn a_synced_write_reports_would_block() {
     for open in engines() {
-        let folder = tempdir().unwrap();
-        let engine = open(folder.path()).unwrap();
+        let dir = tempdir().unwrap();
+        let engine = open(dir.path()).unwrap();
         let writes = write_set(&[(b"\x01a".to_vec(), Some(Vec::new()))]);
         let synced = engine.write(&writes, true, Wait::Never);
         assert!(matches!(synced, Err(EngineError::WouldBlock)), "{}", engine.name());

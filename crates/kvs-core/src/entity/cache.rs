@@ -1,18 +1,18 @@
-//! The headers of entities in use, in memory.
+//! An in-memory cache of entity headers.
 
 use std::hash::BuildHasher;
 
 use quick_cache::sync::{Cache, EntryAction, EntryResult};
 use quick_cache::{DefaultHashBuilder, Weighter};
 
-/// What a header takes beside its bytes and its name, roughly.
+/// The approximate memory of an entry besides its header and name.
 const OVERHEAD_BYTES: usize = 96;
-/// Buffers are multiples of this, so that a number in a header has room for more digits.
+/// Buffer sizes are rounded up to this, so that a counter in a header can grow without reallocating.
 const STEP_BYTES: usize = 16;
-/// How many headers the cache is told to expect. It takes more, but has fewer shards if it expects few.
+/// The cache's estimated item count. It can hold more, but a low estimate means fewer shards.
 const EXPECTED: usize = 1_024;
 
-/// Headers by the names of their entities, those that were used lately: each command begins with one.
+/// A cache of recently used headers by entity name. Every command starts by reading its entity's header.
 ///
 /// ```
 /// use kvs_core::entity::HeaderCache;
@@ -20,26 +20,26 @@ const EXPECTED: usize = 1_024;
 /// let headers = HeaderCache::new(1 << 20, 8);
 /// headers.keep(b"cup", Some(b"short"));
 /// assert_eq!(headers.get(b"cup"), Some(Some(b"short".to_vec())));
-/// headers.keep(b"cup", Some(b"too long to be kept"));
+/// headers.keep(b"cup", Some(b"too long to cache"));
 /// assert_eq!(headers.get(b"cup"), None);
 /// ```
 pub struct HeaderCache {
-    /// By hashes of names. Of two names with the same one, the later is kept.
-    kept: Cache<u64, Kept, ByBytes>,
+    /// Keyed by the name's hash. On a collision the later entry wins.
+    entries: Cache<u64, Entry, ByBytes>,
     hasher: DefaultHashBuilder,
     longest: usize,
 }
 
-/// A header and then its entity's name, in one buffer that the next header is written into. Buffers that are freed all
-/// over a large cache would be what the allocator gives to the next commands, which then wait for memory.
+/// A header followed by its entity's name, in one buffer that is reused for the next header. Freeing buffers all over a
+/// large cache would hand cold memory to the next commands' allocations.
 #[derive(Clone)]
-struct Kept {
+struct Entry {
     bytes: Vec<u8>,
-    /// `None` if there is no such entity.
+    /// The header's length, or `None` if the entity doesn't exist.
     header_bytes: Option<usize>,
 }
 
-impl Kept {
+impl Entry {
     fn fill(&mut self, name: &[u8], header: Option<&[u8]>) {
         self.header_bytes = header.map(<[u8]>::len);
         self.bytes.clear();
@@ -51,22 +51,23 @@ impl Kept {
 #[derive(Clone)]
 struct ByBytes;
 
-impl Weighter<u64, Kept> for ByBytes {
-    fn weight(&self, _hash: &u64, kept: &Kept) -> u64 {
-        (kept.bytes.capacity() + OVERHEAD_BYTES) as u64
+impl Weighter<u64, Entry> for ByBytes {
+    fn weight(&self, _hash: &u64, entry: &Entry) -> u64 {
+        (entry.bytes.capacity() + OVERHEAD_BYTES) as u64
     }
 }
 
 impl HeaderCache {
-    /// An empty one that takes about `bytes_max` at most, for headers of up to `longest` bytes.
+    /// Creates a cache of about `bytes_max` bytes, for headers of up to `longest` bytes.
     pub fn new(bytes_max: u64, longest: usize) -> Self {
-        let kept = Cache::with_weighter(EXPECTED, bytes_max, ByBytes);
-        Self { kept, hasher: DefaultHashBuilder::default(), longest }
+        let entries = Cache::with_weighter(EXPECTED, bytes_max, ByBytes);
+        Self { entries, hasher: DefaultHashBuilder::default(), longest }
     }
 
-    /// The header of the entity `name`, whether that has ended or not; `Some(None)` if it is known that there is none.
+    /// Returns the cached header of `name`, even if it has expired. `Some(None)` means that the entity is known not to
+    /// exist.
     pub fn get(&self, name: &[u8]) -> Option<Option<Vec<u8>>> {
-        let Kept { mut bytes, header_bytes } = self.kept.get(&self.hasher.hash_one(name))?;
+        let Entry { mut bytes, header_bytes } = self.entries.get(&self.hasher.hash_one(name))?;
         let length = header_bytes.unwrap_or(0);
         if bytes.get(length..) != Some(name) {
             return None;
@@ -75,36 +76,36 @@ impl HeaderCache {
         Some(header_bytes.map(|_| bytes))
     }
 
-    /// Notes the header of the entity `name`, or that there is none. The one before goes even if this one is too long.
+    /// Caches the header of `name`, or its absence. A header that is too long only evicts the previous one.
     pub fn keep(&self, name: &[u8], header: Option<&[u8]>) {
         let length = header.map_or(0, <[u8]>::len);
         if length > self.longest {
             return self.forget(name);
         }
-        let room = (length + name.len()).next_multiple_of(STEP_BYTES);
-        let entry = self.kept.entry(&self.hasher.hash_one(name), None, |_, kept| {
-            if !(room..=2 * room).contains(&kept.bytes.capacity()) {
+        let capacity = (length + name.len()).next_multiple_of(STEP_BYTES);
+        let entry = self.entries.entry(&self.hasher.hash_one(name), None, |_, cached| {
+            if !(capacity..=2 * capacity).contains(&cached.bytes.capacity()) {
                 return EntryAction::ReplaceWithGuard;
             }
-            kept.fill(name, header);
+            cached.fill(name, header);
             EntryAction::Retain(())
         });
-        if let EntryResult::Vacant(place) | EntryResult::Replaced(place, _) = entry {
-            let mut kept = Kept { bytes: Vec::with_capacity(room), header_bytes: None };
-            kept.fill(name, header);
-            // The place is gone if the entity was forgotten meanwhile.
-            let _ = place.insert(kept);
+        if let EntryResult::Vacant(slot) | EntryResult::Replaced(slot, _) = entry {
+            let mut cached = Entry { bytes: Vec::with_capacity(capacity), header_bytes: None };
+            cached.fill(name, header);
+            // Fails if the entry was invalidated concurrently.
+            let _ = slot.insert(cached);
         }
     }
 
-    /// Forgets what is known of the entity `name`.
+    /// Invalidates the entry for `name`.
     pub fn forget(&self, name: &[u8]) {
-        self.kept.remove(&self.hasher.hash_one(name));
+        self.entries.remove(&self.hasher.hash_one(name));
     }
 
-    /// Forgets what is known of all entities.
+    /// Invalidates all entries.
     pub fn forget_all(&self) {
-        self.kept.clear();
+        self.entries.clear();
     }
 }
 
@@ -126,8 +127,8 @@ mod tests {
     #[test]
     fn a_name_with_the_hash_of_another_finds_nothing() {
         let headers = HeaderCache::new(1 << 20, 100);
-        let other = Kept { bytes: b"1b".to_vec(), header_bytes: Some(1) };
-        headers.kept.insert(headers.hasher.hash_one(b"a".as_slice()), other);
+        let other = Entry { bytes: b"1b".to_vec(), header_bytes: Some(1) };
+        headers.entries.insert(headers.hasher.hash_one(b"a".as_slice()), other);
         assert_eq!(headers.get(b"a"), None);
     }
 
@@ -138,7 +139,7 @@ mod tests {
             for name in 0..2_000_u32 {
                 headers.keep(&name.to_be_bytes(), Some(&vec![0; length]));
             }
-            assert!(headers.kept.weight() <= 1 << 20);
+            assert!(headers.entries.weight() <= 1 << 20);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The rows of entities, and what is kept of them in memory: the headers that were changed lately, and counts.
+//! Entity rows with a header cache, rank counts and change notifications.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -20,16 +20,15 @@ use crate::page::Page;
 use crate::rank::Ranks;
 use crate::scan::Scan;
 
-/// Bytes of headers that are kept, with their names.
+/// The header cache's size in bytes, including names.
 const BYTES_MAX: u64 = 1 << 20;
-/// Longer headers are not kept.
+/// The longest header that is cached.
 const LONGEST: usize = 256;
 
-/// The rows of entities, with the headers that were written last in memory: every command begins
-/// with its entity's header.
+/// A wrapper around entity rows that caches recently written headers, because every command starts by reading one.
 pub(super) struct CachedRows {
     rows: Arc<dyn Dba>,
-    kept: HeaderCache,
+    headers: HeaderCache,
     counts: Counts,
     locks: Arc<Locks>,
     changes: Arc<Changes>,
@@ -37,21 +36,21 @@ pub(super) struct CachedRows {
 }
 
 impl CachedRows {
-    /// `rows` whose writers hold the entity's lock of `locks`.
+    /// Wraps `rows`. Writers must hold the entity's lock in `locks`.
     pub(super) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>, clock: Arc<dyn Clock>) -> Self {
         let counts = Counts::new(rows.clone(), locks.clone());
-        let kept = HeaderCache::new(BYTES_MAX, LONGEST);
-        Self { rows, kept, counts, locks, changes: Arc::default(), clock }
+        let headers = HeaderCache::new(BYTES_MAX, LONGEST);
+        Self { rows, headers, counts, locks, changes: Arc::default(), clock }
     }
 
-    /// The same rows by another clock.
+    /// Returns a wrapper around the same rows that uses another clock.
     pub(super) fn by_clock(&self, clock: Arc<dyn Clock>) -> Self {
         Self::new(self.rows.clone(), self.locks.clone(), clock)
     }
 
-    /// The header of the entity `name`, if it is kept and has not ended.
-    pub(super) fn kept(&self, name: &[u8]) -> Option<Vec<u8>> {
-        header::unless_expired(self.kept.get(name)?, || self.clock.now_ms())
+    /// Returns the cached header of `name`, unless it has expired.
+    pub(super) fn cached_header(&self, name: &[u8]) -> Option<Vec<u8>> {
+        header::unless_expired(self.headers.get(name)?, || self.clock.now_ms())
     }
 
     /// Writes to the entity `name`, whose lock the caller holds.
@@ -60,12 +59,12 @@ impl CachedRows {
         let counting = self.counts.writing(name, &writes).await;
         let options = CallOptions::default();
         let mut writing = self.rows.write_with(name, writes, &options);
-        let at_once = poll_fn(|context| Poll::Ready(writing.as_mut().poll(context))).await;
-        let result = match at_once {
+        let first_poll = poll_fn(|context| Poll::Ready(writing.as_mut().poll(context))).await;
+        let result = match first_poll {
             Poll::Ready(result) => result,
             Poll::Pending => {
-                // Who reads meanwhile may see the other rows already.
-                self.kept.forget(name);
+                // Concurrent readers may already see the batch's other rows, so drop the old header.
+                self.headers.forget(name);
                 writing.await
             }
         };
@@ -76,8 +75,8 @@ impl CachedRows {
         result
     }
 
-    /// The same without waiting; `None` if that can't be done, and nothing was.
-    pub(super) fn try_write_in_turn(&self, name: &[u8], writes: &Batch) -> Option<Result<()>> {
+    /// Like `write`, without waiting. Returns `None`, having written nothing, if that is not possible.
+    pub(super) fn try_write_locked(&self, name: &[u8], writes: &Batch) -> Option<Result<()>> {
         if self.counts.has(name) {
             return None;
         }
@@ -86,22 +85,22 @@ impl CachedRows {
         Some(result)
     }
 
-    /// Takes note of a write that did [this](header_in) to the header.
+    /// Updates the cache and notifies waiters after a write. `header` comes from [`header_in`].
     fn wrote(&self, name: &[u8], header: Option<Option<&[u8]>>, result: &Result<()>) {
         match (header, result) {
             (None, Ok(())) => {}
-            (Some(header @ Some(_)), Ok(())) => self.kept.keep(name, header),
-            _ => self.kept.forget(name),
+            (Some(header @ Some(_)), Ok(())) => self.headers.keep(name, header),
+            _ => self.headers.forget(name),
         }
         self.changes.notify(name);
     }
 
-    /// Writes to several entities, whose locks the caller holds, all or nothing.
+    /// Atomically writes to several entities, whose locks the caller holds.
     pub(super) async fn write_all(&self, writes: Vec<(Arc<[u8]>, Batch)>) -> Result<()> {
         let mut countings = Vec::new();
         for (name, batch) in &writes {
             countings.extend(self.counts.writing(name, batch).await);
-            self.kept.forget(name);
+            self.headers.forget(name);
         }
         let names: Vec<_> = writes.iter().map(|(name, _)| name.clone()).collect();
         let written = self.rows.write_all_with(writes, &CallOptions::default()).await;
@@ -111,22 +110,22 @@ impl CachedRows {
         Ok(())
     }
 
-    /// Forgets all that is kept, as somebody else has written to the rows.
+    /// Invalidates all caches after an external write.
     pub(super) fn forget(&self) {
-        self.kept.forget_all();
+        self.headers.forget_all();
         self.counts.forget();
         self.changes.notify_all();
     }
 
-    /// The same for one entity.
+    /// Invalidates the caches of one entity.
     fn forget_one(&self, name: &[u8]) {
-        self.kept.forget(name);
+        self.headers.forget(name);
         self.counts.forget_one(name);
         self.changes.notify(name);
     }
 }
 
-/// The header that a batch leaves, if it changes that; `Some(None)` if it is deleted, or too long to be kept.
+/// Returns the header that a batch writes, if any. `Some(None)` means that it is deleted or too long to cache.
 fn header_in(writes: &Batch) -> Option<Option<&[u8]>> {
     let last = writes.ops().iter().rfind(|op| *op.clustering() == header::CLUSTERING)?;
     Some(last.value().filter(|header| header.len() <= LONGEST))
@@ -138,10 +137,10 @@ impl Dba for CachedRows {
         if *key.clustering() != header::CLUSTERING {
             return self.rows.get_with(key, options).await;
         }
-        if let Some(kept) = self.kept(key.partition()) {
-            return Ok(Some(kept));
+        if let Some(cached) = self.cached_header(key.partition()) {
+            return Ok(Some(cached));
         }
-        // Also after the end of one that is kept: an archive that is being loaded may have put another one there.
+        // Also read through if the cached header has expired, because an archive load may have replaced it.
         let found = self.rows.get_with(key, options).await?;
         Ok(header::unless_expired(found, || self.clock.now_ms()))
     }
@@ -194,7 +193,7 @@ mod tests {
     use crate::env::{Env, SystemClock};
     use crate::{DbaError, RowKind, Store};
 
-    /// Adds one to the number in the header and gives it.
+    /// Increments the number in the header and returns it.
     async fn add(entities: &LocalEntities) -> u64 {
         let options = CallOptions::default();
         let command = entity::run(entities, *b"e", &options, |scope| async move {
@@ -209,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_others_write_is_seen_after_forgetting() {
+    async fn external_writes_are_seen_after_invalidation() {
         let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
         let entities = LocalEntities::new(rows.clone());
         assert_eq!((add(&entities).await, add(&entities).await), (1, 2));
@@ -223,7 +222,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_loaded_after_an_end_is_seen_at_once() {
+    async fn a_header_loaded_after_expiry_is_seen_immediately() {
         let (env, clock) = Env::manual(0, 7);
         let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
         let headers = CachedRows::new(rows.clone(), Arc::default(), env.clock);
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_deleted_or_a_long_header_is_not_kept() {
+    async fn deleted_and_long_headers_are_not_cached() {
         let headers = CachedRows::new(
             Arc::new(Store::memory().rows(RowKind::Entity)),
             Arc::default(),
@@ -246,14 +245,15 @@ mod tests {
         );
         let name: Arc<[u8]> = b"e".as_slice().into();
         let key = Key::new("e", header::CLUSTERING);
-        for (value, kept) in [(vec![1; 8], true), (vec![1; LONGEST + 1], false), (vec![2], true)] {
+        for (value, cached) in [(vec![1; 8], true), (vec![1; LONGEST + 1], false), (vec![2], true)]
+        {
             let batch = Batch::new().put(header::CLUSTERING, value.clone());
             headers.write(&name, batch).await.unwrap();
-            assert_eq!(headers.kept(&name).is_some(), kept);
+            assert_eq!(headers.cached_header(&name).is_some(), cached);
             assert_eq!(headers.get(&key).await.unwrap(), Some(value));
         }
         headers.write(&name, Batch::new().delete(header::CLUSTERING)).await.unwrap();
         assert_eq!(headers.get(&key).await.unwrap(), None);
-        assert_eq!(headers.kept(&name), None);
+        assert_eq!(headers.cached_header(&name), None);
     }
 }

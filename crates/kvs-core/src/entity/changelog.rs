@@ -1,21 +1,22 @@
-//! Ledgers: rows that change in the same step as the entities beside them.
+//! Change logs: rows that are written atomically with the entities whose changes they record.
 //!
-//! Each part of a store has one, a bucket on a ring. It is a partition without a [header](super::header), so it is no
-//! entity, and no list of names has it. Whoever has the turn on an entity may write to the ledger of its part along with
-//! its own rows ([`start_beside`](super::start_beside)).
+//! Each part of a store (a bucket, on a ring) has one change log. It is a partition without a [header](super::header),
+//! so it is not an entity and is never listed. A command that holds an entity's lock may write to the change log of
+//! that entity's part along with its own rows ([`start_beside`](super::start_beside)).
 
 use std::sync::Arc;
 
-/// What the keys of a ledger's rows begin with. No entity has such rows.
+/// The first byte of a change log's clustering keys. Entities never use it.
 pub const ROWS: u8 = 0xF0;
 
-/// The key of the row that says who follows hashes. Who finds that it has gone begins anew.
+/// The key of the row that lists the indexes which follow hashes. An index that finds the row missing rebuilds from
+/// scratch.
 pub const FOLLOWERS: [u8; 1] = [ROWS];
 
-/// What the names of ledgers begin with.
-const FRONT: &[u8] = b"\0ledger/";
+/// The prefix of change log partition names.
+const NAME_PREFIX: &[u8] = b"\0ledger/";
 
-/// The name of the ledger with this number.
+/// Returns the partition name of the change log with this number.
 pub fn name(number: u32) -> Arc<[u8]> {
-    [FRONT, &number.to_be_bytes()].concat().into()
+    [NAME_PREFIX, &number.to_be_bytes()].concat().into()
 }

@@ -1,4 +1,4 @@
-//! All rows of an entity: to copy it, and to remove it. The results of its commands are not among them.
+//! Batches that copy or delete all rows of an entity, except its stored command results.
 
 use std::ops::Bound;
 
@@ -11,10 +11,10 @@ use crate::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use crate::page::RowRef;
 use crate::scan::Scan;
 
-/// What removes the entity `name`.
+/// Returns the batch that deletes the entity `name`.
 ///
 /// # Errors
-/// [`Limit`](crate::DbaError::Limit) if it has more rows than one transaction takes.
+/// [`Limit`](crate::DbaError::Limit) if the entity doesn't fit in one transaction.
 pub async fn removed(dba: &dyn Dba, name: &[u8]) -> Result<Batch> {
     each(dba, name, Batch::new().delete(header::CLUSTERING), |batch, row| {
         batch.delete(row.clustering)
@@ -22,11 +22,10 @@ pub async fn removed(dba: &dyn Dba, name: &[u8]) -> Result<Batch> {
     .await
 }
 
-/// What makes another entity, of which there are no rows, the same as the entity `name`; `None` if there is no
-/// entity `name`.
+/// Returns the batch that recreates the entity `name` under an unused name, or `None` if it doesn't exist.
 ///
 /// # Errors
-/// Those of [`removed`].
+/// The errors of [`removed`].
 pub async fn copied(dba: &dyn Dba, name: &[u8]) -> Result<Option<Batch>> {
     let Some(header) = dba.get(&Key::new(name, header::CLUSTERING)).await? else {
         return Ok(None);
@@ -37,7 +36,7 @@ pub async fn copied(dba: &dyn Dba, name: &[u8]) -> Result<Option<Batch>> {
     copy.await.map(Some)
 }
 
-/// Adds something for each row but the header.
+/// Calls `add` for each row except the header.
 async fn each(
     dba: &dyn Dba,
     name: &[u8],

@@ -1,17 +1,16 @@
-//! Results of commands, by id, among the rows of their entity.
+//! Stored command results, which make commands with an id idempotent.
 //!
-//! For stores of entities: what [`EntityStore::begin`](super::EntityStore::begin) looks up, and
-//! what [`submit`](super::EntityStore::submit) adds to a command's writes.
+//! This module is for implementations of `EntityStore`: [`begin`](super::EntityStore::begin) looks a result up, and
+//! [`submit`](super::EntityStore::submit) adds one to the command's writes.
 //!
-//! Of an id that isn't listed it is only known that it didn't run if none from around its time was dropped. Busy
-//! entities would soon drop those of a moment ago, and refuse whoever has a clock that is a little late. So
-//! results stay for three minutes, up to [`RECENT_KEPT_MAX`] of them: clocks may be a minute ahead or behind, and a
-//! command may be repeated for as long.
+//! An id without a result is known not to have run only if no result from around its time was evicted. A busy entity
+//! would quickly evict recent results, and then refuse clients whose clocks are slightly behind. Results are therefore
+//! kept for three minutes, up to [`RECENT_KEPT_MAX`] of them: clocks may be a minute ahead or behind, and a command may
+//! be retried for another minute.
 //!
-//! Results are dropped from the oldest id on. So of two ids that were dropped one after the other, none between
-//! them ever was, and the widest such gap is remembered. For clocks may jump: once an entity's owner and its
-//! clients were a year ahead, the ids dropped last are of the next year, and those of clocks that are right
-//! again fall into the gap, where it is known that they didn't run.
+//! Results are evicted in id order, so no id between two consecutive evictions was ever evicted. The widest such gap is
+//! recorded to handle clock jumps. If an owner and its clients were a year ahead for a while, the last evicted ids are
+//! from next year. Ids from the corrected clocks then fall into the gap, where they are known not to have run.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -27,32 +26,29 @@ use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::scan::Scan;
 
-/// How many results an entity keeps at least. Of the ids below the oldest one kept it isn't known whether
-/// they ran, so they are never run again.
+/// The minimum number of results that an entity keeps. Older ids may already have run, so they are refused.
 pub const RESULTS_KEPT: usize = 1_024;
 
-/// How many results an entity keeps at most, if that many are of the last three minutes: 364 commands a second.
+/// The maximum number of results that an entity keeps from the last three minutes: 364 commands per second.
 pub const RECENT_KEPT_MAX: usize = 1 << 16;
 
-/// How far ahead of its own clock the owner of an entity lets an id be made. Suits machines whose
-/// clocks are kept by NTP.
+/// How far an id may be ahead of the owner's clock. Suits machines synchronized by NTP.
 pub const AHEAD_MAX: Duration = Duration::from_secs(60);
 
-/// Before all that is kept of commands; an entity's own rows, but for its header, come later.
+/// The first byte of the result rows' keys. All of an entity's own rows, except its header, sort after them.
 pub(super) const PREFIX: u8 = 0x00;
-/// Where the summary is: before all results.
+/// The key of the summary row, which sorts before all results.
 const SUMMARY: [u8; 1] = [PREFIX];
 
 type Id = [u8; 16];
 
-/// How many results there are, and which were dropped.
+/// The number of stored results, and the range of evicted ids.
 #[derive(Default, Serialize, Deserialize)]
 struct Summary {
     kept: u64,
-    /// The newest id that was dropped.
+    /// The newest evicted id.
     floor: Option<Id>,
-    /// Two ids between which none was dropped: of all such pairs the one that is furthest apart, if that is
-    /// more than clocks may differ.
+    /// The widest pair of ids between which none was evicted, if it is wider than the allowed clock skew.
     gap: Option<(Id, Id)>,
 }
 
@@ -81,16 +77,16 @@ impl Schema for Summary {
 }
 
 impl Summary {
-    /// Whether a command that isn't listed may have run.
+    /// Returns whether a command without a stored result may have run.
     fn may_have_run(&self, id: Id) -> bool {
         let is_in_gap = self.gap.is_some_and(|(from, to)| from < id && id < to);
         self.floor.is_some_and(|floor| id <= floor) && !is_in_gap
     }
 
-    /// `oldest`, the oldest of those that are listed, no longer is.
+    /// Records the eviction of `oldest`, the oldest stored result.
     fn dropped(&mut self, oldest: Id) {
         match (self.floor, &mut self.gap) {
-            // It came late: the floor never falls, or what was dropped before it would run again.
+            // A late id. The floor must never fall, or evicted commands could run again.
             (Some(floor), gap) if oldest < floor => {
                 if let Some((from, to)) = gap
                     && oldest < *to
@@ -119,7 +115,8 @@ fn ahead_max_ms() -> u64 {
     u64::try_from(AHEAD_MAX.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Whether two ids may have been made within a minute, by clocks that are a minute ahead and a minute behind.
+/// Returns whether two ids may have been created within a minute, by clocks that are a minute ahead and a minute
+/// behind.
 fn are_near(one: Id, other: Id) -> bool {
     made_ms(one).abs_diff(made_ms(other)) <= 3 * ahead_max_ms()
 }
@@ -128,10 +125,10 @@ fn clustering(id: CommandId) -> Vec<u8> {
     [&[PREFIX], id.as_bytes().as_slice()].concat()
 }
 
-/// The result of the command `id`, if it was applied.
+/// Returns the result of the command `id`, if it was applied.
 ///
 /// # Errors
-/// [`DbaError::CommandForgotten`] if the id is older than the results that are kept.
+/// [`DbaError::CommandForgotten`] if the id is older than the stored results.
 pub async fn find(dba: &dyn Dba, name: &[u8], id: CommandId) -> Result<Option<Vec<u8>>> {
     if let Some(result) = dba.get(&Key::new(name, clustering(id))).await? {
         return Ok(Some(result));
@@ -146,10 +143,10 @@ pub async fn find(dba: &dyn Dba, name: &[u8], id: CommandId) -> Result<Option<Ve
     Ok(None)
 }
 
-/// Refuses a new id that was made too far ahead of `now_ms`, the clock of whoever owns the entity.
+/// Refuses a new id that is too far ahead of `now_ms`, the owner's clock.
 ///
-/// Ids of the far future would stay the newest ones. Once they were all that is kept, every id that
-/// is made by a clock that is right would be older.
+/// Ids from the far future would never be evicted. Once they filled the history, every id from a correct clock would be
+/// too old.
 ///
 /// # Errors
 /// [`DbaError::CommandAhead`].
@@ -163,15 +160,13 @@ pub fn check_time(name: &[u8], id: CommandId, now_ms: u64) -> Result<()> {
     Ok(())
 }
 
-/// With a result of no more than that, writes that make room still do; larger ones are kept by their number
-/// alone.
+/// The largest result that keeps a batch marked as freeing space, and that gets the three-minute retention.
 const SMALL_BYTES: usize = 1 << 10;
 
-/// How many results a command drops at most. As it adds one, there are soon no more than there should be.
+/// The maximum number of evictions per command. Each command adds one result, so the history soon shrinks to its limit.
 const DROPPED_MAX: usize = 2;
 
-/// Adds the result of `id` to the command's own writes, and drops the oldest results if there are
-/// too many.
+/// Adds the result of `id` to the command's writes, and evicts the oldest results if there are too many.
 pub async fn record(
     dba: &dyn Dba,
     name: &[u8],
@@ -187,7 +182,8 @@ pub async fn record(
     summary.kept += 1;
     let spare = summary.kept.saturating_sub(RESULTS_KEPT as u64).min(DROPPED_MAX as u64) as usize;
     if spare > 0 {
-        // An id below the floor is in the gap: what is above the floor came of clocks that were ahead.
+        // An id below the floor is in the gap, so the results above the floor came from clocks that were ahead. Evict
+        // those first.
         let floor = summary.floor.filter(|floor| id.as_bytes() < floor);
         let ahead = match floor {
             Some(floor) => {
@@ -198,9 +194,9 @@ pub async fn record(
         };
         let is_ahead = !ahead.is_empty();
         let oldest = if is_ahead { ahead } else { first_after(dba, name, &SUMMARY, spare).await? };
-        let has_room = is_small && summary.kept <= RECENT_KEPT_MAX as u64;
+        let has_capacity = is_small && summary.kept <= RECENT_KEPT_MAX as u64;
         for old in oldest {
-            if has_room && are_near(old, *id.as_bytes()) {
+            if has_capacity && are_near(old, *id.as_bytes()) {
                 break;
             }
             if is_ahead {
@@ -213,7 +209,7 @@ pub async fn record(
         }
     }
     let value = match summary.0 {
-        // Most entities never have a gap, and need no more than ever.
+        // Most entities never have a gap, and keep the older format.
         Summary { kept, floor, gap: None } => SummaryV1 { kept, floor }.to_bytes()?,
         _ => summary.to_bytes()?,
     };
@@ -222,7 +218,7 @@ pub async fn record(
     Ok(())
 }
 
-/// [`record`] for a command that writes to several entities, of which `name` keeps the result.
+/// Like [`record`], for a command that writes to several entities. The result is stored with `name`.
 pub async fn record_among(
     dba: &dyn Dba,
     name: &Arc<[u8]>,
@@ -242,7 +238,7 @@ pub async fn record_among(
     }
 }
 
-/// The oldest ids that are listed behind a clustering key, up to so many.
+/// Returns up to `limit` of the oldest stored ids after a clustering key.
 async fn first_after(dba: &dyn Dba, name: &[u8], after: &[u8], limit: usize) -> Result<Vec<Id>> {
     let range = (Bound::Excluded(after.to_vec()), Bound::Excluded(vec![PREFIX + 1]));
     let page = dba.scan(name, &Scan::range(range).limit(limit)).await?;

@@ -1,4 +1,4 @@
-//! Entities within one process.
+//! A single-process entity store.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -20,11 +20,11 @@ use crate::lock::{Locks, within};
 use crate::notify::Watches;
 use crate::options::CallOptions;
 
-/// [`EntityStore`] over any [`Dba`], for one process: a lock for each entity in use, and one atomic
-/// batch for each command. Clones share the locks.
+/// An [`EntityStore`] over any [`Dba`], for one process: one lock per entity in use, and one atomic batch per command.
+/// Clones share the locks.
 ///
-/// Up to 1 MiB of the headers that changed last stay in memory (if they have at most 256 bytes), so
-/// that a command needn't look for them first. So do counts of rows whose [positions](super::Ranks) were asked for.
+/// It caches up to 1 MiB of recently written headers of at most 256 bytes, so that a command needn't read its header
+/// first. It also caches row counts for [rank queries](super::Ranks).
 #[derive(Clone)]
 pub struct LocalEntities {
     rows: Arc<CachedRows>,
@@ -35,34 +35,33 @@ pub struct LocalEntities {
 }
 
 impl LocalEntities {
-    /// Entities kept in `rows`. Nobody else may write to the same rows while they are in use, unless
-    /// [`forget`](Self::forget) follows. The time, which no command id may be far ahead of, is the
-    /// operating system's.
+    /// Creates an entity store over `rows`. Any other write to those rows must be followed by [`forget`](Self::forget).
+    /// Command ids are checked against the system clock.
     pub fn new(rows: Arc<dyn Dba>) -> Self {
         let (clock, locks) = (Arc::<SystemClock>::default(), Arc::<Locks>::default());
         let rows = CachedRows::new(rows, locks.clone(), clock.clone());
         Self { rows: Arc::new(rows), locks, watches: Arc::default(), clock, loads: Arc::default() }
     }
 
-    /// The same entities by another clock.
+    /// Replaces the clock.
     #[must_use]
     pub fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
         Self { rows: Arc::new(self.rows.by_clock(clock.clone())), clock, ..self }
     }
 
-    /// To be held by who writes to the rows past the commands: nothing is deleted in the background meanwhile, and in the
-    /// end all that was remembered is [forgotten](Self::forget).
+    /// Returns a guard to hold while writing to the rows directly, as a restore does. It pauses background deletion,
+    /// and [invalidates](Self::forget) all caches when it is dropped.
     pub async fn loading(&self) -> Loading {
-        Loading { _alone: self.loads.clone().write_owned().await, entities: self.clone() }
+        Loading { _exclusive: self.loads.clone().write_owned().await, entities: self.clone() }
     }
 
-    /// Reads again whatever it remembers of the rows, after something else has written to them.
+    /// Invalidates all caches and watches after an external write to the rows.
     pub fn forget(&self) {
         self.rows.forget();
         self.watches.all_changed();
     }
 
-    /// The turn of who holds the locks, unless the command was applied before.
+    /// Wraps the held locks in a [`Turn`], unless the command was already applied.
     async fn begun(
         &self,
         name: Arc<[u8]>,
@@ -79,10 +78,10 @@ impl LocalEntities {
     }
 }
 
-/// Somebody writes to the rows of [`LocalEntities`] as long as it lives.
+/// A guard for writing directly to the rows of [`LocalEntities`]. See [`LocalEntities::loading`].
 pub struct Loading {
     entities: LocalEntities,
-    _alone: OwnedRwLockWriteGuard<()>,
+    _exclusive: OwnedRwLockWriteGuard<()>,
 }
 
 impl Drop for Loading {
@@ -114,14 +113,14 @@ impl EntityStore for LocalEntities {
     ) -> BoxFuture<'static, Result<()>> {
         if turn.command().is_none()
             && !writes.is_empty()
-            && let Some(written) = self.rows.try_write_in_turn(&turn.name, &writes)
+            && let Some(written) = self.rows.try_write_locked(&turn.name, &writes)
         {
             self.watches.changed(&turn.name);
             return Box::pin(ready(written));
         }
         let (rows, watches) = (self.rows.clone(), self.watches.clone());
-        // The turn lasts until the rows are written, whatever becomes of the caller: the next
-        // command reads what this one wrote.
+        // Hold the lock until the rows are written, even if the caller is cancelled, so that the next command sees
+        // them.
         Box::pin(uncancelled(async move {
             let is_changed = !writes.is_empty();
             if let Some(id) = turn.command() {
@@ -221,11 +220,11 @@ impl EntityStore for LocalEntities {
     }
 
     fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
-        self.rows.kept(turn.name()).map(Some)
+        self.rows.cached_header(turn.name()).map(Some)
     }
 }
 
-/// The error for a transaction on nothing.
+/// Creates the error for an empty transaction.
 fn no_entities() -> DbaError {
     DbaError::encode("transaction", "it names no entity")
 }
@@ -243,12 +242,12 @@ mod tests {
     use crate::scan::Scan;
     use crate::store::Store;
 
-    /// Puts a row and says `answer`.
-    async fn run(entities: &LocalEntities, id: CommandId, answer: u64) -> Result<u64> {
+    /// Runs a command that puts a row and returns `output`.
+    async fn run(entities: &LocalEntities, id: CommandId, output: u64) -> Result<u64> {
         let options = CallOptions::default().command(id);
         entity::run(entities, *b"name", &options, |scope| async move {
             scope.put(&Key::new("name", "row"), Vec::new()).await?;
-            Ok(answer)
+            Ok(output)
         })
         .await
     }
@@ -268,29 +267,29 @@ mod tests {
             assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, false));
             assert_eq!(rows.get(&Key::new("name", "row")).await.unwrap(), None);
         }
-        // Clocks that differ a little are usual.
+        // A small clock skew is allowed.
         let near = made_in(60_000);
         assert_eq!(run(&entities, near, 2).await.unwrap(), 2);
         clock.advance(Duration::from_millis(1));
         assert_eq!(run(&entities, ids[0], 3).await.unwrap(), 3);
 
-        // What was applied is known, also by a clock that was set back.
+        // An applied command is recognized even after the clock was set back.
         let (early, _) = Env::manual(0, 7);
         let entities = LocalEntities::new(rows).with_clock(early.clock);
         assert_eq!(run(&entities, near, 4).await.unwrap(), 2);
     }
 
     #[tokio::test]
-    async fn one_that_comes_late_has_no_other_run_again() {
+    async fn a_late_id_does_not_let_an_evicted_one_run_again() {
         let entities = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
-        // Too far apart to be kept for clocks that differ.
+        // Too far apart for the three-minute retention.
         let made_at = |n: u64| CommandId::new(&Env::manual(n * 200_000, n).0);
         let late = made_at(1);
         let ids: Vec<_> = (2..=1_025).map(made_at).collect();
         for id in &ids {
             assert_eq!(run(&entities, *id, 1).await.unwrap(), 1);
         }
-        // The first result is dropped for the late one, and that for the next.
+        // The late command evicts the first result, and the next command evicts the late one.
         for id in [late, made_at(2_000)] {
             assert_eq!(run(&entities, id, 1).await.unwrap(), 1);
         }
@@ -300,9 +299,9 @@ mod tests {
         }
     }
 
-    /// Owner and clients are a year ahead for some time, and then right again.
+    /// The owner and its clients are a year ahead for a while, and then corrected.
     #[tokio::test]
-    async fn clocks_that_were_ahead_lock_nobody_out() {
+    async fn corrected_clocks_are_not_locked_out() {
         let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
         let year_ms = 365 * 24 * 3_600 * 1_000;
         let mut ids = Vec::new();
@@ -310,25 +309,25 @@ mod tests {
             let (env, clock) = Env::manual(start_ms, start_ms);
             let entities = LocalEntities::new(rows.clone()).with_clock(env.clock.clone());
             for _ in 0..count / 4 {
-                // Those of four clients come out of order.
+                // Ids from four clients arrive out of order.
                 let mut made = [(); 4].map(|()| {
                     clock.advance(Duration::from_millis(200));
                     CommandId::new(&env)
                 });
                 made.rotate_left(ids.len() / 4 % 4);
                 for id in made {
-                    let answer = ids.len() as u64;
-                    assert_eq!(run(&entities, id, answer).await.unwrap(), answer);
+                    let output = ids.len() as u64;
+                    assert_eq!(run(&entities, id, output).await.unwrap(), output);
                     ids.push(id);
                 }
-                for (answer, id) in ids.iter().enumerate().rev().take(100) {
-                    assert_eq!(run(&entities, *id, 0).await.unwrap(), answer as u64, "it is known");
+                for (output, id) in ids.iter().enumerate().rev().take(100) {
+                    assert_eq!(run(&entities, *id, 0).await.unwrap(), output as u64, "it is known");
                 }
             }
-            // What ran runs never again, and what may have neither.
-            for (answer, id) in ids.iter().enumerate() {
+            // A command that ran, or may have run, never runs again.
+            for (output, id) in ids.iter().enumerate() {
                 match run(&entities, *id, u64::MAX).await {
-                    Ok(known) => assert_eq!(known, answer as u64),
+                    Ok(known) => assert_eq!(known, output as u64),
                     Err(error) => {
                         assert!(matches!(error, DbaError::CommandForgotten { .. }), "{error}");
                     }
@@ -345,29 +344,29 @@ mod tests {
         let entities = LocalEntities::new(rows.clone()).with_clock(env.clock.clone());
         let clocks = [0, 59_000, -59_000];
         let mut ids = Vec::new();
-        for (answer, off_ms) in (0..3_000).zip(clocks.into_iter().cycle()) {
+        for (output, off_ms) in (0..3_000).zip(clocks.into_iter().cycle()) {
             clock.advance(Duration::from_millis(20));
             let made_ms = env.clock.now_ms().saturating_add_signed(off_ms);
-            let id = CommandId::new(&Env::manual(made_ms, answer).0);
-            assert_eq!(run(&entities, id, answer).await.unwrap(), answer, "{off_ms}");
+            let id = CommandId::new(&Env::manual(made_ms, output).0);
+            assert_eq!(run(&entities, id, output).await.unwrap(), output, "{off_ms}");
             ids.push(id);
         }
-        for (answer, id) in (0..).zip(&ids) {
-            assert_eq!(run(&entities, *id, u64::MAX).await.unwrap(), answer, "it is applied once");
+        for (output, id) in (0..).zip(&ids) {
+            assert_eq!(run(&entities, *id, u64::MAX).await.unwrap(), output, "it is applied once");
         }
 
-        // They go when it is less busy.
-        for answer in 0..3_000 {
+        // The extra results are evicted when the load drops.
+        for output in 0..3_000 {
             clock.advance(Duration::from_secs(1));
-            run(&entities, CommandId::new(&env), answer).await.unwrap();
+            run(&entities, CommandId::new(&env), output).await.unwrap();
         }
         let page = rows.scan(b"name", &Scan::all().limit(10_000)).await.unwrap();
-        // Beside their summary and the row that they write.
+        // Plus the summary and the row that the commands write.
         assert_eq!(page.len(), history::RESULTS_KEPT + 2);
     }
 
     #[tokio::test]
-    async fn the_clock_is_that_of_the_system_unless_told_otherwise() {
+    async fn the_default_clock_is_the_system_clock() {
         let entities = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
         let now = Env::system();
         assert_eq!(run(&entities, CommandId::new(&now), 1).await.unwrap(), 1);

@@ -1,16 +1,15 @@
-//! Entities: names whose commands run one at a time.
+//! Entities: named objects whose commands run one at a time.
 //!
-//! A feed or a leaderboard is more than one row, and a command on it reads before it writes. So each
-//! is an *entity*: the rows of one partition (of kind [`RowKind::Entity`](crate::RowKind)), and
-//! commands on it that
+//! A feed or a leaderboard spans many rows, and its commands read before they write. Each is therefore an *entity*: the
+//! rows of one partition (of kind [`RowKind::Entity`](crate::RowKind)), with commands that
 //!
-//! - run one after another, in one order; commands of different entities don't wait for each other;
-//! - write all of their rows in one atomic batch, or nothing;
-//! - are applied once, if they carry a [`CommandId`]: a repeated one gets the first one's result.
+//! - are serialized per entity, while commands on different entities run concurrently;
+//! - write all of their rows in one atomic batch;
+//! - are idempotent if they carry a [`CommandId`]: a retry returns the first result.
 //!
-//! [`EntityStore`] is that promise; [`LocalEntities`] keeps it within one process, over any
-//! [`Dba`]. [`run`] runs one command: it waits for the entity's turn, hands the command a [`Scope`],
-//! and submits what the command wrote there.
+//! [`EntityStore`] is that contract, and [`LocalEntities`] implements it for one process over any [`Dba`]. [`run`]
+//! executes one command: it takes the entity's lock (a [`Turn`]), gives the command a [`Scope`] that buffers its
+//! writes, and submits them.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -33,13 +32,13 @@
 //! ```
 //!
 //! # Rows of an entity
-//! | clustering key | holds |
+//! | clustering key | contents |
 //! |---|---|
-//! | empty | the [`header`]: the entity's type, and the state its type keeps |
-//! | `0x00` … | results of commands by id |
+//! | empty | the [`header`]: the entity's type and that type's state |
+//! | `0x00` … | command results by id |
 //! | `0x10` and up | the type's own rows |
-//! | `0x80` and up | those that [may outlast](header::OUTLASTING) the entity |
-//! | `0xF0` and up | not an entity's, but those of a [`ledger`] |
+//! | `0x80` and up | rows that [may outlast](header::OUTLASTING) the entity |
+//! | `0xF0` and up | reserved for [change logs](changelog) |
 
 mod cache;
 mod cached_rows;
@@ -89,42 +88,41 @@ pub use view::View;
 pub use changelog as ledger;
 /// The former name of [`dump`].
 pub use dump as whole;
-/// The former name of [`lock`].
+/// The former name of [`lock()`].
 pub use hooks::lock as alone;
 
-/// Runs commands of entities in order. See the [module](self) for the promise.
+/// Serializes the commands of each entity. See the [module](self) for the guarantees.
 #[async_trait]
 pub trait EntityStore: Send + Sync + 'static {
-    /// Waits until it is the caller's turn on the entity `name`.
+    /// Locks the entity `name` for one command.
     ///
-    /// With a command id in `options` that was applied before, it gives that command's result
-    /// instead. A new id that was made too far ahead of the clock of the entity's owner is refused
-    /// ([`CommandAhead`](crate::DbaError::CommandAhead)). The deadline in `options` bounds the waiting.
-    /// A session in `options` has seen what the command read and wrote once its outcome is known, in a
-    /// store that has replicas.
+    /// If the command id in `options` was already applied, returns that command's result instead. A new id that is too
+    /// far ahead of the owner's clock fails with [`CommandAhead`](crate::DbaError::CommandAhead). The deadline in
+    /// `options` bounds the wait. In a replicated store, the session in `options` advances past the command's reads and
+    /// writes once its outcome is known.
     async fn begin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<Begun>;
 
-    /// [`begin`](Self::begin) without waiting. `None` if it takes more than that, as for a command with an id; or if
-    /// something is wrong, which `begin` tells.
+    /// Attempts [`begin`](Self::begin) without waiting. Returns `None` if it would wait, as a command with an id does,
+    /// or would fail. Call `begin` then, which reports the reason.
     fn try_begin(&self, _name: &Arc<[u8]>, _options: &CallOptions) -> Option<Turn> {
         None
     }
 
-    /// Hands over the command that has the turn: its writes and its result, one batch. The future
-    /// gives the outcome.
+    /// Submits the writes and the result of the command that holds `turn`, as one batch. The future returns the
+    /// outcome.
     ///
-    /// The turn ends when a next command sees the writes, which may be before they are sure to last;
-    /// the next command then lasts only if this one does. If the future is dropped the batch is
-    /// applied whole or not at all; the turn ends either way.
+    /// The lock is released once the next command can see the writes, which may be before they are committed. That
+    /// command then commits only if this one does. If the future is dropped, the batch is applied completely or not at
+    /// all, and the lock is released either way.
     fn submit(&self, turn: Turn, writes: Batch, result: Vec<u8>) -> BoxFuture<'static, Result<()>>;
 
-    /// [`begin`](Self::begin) for all of these entities at once: a turn that [`submit_all`](Self::submit_all) ends.
-    /// The result of a command with an id is kept with the first one.
+    /// Like [`begin`](Self::begin), but locks all `names` until [`submit_all`](Self::submit_all). The result of a
+    /// command with an id is stored with the first entity.
     async fn begin_all(&self, _names: BTreeSet<Arc<[u8]>>, _: &CallOptions) -> Result<Begun> {
         Err(DbaError::Unsupported { operation: "a transaction", on: "in this store" })
     }
 
-    /// [`submit`](Self::submit) of a turn on several entities: all of their writes, or none.
+    /// Like [`submit`](Self::submit), but writes to several entities atomically.
     fn submit_all(
         &self,
         _turn: Turn,
@@ -135,14 +133,14 @@ pub trait EntityStore: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(error)))
     }
 
-    /// Transfers a turn that an earlier call began to the call with these `options`, without releasing its locks. The
+    /// Transfers the locks that an earlier call took to the call with these `options`, without releasing them. The
     /// command id, deadline and session apply as in [`begin`](Self::begin).
     async fn resume(&self, _turn: Turn, _options: &CallOptions) -> Result<Begun> {
         Err(DbaError::Unsupported { operation: "resuming a transaction", on: "in this store" })
     }
 
-    /// A name that applications are unlikely to use, and that has the same owner as `name`. `None` if this store can't
-    /// [`resume`](Self::resume) a turn.
+    /// Returns a name that applications are unlikely to use and that has the same owner as `name`, or `None` if this
+    /// store doesn't support [`resume`](Self::resume).
     fn neighbour(&self, _name: &[u8]) -> Option<Vec<u8>> {
         None
     }
@@ -159,14 +157,14 @@ pub trait EntityStore: Send + Sync + 'static {
         true
     }
 
-    /// Notes that somebody wants to know later whether the entity `name` [is unchanged](Self::is_unchanged) since:
-    /// the number to ask with. To be asked by who has its turn. `None` if this store doesn't know, or not any more.
+    /// Starts watching the entity `name`, and returns a token for [`is_unchanged`](Self::is_unchanged). The caller must
+    /// hold the entity's lock. Returns `None` if this store can't track changes, or no longer can.
     fn watch(&self, _name: &Arc<[u8]>) -> Option<u64> {
         None
     }
 
-    /// Whether nobody has changed the entity `name` since [`watch`](Self::watch) gave this number, as far as is
-    /// known. To be asked by who has its turn.
+    /// Returns whether the entity `name` is known to be unchanged since [`watch`](Self::watch) returned `number`. The
+    /// caller must hold the entity's lock.
     fn is_unchanged(&self, _name: &[u8], _number: u64) -> bool {
         false
     }
@@ -177,54 +175,52 @@ pub trait EntityStore: Send + Sync + 'static {
         changes(&*self.rows()).cloned()
     }
 
-    /// Fails if no entity takes writes at present, whoever owns it.
+    /// Fails if writes are currently blocked for all entities, regardless of their owners.
     fn check_writable(&self) -> Result<()> {
         Ok(())
     }
 
-    /// Whether a command that wrote nothing may be answered only once it has been submitted like one
-    /// that did: where what it read might not last, or might be out of date.
+    /// Returns whether a read-only command must also be submitted before it replies, because it may have read
+    /// uncommitted or stale data.
     fn confirms_reads(&self) -> bool {
         false
     }
 
-    /// The rows of the entity `name` as of one moment, without a turn, for a query that `options` allow to
-    /// see less than all that was ever answered: at least what their session has seen, or whatever there
-    /// is ([`Consistency`](crate::Consistency)). `None` if this store hasn't got them, nor in a moment;
-    /// then only a command will do. A store without replicas never has: there a turn costs no more.
+    /// Returns a lock-free snapshot of the entity `name`, for a query whose `options` allow session or eventual
+    /// [`Consistency`](crate::Consistency). Returns `None` if this store has no suitable replica and won't have one
+    /// shortly, in which case the query must run as a command. A store without replicas always returns `None`, because
+    /// its lock is just as cheap.
     async fn view(&self, _name: &[u8], _options: &CallOptions) -> Result<Option<View>> {
         Ok(None)
     }
 
-    /// The [`header`] of the entity `name`, for a query that needs nothing else, as [`view`](Self::view) gives rows;
-    /// `Some(None)` if there is no such entity. `None` if it takes a view or a command.
+    /// Like [`view`](Self::view), for a query that needs only the [`header`] of the entity `name`. `Some(None)` means
+    /// that the entity doesn't exist, and `None` that the query needs a view or a command.
     async fn header(&self, _: &[u8], _: &CallOptions) -> Result<Option<Option<Vec<u8>>>> {
         Ok(None)
     }
 
-    /// [`header`](Self::header) without waiting; `None` if it isn't in memory.
+    /// Like [`header`](Self::header), without waiting. Returns `None` if the header isn't cached.
     fn try_header(&self, _name: &[u8], _options: &CallOptions) -> Option<Option<Vec<u8>>> {
         None
     }
 
-    /// Keeps the rows of the entity `name` as they are now, for a reader who comes again and again while
-    /// commands go on; gives the number by which [`held`](Self::held) finds them. Everything is in them that
-    /// was answered before.
+    /// Pins a snapshot of the entity `name` for a reader that makes many calls while commands continue, and returns its
+    /// id for [`held`](Self::held). The snapshot includes every acknowledged write.
     ///
-    /// They are kept until nobody has read them for a minute, or until more was replaced than there is room
-    /// for. A store without replicas keeps none: there `held` gives the rows as they are.
+    /// It is released after a minute without reads, or when the overwritten rows exceed their memory limit. A store
+    /// without replicas pins nothing, and its `held` returns the current rows.
     async fn hold(&self, _name: Arc<[u8]>, _options: &CallOptions) -> Result<u64> {
         Ok(0)
     }
 
-    /// The rows that were kept under this number. Reading them fails if they are kept no longer.
+    /// Returns the rows of a pinned snapshot. Reading them fails once it is released.
     fn held(&self, _moment: u64) -> Arc<dyn Dba> {
         self.rows()
     }
 
-    /// A page of at most `limit` names of entities that begin with `prefix`, in order, from `place` on, within
-    /// its part of the store. An entity that is there before and after is on one of the pages, whatever is done
-    /// meanwhile.
+    /// Lists up to `limit` entity names that start with `prefix`, in order, from the cursor `place` and within its part
+    /// of the store. An entity that exists throughout the listing appears on one of the pages.
     async fn names(
         &self,
         _prefix: &[u8],
@@ -240,19 +236,19 @@ pub trait EntityStore: Send + Sync + 'static {
         Err(DbaError::Unsupported { operation: "counting keys", on: "on this store" })
     }
 
-    /// The first part of the store from `from` on that may have entities, and a name that lies there: the owner
-    /// of that one is to be asked for the [names](Self::names). `None` if there are no more.
+    /// Returns the first part of the store from `from` on that may have entities, with a name in it whose owner serves
+    /// its [names](Self::names). Returns `None` if there is none.
     async fn part(&self, from: u32) -> Result<Option<(u32, Vec<u8>)>> {
         Ok((from == 0).then(|| (0, b"names".to_vec())))
     }
 
-    /// Names of entities that are gone, from `place` on, as far as this store runs the commands of their parts by itself.
-    /// They may have left rows, and may be there again. It looks at no more than `limit` entities that are there.
+    /// Lists deleted or expired entities from the cursor `place`, in the parts whose commands this store runs locally.
+    /// They may have left rows, and may have been recreated. Visits at most `limit` live entities.
     async fn gone(&self, _place: &Place, _limit: usize) -> Result<Gone> {
         Ok(Gone::default())
     }
 
-    /// [`gone`](Self::gone), and the entities on the same page that exist.
+    /// Like [`gone`](Self::gone), but also returns the live entities on the same page.
     ///
     /// ```
     /// use std::sync::Arc;
@@ -271,55 +267,55 @@ pub trait EntityStore: Send + Sync + 'static {
         Ok(Survey { live: Vec::new(), gone, next })
     }
 
-    /// Removes all rows of the part of the store that `name` is in, in one step and in constant time. That includes its
-    /// ledger and the results of commands. Only [upgraded](Self::is_upgraded) clusters support it.
+    /// Removes all rows of the part of the store that contains `name`, atomically and in constant time. That includes
+    /// its change log and command results. Only [upgraded](Self::is_upgraded) clusters support it.
     async fn flush(&self, _name: &[u8], _options: &CallOptions) -> Result<()> {
         Err(DbaError::Unsupported { operation: "flushing a bucket", on: "in this store" })
     }
 
-    /// Waits while rows are written past this store, as by a load. As long as what this gives lives, none are.
+    /// Waits until no restore is writing directly to the rows, and returns a guard that keeps one from starting.
     async fn unloaded(&self) -> Box<dyn Any + Send> {
         Box::new(())
     }
 
-    /// The [`ledger`] of the part of the store that the entity `name` is in; `None` if this store has none, or doesn't
-    /// know.
+    /// Returns the [change log](changelog) of the part of the store that contains `name`, or `None` if this store has
+    /// none or doesn't know it.
     fn ledger(&self, _name: &[u8]) -> Option<Arc<[u8]>> {
         None
     }
 
-    /// The ledgers of all parts of the store.
+    /// Returns the change logs of all parts of the store.
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
         Vec::new()
     }
 
-    /// Waits until all turns are over that somebody has now.
+    /// Waits until every entity lock that is currently held has been released.
     async fn settled(&self) {}
 
-    /// The rows of all entities, as the command that has the turn sees them.
+    /// Returns the rows of all entities, as a command that holds the lock sees them.
     fn rows(&self) -> Arc<dyn Dba>;
 
-    /// The rows of the entities that this is the turn of. By default they are found among [all](Self::rows).
+    /// Returns the rows of the entities that `turn` has locked. Defaults to [all rows](Self::rows).
     fn rows_of(&self, _turn: &Turn) -> Arc<dyn Dba> {
         self.rows()
     }
 
-    /// The [`header`] of the entity that this is the turn of, if that is in memory; `Some(None)` if there is no such
-    /// entity.
+    /// Returns the cached [`header`] of the entity that `turn` has locked. `Some(None)` means that the entity doesn't
+    /// exist.
     fn header_of(&self, _turn: &Turn) -> Option<Option<Vec<u8>>> {
         None
     }
 }
 
-/// The answer to [`EntityStore::begin`].
+/// The result of [`EntityStore::begin`].
 pub enum Begun {
-    /// It is the caller's turn.
+    /// The caller holds the entity's lock.
     Turn(Turn),
-    /// The command was applied before; this was its result.
+    /// The command was already applied, with this result.
     Done(Vec<u8>),
 }
 
-/// The right to run one command on an entity. Dropping it ends the turn with nothing changed.
+/// The lock on an entity for one command. Dropping it releases the lock without changing anything.
 pub struct Turn {
     name: Arc<[u8]>,
     command: Option<CommandId>,
@@ -327,27 +323,27 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// The turn of `command` on the entity `name`, which lasts as long as `hold` is held.
+    /// Creates the lock of `command` on the entity `name`. It is released when `hold` is dropped.
     pub fn new(name: Arc<[u8]>, command: Option<CommandId>, hold: impl Any + Send) -> Self {
         Self { name, command, hold: Box::new(hold) }
     }
 
-    /// The name, the command's id, and what is held for the turn: for the store that gave it.
+    /// Returns the name, the command's id and the guard, for the store that created the lock.
     pub fn into_parts(self) -> (Arc<[u8]>, Option<CommandId>, Box<dyn Any + Send>) {
         (self.name, self.command, self.hold)
     }
 
-    /// What is held for the turn.
+    /// Returns the store's guard.
     pub fn hold(&self) -> &(dyn Any + Send) {
         &*self.hold
     }
 
-    /// The entity's name.
+    /// Returns the entity's name.
     pub fn name(&self) -> &[u8] {
         &self.name
     }
 
-    /// The command's id, if it has one.
+    /// Returns the command's id, if it has one.
     pub fn command(&self) -> Option<CommandId> {
         self.command
     }
@@ -355,9 +351,8 @@ impl Turn {
 
 /// Runs `command` on the entity `name`.
 ///
-/// The command reads and writes through its [`Scope`]; what it wrote is applied when it returns
-/// `Ok`, and nothing of it otherwise. Its answer is kept if it has a command id, so that the same
-/// command again gets the same answer.
+/// The command reads and writes through its [`Scope`]. Its writes are applied if it returns `Ok`, and discarded
+/// otherwise. With a command id its result is stored, so that a retry returns the same result.
 pub async fn run<T, E, F>(
     store: &dyn EntityStore,
     name: impl Into<Arc<[u8]>>,
@@ -369,24 +364,24 @@ where
     E: From<DbaError>,
     F: Future<Output = Result<T, E>>,
 {
-    let (answer, submitted) = start(store, name, options, command).await?;
+    let (output, submitted) = start(store, name, options, command).await?;
     if let Some(submitted) = submitted {
         submitted.await?;
     }
-    Ok(answer)
+    Ok(output)
 }
 
-/// The future that says whether a command lasts; `None` if that is sure.
+/// The future of a command's commit, or `None` if there is nothing to wait for.
 pub type Submitted = Option<BoxFuture<'static, Result<()>>>;
 
-/// What a command answers, and whether it lasts.
+/// A command's tentative result and its pending commit.
 pub type Started<T> = (T, Submitted);
 
-/// Runs `command` on the entity `name` as [`run`] does, up to the point where it is submitted.
+/// Like [`run`], but returns as soon as the command is submitted.
 ///
-/// The answer counts once the future is done with `Ok`. The future has to be polled, or the
-/// command may never be handed over; the next one's turn comes after that. So whoever runs many
-/// commands of one entity can let each begin while those before it are still on their way.
+/// The result is valid once the future returns `Ok`. The future must be polled, or the command may never be submitted
+/// and the next one may never start. This lets a caller pipeline commands on one entity: each can start while earlier
+/// ones are still committing.
 pub async fn start<T, E, F>(
     store: &dyn EntityStore,
     name: impl Into<Arc<[u8]>>,
@@ -402,8 +397,8 @@ where
     start_beside(store, name, options, command).await
 }
 
-/// [`start`] of a command that also gives what is to be written to [ledgers](ledger) if it has written anything itself:
-/// all of it changes in one step.
+/// Like [`start`], for a command that also returns writes to [change logs](changelog). They are applied atomically with
+/// the command's own writes, and only if it has any.
 pub async fn start_beside<T, E, F>(
     store: &dyn EntityStore,
     name: impl Into<Arc<[u8]>>,
@@ -421,12 +416,12 @@ where
         Begun::Done(result) => return Ok((T::from_bytes(&result)?, None)),
     };
     let scope = Arc::new(Scope::new(name, store.rows_of(&turn)));
-    let (answer, beside) = command(scope.clone()).await?;
-    Ok(submit(store, turn, answer, scope.take(), beside)?)
+    let (output, beside) = command(scope.clone()).await?;
+    Ok(submit(store, turn, output, scope.take(), beside)?)
 }
 
-/// [`start`] of a command that reads nothing but the entity's [`header`]. It gets the name, and the header if there is
-/// such an entity, and gives its answer and what it writes.
+/// Like [`start`], for a command that reads only the entity's [`header`]. The command receives the name and the header,
+/// if the entity exists, and returns its result and its writes.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -472,12 +467,12 @@ where
             rows.get(&key).await?
         }
     };
-    let (answer, writes) = command(turn.name(), header.as_deref())?;
-    Ok(submit(store, turn, answer, writes, Vec::new())?)
+    let (output, writes) = command(turn.name(), header.as_deref())?;
+    Ok(submit(store, turn, output, writes, Vec::new())?)
 }
 
-/// [`start_with_header`] without waiting. `None`, and nothing was run, unless the turn is
-/// [free](EntityStore::try_begin) and the header is in memory.
+/// Like [`start_with_header`], without waiting. Returns `None`, having run nothing, unless the lock is
+/// [free](EntityStore::try_begin) and the header is cached.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -507,26 +502,26 @@ where
 {
     let turn = store.try_begin(name, options)?;
     let ran = command(name, store.header_of(&turn)?.as_deref());
-    Some(ran.and_then(|(answer, writes)| Ok(submit(store, turn, answer, writes, Vec::new())?)))
+    Some(ran.and_then(|(output, writes)| Ok(submit(store, turn, output, writes, Vec::new())?)))
 }
 
-/// Submits what a command wrote, if that is needed for its answer to count.
+/// Submits a command, unless it is read-only and its result is already final.
 fn submit<T: Value>(
     store: &dyn EntityStore,
     turn: Turn,
-    answer: T,
+    output: T,
     writes: Batch,
     beside: Vec<(Arc<[u8]>, Batch)>,
 ) -> Result<Started<T>> {
     if turn.command().is_none() && writes.is_empty() && !store.confirms_reads() {
-        return Ok((answer, None));
+        return Ok((output, None));
     }
-    let result = turn.command().map_or(Ok(Vec::new()), |_| answer.to_bytes())?;
+    let result = turn.command().map_or(Ok(Vec::new()), |_| output.to_bytes())?;
     let submitted = if writes.is_empty() || beside.is_empty() {
         store.submit(turn, writes, result)
     } else {
         let all = iter::once((turn.name.clone(), writes)).chain(beside);
         store.submit_all(turn, all.collect(), result)
     };
-    Ok((answer, Some(submitted)))
+    Ok((output, Some(submitted)))
 }

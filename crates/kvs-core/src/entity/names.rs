@@ -1,4 +1,4 @@
-//! What entities there are.
+//! Listing and counting entities.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,50 +8,49 @@ use crate::format::envelope::Envelope;
 use crate::format::{expiry, stored_key};
 use crate::heads::Heads;
 
-/// How long an entity is over before it counts as gone: by the clock of its next owner it may last that much longer.
+/// The delay between an entity's expiry and its garbage collection. It covers a next owner whose clock is behind.
 const GONE_AFTER_MS: u64 = 5 * 60_000;
 
-/// An entity by its name.
+/// An entity's name and type.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntityName {
     /// The name.
     pub name: Vec<u8>,
-    /// What it is, as in `feed` or `leaderboard`.
+    /// The type, such as `feed` or `leaderboard`.
     pub kind: String,
 }
 
-/// Where a list of names goes on. The default is its beginning.
+/// A cursor over entity names. The default is the start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// The part of the store: a bucket, on a ring. An embedded store has one part, 0.
+    /// The part of the store, which is a bucket on a ring. An embedded store has only part 0.
     pub part: u32,
-    /// The name there after which to go on, in the order of bytes; empty for the beginning of the part.
+    /// The name to resume after, in bytewise order. Empty for the start of the part.
     pub after: Vec<u8>,
 }
 
 impl Place {
-    /// The beginning of a part.
+    /// Returns a cursor at the start of a part.
     pub fn part(part: u32) -> Self {
         Self { part, after: Vec::new() }
     }
 }
 
-/// Some names, and where to go on: a page may be empty, and others follow all the same.
+/// One page of names. A page may be empty without being the last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Names {
-    /// The part of the store that they are in.
+    /// The part of the store that the names are in.
     pub part: u32,
     /// The names, in order.
     pub names: Vec<EntityName>,
-    /// Where to go on; `None` if there are no more.
+    /// The cursor of the next page, or `None` on the last page.
     pub next: Option<Place>,
 }
 
 impl Names {
-    /// The page that the headers of entities make, without those that have ended by now. `front` bytes of each
-    /// key stand before its stored key.
-    pub fn of(heads: &Heads, front: usize, part: u32, now_ms: u64) -> Result<Self> {
-        let name = |key: &[u8]| name(key, front);
+    /// Builds a page from head rows, without expired entities. Each stored key follows a prefix of `prefix_len` bytes.
+    pub fn of(heads: &Heads, prefix_len: usize, part: u32, now_ms: u64) -> Result<Self> {
+        let name = |key: &[u8]| name(key, prefix_len);
         let mut names = Vec::with_capacity(heads.rows.len());
         for row in &heads.rows {
             let envelope = Envelope::decode(&row.value)?;
@@ -66,19 +65,19 @@ impl Names {
         Ok(Self { part, names, next: after.map(|after| Place { part, after }) })
     }
 
-    /// The names that the same headers give of entities that are gone, and may have left rows; and where to go on.
-    pub fn gone(heads: &Heads, front: usize, part: u32, now_ms: u64) -> Result<Gone> {
+    /// Returns the names of deleted or expired entities that may have left rows, with the next cursor.
+    pub fn gone(heads: &Heads, prefix_len: usize, part: u32, now_ms: u64) -> Result<Gone> {
         let mut names = Vec::new();
         for key in &heads.headless {
-            names.push(name(key, front)?);
+            names.push(name(key, prefix_len)?);
         }
         for row in &heads.rows {
             let header = Envelope::decode(&row.value)?.payload;
             if header::has_ended(header, now_ms.saturating_sub(GONE_AFTER_MS)) {
-                names.push(name(&row.key, front)?);
+                names.push(name(&row.key, prefix_len)?);
             }
         }
-        let after = heads.next.as_deref().map(|key| name(key, front)).transpose()?;
+        let after = heads.next.as_deref().map(|key| name(key, prefix_len)).transpose()?;
         Ok((names, after.map(|after| Place { part, after })))
     }
 }
@@ -91,14 +90,14 @@ pub struct KeyCount {
     pub keys: u64,
     /// Those of them that have a TTL.
     pub expiring: u64,
-    /// Where the next page starts; `None` after the last one.
+    /// The cursor of the next page, or `None` on the last page.
     pub next: Option<Place>,
 }
 
 impl KeyCount {
     /// Counts the entities that [`Names::of`] lists.
-    pub fn of(heads: &Heads, front: usize, part: u32, now_ms: u64) -> Result<Self> {
-        let after = heads.next.as_deref().map(|key| name(key, front)).transpose()?;
+    pub fn of(heads: &Heads, prefix_len: usize, part: u32, now_ms: u64) -> Result<Self> {
+        let after = heads.next.as_deref().map(|key| name(key, prefix_len)).transpose()?;
         let mut count = Self { next: after.map(|after| Place { part, after }), ..Self::default() };
         for row in &heads.rows {
             let envelope = Envelope::decode(&row.value)?;
@@ -111,37 +110,37 @@ impl KeyCount {
     }
 }
 
-/// Whether the entity with this header has not expired.
+/// Returns whether the entity with this header has not expired.
 fn is_live(header: &Envelope<'_>, now_ms: u64) -> bool {
     !header.is_expired(|| now_ms) && !header::has_ended(header.payload, now_ms)
 }
 
-/// A page of a walk through the stored entities, for the garbage collector.
+/// One page of the garbage collector's scan of the stored entities.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Survey {
     /// Entities that exist.
     pub live: Vec<EntityName>,
-    /// Entities that are gone, and may have left rows.
+    /// Deleted or expired entities that may have left rows.
     pub gone: Vec<Vec<u8>>,
-    /// Where the next page starts; `None` after the last one.
+    /// The cursor of the next page, or `None` on the last page.
     pub next: Option<Place>,
 }
 
 impl Survey {
-    /// What [`Names::of`] and [`Names::gone`] make of the same headers.
-    pub fn of(heads: &Heads, front: usize, part: u32, now_ms: u64) -> Result<Self> {
-        let (gone, next) = Names::gone(heads, front, part, now_ms)?;
-        Ok(Self { live: Names::of(heads, front, part, now_ms)?.names, gone, next })
+    /// Combines [`Names::of`] and [`Names::gone`] for the same head rows.
+    pub fn of(heads: &Heads, prefix_len: usize, part: u32, now_ms: u64) -> Result<Self> {
+        let (gone, next) = Names::gone(heads, prefix_len, part, now_ms)?;
+        Ok(Self { live: Names::of(heads, prefix_len, part, now_ms)?.names, gone, next })
     }
 }
 
-/// Names of entities that are gone, and where to go on; `None` if there are no more.
+/// The names of deleted or expired entities, and the cursor of the next page if there is one.
 pub type Gone = (Vec<Vec<u8>>, Option<Place>);
 
-/// The name in a key that `front` bytes stand before.
-fn name(key: &[u8], front: usize) -> Result<Vec<u8>> {
-    let (_, key) = stored_key::decode(key.get(front..).unwrap_or_default())?;
+/// Extracts the entity name from a stored key that follows a prefix of `prefix_len` bytes.
+fn name(key: &[u8], prefix_len: usize) -> Result<Vec<u8>> {
+    let (_, key) = stored_key::decode(key.get(prefix_len..).unwrap_or_default())?;
     Ok(key.partition().to_vec())
 }
 
@@ -159,11 +158,11 @@ mod tests {
     }
 
     proptest! {
-        /// Each entity is listed once, in order, whatever rows it has, and nothing without a header is.
+        /// Each entity is listed once and in order, and partitions without a header are not listed.
         #[test]
         fn all_that_have_a_header_are_listed(
             rows in prop::collection::vec((name(), 0..4_u8), 0..40),
-            ended in prop::collection::btree_set(name(), 0..4),
+            expired in prop::collection::btree_set(name(), 0..4),
             prefix in prop::collection::vec(prop_oneof![Just(0), Just(255), Just(b'a')], 0..2),
             limit in 1..5_usize,
         ) {
@@ -174,7 +173,7 @@ mod tests {
                 for (name, row) in &rows {
                     let clustering = vec![0x10; usize::from(*row)];
                     let mut value = header::encode("feed", &7_u64).unwrap();
-                    if ended.contains(name) {
+                    if expired.contains(name) {
                         value = header::ending(&value, 1_000);
                     } else if *row == 0 && name.starts_with(&prefix) {
                         expected.insert(name.clone());

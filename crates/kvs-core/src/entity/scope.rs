@@ -1,4 +1,4 @@
-//! What a command sees of the store.
+//! A running command's view of its entity.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 
-use super::write_buffer::{self, Written};
+use super::write_buffer::{self, WriteBuffer};
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
@@ -18,36 +18,35 @@ use crate::rank::Ranks;
 use crate::scan::{ContainsKey, Order, Range, ResumeToken, Scan, is_empty};
 use crate::stream;
 
-/// The rows of one entity as its running command sees them: the committed ones, and over them what
-/// the command has written so far. Nothing is written through until the command is submitted.
+/// The rows of one entity as its running command sees them: the committed rows, overlaid with the command's own writes.
+/// Writes are buffered until the command is submitted.
 pub struct Scope {
     name: Arc<[u8]>,
     rows: Arc<dyn Dba>,
-    written: Mutex<Written>,
+    written: Mutex<WriteBuffer>,
 }
 
 impl Scope {
-    /// The rows of the entity `name` among the committed `rows`.
+    /// Creates a scope for the entity `name` over the committed `rows`.
     pub fn new(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
         Self { name: name.into(), rows, written: Mutex::default() }
     }
 
-    /// The same with rows already laid over the committed ones: by clustering key, `None` where a row
-    /// is removed.
+    /// Creates a scope with initial uncommitted writes, by clustering key, with `None` for a delete.
     pub fn over(
         name: impl Into<Arc<[u8]>>,
         rows: Arc<dyn Dba>,
         written: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     ) -> Self {
-        Self { name: name.into(), rows, written: Mutex::new(Written::over(written)) }
+        Self { name: name.into(), rows, written: Mutex::new(WriteBuffer::over(written)) }
     }
 
-    /// Adds what was [taken](Self::take) from a scope over this one.
+    /// Adds the writes [taken](Self::take) from a nested scope.
     pub fn add(&self, writes: Batch) {
         self.written().write(writes);
     }
 
-    /// How many of the rows that were written `writes` would replace, and their bytes.
+    /// Returns the number and total size of the buffered rows that `writes` would replace.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -64,18 +63,18 @@ impl Scope {
         replaced.fold((0, 0), |(rows, all), bytes| (rows + 1, all + bytes))
     }
 
-    /// What was written, as one batch; the scope is as new afterwards.
+    /// Takes the buffered writes as one batch, and leaves the scope empty.
     pub fn take(&self) -> Batch {
         std::mem::take(&mut *self.written()).into_batch()
     }
 
-    /// The committed rows.
+    /// Returns the committed rows.
     pub(super) fn rows(&self) -> &Arc<dyn Dba> {
         &self.rows
     }
 
-    /// What was written so far.
-    pub(super) fn written(&self) -> MutexGuard<'_, Written> {
+    /// Locks the write buffer.
+    pub(super) fn written(&self) -> MutexGuard<'_, WriteBuffer> {
         self.written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,7 +83,7 @@ impl Scope {
             return Ok(());
         }
         let detail = format!(
-            "a command of {} reached for {}",
+            "a command on {} accessed another entity, {}",
             self.name.escape_ascii(),
             partition.escape_ascii()
         );
@@ -144,12 +143,12 @@ impl Dba for Scope {
     }
 
     fn ranks(&self) -> Option<&dyn Ranks> {
-        self.rows.ranks().map(|_| self as &dyn Ranks)
+        super::ranks(&*self.rows).map(|_| self as &dyn Ranks)
     }
 }
 
-/// A page of `scan` with other rows laid over it: `over` gives them for the range that the page speaks for, by
-/// clustering key, `None` where a row is removed. It may have no rows left, and still say where to go on.
+/// Overlays other writes on a page of `scan`. `over` returns them for the range that the page covers, by clustering
+/// key, with `None` for a delete. The result may be empty and still have a resume token.
 pub fn lay_over(
     page: Page,
     scan: &Scan,
@@ -163,7 +162,7 @@ pub fn lay_over(
     Ok(merge(page, &rows, range, scan))
 }
 
-/// Lays what was written over a committed page of `range`.
+/// Overlays buffered writes on a committed page of `range`.
 fn merge(committed: Page, written: &write_buffer::Rows, range: Range, scan: &Scan) -> Page {
     let order = scan.ordering();
     let covered = covered(&committed, range, order);
@@ -186,7 +185,7 @@ fn merge(committed: Page, written: &write_buffer::Rows, range: Range, scan: &Sca
     page
 }
 
-/// The part of `range` that the page speaks for: up to where it says to go on.
+/// Returns the part of `range` that the page covers, which ends at its resume token.
 fn covered(page: &Page, (start, end): Range, order: Order) -> Range {
     let last = page.resume.as_ref().and_then(|token| token.last(order).ok());
     let last = last.map(|last| Bound::Included(last.to_vec()));
@@ -208,7 +207,7 @@ mod tests {
         let mut next = Some(scan);
         while let Some(scan) = next {
             let page = dba.scan(b"e", &scan).await.unwrap();
-            assert!(page.resume.is_none() || !page.is_empty(), "nothing, and more of it");
+            assert!(page.resume.is_none() || !page.is_empty(), "an empty page has a resume token");
             rows.extend(page.rows().map(|row| (row.clustering.to_vec(), row.value.to_vec())));
             next = page.resume.map(|token| scan.resume(token));
         }
@@ -227,7 +226,7 @@ mod tests {
     }
 
     proptest! {
-        /// A scope over committed rows reads as the store will read once it is submitted.
+        /// A scope reads the same as the store does after the scope is submitted.
         #[test]
         fn a_scope_reads_as_the_store_will(
             before in ops(), during in ops(), limit in 1..5_usize, from in 0..12_u8, descending: bool,

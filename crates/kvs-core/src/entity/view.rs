@@ -1,32 +1,30 @@
-//! Reading an entity without a turn.
+//! Lock-free reads of an entity.
 
 use std::sync::Arc;
 
 use crate::dba::Dba;
 
-/// The rows of one entity as of one moment, for one query; see
-/// [`EntityStore::view`](super::EntityStore::view).
+/// An optimistic snapshot of one entity for one query. See [`EntityStore::view`](super::EntityStore::view).
 ///
-/// Nothing stands still for it: whether the rows did is known at the [end](Self::end).
+/// Writers are not blocked. [`end`](Self::end) validates that the rows didn't change.
 pub struct View {
     rows: Arc<dyn Dba>,
     end: Box<dyn FnOnce() -> bool + Send>,
 }
 
 impl View {
-    /// A view of `rows`. `end` says whether they stood still since, and then notes in the session of the
-    /// call what was seen.
+    /// Creates a view of `rows`. `end` must return whether they are unchanged, and if so advance the call's session.
     pub fn new(rows: Arc<dyn Dba>, end: impl FnOnce() -> bool + Send + 'static) -> Self {
         Self { rows, end: Box::new(end) }
     }
 
-    /// The rows.
+    /// Returns the rows.
     pub fn rows(&self) -> Arc<dyn Dba> {
         self.rows.clone()
     }
 
-    /// Ends the view, and says whether all that was read through it is of one moment, which the call's
-    /// session has then seen. If not, what was read is worth nothing.
+    /// Ends the view, and returns whether its reads were consistent, in which case the call's session has advanced.
+    /// Otherwise the results must be discarded.
     #[must_use]
     pub fn end(self) -> bool {
         (self.end)()

@@ -1,31 +1,31 @@
-//! What a command has written so far.
+//! The buffer of a command's uncommitted writes.
 
 use std::collections::BTreeMap;
 
 use crate::batch::{Batch, Op};
 
-/// Rows by clustering key, `None` where a row is removed.
+/// Rows by clustering key, with `None` for a delete.
 pub(super) type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-/// Up to this many operations are looked through one by one.
+/// The largest batch that is searched linearly.
 const FEW: usize = 8;
 
 /// The writes of a command that has not been submitted.
-pub(super) enum Written {
-    /// One batch of a few operations, which is what most commands write: handed on as it came.
+pub(super) enum WriteBuffer {
+    /// One small batch, as most commands write. It is passed on unchanged.
     Once(Batch),
-    /// Anything else; whether all of it makes room, and whether a row was written more than once.
+    /// Any other writes, with whether they all free space and whether a row was written more than once.
     Rows { rows: Rows, makes_room: bool, is_folded: bool },
 }
 
-impl Default for Written {
+impl Default for WriteBuffer {
     fn default() -> Self {
         Self::Once(Batch::new())
     }
 }
 
-impl Written {
-    /// These rows, laid over the committed ones.
+impl WriteBuffer {
+    /// Creates a buffer with these uncommitted rows.
     pub(super) fn over(rows: Rows) -> Self {
         Self::Rows { rows, makes_room: false, is_folded: true }
     }
@@ -37,7 +37,7 @@ impl Written {
         }
     }
 
-    /// What was written to a row: `None` if nothing was, `Some(None)` if it was removed.
+    /// Returns the buffered write to a row: `None` if there is none, and `Some(None)` for a delete.
     pub(super) fn get(&self, clustering: &[u8]) -> Option<Option<&[u8]>> {
         match self {
             Self::Once(batch) => {
@@ -63,7 +63,7 @@ impl Written {
         }
     }
 
-    /// What was written to rows that begin with `prefix`: their keys without it, and whether they were put.
+    /// Returns the buffered keys that start with `prefix`, without it, each with whether it is a put.
     pub(super) fn under(&self, prefix: &[u8]) -> BTreeMap<Vec<u8>, bool> {
         let found = |key: &[u8], is_put| Some((key.strip_prefix(prefix)?.to_vec(), is_put));
         match self {
@@ -77,12 +77,12 @@ impl Written {
         }
     }
 
-    /// All of it, by row.
+    /// Returns all writes by row.
     pub(super) fn rows(&mut self) -> &mut Rows {
         self.parts().0
     }
 
-    /// All of it, as one batch.
+    /// Converts the buffer into one batch.
     pub(super) fn into_batch(self) -> Batch {
         let (rows, makes_room, is_folded) = match self {
             Self::Once(batch) => return batch,

@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 /// use std::io::Write;
 /// use kvs_core::file::Draft;
 ///
-/// # let folder = tempfile::tempdir()?;
-/// let target = folder.path().join("greeting");
+/// # let dir = tempfile::tempdir()?;
+/// let target = dir.path().join("greeting");
 /// fs::write(&target, "hello")?;
 /// let (draft, mut file) = Draft::create(&target)?;
 /// file.write_all(b"good morning")?;
@@ -76,8 +76,8 @@ impl Draft {
         file.sync_all()?;
         fs::rename(path, &self.target)?;
         self.path = None;
-        let folder = self.target.parent().filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+        let dir = self.target.parent().filter(|dir| !dir.as_os_str().is_empty());
+        File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
     }
 }
 
@@ -120,8 +120,8 @@ mod tests {
 
     #[test]
     fn the_target_is_untouched_until_it_is_replaced() {
-        let folder = tempfile::tempdir().unwrap();
-        let (target, link) = (folder.path().join("file"), folder.path().join("link"));
+        let dir = tempfile::tempdir().unwrap();
+        let (target, link) = (dir.path().join("file"), dir.path().join("link"));
         fs::write(&target, "old").unwrap();
         fs::set_permissions(&target, fs::Permissions::from_mode(0o600)).unwrap();
         symlink(&target, &link).unwrap();
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(fs::read(&target).unwrap(), b"new");
         assert!(link.is_symlink());
         assert_eq!(fs::metadata(&target).unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     }
 
     #[test]

@@ -189,9 +189,9 @@ impl Store {
 
     /// Clears the record of lost writes, once the caller has handled the loss.
     pub fn forget_loss(&self) -> Result<()> {
-        let Some(folder) = self.engine.folder() else { return Ok(()) };
-        sync_position::forget_loss(folder)
-            .map_err(|error| data_dir::problem(folder, "can't remove the LOST file", error))
+        let Some(dir) = self.engine.folder() else { return Ok(()) };
+        sync_position::forget_loss(dir)
+            .map_err(|error| data_dir::problem(dir, "can't remove the LOST file", error))
     }
 
     /// Runs `work` inline if the engine can do it without blocking, and on the blocking pool otherwise.

@@ -123,7 +123,7 @@ pub struct Fjall {
     reclaimer: Reclaimer,
     horizon: ExpiryHorizon,
     // Dropped last, so that the directory lock is held until the database is closed.
-    folder: Folder,
+    dir: Folder,
 }
 
 /// Cached measurements of the database's size and load.
@@ -148,18 +148,18 @@ impl Fjall {
     ///
     /// On a small file system the write buffer is scaled down, so that there is space to flush it.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Self> {
-        let folder = Folder::open(path, "fjall")?;
-        let write_buffer_bytes_max = folder.write_buffer_bytes_max() as u64;
+        let dir = Folder::open(path, "fjall")?;
+        let write_buffer_bytes_max = dir.write_buffer_bytes_max() as u64;
         let write_buffer_bytes = tuning.write_buffer_bytes.min(write_buffer_bytes_max);
         let tuning = Tuning { write_buffer_bytes, ..tuning };
-        if !folder.is_new()
-            && let Some(missing) = database::missing_file(folder.data())
+        if !dir.is_new()
+            && let Some(missing) = database::missing_file(dir.data())
         {
-            return Err(folder.problem("a fjall file is missing", missing));
+            return Err(dir.problem("a fjall file is missing", missing));
         }
         let horizon = ExpiryHorizon::opening();
-        let (database, next) = open_database(&folder, &tuning, &horizon)?;
-        folder.ready()?;
+        let (database, next) = open_database(&dir, &tuning, &horizon)?;
+        dir.ready()?;
         let load = Load::default();
         load.measure(&database);
         let engine = Self {
@@ -174,7 +174,7 @@ impl Fjall {
             latency: ReadLatency::default(),
             reclaimer: Reclaimer::new(write_buffer_bytes),
             horizon,
-            folder,
+            dir,
         };
         engine.horizon.opened(&engine);
         Ok(engine)
@@ -235,28 +235,28 @@ fn try_locked<T>(lock: TryLockResult<T>) -> EngineResult<T> {
 /// Opens the database unless synced writes are missing. Also returns the sequence number after the last batch in its
 /// journals.
 fn open_database(
-    folder: &Folder,
+    dir: &Folder,
     tuning: &Tuning,
     horizon: &ExpiryHorizon,
 ) -> Result<(Database, u64)> {
-    let next = repair_journals(folder)?;
-    let database = Database::open(folder.data(), tuning, horizon)
-        .map_err(|error| folder.problem("fjall can't open its data", error))?;
-    if folder.accepts_loss() && database.has_writes_from(next) {
-        folder.check_gap()?;
+    let next = repair_journals(dir)?;
+    let database = Database::open(dir.data(), tuning, horizon)
+        .map_err(|error| dir.problem("fjall can't open its data", error))?;
+    if dir.accepts_loss() && database.has_writes_from(next) {
+        dir.check_gap()?;
     }
     // fjall syncs the journals during recovery.
-    folder.synced(next);
+    dir.synced(next);
     Ok((database, next))
 }
 
 /// Truncates torn journals unless a synced write is missing. Returns the sequence number after their last batch, or 0
 /// if the last journal is empty, because the others are deleted once they are flushed.
-fn repair_journals(folder: &Folder) -> Result<u64> {
-    let problem = |error| folder.problem("can't read a journal", error);
+fn repair_journals(dir: &Folder) -> Result<u64> {
+    let problem = |error| dir.problem("can't read a journal", error);
     let (mut next, mut torn, mut broken) = (0, 0, Vec::new());
     let (mut is_fresh, mut is_last_empty, mut has_gap) = (true, true, false);
-    for path in database::journals(folder.data()).map_err(problem)? {
+    for path in database::journals(dir.data()).map_err(problem)? {
         let journal = Journal::read(&path).map_err(problem)?;
         is_fresh &= journal.valid_bytes == 0 && journal.has_tail && !journal.is_broken;
         is_last_empty = journal.valid_bytes == 0;
@@ -270,23 +270,23 @@ fn repair_journals(folder: &Folder) -> Result<u64> {
             broken.push((path, journal.valid_bytes));
         }
     }
-    if !folder.knows_synced() {
+    if !dir.knows_synced() {
         return Ok(if is_last_empty { 0 } else { next });
     }
     if has_gap {
         // fjall syncs a journal before it starts the next one.
-        folder.check_gap()?;
+        dir.check_gap()?;
     }
     if !is_fresh {
         // Everything before the torn batch is in the journals or in tables.
-        folder.check_synced(Some(next.max(torn)))?;
+        dir.check_synced(Some(next.max(torn)))?;
     }
     if is_last_empty {
-        folder.forget_synced().map_err(problem)?;
+        dir.forget_synced().map_err(problem)?;
         next = 0;
     }
     for (path, valid_bytes) in broken {
-        folder.breaks_off(&path.display());
+        dir.breaks_off(&path.display());
         database::truncate_journal(&path, valid_bytes).map_err(problem)?;
     }
     Ok(next)
@@ -322,7 +322,7 @@ impl Engine for Fjall {
     }
 
     fn folder(&self) -> Option<&Path> {
-        Some(self.folder.path())
+        Some(self.dir.path())
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
@@ -362,7 +362,7 @@ impl Engine for Fjall {
                 self.is_disk_full_error(error);
             })?;
             if sync {
-                self.folder.synced(written);
+                self.dir.synced(written);
             }
             self.written.fetch_max(written, Ordering::Relaxed);
             let bytes = writes.bytes() as u64;
@@ -421,7 +421,7 @@ impl Engine for Fjall {
             return Err(EngineError::WouldBlock);
         }
         // Acknowledged writes are in the journals, whatever the state of the database.
-        let sync_journals = || self.folder.sync_files("jnl").map_err(EngineError::write);
+        let sync_journals = || self.dir.sync_files("jnl").map_err(EngineError::write);
         let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
         let Some(database) = &*database else { return sync_journals() };
         let written = self.written.load(Ordering::Relaxed);
@@ -431,7 +431,7 @@ impl Engine for Fjall {
                 synced => synced,
             }
         })?;
-        self.folder.synced(written);
+        self.dir.synced(written);
         self.load.measure(database);
         Ok(())
     }
@@ -443,7 +443,7 @@ impl Engine for Fjall {
 
     fn make_room(&self, missing: u64) {
         if let Err(EngineError::Failed { source, .. }) = self.free_space(missing) {
-            let path = self.folder.path().display();
+            let path = self.dir.path().display();
             tracing::warn!(%path, error = %source, "failed to reclaim fjall's obsolete files on a full disk");
         }
     }

@@ -40,7 +40,7 @@ impl Fjall {
         self.is_full.store(true, Ordering::Release);
         *database = None;
         let (opened, next) =
-            open_database(&self.folder, &self.tuning, &self.horizon).map_err(EngineError::read)?;
+            open_database(&self.dir, &self.tuning, &self.horizon).map_err(EngineError::read)?;
         self.load.measure(&opened);
         self.load.unreleased_bytes.store(0, Ordering::Relaxed);
         *database = Some(opened);
@@ -52,7 +52,7 @@ impl Fjall {
     /// Fails unless the disk has space for `bytes` plus a write buffer.
     pub(super) fn check_space(&self, bytes: u64) -> EngineResult<()> {
         let needed = bytes + self.tuning.write_buffer_bytes;
-        self.folder.check_free(needed).map_err(EngineError::read)
+        self.dir.check_free(needed).map_err(EngineError::read)
     }
 
     /// Returns whether a write or sync failed on a full disk, and if so marks the database for reopening.
@@ -83,7 +83,7 @@ impl Fjall {
     pub(super) fn free_space(&self, missing: u64) -> EngineResult<()> {
         let _guard = self.freeing_space.lock().unwrap_or_else(PoisonError::into_inner);
         let spare = self.with(Wait::Allowed, |database| {
-            let bytes = disk_bytes(self.folder.data()).map_err(EngineError::read)?;
+            let bytes = disk_bytes(self.dir.data()).map_err(EngineError::read)?;
             Ok(bytes.saturating_sub(database.tables_bytes()))
         });
         // A smaller gain would be used up again by a few writes.
@@ -108,13 +108,13 @@ impl Fjall {
     fn reset_journal(&self, database: &mut Option<Database>) -> EngineResult<()> {
         let Some(open) = database else { return Err(EngineError::read("the database is closed")) };
         open.flush().map_err(EngineError::write)?;
-        self.folder.forget_synced().map_err(EngineError::read)?;
+        self.dir.forget_synced().map_err(EngineError::read)?;
         // If reopening fails, the next write retries.
         self.is_full.store(true, Ordering::Release);
         *database = None;
         self.written.store(0, Ordering::Relaxed);
-        let emptied = database::empty_journals(self.folder.data());
-        let opened = Database::open(self.folder.data(), &self.tuning, &self.horizon)
+        let emptied = database::empty_journals(self.dir.data());
+        let opened = Database::open(self.dir.data(), &self.tuning, &self.horizon)
             .map_err(EngineError::write)?;
         self.load.measure(&opened);
         *database = Some(opened);
@@ -136,9 +136,9 @@ impl Fjall {
 }
 
 /// Returns the disk usage of a directory tree.
-fn disk_bytes(folder: &Path) -> io::Result<u64> {
+fn disk_bytes(dir: &Path) -> io::Result<u64> {
     let mut bytes = 0;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         bytes += match entry.metadata() {
             Ok(file) if file.is_dir() => disk_bytes(&entry.path())?,

@@ -26,21 +26,21 @@ fn key(n: u32) -> Vec<u8> {
 
 /// Returns a closed store with `rows` rows in tables and one more in the journal.
 fn closed(rows: u32) -> TempDir {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path()).unwrap();
     for n in 0..rows {
         put(&engine, &key(n), &[7; 1000]).unwrap();
     }
     engine.with(Wait::Allowed, |database| database.flush().map_err(EngineError::write)).unwrap();
     put(&engine, &key(rows), b"in the journal").unwrap();
-    folder
+    dir
 }
 
 #[test]
 fn reads_do_not_block_while_the_tables_fit_the_cache() {
-    let folder = closed(100);
+    let dir = closed(100);
     for (cache_bytes, fits) in [(1 << 20, true), (10 << 10, false)] {
-        let engine = Fjall::open(folder.path(), Tuning { cache_bytes, ..Tuning::default() });
+        let engine = Fjall::open(dir.path(), Tuning { cache_bytes, ..Tuning::default() });
         let engine = engine.unwrap();
         let everything = (std::ops::Bound::Included(key(0)), std::ops::Bound::Unbounded);
         let reads = [
@@ -59,9 +59,9 @@ fn reads_do_not_block_while_the_tables_fit_the_cache() {
 
 #[test]
 fn point_reads_do_not_block_while_they_are_fast() {
-    let folder = closed(100);
+    let dir = closed(100);
     let tuning = Tuning { cache_bytes: 10 << 10, ..Tuning::default() };
-    let engine = Fjall::open(folder.path(), tuning).unwrap();
+    let engine = Fjall::open(dir.path(), tuning).unwrap();
     (0..WINDOW_READS).for_each(|_| engine.latency.record(Duration::ZERO));
     engine.get(&key(1), Wait::Never, &mut |_| {}).unwrap();
     engine.latency.record(Duration::from_secs(1));
@@ -70,9 +70,9 @@ fn point_reads_do_not_block_while_they_are_fast() {
 
 #[test]
 fn a_lookup_loads_only_a_part_of_a_filter() {
-    let folder = tempdir().unwrap();
+    let dir = tempdir().unwrap();
     {
-        let engine = open(folder.path()).unwrap();
+        let engine = open(dir.path()).unwrap();
         let rows: Vec<_> = (0..20_000).map(|n| (key(2 * n), Some(Vec::new()))).collect();
         engine.write(&write_set(&rows), false, Wait::Allowed).unwrap();
         let database = engine.database.read().unwrap();
@@ -83,7 +83,7 @@ fn a_lookup_loads_only_a_part_of_a_filter() {
             thread::yield_now();
         }
     }
-    let engine = open(folder.path()).unwrap();
+    let engine = open(dir.path()).unwrap();
     let cached = || engine.stats().cache_bytes.unwrap();
     let before = cached();
     assert_eq!(get(&engine, &key(1_001)).unwrap(), None);
@@ -96,11 +96,11 @@ fn a_missing_file_is_named_in_the_error() {
     let ids = 0..=RowKind::ALL.len();
     let files = ids.map(|id| format!("keyspaces/{id}/current"));
     for file in files.chain(["version".to_owned(), "0.jnl".to_owned(), "lock".to_owned()]) {
-        let folder = closed(3);
-        let path = folder.path().join("fjall").join(&file);
+        let dir = closed(3);
+        let path = dir.path().join("fjall").join(&file);
         fs::remove_file(&path).unwrap();
         for _ in 0..2 {
-            let error = open(folder.path()).err().expect(&file).to_string();
+            let error = open(dir.path()).err().expect(&file).to_string();
             let named = error.contains(&path.display().to_string());
             assert!(named || error.contains("journal") || file == "lock", "{error}");
         }
@@ -109,20 +109,20 @@ fn a_missing_file_is_named_in_the_error() {
 
 #[test]
 fn a_missing_table_is_refused() {
-    let folder = closed(100);
-    let tables = folder.path().join("fjall/keyspaces/1/tables");
+    let dir = closed(100);
+    let tables = dir.path().join("fjall/keyspaces/1/tables");
     for table in fs::read_dir(tables).unwrap() {
         fs::remove_file(table.unwrap().path()).unwrap();
     }
-    assert!(open(folder.path()).is_err());
+    assert!(open(dir.path()).is_err());
 }
 
 /// Compaction empties the journal, and later writes go to it again.
 #[test]
 fn compaction_resets_the_journal() {
-    let folder = closed(100);
-    let engine = open(folder.path()).unwrap();
-    let journal = folder.path().join("fjall/0.jnl");
+    let dir = closed(100);
+    let engine = open(dir.path()).unwrap();
+    let journal = dir.path().join("fjall/0.jnl");
     assert!(fs::metadata(&journal).unwrap().len() > 100_000);
     for n in 0..50 {
         delete(&engine, &key(n)).unwrap();
@@ -134,13 +134,13 @@ fn compaction_resets_the_journal() {
     let rows = all(&engine).unwrap();
     assert_eq!(rows.len(), 52);
     drop(engine);
-    assert_eq!(all(&open(folder.path()).unwrap()).unwrap(), rows);
+    assert_eq!(all(&open(dir.path()).unwrap()).unwrap(), rows);
 }
 
 #[test]
 fn compaction_keeps_the_journal_during_a_scan() {
-    let folder = closed(100);
-    let engine = open(folder.path()).unwrap();
+    let dir = closed(100);
+    let engine = open(dir.path()).unwrap();
     let mut visited = 0;
     engine
         .scan_all(&mut |_, _| {
@@ -152,14 +152,14 @@ fn compaction_keeps_the_journal_during_a_scan() {
         })
         .unwrap();
     assert_eq!(visited, 101);
-    assert!(fs::metadata(folder.path().join("fjall/0.jnl")).unwrap().len() > 0);
+    assert!(fs::metadata(dir.path().join("fjall/0.jnl")).unwrap().len() > 0);
 }
 
 /// Compaction briefly closes the database, which callers must not notice.
 #[test]
 fn compacting_disturbs_neither_readers_nor_writers() {
-    let folder = closed(100);
-    let engine = open(folder.path()).unwrap();
+    let dir = closed(100);
+    let engine = open(dir.path()).unwrap();
     let done = AtomicBool::new(false);
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
@@ -184,8 +184,8 @@ fn compacting_disturbs_neither_readers_nor_writers() {
 /// Readers see each batch atomically.
 #[test]
 fn batches_are_read_atomically() {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path()).unwrap();
     let batch =
         |value: u8| write_set(&(0..50).map(|n| (key(n), Some(vec![value]))).collect::<Vec<_>>());
     engine.write(&batch(0), false, Wait::Allowed).unwrap();
@@ -207,8 +207,8 @@ fn batches_are_read_atomically() {
 /// A flush raises fjall's visible sequence number, even in the middle of a commit.
 #[test]
 fn a_flush_during_a_commit_reveals_nothing_of_it() {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path()).unwrap();
     let (first, last, other) = (b"\x01first", b"\x02last", b"\x03other");
     let batch = |value: &[u8]| {
         write_set(&[(first.to_vec(), Some(value.to_vec())), (last.to_vec(), Some(value.to_vec()))])
@@ -240,7 +240,7 @@ fn a_flush_during_a_commit_reveals_nothing_of_it() {
 
 /// Makes a background flush fail, and removes the cause before returning.
 fn fail_to_flush(engine: &Fjall) {
-    let tables = engine.folder.data().join("keyspaces/1/tables");
+    let tables = engine.dir.data().join("keyspaces/1/tables");
     let aside = tables.with_extension("aside");
     fs::rename(&tables, &aside).unwrap();
     engine.with(Wait::Allowed, |database| Ok(database.flush().unwrap_err())).unwrap();
@@ -250,8 +250,8 @@ fn fail_to_flush(engine: &Fjall) {
 /// A failed flush may be a temporary full disk. A flush that keeps failing is not.
 #[test]
 fn reopening_after_failed_flushes_is_bounded() {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path()).unwrap();
     let refused = |writes: &[_]| {
         let refused = engine.write(&write_set(writes), false, Wait::Allowed);
         let Err(EngineError::Failed { outcome, source }) = refused else { panic!("{refused:?}") };
@@ -273,13 +273,13 @@ fn reopening_after_failed_flushes_is_bounded() {
     }
     drop(engine);
     let rows: Vec<_> = (0..=REOPENED_MAX).map(|n| (key(n), b"before".to_vec())).collect();
-    assert_eq!(all(&open(folder.path()).unwrap()).unwrap(), rows);
+    assert_eq!(all(&open(dir.path()).unwrap()).unwrap(), rows);
 }
 
 #[test]
 fn a_failed_flush_is_counted_once_although_nothing_is_written() {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path()).unwrap();
     put(&engine, &key(0), b"before").unwrap();
     assert_eq!(engine.stats().background_errors, Some(0));
     fail_to_flush(&engine);
@@ -294,9 +294,9 @@ fn a_failed_flush_is_counted_once_although_nothing_is_written() {
 fn writers_that_wait_for_a_flush_see_that_it_fails() {
     let (done, result) = std::sync::mpsc::channel();
     thread::spawn(move || {
-        let folder = tempdir().unwrap();
+        let dir = tempdir().unwrap();
         let tuning = Tuning { write_buffer_bytes: 256 << 10, ..Tuning::default() };
-        let engine = Fjall::open(folder.path(), tuning).unwrap();
+        let engine = Fjall::open(dir.path(), tuning).unwrap();
         let writes = write_set(&[(key(0), Some(vec![7; 50_000]))]);
         {
             let database = engine.database.read().unwrap();
@@ -327,55 +327,55 @@ fn writers_that_wait_for_a_flush_see_that_it_fails() {
 /// Simulates a kill during the first write to a journal, after the previous journal was flushed.
 #[test]
 fn a_torn_first_batch_is_not_data_loss() {
-    let folder = closed(3);
-    let journal = folder.path().join("fjall/0.jnl");
+    let dir = closed(3);
+    let journal = dir.path().join("fjall/0.jnl");
     let whole = Journal::read(&journal).unwrap().valid_bytes as usize;
     {
-        let engine = open(folder.path()).unwrap();
+        let engine = open(dir.path()).unwrap();
         engine.with(Wait::Allowed, |it| it.flush().map_err(EngineError::write)).unwrap();
         put(&engine, &key(9), &[7; 100]).unwrap();
     }
     // Opening a store syncs its contents.
-    drop(open(folder.path()).unwrap());
+    drop(open(dir.path()).unwrap());
     let bytes = fs::read(&journal).unwrap();
     // Losing the synced batch is detected.
     fs::write(&journal, &bytes[whole..whole + 50]).unwrap();
-    assert!(matches!(open(folder.path()), Err(crate::DbaError::LostWrites { .. })));
+    assert!(matches!(open(dir.path()), Err(crate::DbaError::LostWrites { .. })));
 
     // Losing a later, unsynced batch is accepted.
     fs::write(&journal, &bytes).unwrap();
     {
-        let engine = open(folder.path()).unwrap();
+        let engine = open(dir.path()).unwrap();
         engine.with(Wait::Allowed, |it| it.flush().map_err(EngineError::write)).unwrap();
         put(&engine, &key(10), &[7; 100]).unwrap();
     }
     let longer = fs::read(&journal).unwrap();
     fs::write(&journal, &longer[bytes.len()..bytes.len() + 50]).unwrap();
     for _ in 0..3 {
-        assert_eq!(all(&open(folder.path()).unwrap()).unwrap().len(), 5);
+        assert_eq!(all(&open(dir.path()).unwrap()).unwrap().len(), 5);
     }
 }
 
 /// Flips a bit in the first journal. The store is refused, and opens once the loss is accepted. Returns whether it has a gap.
-fn has_gap_after_damage(folder: &Path) -> bool {
+fn has_gap_after_damage(dir: &Path) -> bool {
     // Opening syncs the journals.
-    drop(open(folder).unwrap());
-    let journal = folder.join("fjall/0.jnl");
+    drop(open(dir).unwrap());
+    let journal = dir.join("fjall/0.jnl");
     let mut bytes = fs::read(&journal).unwrap();
     bytes[Journal::read(&journal).unwrap().valid_bytes as usize / 2] ^= 1;
     fs::write(journal, bytes).unwrap();
-    assert!(matches!(open(folder), Err(crate::DbaError::LostWrites { .. })));
-    Folder::accept_loss(folder).unwrap();
-    Store::new(open(folder).unwrap(), Durability::Os, Env::system()).has_gap()
+    assert!(matches!(open(dir), Err(crate::DbaError::LostWrites { .. })));
+    Folder::accept_loss(dir).unwrap();
+    Store::new(open(dir).unwrap(), Durability::Os, Env::system()).has_gap()
 }
 
 #[test]
 fn writes_that_survive_behind_lost_ones_are_a_gap() {
     let only_a_journal = || {
-        let folder = tempdir().unwrap();
-        let engine = open(folder.path()).unwrap();
+        let dir = tempdir().unwrap();
+        let engine = open(dir.path()).unwrap();
         (0..10).for_each(|n| put(&engine, &key(n), &[7; 100]).unwrap());
-        folder
+        dir
     };
     assert!(!has_gap_after_damage(only_a_journal().path()));
     assert!(has_gap_after_damage(closed(10).path()), "later writes are in a table");
@@ -384,12 +384,12 @@ fn writes_that_survive_behind_lost_ones_are_a_gap() {
 /// The previous journal is deleted once it is flushed.
 #[test]
 fn an_empty_last_journal_is_not_data_loss() {
-    let folder = closed(3);
-    let journals = [0, 1].map(|n| folder.path().join(format!("fjall/{n}.jnl")));
+    let dir = closed(3);
+    let journals = [0, 1].map(|n| dir.path().join(format!("fjall/{n}.jnl")));
     fs::File::create_new(&journals[1]).unwrap().set_len(1 << 20).unwrap();
-    let engine = open(folder.path()).unwrap();
+    let engine = open(dir.path()).unwrap();
     engine.with(Wait::Allowed, |it| it.flush().map_err(EngineError::write)).unwrap();
     drop(engine);
     assert!(!journals[0].exists());
-    assert_eq!(all(&open(folder.path()).unwrap()).unwrap().len(), 4);
+    assert_eq!(all(&open(dir.path()).unwrap()).unwrap().len(), 4);
 }

@@ -25,8 +25,8 @@ pub(super) struct CopyWriter {
 
 impl CopyWriter {
     /// Creates an empty copy in the given directory.
-    pub(super) fn begin(folder: &Path) -> io::Result<Self> {
-        Ok(Self { file: BufWriter::new(unnamed(&folder.join(NAME))?), rows: 0 })
+    pub(super) fn begin(dir: &Path) -> io::Result<Self> {
+        Ok(Self { file: BufWriter::new(unnamed(&dir.join(NAME))?), rows: 0 })
     }
 
     pub(super) fn add(&mut self, key: &[u8], value: &[u8]) -> io::Result<()> {

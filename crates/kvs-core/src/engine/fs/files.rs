@@ -55,8 +55,8 @@ impl Files {
 
     /// Creates an empty store.
     pub(super) fn create(&self) -> Result<()> {
-        for folder in self.shards() {
-            fs::create_dir(&folder).map_err(|error| failed(&folder, error))?;
+        for dir in self.shards() {
+            fs::create_dir(&dir).map_err(|error| failed(&dir, error))?;
         }
         flush([&self.data])
     }
@@ -73,8 +73,8 @@ impl Files {
                 return Err(invalid(&path, "the file does not belong to the store"));
             }
         }
-        for folder in &shards {
-            for path in entries(folder)? {
+        for dir in &shards {
+            for path in entries(dir)? {
                 match path.extension().and_then(|extension| extension.to_str()) {
                     Some(STAGED) => remove(&path)?,
                     Some(ROW) => drop(keys.insert(self.load_row(&path)?)),
@@ -191,8 +191,8 @@ impl Files {
     }
 
     fn row(&self, key: &[u8]) -> PathBuf {
-        let (folder, file) = row::name(key);
-        self.data.join(folder).join(file).with_extension(ROW)
+        let (dir, file) = row::name(key);
+        self.data.join(dir).join(file).with_extension(ROW)
     }
 
     fn staged_path(&self, key: &[u8]) -> PathBuf {
@@ -200,10 +200,10 @@ impl Files {
     }
 }
 
-fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
-    let paths = fs::read_dir(folder)
+fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
+    let paths = fs::read_dir(dir)
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>());
-    paths.map_err(|error| failed(folder, error))
+    paths.map_err(|error| failed(dir, error))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>> {

@@ -60,7 +60,7 @@ pub struct Fs {
     index: RwLock<Index>,
     horizon: ExpiryHorizon,
     // Dropped last, so that the directory lock is held until all writes are done.
-    folder: Folder,
+    dir: Folder,
 }
 
 /// The in-memory index of the files.
@@ -75,15 +75,15 @@ impl Fs {
     ///
     /// Reads every file. Fails with the file's name if one is corrupt or foreign.
     pub fn open(path: &Path) -> Result<Self> {
-        let folder = Folder::open(path, "fs")?;
-        let files = Files::new(folder.data());
-        let keys = if folder.is_new() { files.create() } else { Ok(()) };
+        let dir = Folder::open(path, "fs")?;
+        let files = Files::new(dir.data());
+        let keys = if dir.is_new() { files.create() } else { Ok(()) };
         let keys = keys
             .and_then(|()| files.load())
-            .map_err(|error| folder.problem("can't load the row files", error))?;
-        folder.ready()?;
+            .map_err(|error| dir.problem("can't load the row files", error))?;
+        dir.ready()?;
         let index = RwLock::new(Index { keys, failure: None });
-        let engine = Self { files, index, horizon: ExpiryHorizon::opening(), folder };
+        let engine = Self { files, index, horizon: ExpiryHorizon::opening(), dir };
         engine.horizon.opened(&engine);
         Ok(engine)
     }
@@ -149,10 +149,10 @@ impl Fs {
 
     /// Copies all rows. Returns `None` if the copy would cut into the disk reserve, or on any error.
     fn copy(&self, index: &Index) -> Option<CopyReader> {
-        let mut copy = CopyWriter::begin(self.folder.path()).ok()?;
+        let mut copy = CopyWriter::begin(self.dir.path()).ok()?;
         let mut is_complete = true;
         let visited = self.visit(index, &EVERYTHING, Order::Ascending, &mut |key, value| {
-            is_complete = self.folder.has_spare_room() && copy.add(key, value).is_ok();
+            is_complete = self.dir.has_spare_room() && copy.add(key, value).is_ok();
             if is_complete { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
         visited.ok().filter(|()| is_complete).and_then(|()| copy.finish().ok())
@@ -186,7 +186,7 @@ impl Engine for Fs {
     }
 
     fn folder(&self) -> Option<&Path> {
-        Some(self.folder.path())
+        Some(self.dir.path())
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {

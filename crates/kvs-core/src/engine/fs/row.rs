@@ -33,8 +33,8 @@ pub(super) fn decode(bytes: &[u8]) -> Result<(&[u8], &[u8]), String> {
 /// Returns the directory and the file stem for a key.
 pub(super) fn name(key: &[u8]) -> (String, String) {
     let name = blake3::hash(key).to_hex();
-    let (folder, file) = name.split_at(2);
-    (folder.to_owned(), file.to_owned())
+    let (dir, file) = name.split_at(2);
+    (dir.to_owned(), file.to_owned())
 }
 
 #[cfg(test)]

@@ -12,18 +12,18 @@ use crate::error::Outcome;
 
 /// Returns a closed store with two rows, its data directory, and the file of the row `\x01a`.
 fn closed() -> (TempDir, PathBuf, PathBuf) {
-    let folder = tempdir().unwrap();
-    let engine = Fs::open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = Fs::open(dir.path()).unwrap();
     put(&engine, b"\x01a", b"1").unwrap();
     put(&engine, b"\x01b", b"1").unwrap();
-    let data = folder.path().join("fs");
+    let data = dir.path().join("fs");
     let file = file_of(&data, b"\x01a");
-    (folder, data, file)
+    (dir, data, file)
 }
 
 fn file_of(data: &Path, key: &[u8]) -> PathBuf {
-    let (folder, file) = row::name(key);
-    data.join(folder).join(file + ".row")
+    let (dir, file) = row::name(key);
+    data.join(dir).join(file + ".row")
 }
 
 fn rows(rows: &[(&[u8], &[u8])]) -> Rows {
@@ -31,8 +31,8 @@ fn rows(rows: &[(&[u8], &[u8])]) -> Rows {
 }
 
 /// Asserts that opening fails with an error that names `file` and contains `expected`.
-fn refused(folder: &TempDir, file: &Path, expected: &str) {
-    let error = Fs::open(folder.path()).err().expect("opening should fail").to_string();
+fn refused(dir: &TempDir, file: &Path, expected: &str) {
+    let error = Fs::open(dir.path()).err().expect("opening should fail").to_string();
     assert!(error.contains(&file.display().to_string()), "{error}");
     assert!(error.contains(expected), "{error:?} does not say {expected:?}");
 }
@@ -45,8 +45,8 @@ fn any_tool_finds_the_file_of_a_row() {
 
 #[test]
 fn deleted_rows_have_no_file() {
-    let (folder, _, file) = closed();
-    let engine = Fs::open(folder.path()).unwrap();
+    let (dir, _, file) = closed();
+    let engine = Fs::open(dir.path()).unwrap();
     delete(&engine, b"\x01a").unwrap();
     delete(&engine, b"\x01never was").unwrap();
     assert!(!file.exists());
@@ -55,44 +55,44 @@ fn deleted_rows_have_no_file() {
 
 #[test]
 fn damaged_and_foreign_files_are_refused_by_name() {
-    let (folder, data, file) = closed();
+    let (dir, data, file) = closed();
     let whole = fs::read(&file).unwrap();
     for at in 0..whole.len() {
         let mut damaged = whole.clone();
         damaged[at] ^= 1;
         fs::write(&file, damaged).unwrap();
-        refused(&folder, &file, "checksum");
+        refused(&dir, &file, "checksum");
     }
     fs::write(&file, &whole[..20]).unwrap();
-    refused(&folder, &file, "truncated after 20 bytes");
+    refused(&dir, &file, "truncated after 20 bytes");
     fs::write(&file, "").unwrap();
-    refused(&folder, &file, "truncated after 0 bytes");
+    refused(&dir, &file, "truncated after 0 bytes");
     fs::write(&file, row::encode(b"\x01c", b"1")).unwrap();
-    refused(&folder, &file, "does not match the row's key");
+    refused(&dir, &file, "does not match the row's key");
     fs::File::create(&file).unwrap().set_len(1 << 40).unwrap();
-    refused(&folder, &file, "too large");
+    refused(&dir, &file, "too large");
     fs::write(&file, &whole).unwrap();
 
     for foreign in [data.join("notes"), data.join("00/notes.txt"), data.join("00/.hidden")] {
         fs::write(&foreign, "mine").unwrap();
-        refused(&folder, &foreign, "does not belong to the store");
+        refused(&dir, &foreign, "does not belong to the store");
         assert_eq!(fs::read(&foreign).unwrap(), b"mine");
         fs::remove_file(foreign).unwrap();
     }
     let lost = data.join("07");
     let _ = fs::remove_dir_all(&lost);
-    refused(&folder, &lost, "No such file");
+    refused(&dir, &lost, "No such file");
     fs::create_dir(lost).unwrap();
     fs::write(data.join("journal"), "damaged").unwrap();
-    refused(&folder, &data.join("journal"), "truncated");
+    refused(&dir, &data.join("journal"), "truncated");
     fs::remove_file(data.join("journal")).unwrap();
-    assert_eq!(all(&Fs::open(folder.path()).unwrap()).unwrap().len(), 2);
+    assert_eq!(all(&Fs::open(dir.path()).unwrap()).unwrap().len(), 2);
 }
 
 #[test]
 fn corruption_while_open_fails_the_read() {
-    let (folder, _, file) = closed();
-    let engine = Fs::open(folder.path()).unwrap();
+    let (dir, _, file) = closed();
+    let engine = Fs::open(dir.path()).unwrap();
     fs::write(&file, "damaged").unwrap();
     for error in [get(&engine, b"\x01a").unwrap_err(), all(&engine).unwrap_err()] {
         assert!(message(error).contains(&file.display().to_string()));
@@ -104,8 +104,8 @@ fn corruption_while_open_fails_the_read() {
 
 #[test]
 fn a_full_scan_does_not_block_writes() {
-    let (folder, _, _) = closed();
-    let engine = Fs::open(folder.path()).unwrap();
+    let (dir, _, _) = closed();
+    let engine = Fs::open(dir.path()).unwrap();
     let mut found = Rows::new();
     let read = engine.scan_all(&mut |key, value| {
         assert!(engine.index.try_write().is_ok(), "writes would wait");
@@ -116,7 +116,7 @@ fn a_full_scan_does_not_block_writes() {
     read.unwrap();
     assert_eq!(found, rows(&[(b"\x01a", b"1"), (b"\x01b", b"1")]));
     assert_eq!(get(&engine, b"\x01b").unwrap(), Some(b"2".to_vec()));
-    let mut names = fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name());
+    let mut names = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name());
     assert!(names.all(|name| name != "fs.copy"), "the copy is left");
 }
 
@@ -145,13 +145,13 @@ fn a_crash_leaves_all_of_a_batch_or_nothing() {
         ("remove_journal", Box::new(|files, _| files.remove_journal().unwrap()), &after),
     ];
     for count in 0..=steps.len() {
-        let (folder, data, _) = closed();
+        let (dir, data, _) = closed();
         let (files, changes) = (Files::new(&data), last_of_each(&writes));
         steps[..count].iter().for_each(|(_, step, _)| step(&files, &changes));
         let (name, expected) =
             count.checked_sub(1).map_or(("nothing", &before), |n| (steps[n].0, steps[n].2));
         for _ in 0..2 {
-            let engine = Fs::open(folder.path()).unwrap();
+            let engine = Fs::open(dir.path()).unwrap();
             assert_eq!(all(&engine).unwrap(), *expected, "after {name}");
         }
         let leftovers = fs::read_dir(&data).unwrap().flat_map(|entry| {
@@ -171,8 +171,8 @@ fn a_crash_leaves_all_of_a_batch_or_nothing() {
 /// A failed journal write changes nothing. A failed rename poisons the store.
 #[test]
 fn a_partly_applied_write_is_never_served() {
-    let (folder, data, _) = closed();
-    let engine = Fs::open(folder.path()).unwrap();
+    let (dir, data, _) = closed();
+    let engine = Fs::open(dir.path()).unwrap();
     let batch = write_set(&[
         (b"\x01a".to_vec(), Some(b"2".to_vec())),
         (b"\x01c".to_vec(), Some(b"2".to_vec())),
@@ -200,15 +200,15 @@ fn a_partly_applied_write_is_never_served() {
     }
     drop(engine);
     fs::remove_dir(in_the_way).unwrap();
-    let engine = Fs::open(folder.path()).unwrap();
+    let engine = Fs::open(dir.path()).unwrap();
     let expected = rows(&[(b"\x01a", b"2"), (b"\x01b", b"1"), (b"\x01c", b"2")]);
     assert_eq!(all(&engine).unwrap(), expected);
 }
 
 #[test]
 fn an_oversized_row_is_refused_without_leftovers() {
-    let (folder, data, _) = closed();
-    let engine = Fs::open(folder.path()).unwrap();
+    let (dir, data, _) = closed();
+    let engine = Fs::open(dir.path()).unwrap();
     let error = put(&engine, b"\x01large", &vec![0; 65 << 20]).unwrap_err();
     assert!(matches!(error, EngineError::Failed { outcome: Outcome::NotApplied, .. }));
     assert_eq!(all(&engine).unwrap().len(), 2);

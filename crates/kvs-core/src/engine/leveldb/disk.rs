@@ -250,7 +250,7 @@ impl Write for Appender {
 }
 
 fn sync_parent(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }
 
 /// A log position: the log's number, with the byte offset in the low 32 bits. Positions only grow, because log numbers
@@ -263,9 +263,9 @@ fn log_position(path: &Path, bytes: u64) -> Option<LogPosition> {
 }
 
 /// Returns the end position of the logs in a directory, or `None` if there are none.
-pub(super) fn logs_end(folder: &Path) -> io::Result<Option<LogPosition>> {
+pub(super) fn logs_end(dir: &Path) -> io::Result<Option<LogPosition>> {
     let mut end = None;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if is_log(&path) {
             let bytes = fs::read(&path)?;
@@ -286,9 +286,9 @@ fn is_table(path: &Path) -> bool {
 }
 
 /// Returns the total size of the tables in a directory.
-pub(super) fn tables_bytes(folder: &Path) -> io::Result<u64> {
+pub(super) fn tables_bytes(dir: &Path) -> io::Result<u64> {
     let mut bytes = 0;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         if is_table(&entry.path()) {
             bytes += entry.metadata()?.len();

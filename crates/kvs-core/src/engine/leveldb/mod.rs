@@ -53,7 +53,7 @@ pub struct LevelDb {
     tables_bytes: Arc<AtomicU64>,
     horizon: ExpiryHorizon,
     // Dropped last, so that the directory lock is held until the database is closed.
-    folder: Folder,
+    dir: Folder,
 }
 
 impl LevelDb {
@@ -63,24 +63,24 @@ impl LevelDb {
     }
 
     fn open_with(path: &Path, write_buffer_bytes: usize) -> Result<Self> {
-        let folder = Folder::open(path, "leveldb")?;
-        let (data, is_new) = (folder.data().to_owned(), folder.is_new());
+        let dir = Folder::open(path, "leveldb")?;
+        let (data, is_new) = (dir.data().to_owned(), dir.is_new());
         if !is_new {
-            let lost = |problem| folder.problem("LevelDB's data is missing", problem);
+            let lost = |problem| dir.problem("LevelDB's data is missing", problem);
             let end = disk::logs_end(&data).map_err(|error| lost(error.to_string()))?;
             // LevelDB doesn't notice a missing or truncated log.
             let end = end.ok_or_else(|| lost("there is no log".to_owned()))?;
-            folder.check_synced(Some(end))?;
+            dir.check_synced(Some(end))?;
         }
-        let write_buffer_bytes = write_buffer_bytes.min(folder.write_buffer_bytes_max());
+        let write_buffer_bytes = write_buffer_bytes.min(dir.write_buffer_bytes_max());
         let tables_bytes = Arc::<AtomicU64>::default();
         let measured = tables_bytes.clone();
         let owner =
             Owner::start(move || Database::open(data, is_new, write_buffer_bytes, measured))
-                .map_err(|error| folder.problem("LevelDB can't open its data", error))?;
-        folder.ready()?;
+                .map_err(|error| dir.problem("LevelDB can't open its data", error))?;
+        dir.ready()?;
         let horizon = ExpiryHorizon::opening();
-        let engine = Self { owner, write_buffer_bytes, tables_bytes, horizon, folder };
+        let engine = Self { owner, write_buffer_bytes, tables_bytes, horizon, dir };
         engine.horizon.opened(&engine);
         Ok(engine)
     }
@@ -152,7 +152,7 @@ impl Engine for LevelDb {
     }
 
     fn folder(&self) -> Option<&Path> {
-        Some(self.folder.path())
+        Some(self.dir.path())
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
@@ -182,7 +182,7 @@ impl Engine for LevelDb {
         });
         let synced = synced.map_err(EngineError::write)?;
         if sync {
-            self.folder.synced(synced);
+            self.dir.synced(synced);
         }
         Ok(())
     }
@@ -205,7 +205,7 @@ impl Engine for LevelDb {
             database.sync()?;
             Ok(database.synced())
         });
-        self.folder.synced(synced.map_err(EngineError::write)?);
+        self.dir.synced(synced.map_err(EngineError::write)?);
         Ok(())
     }
 
@@ -221,7 +221,7 @@ impl Engine for LevelDb {
     fn compact(&self) -> EngineResult<()> {
         // The log is flushed to a table first.
         let needed = self.working_bytes() + 2 * self.write_buffer_bytes as u64;
-        self.folder.check_free(needed).map_err(EngineError::read)?;
+        self.dir.check_free(needed).map_err(EngineError::read)?;
         let horizon = self.horizon.clone();
         self.owner.ask(move |database| database.compact(&horizon)).map_err(EngineError::write)
     }

@@ -35,15 +35,15 @@ fn files(data: &Path, part_of_name: &str) -> Vec<PathBuf> {
 }
 
 /// Copies the directory as a killed process would leave it.
-fn killed(folder: &Path) -> TempDir {
+fn killed(dir: &Path) -> TempDir {
     let copy = tempdir().unwrap();
     fs::create_dir(copy.path().join("leveldb")).unwrap();
     for file in ["KVS", "LOCK"].map(PathBuf::from).into_iter().chain(
-        fs::read_dir(folder.join("leveldb"))
+        fs::read_dir(dir.join("leveldb"))
             .unwrap()
             .map(|entry| Path::new("leveldb").join(entry.unwrap().file_name())),
     ) {
-        fs::copy(folder.join(&file), copy.path().join(&file)).unwrap();
+        fs::copy(dir.join(&file), copy.path().join(&file)).unwrap();
     }
     copy
 }
@@ -61,8 +61,8 @@ proptest! {
     fn it_agrees_with_a_map_of_many_rows(
         rounds in prop::collection::vec((0..3_000_u32, 1..300_u32, 0..3_u32, any::<u8>()), 4..12)
     ) {
-        let folder = tempdir().unwrap();
-        let mut engine = small(folder.path()).unwrap();
+        let dir = tempdir().unwrap();
+        let mut engine = small(dir.path()).unwrap();
         let mut model = BTreeMap::new();
         for (start, count, what, value) in rounds {
             for n in (start..start + count).map(|n| n * 7 % 3_000) {
@@ -79,7 +79,7 @@ proptest! {
                 0 => engine.compact().unwrap(),
                 1 => {
                     drop(engine);
-                    engine = small(folder.path()).unwrap();
+                    engine = small(dir.path()).unwrap();
                 }
                 _ => {}
             }
@@ -100,8 +100,8 @@ proptest! {
 /// Values of all sizes, so that parts end by bytes as well as by rows.
 #[test]
 fn scans_of_many_parts_are_complete() {
-    let folder = tempdir().unwrap();
-    let engine = LevelDb::open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = LevelDb::open(dir.path()).unwrap();
     let value = |n: u32| vec![n as u8; if n.is_multiple_of(50) { 300_000 } else { 10 }];
     let writes: Vec<_> = (0..1_500).map(|n| (key(n), Some(value(n)))).collect();
     engine.write(&write_set(&writes), false, Wait::Allowed).unwrap();
@@ -115,8 +115,8 @@ fn scans_of_many_parts_are_complete() {
 /// Keys that share a long prefix and lie far from the range's bounds.
 #[test]
 fn descending_scans_find_crowded_rows() {
-    let folder = tempdir().unwrap();
-    let engine = LevelDb::open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = LevelDb::open(dir.path()).unwrap();
     let start = vec![1, b'x'].into_iter().chain([0xFE; 500]).collect::<Vec<u8>>();
     let key = |n: u32| [start.as_slice(), &n.to_be_bytes()].concat();
     let writes: Vec<_> = (0..2_000).map(|n| (key(n), Some(Vec::new()))).collect();
@@ -132,8 +132,8 @@ fn descending_scans_find_crowded_rows() {
 #[test]
 fn scans_see_a_snapshot() {
     for order in [Order::Ascending, Order::Descending] {
-        let folder = tempdir().unwrap();
-        let engine = small(folder.path()).unwrap();
+        let dir = tempdir().unwrap();
+        let engine = small(dir.path()).unwrap();
         for n in 0..2_000 {
             put(&engine, &key(n), b"before").unwrap();
         }
@@ -161,7 +161,7 @@ fn scans_see_a_snapshot() {
         // Tables that only the scan needed are gone.
         engine.compact().unwrap();
         let rows = all(&engine).unwrap();
-        let bytes: u64 = tables(&folder.path().join("leveldb"))
+        let bytes: u64 = tables(&dir.path().join("leveldb"))
             .iter()
             .map(|t| fs::metadata(t).unwrap().len())
             .sum();
@@ -171,8 +171,8 @@ fn scans_see_a_snapshot() {
 
 #[test]
 fn compaction_drops_deleted_rows() {
-    let folder = tempdir().unwrap();
-    let engine = small(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = small(dir.path()).unwrap();
     for n in 0..3_000 {
         put(&engine, &key(n), &[7; 50]).unwrap();
     }
@@ -181,7 +181,7 @@ fn compaction_drops_deleted_rows() {
     }
     engine.compact().unwrap();
     assert_eq!(all(&engine).unwrap(), vec![(key(0), vec![7; 50])]);
-    let tables = tables(&folder.path().join("leveldb"));
+    let tables = tables(&dir.path().join("leveldb"));
     assert_eq!(tables.len(), 1);
     assert!(fs::metadata(&tables[0]).unwrap().len() < 500);
 }
@@ -189,18 +189,18 @@ fn compaction_drops_deleted_rows() {
 /// Acknowledged writes survive a kill, and a truncated log recovers its prefix.
 #[test]
 fn a_killed_process_loses_nothing_acknowledged() {
-    let folder = tempdir().unwrap();
-    let engine = LevelDb::open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = LevelDb::open(dir.path()).unwrap();
     for n in 0..100 {
         put(&engine, &key(n), &vec![7; n as usize * 100]).unwrap();
         if n % 30 == 0 {
-            let copy = killed(folder.path());
+            let copy = killed(dir.path());
             assert_eq!(all(&LevelDb::open(copy.path()).unwrap()).unwrap().len(), n as usize + 1);
         }
     }
-    let whole = fs::read(&files(&folder.path().join("leveldb"), ".log")[0]).unwrap();
+    let whole = fs::read(&files(&dir.path().join("leveldb"), ".log")[0]).unwrap();
     for cut in (0..whole.len()).step_by(whole.len() / 40) {
-        let copy = killed(folder.path());
+        let copy = killed(dir.path());
         fs::write(&files(&copy.path().join("leveldb"), ".log")[0], &whole[..cut]).unwrap();
         for _ in 0..2 {
             let engine = LevelDb::open(copy.path()).unwrap();
@@ -217,13 +217,13 @@ fn a_killed_process_loses_nothing_acknowledged() {
 }
 
 /// Corrupts one byte of a file, and returns whether reading failed. A read that succeeds must be correct.
-fn damage_is_noticed(folder: &Path, file: &Path, at: usize, expected: &Rows) -> bool {
+fn damage_is_noticed(dir: &Path, file: &Path, at: usize, expected: &Rows) -> bool {
     let whole = fs::read(file).unwrap();
     let mut damaged = whole.clone();
     damaged[at] ^= 0x10;
     fs::write(file, damaged).unwrap();
     let name = file.file_name().unwrap().to_str().unwrap();
-    let read = LevelDb::open(folder).map_err(|error| error.to_string()).and_then(|engine| {
+    let read = LevelDb::open(dir).map_err(|error| error.to_string()).and_then(|engine| {
         let rows = all(&engine).map_err(message)?;
         assert!(rows == *expected, "byte {at} of {name}: rows are missing or wrong");
         Ok(())
@@ -237,15 +237,15 @@ fn damage_is_noticed(folder: &Path, file: &Path, at: usize, expected: &Rows) -> 
 
 #[test]
 fn damaged_tables_are_noticed() {
-    let folder = tempdir().unwrap();
-    let engine = small(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = small(dir.path()).unwrap();
     for n in 0..200 {
         put(&engine, &key(n), &[n as u8; 50]).unwrap();
     }
     engine.compact().unwrap();
     let expected = all(&engine).unwrap();
     drop(engine);
-    let original = killed(folder.path());
+    let original = killed(dir.path());
     let file = &tables(&original.path().join("leveldb"))[0];
     let length = fs::metadata(file).unwrap().len() as usize;
     let noticed = (0..length).step_by(7).filter(|at| {
@@ -273,19 +273,19 @@ fn damaged_tables_are_noticed() {
 /// Compaction must not turn a corrupt table into a valid one with missing rows.
 #[test]
 fn damage_is_not_compacted_away() {
-    let folder = tempdir().unwrap();
-    let engine = small(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = small(dir.path()).unwrap();
     for n in 0..500 {
         put(&engine, &key(n), &[n as u8; 50]).unwrap();
     }
     drop(engine);
-    let data = folder.path().join("leveldb");
+    let data = dir.path().join("leveldb");
     let damaged = &tables(&data)[0];
     let mut bytes = fs::read(damaged).unwrap();
     bytes[20] ^= 1;
     fs::write(damaged, &bytes).unwrap();
     let named = damaged.display().to_string();
-    let engine = LevelDb::open(folder.path()).unwrap();
+    let engine = LevelDb::open(dir.path()).unwrap();
     for refused in [
         engine.compact(),
         get(&engine, &key(0)).map(drop),
@@ -299,17 +299,17 @@ fn damage_is_not_compacted_away() {
     drop(engine);
     bytes[20] ^= 1;
     fs::write(damaged, bytes).unwrap();
-    assert_eq!(all(&small(folder.path()).unwrap()).unwrap().len(), 500);
+    assert_eq!(all(&small(dir.path()).unwrap()).unwrap().len(), 500);
 }
 
 #[test]
 fn damaged_logs_and_manifests_are_refused() {
-    let folder = tempdir().unwrap();
-    let engine = LevelDb::open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = LevelDb::open(dir.path()).unwrap();
     for n in 0..20 {
         put(&engine, &key(n), b"value").unwrap();
     }
-    let original = killed(folder.path());
+    let original = killed(dir.path());
     let expected = all(&engine).unwrap();
     drop(engine);
     for part_of_name in [".log", "MANIFEST"] {
@@ -327,14 +327,14 @@ fn damaged_logs_and_manifests_are_refused() {
 
 #[test]
 fn missing_files_are_refused() {
-    let folder = tempdir().unwrap();
-    let engine = small(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let engine = small(dir.path()).unwrap();
     for n in 0..500 {
         put(&engine, &key(n), &[n as u8; 50]).unwrap();
     }
     drop(engine);
     for part_of_name in [".ldb", ".log", "MANIFEST", "CURRENT"] {
-        let copy = killed(folder.path());
+        let copy = killed(dir.path());
         fs::remove_file(&files(&copy.path().join("leveldb"), part_of_name)[0]).unwrap();
         for _ in 0..2 {
             let error = LevelDb::open(copy.path()).err().expect(part_of_name).to_string();
@@ -342,7 +342,7 @@ fn missing_files_are_refused() {
             assert!(says.iter().any(|says| error.contains(says)), "{error}");
         }
     }
-    let copy = killed(folder.path());
+    let copy = killed(dir.path());
     fs::write(copy.path().join("leveldb/CURRENT"), "MANIFEST-999999\n").unwrap();
     let error = LevelDb::open(copy.path()).err().unwrap().to_string();
     assert!(error.contains("MANIFEST-999999"), "{error}");
@@ -351,9 +351,9 @@ fn missing_files_are_refused() {
 /// After a failure all calls fail, and no acknowledged write is lost.
 #[test]
 fn it_stops_at_the_first_failure() {
-    let folder = tempdir().unwrap();
-    let engine = small(folder.path()).unwrap();
-    let (data, elsewhere) = (folder.path().join("leveldb"), folder.path().join("elsewhere"));
+    let dir = tempdir().unwrap();
+    let engine = small(dir.path()).unwrap();
+    let (data, elsewhere) = (dir.path().join("leveldb"), dir.path().join("elsewhere"));
     for n in 0..100 {
         put(&engine, &key(n), b"value").unwrap();
     }
@@ -373,6 +373,6 @@ fn it_stops_at_the_first_failure() {
         assert_eq!(message(refused.unwrap_err()), said);
     }
     drop(engine);
-    let rows = all(&small(folder.path()).unwrap()).unwrap();
+    let rows = all(&small(dir.path()).unwrap()).unwrap();
     assert!(rows.len() as u32 >= acknowledged && rows.iter().all(|(_, value)| value == b"value"));
 }

@@ -101,8 +101,8 @@ fn table_bytes(directory: &Path) -> u64 {
 }
 
 fn expired_rows_are_dropped_at_the_horizon<E: Lsm>(open: fn(&Path) -> E) {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path());
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path());
     fill(&engine, |n| n % 7 != 0);
     run_passes(&engine);
     assert_eq!(all(&engine).unwrap().len(), ROWS as usize);
@@ -114,14 +114,14 @@ fn expired_rows_are_dropped_at_the_horizon<E: Lsm>(open: fn(&Path) -> E) {
 }
 
 fn rows_that_expired_before_a_restart_are_dropped<E: Lsm>(open: fn(&Path) -> E) {
-    let folder = tempdir().unwrap();
-    fill(&open(folder.path()), |_| true);
-    shrinks_below(&open(folder.path()), ROWS / 10);
+    let dir = tempdir().unwrap();
+    fill(&open(dir.path()), |_| true);
+    shrinks_below(&open(dir.path()), ROWS / 10);
 }
 
 fn deleted_rows_are_dropped_without_a_full_buffer<E: Lsm>(open: fn(&Path) -> E) {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path());
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path());
     fill(&engine, |_| false);
     (10..ROWS).for_each(|n| delete(&engine, &key(n)).unwrap());
     shrinks_below(&engine, ROWS / 10);
@@ -129,8 +129,8 @@ fn deleted_rows_are_dropped_without_a_full_buffer<E: Lsm>(open: fn(&Path) -> E) 
 }
 
 fn a_few_expired_rows_cause_no_compaction<E: Lsm>(open: fn(&Path) -> E) {
-    let folder = tempdir().unwrap();
-    let engine = open(folder.path());
+    let dir = tempdir().unwrap();
+    let engine = open(dir.path());
     fill(&engine, |n| n % 50 == 25);
     set_horizon(&engine, EXPIRY_MS);
     run_passes(&engine);

@@ -14,7 +14,7 @@ const DIRECTORY: &str = "incoming";
 
 /// Writes and ingests SST files.
 pub(super) struct BulkLoader {
-    folder: PathBuf,
+    dir: PathBuf,
     options: Options,
     /// The number of files created so far.
     count: AtomicU64,
@@ -23,18 +23,18 @@ pub(super) struct BulkLoader {
 impl BulkLoader {
     /// Creates a loader for the database in `data`, and removes files left by a crash.
     pub(super) fn new(data: &Path, options: Options) -> io::Result<Self> {
-        let folder = data.join(DIRECTORY);
-        match fs::remove_dir_all(&folder) {
+        let dir = data.join(DIRECTORY);
+        match fs::remove_dir_all(&dir) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            _ => Ok(Self { folder, options, count: AtomicU64::new(0) }),
+            _ => Ok(Self { dir, options, count: AtomicU64::new(0) }),
         }
     }
 
     /// Ingests `rows`, whose keys must ascend. RocksDB syncs the file and records it in the manifest.
     pub(super) fn add(&self, db: &DB, family: &ColumnFamily, rows: &WriteSet) -> EngineResult<()> {
-        fs::create_dir_all(&self.folder).map_err(EngineError::read)?;
+        fs::create_dir_all(&self.dir).map_err(EngineError::read)?;
         let count = self.count.fetch_add(1, Ordering::Relaxed);
-        let path = self.folder.join(format!("{count}.sst"));
+        let path = self.dir.join(format!("{count}.sst"));
         let added = self.write(&path, rows).map_err(EngineError::read).and_then(|()| {
             let mut options = IngestExternalFileOptions::default();
             options.set_move_files(true);
@@ -70,10 +70,10 @@ mod tests {
 
     #[test]
     fn a_partial_file_left_by_a_crash_is_removed() {
-        let folder = tempfile::tempdir().unwrap();
-        let open = || RocksDb::open(folder.path(), Tuning::default()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let open = || RocksDb::open(dir.path(), Tuning::default()).unwrap();
         put(&open(), b"\x01a", b"1").unwrap();
-        let incoming = folder.path().join("rocksdb").join(DIRECTORY);
+        let incoming = dir.path().join("rocksdb").join(DIRECTORY);
         fs::create_dir(&incoming).unwrap();
         fs::write(incoming.join("0.sst"), "half a table").unwrap();
         let db = open();

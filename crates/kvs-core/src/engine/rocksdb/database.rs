@@ -57,11 +57,11 @@ impl Deref for ReadHandle<'_> {
 }
 
 impl Database {
-    pub(super) fn open(options: Options, horizon: ExpiryHorizon, folder: &Folder) -> Result<Self> {
-        match open(options.clone(), &horizon, folder) {
+    pub(super) fn open(options: Options, horizon: ExpiryHorizon, dir: &Folder) -> Result<Self> {
+        match open(options.clone(), &horizon, dir) {
             Ok(db) => Ok(Self::new(Some(db), None, options, horizon)),
-            Err(DbaError::DiskFull { .. }) if !folder.is_new() => {
-                let db = open_to_read(&mut options.clone(), folder)?;
+            Err(DbaError::DiskFull { .. }) if !dir.is_new() => {
+                let db = open_to_read(&mut options.clone(), dir)?;
                 Ok(Self::new(None, Some(db), options, horizon))
             }
             Err(error) => Err(error),
@@ -102,7 +102,7 @@ impl Database {
     }
 
     /// Returns the writable handle. Opens it if necessary, since an admitted write means that there is space again.
-    pub(super) fn to_write(&self, wait: Wait, folder: &Folder) -> EngineResult<&DB> {
+    pub(super) fn to_write(&self, wait: Wait, dir: &Folder) -> EngineResult<&DB> {
         if let Some(db) = self.writable() {
             return Ok(db);
         }
@@ -111,8 +111,7 @@ impl Database {
         }
         let _opening = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
         if self.writable().is_none() {
-            let db =
-                open(self.options.clone(), &self.horizon, folder).map_err(EngineError::read)?;
+            let db = open(self.options.clone(), &self.horizon, dir).map_err(EngineError::read)?;
             // Can't fail, because `opening` is held.
             let _ = self.writable.set(db);
             let readable = self.readable.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -128,64 +127,64 @@ impl Database {
 }
 
 /// Opens the database for writing, unless synced writes are missing.
-fn open(mut options: Options, horizon: &ExpiryHorizon, folder: &Folder) -> Result<DB> {
-    let problem = |error| folder.problem("RocksDB can't open its data", error);
-    let data = folder.data();
+fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<DB> {
+    let problem = |error| dir.problem("RocksDB can't open its data", error);
+    let data = dir.data();
     // Every existing database has a log, but RocksDB doesn't notice if it is gone.
     if data.join("CURRENT").exists() && logs::list(data).is_empty() {
-        folder.check_synced(None)?;
+        dir.check_synced(None)?;
     }
     options.set_wal_recovery_mode(DBRecoveryMode::AbsoluteConsistency);
     options.set_track_and_verify_wals_in_manifest(true);
     let opened = match DB::open_cf_descriptors(&options, data, families(&options, horizon)) {
         Err(error) if lacks_logs(&error) => {
-            skip_damage(&mut options, folder)?;
+            skip_damage(&mut options, dir)?;
             options.set_track_and_verify_wals_in_manifest(false);
             DB::open_cf_descriptors(&options, data, families(&options, horizon))
         }
         Err(error) if error.kind() == ErrorKind::Corruption => {
             // Check read-only first, because opening for writing discards everything after the corruption.
-            drop(open_to_read(&mut options, folder)?);
+            drop(open_to_read(&mut options, dir)?);
             // Older releases recycled logs, so stale data after the last record is normal there.
-            if folder.knows_synced() {
-                folder.breaks_off(&error);
+            if dir.knows_synced() {
+                dir.breaks_off(&error);
             }
             DB::open_cf_descriptors(&options, data, families(&options, horizon))
         }
         opened => opened,
     };
     let db = opened.map_err(problem)?;
-    folder.check_synced(Some(db.latest_sequence_number()))?;
+    dir.check_synced(Some(db.latest_sequence_number()))?;
     // Recovery has flushed the log to tables.
-    folder.synced(db.latest_sequence_number());
+    dir.synced(db.latest_sequence_number());
     Ok(db)
 }
 
 /// Opens what is left of the logs, read-only, and leaves the recovery mode that worked in `options`.
-fn open_to_read(options: &mut Options, folder: &Folder) -> Result<DB> {
+fn open_to_read(options: &mut Options, dir: &Folder) -> Result<DB> {
     let open = |options: &Options| {
         let families = families(options, &ExpiryHorizon::opening());
-        DB::open_cf_descriptors_read_only(options, folder.data(), families, false)
+        DB::open_cf_descriptors_read_only(options, dir.data(), families, false)
     };
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     let mut opened = open(options);
     if opened.as_ref().is_err_and(|error| error.kind() == ErrorKind::Corruption)
-        && logs::is_closed_log_damaged(folder.data())
+        && logs::is_closed_log_damaged(dir.data())
     {
-        skip_damage(options, folder)?;
+        skip_damage(options, dir)?;
         opened = open(options);
     }
-    let db = opened.map_err(|error| folder.problem("RocksDB can't open its data", error))?;
-    folder.check_synced(Some(db.latest_sequence_number()))?;
+    let db = opened.map_err(|error| dir.problem("RocksDB can't open its data", error))?;
+    dir.check_synced(Some(db.latest_sequence_number()))?;
     Ok(db)
 }
 
 /// Prepares to recover every batch that is still readable, if the loss of the others is accepted.
-fn skip_damage(options: &mut Options, folder: &Folder) -> Result<()> {
-    folder.check_gap()?;
+fn skip_damage(options: &mut Options, dir: &Folder) -> Result<()> {
+    dir.check_gap()?;
     options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
-    logs::blank_unfinished_batches(folder.data())
-        .map_err(|error| folder.problem("can't repair a corrupt log", error))
+    logs::blank_unfinished_batches(dir.data())
+        .map_err(|error| dir.problem("can't repair a corrupt log", error))
 }
 
 /// Returns a column family for each row kind, and the mandatory empty default one. With its own options, the default
@@ -223,18 +222,18 @@ mod tests {
 
     #[test]
     fn the_read_only_handle_is_closed_after_the_first_write() {
-        let folder = tempfile::tempdir().unwrap();
-        put(&RocksDb::open(folder.path(), Tuning::default()).unwrap(), b"\x01a", b"1").unwrap();
-        let folder = Folder::open(folder.path(), "rocksdb").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        put(&RocksDb::open(dir.path(), Tuning::default()).unwrap(), b"\x01a", b"1").unwrap();
+        let dir = Folder::open(dir.path(), "rocksdb").unwrap();
         let options = Tuning::default().options();
         // Simulates a full disk.
-        let readable = open_to_read(&mut options.clone(), &folder).unwrap();
+        let readable = open_to_read(&mut options.clone(), &dir).unwrap();
         let database = Database::new(None, Some(readable), options, ExpiryHorizon::default());
         let ReadHandle::Readable(reading) = database.to_read().unwrap() else {
             panic!("already writable")
         };
-        assert!(matches!(database.to_write(Wait::Never, &folder), Err(EngineError::WouldBlock)));
-        database.to_write(Wait::Allowed, &folder).unwrap();
+        assert!(matches!(database.to_write(Wait::Never, &dir), Err(EngineError::WouldBlock)));
+        database.to_write(Wait::Allowed, &dir).unwrap();
         assert!(matches!(database.to_read().unwrap(), ReadHandle::Writable(_)));
         assert_eq!(Arc::strong_count(&reading), 1, "the handle is still shared");
         let family = reading.cf_handle(RowKind::Plain.name()).unwrap();

@@ -138,7 +138,7 @@ pub struct RocksDb {
     /// space.
     is_full: AtomicBool,
     // Dropped last, so that the directory lock is held until the database is closed.
-    folder: Folder,
+    dir: Folder,
 }
 
 impl RocksDb {
@@ -146,8 +146,8 @@ impl RocksDb {
     ///
     /// On a small file system the write buffer is scaled down, so that there is space to flush it.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Self> {
-        let folder = Folder::open(path, "rocksdb")?;
-        let write_buffer_bytes = tuning.write_buffer_bytes.min(folder.write_buffer_bytes_max());
+        let dir = Folder::open(path, "rocksdb")?;
+        let write_buffer_bytes = tuning.write_buffer_bytes.min(dir.write_buffer_bytes_max());
         let mut options = Tuning { write_buffer_bytes, ..tuning }.options();
         let is_small = write_buffer_bytes < tuning.write_buffer_bytes;
         if is_small {
@@ -155,13 +155,13 @@ impl RocksDb {
         }
         let working_bytes =
             if is_small { FIRST_COMPACTION_BUFFERS * write_buffer_bytes as u64 } else { 0 };
-        options.create_if_missing(folder.is_new());
-        options.create_missing_column_families(folder.is_new());
+        options.create_if_missing(dir.is_new());
+        options.create_missing_column_families(dir.is_new());
         let counts = tuning.counts.then(|| options.clone());
-        let tables = BulkLoader::new(folder.data(), options.clone())
-            .map_err(|error| folder.problem("can't remove partial SST files", error))?;
-        let database = Database::open(options, ExpiryHorizon::opening(), &folder)?;
-        folder.ready()?;
+        let tables = BulkLoader::new(dir.data(), options.clone())
+            .map_err(|error| dir.problem("can't remove partial SST files", error))?;
+        let database = Database::open(options, ExpiryHorizon::opening(), &dir)?;
+        dir.ready()?;
 
         let mut write_nonblocking = WriteOptions::default();
         write_nonblocking.set_no_slowdown(true);
@@ -182,7 +182,7 @@ impl RocksDb {
             write_synced,
             working_bytes,
             is_full: AtomicBool::new(false),
-            folder,
+            dir,
         };
         engine.database.horizon.opened(&engine);
         Ok(engine)
@@ -263,7 +263,7 @@ impl Engine for RocksDb {
     }
 
     fn folder(&self) -> Option<&Path> {
-        Some(self.folder.path())
+        Some(self.dir.path())
     }
 
     fn get(&self, key: &[u8], wait: Wait, found: &mut dyn FnMut(&[u8])) -> EngineResult<()> {
@@ -292,7 +292,7 @@ impl Engine for RocksDb {
             (false, Wait::Never) => &self.write_nonblocking,
             (false, Wait::Allowed) => &self.write,
         };
-        let db = self.database.to_write(wait, &self.folder)?;
+        let db = self.database.to_write(wait, &self.dir)?;
         let mut batch = WriteBatch::with_capacity_bytes(
             BATCH_HEADER_BYTES + writes.bytes() + writes.len() * RECORD_HEADER_BYTES,
         );
@@ -320,7 +320,7 @@ impl Engine for RocksDb {
         }
         if let Some(before) = before {
             // Each write takes one sequence number, greater than all earlier ones.
-            self.folder.synced(before + writes.len() as u64);
+            self.dir.synced(before + writes.len() as u64);
         }
         Ok(())
     }
@@ -331,7 +331,7 @@ impl Engine for RocksDb {
 
     fn bulk_load(&self, writes: &WriteSet) -> EngineResult<()> {
         let Some((first, _)) = writes.iter().next() else { return Ok(()) };
-        let db = self.database.to_write(Wait::Allowed, &self.folder)?;
+        let db = self.database.to_write(Wait::Allowed, &self.dir)?;
         self.tables.add(db, family(db, first)?, writes)
     }
 
@@ -381,11 +381,11 @@ impl Engine for RocksDb {
         let written = db.latest_sequence_number();
         if self.is_full.load(Ordering::Relaxed) {
             // RocksDB would treat a failed log sync as unrecoverable.
-            self.folder.sync_files("log").map_err(EngineError::write)?;
+            self.dir.sync_files("log").map_err(EngineError::write)?;
         } else {
             db.flush_wal(true).map_err(EngineError::write)?;
         }
-        self.folder.synced(written);
+        self.dir.synced(written);
         Ok(())
     }
 
@@ -414,7 +414,7 @@ impl Engine for RocksDb {
     }
 
     fn compact_while(&self, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
-        let db = self.database.to_write(Wait::Allowed, &self.folder)?;
+        let db = self.database.to_write(Wait::Allowed, &self.dir)?;
         let failed_before = background_errors(db)?;
         let files = db.live_files().map_err(EngineError::read)?;
         for kind in RowKind::ALL {

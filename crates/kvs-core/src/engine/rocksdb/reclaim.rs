@@ -17,7 +17,7 @@ impl RocksDb {
     /// all their rows are obsolete.
     pub(super) fn release_logs(&self) -> EngineResult<()> {
         let allowed = self.stats().tables_bytes.unwrap_or(0).max(self.write_buffer_bytes);
-        if logs::closed_bytes(self.folder.data()) > allowed { self.flush_all() } else { Ok(()) }
+        if logs::closed_bytes(self.dir.data()) > allowed { self.flush_all() } else { Ok(()) }
     }
 }
 

@@ -12,8 +12,8 @@ use crate::error::DbaError;
 
 #[test]
 fn filters_leave_the_write_buffer_to_writes() {
-    let (folder, tuning) = (tempfile::tempdir().unwrap(), Tuning::default());
-    let db = RocksDb::open(folder.path(), tuning).unwrap();
+    let (dir, tuning) = (tempfile::tempdir().unwrap(), Tuning::default());
+    let db = RocksDb::open(dir.path(), tuning).unwrap();
     // RocksDB reports a column family's memory only after its first write.
     for kind in RowKind::ALL {
         put(&db, &[kind as u8], b"").unwrap();
@@ -24,8 +24,8 @@ fn filters_leave_the_write_buffer_to_writes() {
 
 #[test]
 fn scan_once_does_not_fill_the_cache() {
-    let folder = tempfile::tempdir().unwrap();
-    let db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let db = RocksDb::open(dir.path(), Tuning::default()).unwrap();
     let kind = RowKind::Replica as u8;
     for n in 0..100 {
         put(&db, &[kind, n], &[n; 10_000]).unwrap();
@@ -71,9 +71,9 @@ fn misses_of_repeated_lookups(db: &RocksDb) -> u64 {
 
 #[test]
 fn a_filter_larger_than_the_cache_is_not_read_for_each_lookup() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let tuning = Tuning { block_cache_bytes: 128 << 10, counts: true, ..Tuning::default() };
-    let db = RocksDb::open(folder.path(), tuning).unwrap();
+    let db = RocksDb::open(dir.path(), tuning).unwrap();
     // A filter of 250 kB.
     db.bulk_load(&even_rows(400_000)).unwrap();
     assert_eq!(misses_of_repeated_lookups(&db), 0);
@@ -81,23 +81,23 @@ fn a_filter_larger_than_the_cache_is_not_read_for_each_lookup() {
 
 #[test]
 fn the_unpartitioned_filter_of_an_older_release_stays_in_the_cache() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let tuning = Tuning { block_cache_bytes: 8 << 20, counts: true, ..Tuning::default() };
-    let mut db = RocksDb::open(folder.path(), tuning).unwrap();
+    let mut db = RocksDb::open(dir.path(), tuning).unwrap();
     let (mut blocks, mut options) = (BlockBasedOptions::default(), Options::default());
     // A filter of 1 MB, an eighth of the cache.
     blocks.set_bloom_filter(40.0, false);
     options.set_block_based_table_factory(&blocks);
-    db.tables = BulkLoader::new(db.folder.data(), options).unwrap();
+    db.tables = BulkLoader::new(db.dir.data(), options).unwrap();
     db.bulk_load(&even_rows(400_000)).unwrap();
     assert_eq!(misses_of_repeated_lookups(&db), 0);
 }
 
 #[test]
 fn point_reads_access_files_inline_only_while_they_are_fast() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let tuning = Tuning { block_cache_bytes: 64 << 10, ..Tuning::default() };
-    let open = || RocksDb::open(folder.path(), tuning).unwrap();
+    let open = || RocksDb::open(dir.path(), tuning).unwrap();
     open().bulk_load(&even_rows(100_000)).unwrap();
     let db = open();
     let read_at_once = |n| db.get(&key(n), Wait::Never, &mut |_| {});
@@ -110,8 +110,8 @@ fn point_reads_access_files_inline_only_while_they_are_fast() {
 
 #[test]
 fn a_table_with_a_long_run_of_tombstones_is_compacted() {
-    let folder = tempfile::tempdir().unwrap();
-    let db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let db = RocksDb::open(dir.path(), Tuning::default()).unwrap();
     db.bulk_load(&even_rows(200_000)).unwrap();
     let mut deletes = WriteSet::default();
     (0..40_000).step_by(2).for_each(|n| deletes.stored(&key(n), None));
@@ -139,17 +139,17 @@ fn close_a_log(db: &RocksDb, values: u8) {
 #[test]
 fn damage_in_any_block_of_an_older_log_is_skipped() {
     for block in 0..6 {
-        let folder = tempfile::tempdir().unwrap();
-        let open = || RocksDb::open(folder.path(), Tuning::default());
+        let dir = tempfile::tempdir().unwrap();
+        let open = || RocksDb::open(dir.path(), Tuning::default());
         close_a_log(&open().unwrap(), 4);
-        let [older, _] = &logs::list(&folder.path().join("rocksdb"))[..] else { panic!("not two") };
+        let [older, _] = &logs::list(&dir.path().join("rocksdb"))[..] else { panic!("not two") };
         let mut bytes = fs::read(older).unwrap();
         bytes[block * (32 << 10) + 20_000] ^= 1;
         fs::write(older, &bytes).unwrap();
 
         assert!(matches!(open(), Err(DbaError::LostWrites { .. })), "block {block}");
         assert!(fs::read(older).unwrap() == bytes, "a refused open changed the log");
-        Folder::accept_loss(folder.path()).unwrap();
+        Folder::accept_loss(dir.path()).unwrap();
         let db = open().unwrap();
         assert_eq!(get(&db, &key(0)).unwrap(), Some(vec![4; 70_000]));
         for n in [0, 4] {
@@ -160,8 +160,8 @@ fn damage_in_any_block_of_an_older_log_is_skipped() {
 
 #[test]
 fn logs_that_outweigh_the_tables_are_released() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut db = RocksDb::open(folder.path(), Tuning::default()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let mut db = RocksDb::open(dir.path(), Tuning::default()).unwrap();
     db.write_buffer_bytes = 1 << 20;
     let unflushed_rows = |db: &RocksDb| db.tables(RowKind::Entity).unwrap().is_empty();
     for is_kept in [true, false] {

@@ -1,11 +1,11 @@
-//! Positions from what is counted.
+//! Answers rank queries from the in-memory indexes.
 
 use std::sync::Mutex;
 
 use async_trait::async_trait;
 
 use super::counts::{Counts, lock};
-use super::index::{FEW, Index, Needs, Place, Selected, Unread, take};
+use super::index::{FEW, Index, Needs, Rank, Selected, Unread, take};
 use super::keys::Keys;
 use super::scanned::{between, edge};
 use super::{Part, Ranks};
@@ -24,10 +24,10 @@ impl Counts {
 impl Ranks for Counts {
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64> {
         let index = self.index(part, Needs::Key(key)).await?;
-        let place = lock(&index).place(key, is_there);
-        match place {
-            Place::After(before) => Ok(before),
-            Place::Beyond(mut before, from) => {
+        let rank = lock(&index).rank(key, is_there);
+        match rank {
+            Rank::Exact(before) => Ok(before),
+            Rank::AtLeast(mut before, from) => {
                 let count = |_: &[u8], _: &[u8]| {
                     before += 1;
                     true
@@ -36,7 +36,7 @@ impl Ranks for Counts {
                 self.scanned().each(part, range, Order::Ascending, FEW, count).await?;
                 Ok(before)
             }
-            Place::In(block) => {
+            Rank::InBlock(block) => {
                 let keys = self.read(part, &block).await?;
                 let before = block.before + keys.before(key) as u64;
                 self.learn(part, &index, &block, keys);
@@ -55,7 +55,7 @@ impl Ranks for Counts {
         };
         let keys = self.read(part, &block).await?;
         let within = usize::try_from(position.saturating_sub(block.before)).unwrap_or(usize::MAX);
-        // If a writer has taken keys away meanwhile, the last one is off by no more than that.
+        // If a concurrent writer removed keys, the last key is off by at most that many positions.
         let selected = keys.get(within).or_else(|| keys.from(0).next_back()).map(<[u8]>::to_vec);
         self.learn(part, &index, &block, keys);
         Ok(selected)

@@ -1,4 +1,4 @@
-//! The indexes of entities whose positions were asked for lately.
+//! A cache of rank indexes for recently queried entities.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -18,30 +18,30 @@ use crate::key::Key;
 use crate::lock::Locks;
 use crate::scan::{Order, Scan};
 
-/// Memory for all indexes together.
+/// The memory budget of all indexes.
 const BYTES_MAX: u64 = 32 << 20;
-/// What an index takes at least.
+/// The minimum weight of an index.
 const INDEX_BYTES: usize = 1 << 10;
-/// So often those are given up that nobody has asked for since the time before.
+/// The interval at which indexes that were unused since the previous sweep are evicted.
 const IDLE: Duration = Duration::from_secs(300);
 
 type Indexes = Cache<Arc<[u8]>, Counted, Bytes>;
 
-/// Counts of rows by entity, kept up to date by whoever writes.
+/// Rank indexes by entity, which writers keep up to date.
 ///
-/// An index is made in the entity's turn, and so is every write. So each write that comes after is seen.
+/// Building an index and writing both hold the entity's lock, so an index sees every later write.
 pub(in crate::entity) struct Counts {
     rows: Arc<dyn Dba>,
     locks: Arc<Locks>,
     indexes: Arc<Indexes>,
-    /// Gives up idle ones, once there are any. Without it they go when others need the room.
+    /// Evicts idle indexes. Started with the first index. Without it, only memory pressure evicts them.
     ticker: OnceLock<Option<Ticker>>,
 }
 
 #[derive(Clone)]
 struct Counted {
     index: Arc<Mutex<Index>>,
-    /// The memory that it took when it was put there.
+    /// The index's weight when it was inserted.
     bytes: usize,
 }
 
@@ -49,7 +49,7 @@ impl Counted {
     fn new(index: Arc<Mutex<Index>>) -> Self {
         let bytes = {
             let index = lock(&index);
-            // Readers without the turn add up to two bytes for each key, and can't have it weighed again.
+            // Readers without the lock can add up to two bytes per key, and can't update the weight.
             INDEX_BYTES + index.bytes().max((2 * index.len()).min(BYTES_MAX / 4) as usize)
         };
         Self { index, bytes }
@@ -70,10 +70,10 @@ pub(super) fn lock(index: &Mutex<Index>) -> MutexGuard<'_, Index> {
 }
 
 impl Counts {
-    /// Counts of `rows`, whose writers hold the entity's lock of `locks`.
+    /// Creates a cache over `rows`. Writers must hold the entity's lock in `locks`.
     pub(in crate::entity) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>) -> Self {
         let mut options = OptionsBuilder::new();
-        // One shard, as no index may weigh more than a shard does.
+        // Use one shard, because an entry may not weigh more than a shard.
         options.shards(1).estimated_items_capacity(1_024).weight_capacity(BYTES_MAX);
         let indexes = match options.build() {
             Ok(options) => Cache::with_options(
@@ -87,17 +87,17 @@ impl Counts {
         Self { rows, locks, indexes: Arc::new(indexes), ticker: OnceLock::new() }
     }
 
-    /// Forgets all counts, as somebody else has written to the rows.
+    /// Invalidates all indexes after an external write.
     pub(in crate::entity) fn forget(&self) {
         self.indexes.clear();
     }
 
-    /// Whether rows of the entity `name` are counted.
+    /// Returns whether the entity `name` has an index.
     pub(in crate::entity) fn has(&self, name: &[u8]) -> bool {
         self.indexes.contains_key(name)
     }
 
-    /// To be called before `writes` go to the entity `name`, by who has its turn; see [`Writing`].
+    /// Prepares the index update for `writes`. Call it before the write, with the entity's lock held. See [`Writing`].
     pub(in crate::entity) async fn writing(
         &self,
         name: &Arc<[u8]>,
@@ -117,7 +117,7 @@ impl Counts {
         }
     }
 
-    /// What `writes` do to the keys of an index: keys, and whether they are put.
+    /// Returns the index keys that `writes` change, each with whether it is a put.
     async fn changes(
         &self,
         name: &[u8],
@@ -136,7 +136,7 @@ impl Counts {
         });
         let mut changes: Vec<_> = changes.collect();
         if writes.is_folded() {
-            // What was put and deleted again was perhaps never there.
+            // A key that was put and then deleted may never have existed.
             for (key, is_put) in std::mem::take(&mut changes) {
                 let row = Key::new(name, [&*prefix, &key].concat());
                 if self.rows.get(&row).await?.is_some() != is_put {
@@ -147,7 +147,7 @@ impl Counts {
         Ok(changes)
     }
 
-    /// The same for rows that are ordered `by` something.
+    /// Like `changes`, for rows with a custom sort key.
     async fn changes_by(
         &self,
         name: &[u8],
@@ -168,7 +168,7 @@ impl Counts {
         Ok(changes)
     }
 
-    /// The index of `part`, in which as much is counted as `needs` say.
+    /// Returns the index of `part`, loaded far enough for `needs`.
     pub(super) async fn index(
         &self,
         part: Part<'_>,
@@ -178,15 +178,15 @@ impl Counts {
             let index = lock(index);
             index.has(needs) && index.unread_for(needs).is_none()
         };
-        if let Some(index) = self.kept(part).filter(has) {
+        if let Some(index) = self.cached(part).filter(has) {
             return Ok(index);
         }
         let name: Arc<[u8]> = part.name.into();
-        let _turn = match part.in_turn {
+        let _guard = match part.in_turn {
             true => None,
             false => Some(self.locks.lock_with(&name, part.options).await?),
         };
-        // As most answers come from what is kept, this future has a place of its own.
+        // Boxed, because most queries hit the cache and should have a small future.
         let index = Box::pin(self.count(part, needs)).await?;
         self.indexes.insert(name, Counted::new(index.clone()));
         self.ticker.get_or_init(|| {
@@ -196,9 +196,9 @@ impl Counts {
         Ok(index)
     }
 
-    /// Reads what `needs` say, in the entity's turn.
+    /// Loads the index far enough for `needs`. The caller holds the entity's lock.
     async fn count(&self, part: Part<'_>, needs: Needs<'_>) -> Result<Arc<Mutex<Index>>> {
-        let mut index = match self.kept(part) {
+        let mut index = match self.cached(part) {
             Some(index) => index,
             None => new_index(part, stored::blocks(&*self.rows, part).await?),
         };
@@ -206,17 +206,17 @@ impl Counts {
         if let Some(block) = unread {
             let keys = self.read(part, &block).await?;
             if !lock(&index).learn(&block, keys) {
-                // Where counts and rows differ, the rows are right.
+                // The stored counts disagree with the rows, so count from scratch.
                 index = new_index(part, Vec::new());
             }
         }
         while !lock(&index).has(needs) {
-            self.count_on(part, &index).await?;
+            self.count_next_page(part, &index).await?;
         }
         Ok(index)
     }
 
-    /// The keys of a block, as they are stored now.
+    /// Reads the current keys of a block.
     pub(super) async fn read(&self, part: Part<'_>, block: &Unread) -> Result<Keys> {
         let mut keys = Keys::default();
         let add = |key: &[u8], _: &[u8]| {
@@ -228,8 +228,8 @@ impl Counts {
         Ok(keys)
     }
 
-    /// Counts the next page of rows.
-    async fn count_on(&self, part: Part<'_>, index: &Mutex<Index>) -> Result<()> {
+    /// Adds the next page of rows to the index.
+    async fn count_next_page(&self, part: Part<'_>, index: &Mutex<Index>) -> Result<()> {
         if let Some(by) = part.by {
             let sorted = self.scanned().sorted(part, by).await?;
             let mut index = lock(index);
@@ -246,7 +246,7 @@ impl Counts {
         keys.for_each(|key| index.push(key));
         let last = page.last().filter(|_| page.resume.is_some());
         index.counted(last.map(|last| {
-            // The very next key.
+            // The immediate successor.
             [last.clustering.get(part.prefix.len()..).unwrap_or_default(), &[0]].concat()
         }));
         Ok(())
@@ -256,23 +256,23 @@ impl Counts {
         Scanned(&*self.rows)
     }
 
-    /// Forgets the count of one entity.
+    /// Invalidates one entity's index.
     pub(in crate::entity) fn forget_one(&self, name: &[u8]) {
         self.indexes.remove(name);
     }
 
-    fn kept(&self, part: Part<'_>) -> Option<Arc<Mutex<Index>>> {
+    fn cached(&self, part: Part<'_>) -> Option<Arc<Mutex<Index>>> {
         let counted = self.indexes.get(part.name)?;
-        let is_of_part = {
+        let matches_part = {
             let mut index = lock(&counted.index);
             index.is_used = true;
             index.prefix() == part.prefix
         };
-        is_of_part.then_some(counted.index)
+        matches_part.then_some(counted.index)
     }
 }
 
-/// An index of `part` that begins with these blocks, or with nothing counted if there are none.
+/// Creates an index of `part` from its stored blocks, or an empty one if there are none.
 fn new_index(part: Part<'_>, blocks: Vec<stored::Block>) -> Arc<Mutex<Index>> {
     let mut index = Index::new(part.prefix, part.by);
     for block in blocks {
@@ -281,7 +281,7 @@ fn new_index(part: Part<'_>, blocks: Vec<stored::Block>) -> Arc<Mutex<Index>> {
     Arc::new(Mutex::new(index))
 }
 
-/// Gives up the indexes that nobody has asked for since the last call, but for those of many rows without stored counts.
+/// Evicts the indexes that were unused since the last call, except large ones without stored counts.
 fn forget_idle(indexes: &Indexes) {
     indexes.retain(|_, counted| {
         let mut index = lock(&counted.index);
@@ -289,19 +289,19 @@ fn forget_idle(indexes: &Indexes) {
     });
 }
 
-/// A write that is under way. It has to be [finished](Self::finish): dropped before, as after an error, it forgets
-/// the entity's counts.
+/// The pending index update for a write. If it is dropped without [`finish`](Self::finish), as after an error, the
+/// index is invalidated.
 pub(in crate::entity) struct Writing<'a> {
     counts: &'a Counts,
     name: Arc<[u8]>,
     counted: Counted,
-    /// Keys, and whether they are put.
+    /// The changed keys, each with whether it is a put.
     changes: Vec<(Vec<u8>, bool)>,
     is_done: bool,
 }
 
 impl Writing<'_> {
-    /// The rows are written.
+    /// Applies the update after the write has succeeded.
     pub(in crate::entity) fn finish(mut self) {
         let mut index = lock(&self.counted.index);
         self.is_done = self.changes.iter().all(|(key, is_put)| match is_put {
@@ -334,7 +334,7 @@ mod tests {
     use crate::{CallOptions, RowKind, Store};
 
     #[tokio::test]
-    async fn counts_that_nobody_asks_for_take_no_memory() {
+    async fn idle_indexes_are_evicted() {
         let counts = Counts::new(Arc::new(Store::memory().rows(RowKind::Entity)), Arc::default());
         let options = CallOptions::default();
         for _ in 0..3 {

@@ -1,105 +1,105 @@
-//! Keys counted in blocks.
+//! An order-statistics index: keys counted in blocks.
 
 use super::By;
-use super::fingerprints::{Marks, common};
+use super::fingerprints::{Fingerprints, common};
 use super::keys::Keys;
 use crate::scan::Order;
 
-/// Most keys of a block of which more than their number is known.
+/// The maximum size of a block that holds keys or fingerprints.
 const KEYS_MAX: usize = 512;
-/// Keys of a block that is made of known ones.
+/// The size to which a block is filled when it is built from keys.
 const KEYS_FILLED: usize = 384;
-/// Neighbours that have no more keys together become one.
+/// Adjacent blocks are merged if they have at most this many keys together.
 const KEYS_MERGED: usize = 256;
 
-/// Most keys of a block of which only the number is known, unless stored blocks are longer.
+/// The maximum size of a count-only block, unless the stored blocks are larger.
 const KEYS_COUNTED_MAX: usize = 4_096;
 
-/// Most keys that are made of something else than the rows' own.
-const KEYS_MADE_MAX: u64 = 4_096;
+/// The maximum number of keys in an index with a custom sort key.
+const CUSTOM_KEYS_MAX: u64 = 4_096;
 
-/// Memory for whole keys. Of the other blocks there are only marks.
+/// The memory budget for full keys. Other blocks keep only fingerprints.
 const KNOWN_BYTES_MAX: usize = 128 << 10;
 
-/// What a block takes beside its keys, in bytes.
+/// The memory of a block besides its keys, in bytes.
 const BLOCK_BYTES: usize = 96;
 
-/// Up to so many rows are read to find a place among keys with one mark.
+/// The maximum number of rows read to rank a key among those with the same fingerprint.
 pub(super) const FEW: usize = 16;
 
-/// All keys that begin with a prefix, without it, in *blocks* of some 400 neighbours.
+/// The keys that share a prefix, without that prefix, in *blocks* of about 400 consecutive keys.
 ///
-/// How many keys each block has is always known. Of a block that was read lately the keys are known, too, and of
-/// most others the [`Marks`].
+/// Every block's key count is always known. A recently read block also holds its keys, and most others hold
+/// [`Fingerprints`].
 pub(super) struct Index {
     prefix: Vec<u8>,
-    /// If the keys are made of something, they can't be read again: all of them stay.
+    /// The custom sort key. Such keys can't be scanned by range, so all of them stay in memory.
     by: Option<By>,
-    /// From this key on nothing is counted so far; `None` once all keys are.
+    /// The first key that is not counted yet, or `None` once all are.
     until: Option<Vec<u8>>,
-    /// By block: no key of it is less. The first one is empty.
+    /// Each block's lower bound. The first is empty.
     starts: Vec<Box<[u8]>>,
-    /// By block: how many keys there are.
+    /// Each block's key count.
     counts: Vec<u32>,
     blocks: Vec<Block>,
-    /// A block of so many keys takes too long to read.
+    /// The size at which a count-only block is too slow to read.
     counted_max: usize,
-    /// How many keys were read to count them, as no counts are stored.
+    /// The number of keys that were scanned because no counts are stored.
     pushed: usize,
     known_bytes: usize,
-    marks_bytes: usize,
-    /// The block whose keys are forgotten next.
+    fingerprint_bytes: usize,
+    /// The clock hand: the position of the next block to compress.
     hand: usize,
-    /// Counts the changes, so that each has a number.
+    /// A counter that gives each change a version number.
     changes: u64,
-    /// Rows are being written: what is read meanwhile may have the changes or not.
+    /// Whether a write is in progress, so that a concurrent read may or may not include it.
     pub(super) is_writing: bool,
-    /// Whether somebody has asked for it lately.
+    /// Whether the index was queried since the last idle sweep.
     pub(super) is_used: bool,
 }
 
 struct Block {
-    /// The number of the last change.
+    /// The version of the block's last change.
     changed: u64,
     content: Content,
 }
 
 enum Content {
     Known(Keys),
-    Marked(Box<Marks>),
+    Compressed(Box<Fingerprints>),
     Counted(usize),
 }
 
 /// A block whose keys have to be read.
 pub(super) struct Unread {
     pub(super) start: Vec<u8>,
-    /// Where it ends, if not with the last key of all.
+    /// The exclusive end, or `None` for the last block.
     pub(super) end: Option<Vec<u8>>,
-    /// How many keys lie before the block.
+    /// The number of keys before the block.
     pub(super) before: u64,
     changed: u64,
 }
 
-/// What has to be counted for an answer.
+/// The part of the keys that a query needs to be counted.
 #[derive(Clone, Copy)]
 pub(super) enum Needs<'a> {
-    /// All up to this key.
+    /// All keys up to this one.
     Key(&'a [u8]),
-    /// The first so many.
+    /// The first n keys.
     Keys(u64),
 }
 
-/// Where a key stands.
-pub(super) enum Place {
-    /// So many keys are before it.
-    After(u64),
-    /// And as many more as lie from this key on.
-    Beyond(u64, Vec<u8>),
-    /// In this block.
-    In(Unread),
+/// The result of a rank lookup.
+pub(super) enum Rank {
+    /// The exact rank.
+    Exact(u64),
+    /// The rank is this number plus the count of rows from the given key up to the looked-up one.
+    AtLeast(u64, Vec<u8>),
+    /// The key is in this block, which must be read.
+    InBlock(Unread),
 }
 
-/// What has a position.
+/// The result of a select: the key, or the block that must be read for it.
 pub(super) enum Selected {
     Key(Vec<u8>),
     In(Unread),
@@ -117,7 +117,7 @@ impl Index {
             counted_max: KEYS_COUNTED_MAX,
             pushed: 0,
             known_bytes: 0,
-            marks_bytes: 0,
+            fingerprint_bytes: 0,
             hand: 0,
             changes: 0,
             is_writing: false,
@@ -125,7 +125,7 @@ impl Index {
         }
     }
 
-    /// Adds a stored block above all others. Who adds one adds all, from the one with the empty start on.
+    /// Appends a stored block. Callers must append all blocks in order, beginning with the one whose start is empty.
     pub(super) fn push_block(&mut self, start: Vec<u8>, keys: usize) {
         if self.until.take().is_some() {
             self.take_block(0);
@@ -134,8 +134,8 @@ impl Index {
         self.counted_max = self.counted_max.max(keys.saturating_mul(2));
     }
 
-    /// The block that an answer needs, if it is to be read while nobody writes: a long one or the first one, which may never
-    /// stand still for as long as that takes.
+    /// Returns the block that a query needs, if it must be read under the entity's lock. That applies to large blocks
+    /// and to the first one, which might otherwise change during every read.
     pub(super) fn unread_for(&self, needs: Needs<'_>) -> Option<Unread> {
         let at = match needs {
             Needs::Key(key) => self.block_of(key),
@@ -153,22 +153,22 @@ impl Index {
         self.by
     }
 
-    /// The memory that it takes, about.
+    /// Returns the approximate memory used.
     pub(super) fn bytes(&self) -> usize {
-        self.known_bytes + self.marks_bytes + self.blocks.len() * BLOCK_BYTES
+        self.known_bytes + self.fingerprint_bytes + self.blocks.len() * BLOCK_BYTES
     }
 
-    /// How many keys are counted.
+    /// Returns the number of keys counted.
     pub(super) fn len(&self) -> u64 {
         self.before(self.blocks.len())
     }
 
-    /// Whether it takes more to make it again than to read a block.
+    /// Returns whether rebuilding the index would cost more than reading one block.
     pub(super) fn is_costly(&self) -> bool {
         self.pushed > KEYS_COUNTED_MAX
     }
 
-    /// Whether so much is counted.
+    /// Returns whether enough keys are counted for `needs`.
     pub(super) fn has(&self, needs: Needs<'_>) -> bool {
         self.until.as_deref().is_none_or(|until| match needs {
             Needs::Key(key) => key < until,
@@ -176,17 +176,17 @@ impl Index {
         })
     }
 
-    /// From this key on nothing is counted; `None` if all is.
+    /// Returns the first key that is not counted yet, or `None` if all are.
     pub(super) fn until(&self) -> Option<&[u8]> {
         self.until.as_deref()
     }
 
-    /// Says that all keys before `until` are there.
+    /// Records that all keys before `until` are counted.
     pub(super) fn counted(&mut self, until: Option<Vec<u8>>) {
         self.until = until;
     }
 
-    /// Adds a key above all others, while they are counted.
+    /// Appends the highest key so far, during the initial count.
     pub(super) fn push(&mut self, key: &[u8]) {
         self.pushed += 1;
         let last = self.blocks.len() - 1;
@@ -196,28 +196,28 @@ impl Index {
                 self.change(last, |_, content| content.push(key));
                 return;
             }
-            // What was removed has left a block of which only the number is known.
+            // Removals have left a count-only last block.
             _ => key.to_vec(),
         };
         let mut keys = Keys::default();
         keys.push(key);
         self.add_block(last + 1, start, Content::Known(keys));
-        self.forget_some();
+        self.compress_blocks();
     }
 
-    /// Counts a key more; `false` if the index is of no use any more.
+    /// Inserts a key. Returns `false` if the index must be discarded.
     pub(super) fn insert(&mut self, key: &[u8]) -> bool {
         if !self.has(Needs::Key(key)) {
             return true;
         }
         let at = self.block_of(key);
         let inserted = self.change(at, |start, content| {
-            let is_marked = match content {
+            let is_inserted = match content {
                 Content::Known(keys) => return keys.insert(key),
-                Content::Marked(marks) => marks.insert(start, key),
+                Content::Compressed(fingerprints) => fingerprints.insert(start, key),
                 Content::Counted(_) => false,
             };
-            if !is_marked {
+            if !is_inserted {
                 *content = Content::Counted(content.len() + 1);
             }
             true
@@ -228,12 +228,12 @@ impl Index {
                 self.add_block(at + 1, start, upper);
             }
         }
-        self.forget_some();
-        let is_too_long = self.by.is_some() && self.len() > KEYS_MADE_MAX;
+        self.compress_blocks();
+        let is_too_long = self.by.is_some() && self.len() > CUSTOM_KEYS_MAX;
         inserted && !is_too_long && self.count(at) < self.counted_max
     }
 
-    /// Counts a key less; `false` if it was not there, so that the index is wrong.
+    /// Removes a key. Returns `false` if it was absent, which means that the index is wrong.
     pub(super) fn remove(&mut self, key: &[u8]) -> bool {
         if !self.has(Needs::Key(key)) {
             return true;
@@ -241,7 +241,7 @@ impl Index {
         let at = self.block_of(key);
         let removed = self.change(at, |start, content| match content {
             Content::Known(keys) => keys.remove(key),
-            Content::Marked(marks) => marks.remove(start, key),
+            Content::Compressed(fingerprints) => fingerprints.remove(start, key),
             Content::Counted(keys) => keys.checked_sub(1).map(|less| *keys = less).is_some(),
         });
         for lower in [Some(at), at.checked_sub(1)].into_iter().flatten() {
@@ -254,25 +254,27 @@ impl Index {
         removed
     }
 
-    /// Where `key` stands; `is_there` if it is known to be one of the keys.
-    pub(super) fn place(&self, key: &[u8], is_there: bool) -> Place {
+    /// Looks up the rank of `key`. Set `is_there` if the key is known to exist.
+    pub(super) fn rank(&self, key: &[u8], is_there: bool) -> Rank {
         let at = self.block_of(key);
         let before = self.before(at);
         match (self.content(at), self.starts.get(at)) {
-            (Some(Content::Known(keys)), _) => Place::After(before + keys.before(key) as u64),
-            (Some(Content::Marked(marks)), Some(start)) => match marks.around(start, key) {
-                (lower, 0) => Place::After(before + lower as u64),
-                (lower, 1) if is_there => Place::After(before + lower as u64),
-                (lower, equal) if equal <= FEW => {
-                    Place::Beyond(before + lower as u64, marks.least_beside(start, key))
+            (Some(Content::Known(keys)), _) => Rank::Exact(before + keys.before(key) as u64),
+            (Some(Content::Compressed(fingerprints)), Some(start)) => {
+                match fingerprints.around(start, key) {
+                    (lower, 0) => Rank::Exact(before + lower as u64),
+                    (lower, 1) if is_there => Rank::Exact(before + lower as u64),
+                    (lower, equal) if equal <= FEW => {
+                        Rank::AtLeast(before + lower as u64, fingerprints.lower_bound(start, key))
+                    }
+                    _ => Rank::InBlock(self.unread(at)),
                 }
-                _ => Place::In(self.unread(at)),
-            },
-            _ => Place::In(self.unread(at)),
+            }
+            _ => Rank::InBlock(self.unread(at)),
         }
     }
 
-    /// The key with so many before it; `None` if there is none.
+    /// Looks up the key at rank `position`, if there is one.
     pub(super) fn select(&self, position: u64) -> Option<Selected> {
         let (at, before) = self.block_at(position);
         Some(match self.content(at)? {
@@ -284,8 +286,8 @@ impl Index {
         })
     }
 
-    /// Appends the counted keys from `edge` on, or in descending order those before it, until `found` has `n`. Gives the
-    /// block that has to be read to go on.
+    /// Appends counted keys to `found` until it has `n`: those from `edge` on, or in descending order those before it.
+    /// Returns the block that must be read to continue.
     pub(super) fn beyond(
         &self,
         edge: &[u8],
@@ -310,8 +312,8 @@ impl Index {
         None
     }
 
-    /// Takes in the keys of a block that were read, unless they have changed meanwhile. `false` if they can't
-    /// be the ones that were counted.
+    /// Caches the keys that were read for a block, unless it changed concurrently. Returns `false` if their number
+    /// contradicts the index.
     pub(super) fn learn(&mut self, read: &Unread, mut keys: Keys) -> bool {
         let at = self.block_of(&read.start);
         let has_changed = self.blocks.get(at).is_none_or(|block| block.changed != read.changed);
@@ -330,13 +332,13 @@ impl Index {
         for (start, upper) in parts {
             self.add_block(at + 1, start, Content::Known(upper));
         }
-        self.forget_some();
+        self.compress_blocks();
         true
     }
 
-    /// Keeps no more than the marks of some blocks, if the keys take too much memory. The first and the last one
-    /// stay: the first is what is asked for most, and at either end keys may come that no mark was made for.
-    fn forget_some(&mut self) {
+    /// Compresses blocks to fingerprints until the full keys fit their budget. The first and last blocks are exempt:
+    /// the first is queried most, and both can receive keys outside the fingerprinted range.
+    fn compress_blocks(&mut self) {
         for _ in 0..self.blocks.len() {
             if self.known_bytes <= KNOWN_BYTES_MAX || self.by.is_some() {
                 return;
@@ -347,8 +349,9 @@ impl Index {
             }
             self.change(self.hand, |start, content| {
                 if let Content::Known(keys) = content {
-                    let marks = Marks::new(start, keys).map(|marks| Content::Marked(marks.into()));
-                    *content = marks.unwrap_or(Content::Counted(keys.len()));
+                    let fingerprints = Fingerprints::new(start, keys)
+                        .map(|fingerprints| Content::Compressed(fingerprints.into()));
+                    *content = fingerprints.unwrap_or(Content::Counted(keys.len()));
                 }
             });
         }
@@ -358,7 +361,7 @@ impl Index {
         self.starts.partition_point(|start| **start <= *key).saturating_sub(1)
     }
 
-    /// The block of the key with so many before it, and how many keys lie before that block.
+    /// Returns the block that contains rank `position`, and the number of keys before that block.
     fn block_at(&self, position: u64) -> (usize, u64) {
         let (mut at, mut before) = (0, 0);
         for count in &self.counts {
@@ -379,7 +382,7 @@ impl Index {
     }
 
     fn before(&self, at: usize) -> u64 {
-        // No list in memory has as many keys as a `u32` can't count.
+        // An in-memory index never has more than `u32::MAX` keys.
         self.counts.iter().take(at).sum::<u32>().into()
     }
 
@@ -392,7 +395,7 @@ impl Index {
         }
     }
 
-    /// Changes a block, and keeps the books.
+    /// Changes a block, and updates its count, its version and the memory totals.
     fn change<T: Default>(
         &mut self,
         at: usize,
@@ -407,7 +410,7 @@ impl Index {
         self.changes += 1;
         block.changed = self.changes;
         self.known_bytes = self.known_bytes + after.0 - before.0;
-        self.marks_bytes = self.marks_bytes + after.1 - before.1;
+        self.fingerprint_bytes = self.fingerprint_bytes + after.1 - before.1;
         changed
     }
 
@@ -443,16 +446,16 @@ impl Content {
     fn len(&self) -> usize {
         match self {
             Self::Known(keys) => keys.len(),
-            Self::Marked(marks) => marks.len(),
+            Self::Compressed(fingerprints) => fingerprints.len(),
             Self::Counted(keys) => *keys,
         }
     }
 
-    /// The memory of keys and of marks.
+    /// Returns the memory of full keys and of fingerprints.
     fn bytes(&self) -> (usize, usize) {
         match self {
             Self::Known(keys) => (keys.bytes(), 0),
-            Self::Marked(marks) => (0, marks.bytes()),
+            Self::Compressed(fingerprints) => (0, fingerprints.bytes()),
             Self::Counted(_) => (0, 0),
         }
     }
@@ -463,25 +466,25 @@ impl Content {
         }
     }
 
-    /// Takes away the upper half, if the keys can be told apart.
+    /// Splits off the upper half, if the keys can be distinguished.
     fn split(&mut self, start: &[u8]) -> Option<(Vec<u8>, Self)> {
         match self {
             Self::Known(keys) => {
                 let upper = keys.split_off(keys.len() / 2);
                 Some((separator(keys.last(), upper.first()), Self::Known(upper)))
             }
-            Self::Marked(marks) => {
-                let upper = marks.split(start);
+            Self::Compressed(fingerprints) => {
+                let upper = fingerprints.split(start);
                 if upper.is_none() {
                     *self = Self::Counted(self.len());
                 }
-                upper.map(|(start, upper)| (start, Self::Marked(upper.into())))
+                upper.map(|(start, upper)| (start, Self::Compressed(upper.into())))
             }
             Self::Counted(_) => None,
         }
     }
 
-    /// Adds the keys of the next block.
+    /// Merges the next block into this one.
     fn append(&mut self, upper: Self) {
         match (&mut *self, upper) {
             (_, upper) if upper.len() == 0 => {}
@@ -491,7 +494,7 @@ impl Content {
     }
 }
 
-/// Appends what lies in `keys` from `edge` on, or before it, until `found` has `n`.
+/// Appends `keys` from `edge` on, or in descending order those before it, until `found` has `n`.
 pub(super) fn take(keys: &Keys, edge: &[u8], order: Order, n: usize, found: &mut Vec<Vec<u8>>) {
     let (at, wanted) = (keys.before(edge), n.saturating_sub(found.len()));
     match order {
@@ -500,7 +503,7 @@ pub(super) fn take(keys: &Keys, edge: &[u8], order: Order, n: usize, found: &mut
     }
 }
 
-/// The shortest key that is above `lower` and not above `upper`.
+/// Returns the shortest key that is greater than `lower` and at most `upper`.
 pub(super) fn separator(lower: &[u8], upper: &[u8]) -> Vec<u8> {
     upper.iter().take(common(lower, upper) + 1).copied().collect()
 }

@@ -1,6 +1,6 @@
-//! Keys in order, in one piece of memory.
+//! A sorted list of keys in one buffer.
 
-/// Keys in ascending order, side by side, without what all of them begin with.
+/// Keys in ascending order, stored contiguously and without the index's prefix.
 #[derive(Default)]
 pub(super) struct Keys {
     ends: Vec<u32>,
@@ -12,7 +12,7 @@ impl Keys {
         self.ends.len()
     }
 
-    /// The memory that they take.
+    /// Returns the memory used.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.capacity() + self.ends.capacity() * size_of::<u32>()
     }
@@ -30,17 +30,17 @@ impl Keys {
         self.len().checked_sub(1).and_then(|last| self.get(last)).unwrap_or_default()
     }
 
-    /// Those from `at` on.
+    /// Iterates over the keys from index `at` on.
     pub(super) fn from(&self, at: usize) -> impl DoubleEndedIterator<Item = &[u8]> {
         (at..self.len()).filter_map(|at| self.get(at))
     }
 
-    /// Those before `at`.
+    /// Iterates over the keys before index `at`.
     pub(super) fn until(&self, at: usize) -> impl DoubleEndedIterator<Item = &[u8]> {
         (0..at.min(self.len())).filter_map(|at| self.get(at))
     }
 
-    /// How many are less than `key`.
+    /// Returns the number of keys less than `key`.
     pub(super) fn before(&self, key: &[u8]) -> usize {
         let (mut low, mut high) = (0, self.len());
         while low < high {
@@ -53,13 +53,13 @@ impl Keys {
         low
     }
 
-    /// Adds a key above all others.
+    /// Appends a key that is greater than all others.
     pub(super) fn push(&mut self, key: &[u8]) {
         self.bytes.extend_from_slice(key);
         self.ends.push(self.bytes.len() as u32);
     }
 
-    /// Adds a key; `false` if it is there.
+    /// Inserts a key. Returns `false` if it is already present.
     pub(super) fn insert(&mut self, key: &[u8]) -> bool {
         let at = self.before(key);
         if self.get(at) == Some(key) {
@@ -72,7 +72,7 @@ impl Keys {
         true
     }
 
-    /// Removes a key; `false` if it isn't there.
+    /// Removes a key. Returns `false` if it is absent.
     pub(super) fn remove(&mut self, key: &[u8]) -> bool {
         let at = self.before(key);
         if self.get(at) != Some(key) {
@@ -85,7 +85,7 @@ impl Keys {
         true
     }
 
-    /// Takes away those from `at` on.
+    /// Splits off the keys from index `at` on.
     pub(super) fn split_off(&mut self, at: usize) -> Self {
         let start = self.start(at);
         let (bytes, mut ends) = (self.bytes.split_off(start), self.ends.split_off(at));
@@ -95,7 +95,7 @@ impl Keys {
         Self { ends, bytes }
     }
 
-    /// Adds keys that are above all of these.
+    /// Appends keys that are greater than all of these.
     pub(super) fn append(&mut self, others: &Self) {
         others.from(0).for_each(|key| self.push(key));
     }

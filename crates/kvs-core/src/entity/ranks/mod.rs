@@ -1,15 +1,15 @@
-//! Where rows stand among others.
+//! Rank and select queries over an entity's rows.
 //!
-//! An ordered store finds a row at once, but it can't tell how many rows lie before it: it would have to count
-//! them. Who alone writes to an entity can keep count in memory. [`LocalEntities`](super::LocalEntities) does:
-//! it sees each batch that is written, and so knows how many keys there are in each *block* of some 400
-//! neighbours. Of the blocks that were read lately it knows the keys; of the others a little more than a byte for each key, which
-//! nearly always tells where the key stands in its block. Together that takes some two bytes for each row.
+//! An ordered store finds a row quickly, but must scan to count the rows before it. An entity's only writer can keep
+//! counts in memory instead. [`LocalEntities`](super::LocalEntities) sees every batch, and tracks the number of keys in
+//! each *block* of about 400 consecutive keys. It caches the full keys of recently read blocks. For the others it keeps
+//! a fingerprint of just over one byte per key, which nearly always gives a key's position in its block. The total is
+//! about two bytes per row.
 //!
-//! The count begins with those of larger blocks that are [stored](with_counts), and each of these is read when an answer
-//! first needs it. Where none are stored, rows are counted from the first one on, as far as an answer needs it. What is in
-//! memory is given up when other entities need the room, and after a write that failed. It also goes when nobody has asked for
-//! five to ten minutes, unless more than 4,096 rows without stored counts had to be read for it.
+//! An index starts from the [stored counts](with_counts) of larger blocks, and reads each block when a query first
+//! needs it. Without stored counts, it scans from the first row as far as a query requires. An index is dropped under
+//! memory pressure and after a failed write. It is also dropped after five to ten idle minutes, unless building it
+//! scanned more than 4,096 rows without stored counts.
 
 mod counted;
 mod counts;

@@ -1,4 +1,4 @@
-//! Positions for who keeps no count.
+//! Computes ranks by scanning, for stores without cached counts.
 
 use std::ops::Bound;
 
@@ -9,14 +9,14 @@ use crate::dba::Dba;
 use crate::error::Result;
 use crate::scan::{Order, Range, Scan, prefix_end};
 
-/// How many rows are read at a time.
+/// The number of rows per page of a scan.
 pub(super) const PAGE: usize = 1_024;
 
-/// [`Ranks`] that are counted each time, by reading the rows: those of one block, if counts are [stored](Part::counts).
+/// [`Ranks`] computed by scanning on each query. With [stored counts](Part::counts), only one block is scanned.
 pub struct Scanned<'a>(pub &'a dyn Dba);
 
 impl Scanned<'_> {
-    /// Calls `visit` with the rows of `range` until it says that it has enough.
+    /// Calls `visit` for each row of `range` until it returns `false`.
     pub(super) async fn each(
         &self,
         part: Part<'_>,
@@ -39,7 +39,7 @@ impl Scanned<'_> {
         Ok(())
     }
 
-    /// Where the last stored block begins that `is_reached`, by its start and the rows before it, and how many these are.
+    /// Finds the last stored block whose start key and preceding row count satisfy `is_reached`, and returns those two.
     async fn skip(
         &self,
         part: Part<'_>,
@@ -55,7 +55,7 @@ impl Scanned<'_> {
         Ok(last)
     }
 
-    /// All rows in the order that `by` makes.
+    /// Returns the sort keys of all rows, sorted.
     pub(super) async fn sorted(&self, part: Part<'_>, by: By) -> Result<Vec<Vec<u8>>> {
         let mut sorted = Vec::new();
         let add = |key: &[u8], value: &[u8]| {
@@ -69,7 +69,7 @@ impl Scanned<'_> {
     }
 }
 
-/// The rows of `part` from one key up to another, or to the end.
+/// Returns the key range of `part` from `start` up to `end`, or to its end.
 pub(super) fn between(part: Part<'_>, start: &[u8], end: Option<&[u8]>) -> Range {
     let end = match end {
         Some(end) => Some([part.prefix, end].concat()),
@@ -79,7 +79,8 @@ pub(super) fn between(part: Part<'_>, start: &[u8], end: Option<&[u8]>) -> Range
     (start, end.map_or(Bound::Unbounded, Bound::Excluded))
 }
 
-/// The key right after `key`; the first one of all for the empty key.
+/// Returns the boundary for a scan beyond `key`: its successor in ascending order, and otherwise, or if it is empty,
+/// the key itself.
 pub(super) fn edge(key: &[u8], order: Order) -> Vec<u8> {
     match order {
         Order::Ascending if !key.is_empty() => [key, &[0]].concat(),
@@ -111,14 +112,14 @@ impl Ranks for Scanned<'_> {
         }
         let (start, mut before) = self.skip(part, |_, before| before <= position).await?;
         let mut selected = None;
-        let look = |key: &[u8], _: &[u8]| {
+        let visit = |key: &[u8], _: &[u8]| {
             if before == position {
                 selected = Some(key.to_vec());
             }
             before += 1;
             selected.is_none()
         };
-        self.each(part, between(part, &start, None), Order::Ascending, PAGE, look).await?;
+        self.each(part, between(part, &start, None), Order::Ascending, PAGE, visit).await?;
         Ok(selected)
     }
 

@@ -1,25 +1,25 @@
-//! Positions as a running command sees them.
+//! Rank queries that include a running command's uncommitted writes.
 
 use async_trait::async_trait;
 
 use super::{Part, Ranks, Scanned};
-use crate::entity::Scope;
+use crate::entity::{self, Scope};
 use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::scan::Order;
 
 impl Scope {
     fn committed(&self) -> Result<&dyn Ranks> {
-        let none = || DbaError::decode("ranks", "the store gave none of its rows");
-        self.rows().ranks().ok_or_else(none)
+        let none = || DbaError::decode("ranks", "the store has no rank counts");
+        entity::ranks(&**self.rows()).ok_or_else(none)
     }
 
-    /// Whether rows were written that are ordered by something else than their keys.
-    fn has_others(&self, part: Part<'_>) -> bool {
+    /// Returns whether the command has written rows with a custom sort key.
+    fn has_custom_sorted_writes(&self, part: Part<'_>) -> bool {
         part.by.is_some() && !self.written().under(part.prefix).is_empty()
     }
 
-    /// The rows that the command has put where there were none, and those that it has taken away, in order.
+    /// Returns the keys that the command has inserted (`true`) or removed (`false`), in order.
     async fn changed(&self, part: Part<'_>) -> Result<Vec<(Vec<u8>, bool)>> {
         let written = self.written().under(part.prefix);
         let mut changed = Vec::with_capacity(written.len());
@@ -38,7 +38,7 @@ impl Scope {
 impl Ranks for Scope {
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64> {
         let part = Part { in_turn: true, ..part };
-        if self.has_others(part) {
+        if self.has_custom_sorted_writes(part) {
             return Scanned(self).rank(part, key, is_there).await;
         }
         let changed = self.changed(part).await?;
@@ -52,11 +52,11 @@ impl Ranks for Scope {
 
     async fn select(&self, part: Part<'_>, position: u64) -> Result<Option<Vec<u8>>> {
         let part = Part { in_turn: true, ..part };
-        if self.has_others(part) {
+        if self.has_custom_sorted_writes(part) {
             return Scanned(self).select(part, position).await;
         }
         let committed = self.committed()?;
-        // Where the row is among the committed ones.
+        // The corresponding rank among the committed rows.
         let mut position = position;
         for (key, is_put) in self.changed(part).await? {
             let before = committed.rank(part, &key, !is_put).await?;

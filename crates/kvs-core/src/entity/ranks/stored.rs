@@ -1,8 +1,8 @@
-//! Counts that are stored beside the rows, so that nobody has to read all rows for a position.
+//! Block counts stored with the rows, so that a rank query needn't scan them all.
 //!
-//! One row, the *checkpoint*, says where blocks of some thousand keys begin and how many keys each has. It is too long to be
-//! written with each change. So another row, the *journal*, has the keys that came and went since.
-//! `docs/FORMAT.md` has their bytes.
+//! One row, the *checkpoint*, holds the start key and key count of blocks of a few thousand keys. It is too large to
+//! rewrite on every change, so a second row, the *journal*, lists the keys inserted and removed since. See
+//! `docs/FORMAT.md` for the bytes.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -13,36 +13,37 @@ use super::scanned::{PAGE, Scanned, between};
 use crate::batch::Batch;
 use crate::codec::{Bytes, Value};
 use crate::dba::Dba;
+use crate::entity;
 use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::scan::Order;
 
-/// Most changes in the journal.
+/// The maximum number of changes in the journal.
 const CHANGES_MAX: usize = 32;
-/// A block with more keys is cut at the next checkpoint…
+/// A block with more keys is split at the next checkpoint…
 const KEYS_MAX: u64 = 4_096;
-/// …unless so many of its length would not hold all keys. So there are some thousand blocks at most.
+/// …unless it holds at most 1/`BLOCKS` of all keys. This keeps the number of blocks to about a thousand at most.
 const BLOCKS: u64 = 256;
-/// What follows the key of the checkpoint in that of the journal.
+/// The suffix that turns the checkpoint's key into the journal's.
 const JOURNAL: u8 = 0xFF;
 
-/// A key, and whether it is put.
+/// A key, and whether it is a put.
 type Change<'a> = (&'a [u8], bool);
 
-/// Neighbouring keys.
+/// A range of consecutive keys.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Block {
-    /// No key of it is less. That of the first block is empty.
+    /// The block's lower bound. The first block's is empty.
     pub(super) start: Bytes,
     pub(super) count: u64,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Journal {
-    /// The hash of the checkpoint that it follows.
+    /// The hash of the checkpoint that this journal continues.
     checkpoint: u64,
     len: usize,
-    /// In one piece, as most changes only add to them.
+    /// The encoded changes, in one buffer because most writes only append.
     changes: Bytes,
 }
 
@@ -75,7 +76,8 @@ impl Journal {
     }
 }
 
-/// The blocks of `part` as its rows are now. There are none if nothing is stored, or a writer came in between.
+/// Returns the current blocks of `part`. Returns none if no counts are stored, or if a write came between the two
+/// reads.
 pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>> {
     let Some(counts) = part.counts else { return Ok(Vec::new()) };
     let checkpoint = rows.get_with(&Key::new(part.name, counts), part.options).await?;
@@ -89,11 +91,11 @@ pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>>
     }
 }
 
-/// Adds what keeps the [stored counts](Part::counts) of `part` right to `writes`, after which it has `len` rows. The
-/// caller has the entity's turn.
+/// Adds the updates of the [stored counts](Part::counts) of `part` to `writes`. `len` is the row count after the
+/// writes. The caller must hold the entity's lock.
 ///
-/// Rows without such counts are read once to make them, but only in a store that has [ranks](Dba::ranks): elsewhere a
-/// command may not have the time.
+/// Missing counts are built by scanning the rows once, but only in a store with [cached ranks](crate::entity::ranks()).
+/// Elsewhere a command may not have the time.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -111,7 +113,7 @@ pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>>
 /// ```
 ///
 /// # Errors
-/// Those of reading `rows`. Nothing was written.
+/// Any error from reading `rows`. Nothing was written.
 pub async fn with_counts(rows: &dyn Dba, part: Part<'_>, writes: Batch, len: u64) -> Result<Batch> {
     let Some(counts) = part.counts else { return Ok(writes) };
     if len == 0 {
@@ -123,7 +125,7 @@ pub async fn with_counts(rows: &dyn Dba, part: Part<'_>, writes: Batch, len: u64
         .filter_map(|op| Some((op.clustering().strip_prefix(part.prefix)?, op.value().is_some())))
         .collect();
     let (writes, journal) = match Journal::read(rows, part, counts).await? {
-        None if rows.ranks().is_none() => return Ok(writes),
+        None if entity::ranks(rows).is_none() => return Ok(writes),
         Some(mut journal) if journal.len.saturating_add(changes.len()) <= CHANGES_MAX => {
             changes.into_iter().try_for_each(|change| journal.push(change))?;
             (writes, journal)
@@ -138,7 +140,7 @@ pub async fn with_counts(rows: &dyn Dba, part: Part<'_>, writes: Batch, len: u64
     Ok(writes.put(Journal::key(counts), journal.to_bytes()?))
 }
 
-/// The checkpoint after `changes`, which are not among the rows yet and leave `len` of them.
+/// Builds the checkpoint that results from `changes`, which are not applied to the rows yet and leave `len` of them.
 async fn checkpoint(
     rows: &dyn Dba,
     part: Part<'_>,
@@ -157,7 +159,7 @@ async fn checkpoint(
             Some(last) if last.count.saturating_add(block.count) <= most / 2 => {
                 last.count += block.count
             }
-            _ if block.count > most => blocks.extend(cut(rows, part, block, most).await?),
+            _ if block.count > most => blocks.extend(split(rows, part, block, most).await?),
             _ => blocks.push(block),
         }
     }
@@ -165,8 +167,8 @@ async fn checkpoint(
     blocks.to_bytes()
 }
 
-/// Cuts blocks of half of `most` keys from the front of one, until no more than `most` are left.
-async fn cut(rows: &dyn Dba, part: Part<'_>, mut rest: Block, most: u64) -> Result<Vec<Block>> {
+/// Splits blocks of `most / 2` keys off the front of `rest`, until at most `most` keys remain.
+async fn split(rows: &dyn Dba, part: Part<'_>, mut rest: Block, most: u64) -> Result<Vec<Block>> {
     let range = between(part, &rest.start.0, None);
     let (mut blocks, mut count, mut last) = (Vec::new(), 0, Vec::new());
     let visit = |key: &[u8], _: &[u8]| {
@@ -184,7 +186,7 @@ async fn cut(rows: &dyn Dba, part: Part<'_>, mut rest: Block, most: u64) -> Resu
     Ok(blocks)
 }
 
-/// Counts a key more or less.
+/// Applies one change to its block's count.
 fn count(blocks: &mut [Block], (key, is_put): Change<'_>) {
     let at = blocks.partition_point(|block| *block.start.0 <= *key).saturating_sub(1);
     if let Some(block) = blocks.get_mut(at) {
@@ -201,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_format_of_a_checkpoint_is_held_still() {
+    fn the_checkpoint_format_is_pinned() {
         let stored = b"\x01\x01\x02\x00\x07\x02a\xFF\xAC\x02";
         let blocks: Vec<Block> = Vec::from_bytes(stored).unwrap();
         let read: Vec<_> = blocks.iter().map(|block| (&*block.start.0, block.count)).collect();

@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::index::{Index, Needs, Place, Selected, Unread};
+use super::index::{Index, Needs, Rank, Selected, Unread};
 use super::keys::Keys;
 use super::*;
 use crate::entity::{self, LocalEntities};
@@ -22,7 +22,7 @@ pub(super) fn part(options: &CallOptions) -> Part<'_> {
     Part { name: NAME, prefix: PREFIX, by: None, counts: None, in_turn: false, options }
 }
 
-/// Changes rows in one command, and gives what `ranks` answers to all questions within it.
+/// Applies `changes` in one command, and checks rank queries inside it against `model`.
 async fn change(store: &LocalEntities, changes: &[(Vec<u8>, bool)], model: &BTreeSet<Vec<u8>>) {
     let options = CallOptions::default();
     let command = entity::run(store, NAME, &options, |scope| async move {
@@ -38,7 +38,7 @@ async fn change(store: &LocalEntities, changes: &[(Vec<u8>, bool)], model: &BTre
     command.await.unwrap();
 }
 
-/// Compares all answers about some keys with those of a set.
+/// Compares all queries about `keys` with the model.
 async fn check<'a>(
     rows: &dyn Dba,
     model: &BTreeSet<Vec<u8>>,
@@ -77,7 +77,7 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
-    /// Within commands, between them, while only some rows are counted, and after the counts were forgotten.
+    /// Checks inside commands, between them, with a partly built index, and after invalidation.
     #[test]
     fn ranks_are_those_of_a_set(
         first in prop::collection::btree_set(key(), 0..3_000),
@@ -90,7 +90,7 @@ proptest! {
             store.rows().write(NAME, rows).await.unwrap();
             model.extend(first);
             for (n, keys) in commands.iter().enumerate() {
-                // Each key that is there goes, and each that is not comes; one that comes twice is as before.
+                // Toggle each key. One that occurs twice ends up unchanged.
                 let mut changes = Vec::new();
                 for key in keys {
                     let is_put = model.insert(key.clone());
@@ -108,9 +108,9 @@ proptest! {
         });
     }
 
-    /// An index that is too large to know all keys: marks tell most places, and rows the rest.
+    /// In an index too large for all keys, fingerprints resolve most ranks and the rows resolve the rest.
     #[test]
-    fn marks_tell_where_a_key_may_be(
+    fn fingerprints_resolve_most_ranks(
         seed: u64, common in 0..12_usize, removed in 0..4_000_usize,
     ) {
         let key = |n: u64| {
@@ -131,21 +131,21 @@ proptest! {
 
         let sorted: Vec<_> = model.iter().collect();
         let before = |key: &[u8]| sorted.partition_point(|other| other.as_slice() < key);
-        let (mut told, mut asked) = (0, 0);
+        let (mut resolved, mut queried) = (0, 0);
         for _ in 0..2 {
-            (told, asked) = (0, 0);
+            (resolved, queried) = (0, 0);
             for (position, key) in sorted.iter().enumerate().step_by(7) {
-                asked += 1;
-                match index.place(key, true) {
-                    Place::After(before) => {
+                queried += 1;
+                match index.rank(key, true) {
+                    Rank::Exact(before) => {
                         assert_eq!(before, position as u64);
-                        told += 1;
+                        resolved += 1;
                     }
-                    Place::Beyond(lower, from) => {
+                    Rank::AtLeast(lower, from) => {
                         assert_eq!(before(&from) as u64, lower);
                         assert!(from <= **key);
                     }
-                    Place::In(block) => {
+                    Rank::InBlock(block) => {
                         let (start, end) = (before(&block.start), block.end.as_deref());
                         assert_eq!(start as u64, block.before);
                         let mut keys = Keys::default();
@@ -159,33 +159,33 @@ proptest! {
                 }
             }
         }
-        assert!(told * 20 > 19 * asked, "{told} of {asked} places");
+        assert!(resolved * 20 > 19 * queried, "{resolved} of {queried} ranks");
     }
 }
 
 #[test]
-fn the_counts_of_a_million_lines_take_less_than_two_mib() {
-    let line = |n: u64| [n.wrapping_mul(0x9E37_79B9_7F4A_7C15), n].map(u64::to_be_bytes).concat();
-    let mut lines: Vec<_> = (0..1_000_000).map(line).collect();
-    lines.sort_unstable();
+fn the_index_of_a_million_entries_takes_less_than_two_mib() {
+    let entry = |n: u64| [n.wrapping_mul(0x9E37_79B9_7F4A_7C15), n].map(u64::to_be_bytes).concat();
+    let mut entries: Vec<_> = (0..1_000_000).map(entry).collect();
+    entries.sort_unstable();
     let mut index = Index::new(PREFIX, None);
-    for (n, block) in lines.chunks(3_000).enumerate() {
+    for (n, block) in entries.chunks(3_000).enumerate() {
         index.push_block(if n == 0 { Vec::new() } else { block[0].clone() }, block.len());
     }
-    for block in lines.chunks(3_000) {
+    for block in entries.chunks(3_000) {
         let (unread, mut keys) = (index.unread_for(Needs::Key(&block[0])), Keys::default());
-        block.iter().for_each(|line| keys.push(line));
+        block.iter().for_each(|entry| keys.push(entry));
         assert!(index.learn(&unread.unwrap(), keys));
     }
     for n in 0..50_000 {
-        assert!(index.remove(&line(n)) && index.insert(&line(1_000_000 + n)));
+        assert!(index.remove(&entry(n)) && index.insert(&entry(1_000_000 + n)));
     }
     assert!(index.bytes() < 2 << 20, "{} bytes", index.bytes());
 }
 
-/// What was read of a block beside a writer may be of before or after the change.
+/// A block read concurrently with a write may or may not include it.
 #[test]
-fn who_reads_a_block_beside_a_writer_learns_nothing() {
+fn a_block_read_during_a_write_is_not_cached() {
     let key = |n: u32| [n.to_be_bytes().as_slice(), &[7; 60]].concat();
     let mut index = Index::new(PREFIX, None);
     (0..20_000).for_each(|n| index.push(&key(n)));
@@ -218,9 +218,9 @@ fn who_reads_a_block_beside_a_writer_learns_nothing() {
     assert!(unread(&index).is_none());
 }
 
-/// Removals can leave a last block of which only the number of keys is known, with more still to be counted.
+/// Removals can leave a count-only last block while the initial count is still incomplete.
 #[test]
-fn counting_goes_on_behind_what_was_removed() {
+fn counting_continues_after_removals() {
     let key = |n: u32| [n.to_be_bytes().as_slice(), &[7; 60]].concat();
     let mut index = Index::new(PREFIX, None);
     (0..10_000).for_each(|n| index.push(&key(n)));
@@ -229,5 +229,5 @@ fn counting_goes_on_behind_what_was_removed() {
     (10_000..20_000).for_each(|n| index.push(&key(n)));
     index.counted(None);
     assert!(index.select(5_000).is_some());
-    assert!(matches!(index.place(&key(19_999), true), Place::After(10_099)));
+    assert!(matches!(index.rank(&key(19_999), true), Rank::Exact(10_099)));
 }

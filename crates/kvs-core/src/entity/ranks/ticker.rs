@@ -1,16 +1,16 @@
-//! Work that is done every so often, where a program's runtime may have no timers.
+//! A periodic task that doesn't need the runtime's timers.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-/// A thread that ends when this is dropped.
+/// A thread that exits when this is dropped.
 pub(super) struct Ticker {
     _stop: Sender<()>,
 }
 
 impl Ticker {
-    /// Calls `tick` after each `pause`; `None` if the system gives no thread.
+    /// Calls `tick` every `pause`. Returns `None` if the thread can't be started.
     pub(super) fn start(pause: Duration, tick: impl Fn() + Send + 'static) -> Option<Self> {
         let (stop, stopped) = channel();
         let started = thread::Builder::new().name("kvs-counts".to_owned()).spawn(move || {
@@ -28,11 +28,11 @@ mod tests {
 
     #[test]
     fn it_ticks_until_it_is_dropped() {
-        let (tell, ticks) = channel();
-        let ticker = Ticker::start(Duration::from_millis(1), move || tell.send(()).unwrap());
+        let (sender, ticks) = channel();
+        let ticker = Ticker::start(Duration::from_millis(1), move || sender.send(()).unwrap());
         assert_eq!(ticks.iter().take(3).count(), 3);
         drop(ticker);
-        // This ends with the thread.
+        // This returns once the thread has exited.
         ticks.iter().for_each(drop);
     }
 }
