@@ -42,14 +42,14 @@ fn refused(engine: Engine, folder: &Path, expected: &str) {
 async fn is_open_elsewhere(engine: Engine) {
     let folder = with_a_store(engine).await;
     let store = engine.open(folder.path()).unwrap();
-    refused(engine, folder.path(), "open elsewhere");
+    refused(engine, folder.path(), "already in use");
     let child = Command::new(env!("CARGO_BIN_EXE_kvs-tests-child"))
         .args(["open", engine.name()])
         .arg(folder.path())
         .output()
         .unwrap();
     let said = String::from_utf8_lossy(&child.stdout);
-    assert!(said.contains("open elsewhere"), "{child:?}");
+    assert!(said.contains("already in use"), "{child:?}");
     // The one that was first is not harmed.
     check(&store).await;
     store.ready().await.unwrap();
@@ -69,7 +69,7 @@ async fn is_somebody_elses(engine: Engine) {
 async fn is_of_another_engine(engine: Engine) {
     let folder = with_a_store(engine).await;
     for other in Engine::DURABLE.into_iter().filter(|other| *other != engine) {
-        let expected = format!("it holds a {} store, not a {} one", engine.name(), other.name());
+        let expected = format!("holds a {} store, not a {} one", engine.name(), other.name());
         refused(other, folder.path(), &expected);
     }
     check(&engine.open(folder.path()).unwrap()).await;
@@ -79,7 +79,7 @@ async fn has_another_marker(engine: Engine) {
     let folder = with_a_store(engine).await;
     let marker = folder.path().join("KVS");
     let good = fs::read_to_string(&marker).unwrap();
-    let (damaged, start) = ("KVS is damaged", |len: usize| good.as_bytes()[..len].to_vec());
+    let (damaged, start) = ("KVS file is corrupt", |len: usize| good.as_bytes()[..len].to_vec());
     let cases = [
         (good.replace("format 1", "format 99").into_bytes(), "format 99"),
         (good.replace("state ready", "state gone").into_bytes(), "\"gone\""),
@@ -87,9 +87,9 @@ async fn has_another_marker(engine: Engine) {
         (vec![0xFF, 0, 0x80, b'\n'], damaged),
         (start(0), damaged),
         (start(4), damaged),
-        (start("kvs store\n".len()), "KVS has no format"),
-        (start("kvs store\nformat 1\n".len()), "KVS has no engine"),
-        (start(good.len() - "state ready\n".len()), "KVS has no state"),
+        (start("kvs store\n".len()), "KVS file has no format"),
+        (start("kvs store\nformat 1\n".len()), "KVS file has no engine"),
+        (start(good.len() - "state ready\n".len()), "KVS file has no state"),
     ];
     for (bytes, expected) in cases {
         fs::write(&marker, &bytes).unwrap();

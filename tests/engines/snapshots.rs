@@ -114,7 +114,7 @@ async fn may_be_left_unfinished(engine: Engine) {
         loop {
             match engine.open(folder.path()) {
                 Ok(store) => return store,
-                Err(error) => assert!(error.to_string().contains("open elsewhere"), "{error}"),
+                Err(error) => assert!(error.to_string().contains("already in use"), "{error}"),
             }
             tokio::task::yield_now().await;
         }

@@ -54,7 +54,7 @@ fn a_node_gets_back_from_others_what_its_disk_has_lost() {
     cluster[1].terminate();
     damage(&cluster[1].data);
     cluster[1].start();
-    assert!(cluster[1].log().contains("writes that were synced are missing"));
+    assert!(cluster[1].log().contains("synced writes are missing"));
     cluster[2].start();
     cluster.wait_for_all();
     cluster[0].terminate();

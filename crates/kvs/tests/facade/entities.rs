@@ -203,7 +203,7 @@ async fn a_command_id_of_another_command_is_refused() {
     let feed = || kvs.feed::<u8>("f").with(once.clone());
     assert_eq!(feed().add(&7).await.unwrap(), Eid(1));
     let error = feed().add(&8).await.unwrap_err().to_string();
-    assert!(error.contains("was another command before"), "{error}");
+    assert!(error.contains("already used for a different command"), "{error}");
     assert_eq!(feed().len().await.unwrap(), 1);
 }
 

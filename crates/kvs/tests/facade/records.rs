@@ -138,5 +138,8 @@ async fn old_values_migrate_everywhere_and_newer_ones_are_refused() {
     assert_eq!(entries, [New(9, "new".into()), New(8, "migrated".into())]);
 
     let refused = kvs.feed::<Versioned<Old>>("f").head().await.unwrap_err();
-    assert!(refused.to_string().contains("schema version 2, this program knows 1"), "{refused}");
+    assert!(
+        refused.to_string().contains("schema version 2, but this type reads only up to version 1"),
+        "{refused}"
+    );
 }

@@ -127,7 +127,7 @@ fn what_is_no_layout_is_refused() {
     let cases = [
         (Vec::new(), "empty"),
         (with(0, 7), "unknown codec tag 0x07"),
-        (with(1, 2), "schema version 2, this program knows 1"),
+        (with(1, 2), "schema version 2, but this type reads only up to version 1"),
         (longer, "1 bytes are left over"),
         (bytes[..last].to_vec(), "Hit the end"),
         (with(last, 3), "not a layout"),

@@ -38,7 +38,7 @@ async fn files_are_stored_and_read_in_parts() {
         (&["FILE.APPEND", "photos", "none", "x"][..], "there is no file"),
         (&["FILE.COPY", "photos", "none", "x"], "there is no file"),
         (&["FILE.GET", "photos", "cat", "FROM", "x"], "not an integer"),
-        (&["FILE.PUT", "photos", "", "x"], "not a name"),
+        (&["FILE.PUT", "photos", "", "x"], "invalid file name"),
     ] {
         let error = ask(request).await.unwrap_err().to_string();
         assert!(error.contains(expected), "{request:?}: {error}");

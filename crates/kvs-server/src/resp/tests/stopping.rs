@@ -71,7 +71,7 @@ async fn store_errors_report_their_outcome() {
     let mut raw = Raw::connect(&listening).await;
     let unavailable = |operation| {
         format!(
-            "-UNAVAILABLE not applied: {operation}: the deadline passed before the work began; \
+            "-UNAVAILABLE not applied: {operation}: the deadline passed before it started; \
              nothing was done"
         )
     };
