@@ -1,4 +1,4 @@
-//! Which servers a command asks, and asking them.
+//! The `--connect` flags, and the connections that they open.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,73 +12,71 @@ use crate::common::error::{Failure, Result};
 use crate::common::paths;
 use crate::common::secret;
 
-/// How long a single command waits for an answer. The server gives up earlier, unless its
-/// `--gather-timeout` is longer.
-pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// How long a command waits for a reply. The server times out first, unless its `--gather-timeout` is longer.
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The servers of a command.
+/// The servers that a command connects to.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConnectArgs {
-    /// A server, by the port of its Redis protocol, instead of --data-dir; may repeat: the next one
-    /// is tried if one can't be reached
+    /// Use the server with this Redis address instead of --data-dir; repeat the flag to fail over to other servers
     #[arg(long, global = true, value_name = "HOST:PORT", value_delimiter = ',')]
     connect: Vec<Address>,
 
-    /// A file with the password of the server
+    /// File that contains the server's password
     #[arg(long, global = true, env = "KVS_PASSWORD_FILE", hide_env_values = true)]
     #[arg(value_name = "FILE", value_parser = paths::parser())]
     password_file: Option<PathBuf>,
 
-    /// A file with the authority that has signed the server's certificate, as PEM: connects with TLS
+    /// Connect with TLS, trusting the CA certificate in this PEM file
     #[arg(long, global = true, env = "KVS_CONNECT_CA", hide_env_values = true)]
     #[arg(value_name = "FILE", value_parser = paths::parser())]
     connect_ca: Option<PathBuf>,
 }
 
 impl ConnectArgs {
-    /// Whether none is named.
+    /// Returns whether no server was given.
     pub(crate) fn is_empty(&self) -> bool {
         self.connect.is_empty()
     }
 
-    /// The addresses, in the order in which they are to be tried.
+    /// Returns the addresses in failover order.
     ///
     /// # Errors
-    /// The file of the authority can't be read.
+    /// Fails if the CA file cannot be read.
     pub(crate) fn addresses(&self) -> Result<Vec<Address>> {
         let Some(path) = &self.connect_ca else { return Ok(self.connect.clone()) };
         let failed = |source| {
-            Failure::input(format!("--connect-ca: {} can't be read", path.display()), source)
+            Failure::input(format!("--connect-ca: cannot read {}", path.display()), source)
         };
         let authority = Authority(std::fs::read(path).map_err(failed)?.into());
         let secured = |address: &Address| address.clone().secured(authority.clone());
         Ok(self.connect.iter().map(secured).collect())
     }
 
-    /// The password, if there is one.
+    /// Reads the password file, if one was given.
     ///
     /// # Errors
-    /// A file that can't be read, is empty, or is no text.
+    /// Fails if the file is unreadable, empty or not Unicode text.
     pub(crate) fn password(&self) -> Result<Option<String>> {
         self.password_file.as_deref().map(secret::password).transpose()
     }
 
-    /// The cluster of these servers, one of which can be reached.
+    /// Connects to the cluster. At least one server must be reachable.
     ///
     /// # Errors
-    /// That of the last one, or a wrong password.
+    /// Returns the last server's error if none is reachable, or an authentication error.
     pub(crate) async fn open(&self) -> Result<Kvs> {
         let servers = self.servers()?;
         servers.ready().await?;
         Ok(Kvs::of_servers(servers))
     }
 
-    /// A connection to the first server that can be reached, for work that may take as long as `answer_max`.
+    /// Connects to the first reachable server, with the given timeout for each reply.
     ///
     /// # Errors
-    /// That of the last one, or a wrong password.
-    pub(crate) async fn open_one(&self, answer_max: Duration) -> Result<Connection> {
-        Ok(self.servers()?.open_one(answer_max).await?)
+    /// Returns the last server's error if none is reachable, or an authentication error.
+    pub(crate) async fn open_one(&self, reply_timeout: Duration) -> Result<Connection> {
+        Ok(self.servers()?.open_one(reply_timeout).await?)
     }
 
     fn servers(&self) -> Result<Servers> {

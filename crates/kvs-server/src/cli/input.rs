@@ -1,4 +1,4 @@
-//! Texts and files from outside.
+//! Reads values from arguments, local files and stdin.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -10,7 +10,7 @@ use crate::common::error::{Failure, Result};
 
 const STDIN: &str = "standard input";
 
-/// A value as the command line gives it: itself, or for `-` all of the standard input.
+/// Returns the argument itself, or all of stdin if the argument is `-`.
 pub(crate) fn text(value: String) -> Result<String> {
     if value != "-" {
         return Ok(value);
@@ -19,16 +19,16 @@ pub(crate) fn text(value: String) -> Result<String> {
     let read = io::stdin().take(VALUE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|source| Failure::input(STDIN, source))?;
     if bytes.len() > VALUE_BYTES_MAX {
-        let limit = format!("{STDIN} has more than {VALUE_BYTES_MAX} bytes, the limit of a value");
+        let limit = format!("{STDIN} exceeds the value size limit of {VALUE_BYTES_MAX} bytes");
         return Err(Failure::Refused(limit));
     }
     String::from_utf8(bytes).map_err(|error| {
         let position = error.utf8_error().valid_up_to();
-        Failure::Refused(format!("{STDIN} is no text: byte {position} begins no UTF-8 character"))
+        Failure::Refused(format!("{STDIN} is not valid UTF-8 (at byte {position})"))
     })
 }
 
-/// A file, or for `-` the standard input, for reading; and its length, where that is known.
+/// Opens a file, or stdin for `-`. Also returns its length, if known.
 pub(crate) fn open(path: &Path) -> Result<(Box<dyn Read + Send>, Option<u64>)> {
     if path == Path::new("-") {
         return Ok((Box::new(io::stdin()), None));
@@ -43,15 +43,17 @@ pub(crate) fn open(path: &Path) -> Result<(Box<dyn Read + Send>, Option<u64>)> {
     Ok((Box::new(file), length))
 }
 
-/// All of a file, or for `-` of the standard input, if it has no more bytes than `most`.
-pub(crate) fn bytes(path: &Path, most: u64) -> Result<Vec<u8>> {
+/// Reads a whole file, or stdin for `-`. Fails if it is larger than `bytes_max`.
+pub(crate) fn bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>> {
     let (file, _) = open(path)?;
     let mut bytes = Vec::new();
-    let read = file.take(most + 1).read_to_end(&mut bytes);
+    let read = file.take(bytes_max + 1).read_to_end(&mut bytes);
     read.map_err(|source| Failure::input(path.display().to_string(), source))?;
-    if bytes.len() as u64 > most {
-        let (path, most) = (path.display(), most >> 20);
-        return Err(Failure::Refused(format!("{path} has more than {most} MiB: load it in parts")));
+    if bytes.len() as u64 > bytes_max {
+        let (path, mib) = (path.display(), bytes_max >> 20);
+        return Err(Failure::Refused(format!(
+            "{path} is larger than {mib} MiB; split it and load the parts separately"
+        )));
     }
     Ok(bytes)
 }

@@ -1,13 +1,13 @@
-//! Progress of long work: a bar on the standard error, if that is a terminal.
+//! Progress bars, drawn on stderr if it is a terminal.
 
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-/// How often a spinner turns.
+/// The animation interval of a spinner.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What is counted.
+/// The unit that a progress bar counts.
 #[derive(Clone, Copy)]
 pub(crate) enum Unit {
     Bytes,
@@ -16,21 +16,21 @@ pub(crate) enum Unit {
     Records,
 }
 
-/// A sign of life of work that doesn't say how far it is, drawn like a [`bar`].
-pub(crate) fn spinner(hidden: bool, what: &'static str) -> ProgressBar {
+/// Returns a spinner for work of unknown length. It is drawn under the same conditions as a [`bar`].
+pub(crate) fn spinner(hidden: bool, label: &'static str) -> ProgressBar {
     if hidden {
         return ProgressBar::hidden();
     }
-    let spinner = drawn(None, "{msg} {spinner} {elapsed}", what);
+    let spinner = create(None, "{msg} {spinner} {elapsed}", label);
     spinner.enable_steady_tick(SPINNER_INTERVAL);
     spinner
 }
 
-/// It is seen at once, in its own style, however soon the work is done.
-fn drawn(total: Option<u64>, template: &str, what: &'static str) -> ProgressBar {
+/// Creates a bar. Setting the message last draws it immediately in the right style, even for short work.
+fn create(total: Option<u64>, template: &str, label: &'static str) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(total, ProgressDrawTarget::stderr());
     let bar = bar.with_style(style(template));
-    bar.set_message(what);
+    bar.set_message(label);
     bar
 }
 
@@ -38,9 +38,14 @@ fn style(template: &str) -> ProgressStyle {
     ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_spinner())
 }
 
-/// A bar that is drawn in a terminal and not in a pipe, unless it is `hidden`. It vanishes with its
-/// last handle.
-pub(crate) fn bar(hidden: bool, what: &'static str, unit: Unit, total: Option<u64>) -> ProgressBar {
+/// Returns a progress bar, which is drawn only on a terminal and only if not `hidden`. Dropping its last handle clears
+/// it.
+pub(crate) fn bar(
+    hidden: bool,
+    label: &'static str,
+    unit: Unit,
+    total: Option<u64>,
+) -> ProgressBar {
     if hidden {
         return ProgressBar::hidden();
     }
@@ -52,5 +57,5 @@ pub(crate) fn bar(hidden: bool, what: &'static str, unit: Unit, total: Option<u6
         (Unit::Entries, _) => "{msg} {wide_bar} {human_pos}/{human_len} entries {eta}",
         (Unit::Records, _) => "{msg} {wide_bar} {human_pos}/{human_len} records {eta}",
     };
-    drawn(total, template, what)
+    create(total, template, label)
 }

@@ -1,49 +1,50 @@
-//! Where a command works: on an embedded store, or on a server.
+//! The target of a command: an embedded store or a server.
 
 use kvs::Kvs;
 
-use crate::cli::args::{Command, Works};
+use crate::cli::args::{Command, Supports};
 use crate::cli::connect::ConnectArgs;
 use crate::common::error::{Failure, Result};
 use crate::common::store::StoreArgs;
 
-/// An embedded store, or a server if one is named.
+/// The server in `--connect` if that flag is given, and the embedded store otherwise.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Target {
     pub(crate) store: StoreArgs,
     pub(crate) connect: ConnectArgs,
 }
 
-impl Place {
-    /// Refuses a command that can't work there.
+impl Target {
+    /// Checks that `command` and the store flags can be used with this target.
     ///
     /// # Errors
-    /// [`Failure::Usage`] with what can.
+    /// Returns [`Failure::Usage`] naming the flag to use instead.
     pub(crate) fn check(&self, command: &Command) -> Result {
         let name = command.name();
-        let is_folder = self.connect.is_empty();
-        let wrong = match command.works() {
-            Works::OnServer if is_folder => Some(format!(
-                "{name} works on a server: --connect HOST:PORT, with the port of its Redis protocol"
+        let is_embedded = self.connect.is_empty();
+        let problem = match command.supports() {
+            Supports::Server if is_embedded => Some(format!(
+                "{name} needs a server: add --connect HOST:PORT with the server's Redis port"
             )),
-            Works::InFolder if !is_folder => {
-                Some(format!("{name} doesn't work with --connect, but on a folder: --data-dir DIR"))
-            }
-            _ if is_folder => None,
-            _ => self
-                .store
-                .said()
-                .map(|flag| format!("{flag} doesn't go with --connect: the store is the server's")),
+            Supports::Embedded if !is_embedded => Some(format!(
+                "{name} cannot be used with --connect; it needs a data directory (--data-dir DIR)"
+            )),
+            _ if is_embedded => None,
+            _ => self.store.explicit_flag().map(|flag| {
+                format!(
+                    "{flag} cannot be used with --connect; it applies only to an embedded store"
+                )
+            }),
         };
-        wrong.map_or(Ok(()), |text| Err(Failure::Usage(text)))
+        problem.map_or(Ok(()), |text| Err(Failure::Usage(text)))
     }
 
-    /// The same, but with a folder of its own for each backend unless the folder was said.
+    /// Applies the demo's default data directory. See [`StoreArgs::for_demo`].
     pub(crate) fn for_demo(self) -> Self {
         Self { store: self.store.for_demo(), ..self }
     }
 
-    /// The store there. An embedded one is made if it isn't there: for commands that write.
+    /// Opens the target for a command that writes, creating the embedded store if necessary.
     pub(crate) async fn open_or_create(&self) -> Result<Kvs> {
         match self.connect.is_empty() {
             true => self.store.open_or_create().await,
@@ -51,7 +52,7 @@ impl Place {
         }
     }
 
-    /// The same, but an embedded store has to be there: for commands that read or remove.
+    /// Opens the target for a command that reads or deletes. The embedded store must exist.
     pub(crate) async fn open(&self) -> Result<Kvs> {
         match self.connect.is_empty() {
             true => self.store.open().await,

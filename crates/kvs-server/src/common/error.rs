@@ -1,5 +1,6 @@
-//! What went wrong, in one line, and the exit code that says so.
+//! The error type of commands, and how errors are reported: one line on stderr and an exit code.
 
+use std::any::type_name;
 use std::error::Error as StdError;
 use std::fmt;
 use std::io::{self, ErrorKind, Write};
@@ -9,88 +10,82 @@ use kvs::client::ClientError;
 use kvs::{DbaError, FileError, LeaderboardError, Outcome, TableError};
 use serde::Serialize;
 
-/// What a command gives back.
+/// The result of a command.
 pub(crate) type Result<T = (), E = Failure> = std::result::Result<T, E>;
 
-/// Why a command ends before it is done.
+/// The reason that a command failed.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// What was asked for isn't there. Nothing changed.
+    /// The requested item does not exist. Nothing changed.
     NotFound(String),
-    /// The command can't be done like this. Nothing changed.
+    /// The input or the current state does not allow the command. Nothing changed.
     Refused(String),
-    /// The command line asks for what doesn't go together. Nothing changed.
+    /// The arguments conflict with each other. Nothing changed.
     Usage(String),
-    /// Something outside the store can't be read or written. Nothing changed in the store.
+    /// An I/O operation outside the store failed. Nothing changed in the store.
     Input {
-        /// What was tried, and on what.
+        /// The operation or path that failed.
         what: String,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The answer can't be written; what was to be done is done.
+    /// Writing the output failed. The command itself has already run.
     Output(io::Error),
-    /// The store refused or failed.
+    /// The store returned an error.
     Store(kvs::Error),
-    /// A server refused, failed or can't be reached.
+    /// A server returned an error or is unreachable.
     Server(ClientError),
-    /// Not all of many records are done. Doing all of it again is harmless.
+    /// A bulk operation completed only in part. It is safe to run it again.
     Incomplete {
-        /// What is missing.
+        /// A description of the unfinished part.
         what: String,
-        /// What stopped it, unless it was done and is to be found wrong.
+        /// The error that stopped the operation, or `None` if it finished but failed verification.
         source: Option<kvs::Error>,
     },
-    /// What is stored is something else than text, as other programs may store it.
-    NotText {
-        /// Where it is.
-        thing: String,
-        /// How that was seen.
-        source: kvs::Error,
-    },
-    /// A long piece of work was stopped. What is done is done; doing it again goes on from there.
-    Halfway {
-        /// What was to be done, and on what.
+    /// An application stored values of another type where the command expects strings. Nothing changed.
+    NotStrings(String),
+    /// A long operation was interrupted. Its progress is kept, and running it again resumes it.
+    Interrupted {
+        /// A description of the operation.
         work: String,
-        /// What stopped it.
+        /// The error that interrupted it.
         source: kvs::Error,
     },
 }
 
 impl Failure {
-    /// A [`Failure::NotFound`].
+    /// Creates a [`Failure::NotFound`].
     pub(crate) fn not_found(what: impl Into<String>) -> Self {
         Self::NotFound(what.into())
     }
 
-    /// A [`Failure::Input`].
+    /// Creates a [`Failure::Input`].
     pub(crate) fn input(what: impl Into<String>, source: io::Error) -> Self {
         Self::Input { what: what.into(), source }
     }
 
-    /// The failure of reading text from a thing, as in `feed "goals"`, which may hold something
-    /// else.
+    /// Returns a converter for errors from reading strings out of the entity `name`, which may hold another type.
     pub(crate) fn reading<E: Into<kvs::Error>>(kind: &str, name: &str) -> impl FnOnce(E) -> Self {
-        move |error| match error.into() {
-            source @ kvs::Error::Dba(DbaError::Decode { .. }) => {
-                Self::NotText { thing: format!("{kind} {name:?}"), source }
-            }
-            error => error.into(),
+        move |error| {
+            let error = error.into();
+            not_strings(kind, name, &error).map_or_else(|| error.into(), Self::NotStrings)
         }
     }
 
     fn store_error(&self) -> Option<&kvs::Error> {
         match self {
             Self::Store(error) => Some(error),
-            Self::NotText { source, .. } | Self::Halfway { source, .. } => Some(source),
+            Self::Interrupted { source, .. } => Some(source),
             _ => None,
         }
     }
 
-    /// Whether anything may have changed.
+    /// Returns whether anything may have changed.
     fn outcome(&self) -> Outcome {
         match self {
-            Self::Halfway { .. } | Self::Incomplete { .. } | Self::Output(_) => Outcome::Unknown,
+            Self::Interrupted { .. } | Self::Incomplete { .. } | Self::Output(_) => {
+                Outcome::Unknown
+            }
             Self::Server(error) => error.outcome(),
             _ => self.store_error().map_or(Outcome::NotApplied, kvs::Error::outcome),
         }
@@ -120,18 +115,16 @@ impl fmt::Display for Failure {
             Self::NotFound(what)
             | Self::Refused(what)
             | Self::Usage(what)
+            | Self::NotStrings(what)
             | Self::Incomplete { what, .. }
             | Self::Input { what, .. } => f.write_str(what),
             Self::Server(error @ ClientError::Password { .. }) => {
                 write!(f, "{error} (--password-file)")
             }
             Self::Server(error) => error.fmt(f),
-            Self::Output(_) => f.write_str("the answer can't be written"),
+            Self::Output(_) => f.write_str("cannot write the output"),
             Self::Store(error) => error.fmt(f),
-            Self::NotText { thing, .. } => {
-                write!(f, "{thing} holds something else than text")
-            }
-            Self::Halfway { work, .. } => write!(f, "{work} stopped halfway"),
+            Self::Interrupted { work, .. } => write!(f, "{work} was interrupted"),
         }
     }
 }
@@ -139,14 +132,14 @@ impl fmt::Display for Failure {
 impl StdError for Failure {
     fn source(&self) -> Option<&(dyn StdError + 'static)> {
         match self {
-            Self::NotFound(_) | Self::Refused(_) | Self::Usage(_) => None,
+            Self::NotFound(_) | Self::Refused(_) | Self::Usage(_) | Self::NotStrings(_) => None,
             Self::Server(error) => error.source(),
             Self::Incomplete { source, .. } => {
                 source.as_ref().map(|error| error as &(dyn StdError + 'static))
             }
             Self::Input { source, .. } | Self::Output(source) => Some(source),
             Self::Store(error) => error.source(),
-            Self::NotText { source, .. } | Self::Halfway { source, .. } => Some(source),
+            Self::Interrupted { source, .. } => Some(source),
         }
     }
 }
@@ -197,7 +190,17 @@ impl From<FileError> for Failure {
     }
 }
 
-/// An error as `--json` shows it.
+/// Returns a message that names the entity, if `error` says that a value in it could not be decoded as a string.
+pub(crate) fn not_strings(kind: &str, name: &str, error: &kvs::Error) -> Option<String> {
+    match error {
+        kvs::Error::Dba(DbaError::Decode { what, detail }) if *what == type_name::<String>() => {
+            Some(format!("{kind} {name:?} holds a value of another type, not a string ({detail})"))
+        }
+        _ => None,
+    }
+}
+
+/// The JSON form of an error, for `--json`.
 #[derive(Serialize)]
 struct Report<'a> {
     error: &'a str,
@@ -205,16 +208,16 @@ struct Report<'a> {
     applied: &'static str,
 }
 
-/// Tells the standard error how something that was left open is taken.
+/// Prints a note on stderr, for example about how ambiguous input was interpreted.
 pub(crate) fn note(note: &str, json: bool) {
-    // There is nobody left to tell that the standard error can't be written.
+    // A failure to write to stderr cannot be reported anywhere.
     let _ = match json {
         true => writeln!(io::stderr(), "{}", serde_json::json!({ "note": note })),
         false => writeln!(io::stderr(), "kvs: {note}"),
     };
 }
 
-/// Tells the standard error what went wrong, and gives the exit code.
+/// Prints `failure` on stderr and returns its exit code.
 pub(crate) fn report(failure: &Failure, json: bool) -> ExitCode {
     let code = failure.exit_code();
     if code != ExitCode::SUCCESS {
@@ -224,43 +227,43 @@ pub(crate) fn report(failure: &Failure, json: bool) -> ExitCode {
             Outcome::Unknown => "unknown",
         };
         if json {
-            tell(&Report { error: &error, retryable: failure.is_retryable(), applied });
+            print_json(&Report { error: &error, retryable: failure.is_retryable(), applied });
         } else {
-            // There is nobody left to tell that the standard error can't be written.
+            // A failure to write to stderr cannot be reported anywhere.
             let _ = writeln!(io::stderr(), "kvs: {error}");
         }
     }
     code
 }
 
-/// The same for a wrong command line, or one that asks for help.
+/// Prints a usage error or the requested help, and returns the exit code.
 pub(crate) fn report_usage(usage: &clap::Error) -> ExitCode {
-    // The command line can't be read as a whole, but this much can.
+    // Parsing failed, so look for the flag directly.
     let json = std::env::args_os().any(|arg| arg == "--json");
     if json && usage.use_stderr() {
-        tell(&Report { error: &problem(usage), retryable: false, applied: "no" });
+        print_json(&Report { error: &problem(usage), retryable: false, applied: "no" });
     } else {
         let _ = usage.print();
     }
     u8::try_from(usage.exit_code()).map_or(ExitCode::FAILURE, ExitCode::from)
 }
 
-/// What is wrong with a command line, in one line.
+/// Returns the message of a usage error as one line.
 pub(crate) fn problem(usage: &clap::Error) -> String {
-    // It comes before the usage, and perhaps with a tip.
+    // Keep the message and any tip, and drop the usage text that follows them.
     let text = usage.to_string();
     let is_problem = |part: &&str| !part.starts_with("Usage") && !part.starts_with("For more");
     let problem: Vec<_> = text.split("\n\n").take_while(is_problem).collect();
-    unbroken(problem.join("\n").trim_start_matches("error: "))
+    join_lines(problem.join("\n").trim_start_matches("error: "))
 }
 
-fn tell(report: &Report<'_>) {
+fn print_json(report: &Report<'_>) {
     if let Ok(json) = serde_json::to_string(report) {
         let _ = writeln!(io::stderr(), "{json}");
     }
 }
 
-/// An error and its causes, as far as they say something new.
+/// Formats an error and its causes as one line, skipping causes that the text already contains.
 pub(crate) fn one_line(error: &dyn StdError) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -271,11 +274,11 @@ pub(crate) fn one_line(error: &dyn StdError) -> String {
         }
         cause = error.source();
     }
-    unbroken(&text)
+    join_lines(&text)
 }
 
-/// A text in one line.
-fn unbroken(text: &str) -> String {
+/// Joins the lines of `text` with spaces.
+fn join_lines(text: &str) -> String {
     text.lines().map(str::trim).collect::<Vec<_>>().join(" ")
 }
 
@@ -284,12 +287,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn causes_are_told_once_and_in_one_line() {
+    fn causes_appear_once_in_one_line() {
         let full = || io::Error::other("no space\n left");
         let cases: [(Failure, &str); 4] = [
             (Failure::input("a.txt", full()), "a.txt: no space left"),
             (Failure::input("a.txt: no space\n left", full()), "a.txt: no space left"),
-            (Failure::Output(full()), "the answer can't be written: no space left"),
+            (Failure::Output(full()), "cannot write the output: no space left"),
             (Failure::not_found("no key"), "no key"),
         ];
         for (failure, expected) in cases {

@@ -7,30 +7,32 @@ use kvs::search::{Fields, LANGUAGES, Language};
 /// How a field is indexed.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Kind {
-    /// By its words. The field may name their language, as in `report:english`.
+    /// Split into words. The definition may name a language for stemming, such as `report:english`.
     Text,
-    /// As a whole.
+    /// Matched only on its exact value.
     Keyword,
-    /// As a whole number.
+    /// An integer.
     Integer,
-    /// As a number with or without a fraction.
+    /// A floating-point number.
     Number,
 }
 
-/// The fields of an index.
+/// Builds the schema of an index from field definitions.
 ///
 /// # Errors
-/// A language that isn't known, and a field that is to be of two kinds.
-pub(crate) fn fields(said: impl IntoIterator<Item = (Kind, String)>) -> Result<Fields, String> {
+/// Fails if a language is unknown, or if a field is given two different kinds.
+pub(crate) fn fields(
+    definitions: impl IntoIterator<Item = (Kind, String)>,
+) -> Result<Fields, String> {
     let (mut fields, mut kinds) = (Fields::new(), HashMap::new());
-    for (kind, said) in said {
-        let (name, language) = match said.split_once(':').filter(|_| kind == Kind::Text) {
+    for (kind, definition) in definitions {
+        let (name, language) = match definition.split_once(':').filter(|_| kind == Kind::Text) {
             Some((name, language)) => (name.to_owned(), Some(self::language(language)?)),
-            None => (said, None),
+            None => (definition, None),
         };
         if kinds.insert(name.clone(), kind).is_some_and(|other| other != kind) {
             return Err(format!(
-                "{name:?} is there twice: a field is one of text, keyword, integer and number"
+                "{name:?} is listed twice; a field must be exactly one of text, keyword, integer and number"
             ));
         }
         fields = match (kind, language) {
@@ -44,14 +46,14 @@ pub(crate) fn fields(said: impl IntoIterator<Item = (Kind, String)>) -> Result<F
     Ok(fields)
 }
 
-/// A language by its name.
+/// Looks up a stemming language by name, ignoring case.
 ///
 /// # Errors
-/// It isn't known.
+/// Returns a message that lists the supported languages.
 pub(crate) fn language(name: &str) -> Result<Language, String> {
     let known = LANGUAGES.map(|language| format!("{language:?}").to_lowercase());
     let found = known.iter().zip(LANGUAGES).find(|(known, _)| known.eq_ignore_ascii_case(name));
     found.map(|(_, language)| language).ok_or_else(|| {
-        format!("the language {name:?} is not known; there are {}", known.join(", "))
+        format!("unknown language {name:?}; supported languages: {}", known.join(", "))
     })
 }

@@ -1,15 +1,16 @@
-//! JSON with whole numbers of any length.
+//! JSON parsing that never rounds large integers.
 
 use std::borrow::Cow;
 
 use serde_json::Value;
 
-/// Reads a value. Whole numbers that 64 bits don't hold are texts, as they would be rounded otherwise.
+/// Parses JSON. An integer that does not fit in 64 bits becomes a string instead of being rounded.
 pub(crate) fn read(text: &str) -> serde_json::Result<Value> {
     serde_json::from_str(&exact(text))
 }
 
-/// A key or value of a table that is typed as a word: JSON if it can be, as `7` is a number; anything else is a text.
+/// Parses a table key or value given as an argument. Valid JSON such as `7` keeps its type, except for `null` and
+/// objects. Anything else is a string.
 #[cfg(feature = "server")]
 pub(crate) fn value(word: String) -> Value {
     match read(&word) {
@@ -18,7 +19,7 @@ pub(crate) fn value(word: String) -> Value {
     }
 }
 
-/// The word that [`value`] reads as this.
+/// Formats a value as an argument. This is the inverse of [`value`].
 #[cfg(feature = "server")]
 pub(crate) fn word(value: &Value) -> String {
     match value.as_str() {
@@ -27,15 +28,15 @@ pub(crate) fn word(value: &Value) -> String {
     }
 }
 
-/// The same JSON with quotation marks around whole numbers that 64 bits don't hold.
+/// Returns `text` with quotes around every integer that does not fit in 64 bits.
 pub(crate) fn exact(text: &str) -> Cow<'_, str> {
     let (mut out, mut copied, mut at) = (String::new(), 0, 0);
     while let Some(rest) = text.get(at..).filter(|rest| !rest.is_empty()) {
         let length = match rest.as_bytes() {
-            [b'"', ..] => string(rest),
+            [b'"', ..] => string_length(rest),
             [b'-' | b'0'..=b'9', ..] => {
-                let is_of_number = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
-                let length = rest.bytes().take_while(is_of_number).count();
+                let is_number_byte = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
+                let length = rest.bytes().take_while(is_number_byte).count();
                 let (number, _) = rest.split_at(length);
                 if is_too_long(number) {
                     out.extend([text.get(copied..at).unwrap_or_default(), "\"", number, "\""]);
@@ -56,8 +57,8 @@ pub(crate) fn exact(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// The length of the string that a text begins with.
-fn string(text: &str) -> usize {
+/// Returns the length of the string literal at the start of `text`, including its quotes.
+fn string_length(text: &str) -> usize {
     let mut is_escaped = false;
     let end = text.bytes().skip(1).position(|byte| {
         let is_end = byte == b'"' && !is_escaped;
@@ -83,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_whole_numbers_stay_exact() {
+    fn large_integers_stay_exact() {
         let text = r#"{"a": 18446744073709551616, "b": [-9223372036854775809, 18446744073709551615,
             -9223372036854775808, 1.8446744073709551616, 1e30], "18446744073709551616": "\" 18446744073709551617"}"#;
         let expected = json!({
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_stay_as_they_are() {
+    fn other_input_is_unchanged() {
         for text in [
             "",
             "7",

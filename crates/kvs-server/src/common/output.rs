@@ -1,4 +1,4 @@
-//! Answers: lines of text, or with `--json` lines of JSON.
+//! Command output: lines of text, or lines of JSON with `--json`.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -10,51 +10,50 @@ use serde::Serialize;
 
 use crate::common::error::{Failure, Result};
 
-/// The space between columns.
+/// The number of spaces between columns.
 const GAP: u16 = 2;
-/// A column up to this width, as one of dates, stays whole on a narrow terminal.
-const WHOLE: u16 = 12;
+/// Columns up to this width, such as dates, are never wrapped on a narrow terminal.
+const UNWRAPPED_WIDTH: u16 = 12;
 
-/// Where answers go.
+/// A buffered writer for command output.
 pub(crate) struct Output {
     json: bool,
-    /// Whether a person reads it.
+    /// Whether the output is a terminal, where control characters are escaped.
     on_terminal: bool,
     out: BufWriter<Box<dyn Write>>,
 }
 
 impl Output {
-    /// The standard output.
+    /// Creates an output that writes to stdout.
     pub(crate) fn new(json: bool) -> Self {
         let on_terminal = io::stdout().is_terminal();
         Self { on_terminal, ..Self::to(io::stdout().lock(), json) }
     }
 
-    /// Something else.
+    /// Creates an output that writes to `out`.
     pub(crate) fn to(out: impl Write + 'static, json: bool) -> Self {
         Self { json, on_terminal: false, out: BufWriter::new(Box::new(out)) }
     }
 
-    /// Whether answers are JSON.
+    /// Returns whether the output format is JSON.
     pub(crate) fn is_json(&self) -> bool {
         self.json
     }
 
-    /// Prints an answer, or one of a list, in a line.
+    /// Prints one line: `plain` or `json`, depending on the output format.
     pub(crate) fn line(&mut self, plain: impl Display, json: &impl Serialize) -> Result {
         if self.json { self.json(json) } else { self.plain(plain) }
     }
 
-    /// Prints what is of use to machines only.
+    /// Prints a line in JSON mode, and nothing otherwise.
     pub(crate) fn quiet(&mut self, json: &impl Serialize) -> Result {
         if self.json { self.json(json) } else { Ok(()) }
     }
 
-    /// Prints a line of text. On a terminal, what would command it is shown instead: a stored text may be
-    /// anybody's.
+    /// Prints a line of text. On a terminal, control characters are escaped, because stored values are untrusted.
     pub(crate) fn plain(&mut self, text: impl Display) -> Result {
         let written = match self.on_terminal {
-            true => writeln!(self.out, "{}", shown(&text.to_string(), &['\n', '\t'])),
+            true => writeln!(self.out, "{}", escape_controls(&text.to_string(), &['\n', '\t'])),
             false => writeln!(self.out, "{text}"),
         };
         written.map_err(Failure::Output)
@@ -77,14 +76,14 @@ impl Output {
         self.table(header, &alignments, rows.into_iter().map(Vec::from))
     }
 
-    /// The same for any number of columns.
+    /// Like [`columns`](Self::columns), for a column count that is only known at run time.
     pub(crate) fn table(
         &mut self,
         mut header: Option<Vec<String>>,
         alignments: &[CellAlignment],
         rows: impl IntoIterator<Item = Vec<String>>,
     ) -> Result {
-        let cell = |cell: String| shown(&cell, &[]);
+        let cell = |cell: String| escape_controls(&cell, &[]);
         let rows = rows.into_iter().map(|row| row.into_iter().map(cell).collect::<Vec<_>>());
         let mut table = Table::new();
         table.load_style(presets::NOTHING).add_rows(rows);
@@ -101,23 +100,24 @@ impl Output {
             column.set_cell_alignment(*alignment);
         }
         if let Some((_, terminal)) = Term::stdout().size_checked() {
-            // Headers give way first: those are cut whose words have no room. Long names go on in their own column.
-            let all = widths.iter().fold(0_u16, |all, width| all.saturating_add(*width));
-            let most = if all <= terminal { terminal } else { WHOLE };
-            let mut room = terminal.saturating_sub(all);
+            // Shrink headers first: truncate those whose longest word does not fit. Long values wrap within their
+            // column.
+            let total = widths.iter().fold(0_u16, |total, width| total.saturating_add(*width));
+            let width_max = if total <= terminal { terminal } else { UNWRAPPED_WIDTH };
+            let mut spare = terminal.saturating_sub(total);
             for (width, title) in widths.iter_mut().zip(header.iter_mut().flatten()) {
                 let word = title.split(' ').map(measure_text_width).max().unwrap_or_default();
                 let word = u16::try_from(word).unwrap_or(u16::MAX).saturating_add(GAP);
                 let missing = word.saturating_sub(*width);
-                if missing <= room {
-                    room -= missing;
+                if missing <= spare {
+                    spare -= missing;
                     *width += missing;
                 } else {
                     *title = truncate_str(title, usize::from(*width - GAP), "").into_owned();
                 }
             }
             for (column, width) in table.column_iter_mut().zip(widths) {
-                column.set_constraint(LowerBoundary(Width::Fixed(width.min(most))));
+                column.set_constraint(LowerBoundary(Width::Fixed(width.min(width_max))));
             }
             table.set_width(terminal).set_content_arrangement(ContentArrangement::Dynamic);
         }
@@ -127,28 +127,28 @@ impl Output {
         self.plain(table.trim_fmt())
     }
 
-    /// Writes bytes as they are.
+    /// Writes bytes unchanged.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result {
         self.out.write_all(bytes).map_err(Failure::Output)
     }
 
-    /// Writes what was printed so far.
+    /// Flushes the buffer.
     pub(crate) fn flush(&mut self) -> Result {
         self.out.flush().map_err(Failure::Output)
     }
 
-    /// Sees to it that all is written.
+    /// Flushes the buffer and closes the output.
     pub(crate) fn finish(mut self) -> Result {
         self.flush()
     }
 }
 
-/// A text with its control characters written out, but for some: in a table a line break or a colour would be
-/// the table's.
-fn shown(text: &str, but: &[char]) -> String {
-    let letter = |letter: char| match letter.is_control() && !but.contains(&letter) {
-        true => letter.escape_default().collect(),
-        false => String::from(letter),
+/// Escapes all control characters in `text` except those in `keep`, so that a value cannot move the cursor, change
+/// colours or break a table.
+fn escape_controls(text: &str, keep: &[char]) -> String {
+    let character = |character: char| match character.is_control() && !keep.contains(&character) {
+        true => character.escape_default().collect(),
+        false => String::from(character),
     };
-    text.chars().map(letter).collect()
+    text.chars().map(character).collect()
 }

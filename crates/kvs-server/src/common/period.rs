@@ -1,4 +1,4 @@
-//! Lengths of time, as they are typed.
+//! Parses durations with a unit.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-/// A length of time, as in `3s` or `500ms`.
+/// A positive duration, such as `3s` or `500ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(into = "String")]
 pub(crate) struct Period(pub(crate) Duration);
@@ -34,8 +34,9 @@ impl FromStr for Period {
         let number = number.parse::<u64>().ok();
         let ms = number.zip(ms_each).and_then(|(number, each)| number.checked_mul(each));
         let ms = ms.filter(|ms| *ms > 0);
-        ms.map(|ms| Self(Duration::from_millis(ms)))
-            .ok_or_else(|| format!("{text:?} isn't a time, as in 3s, 500ms, 12h or 7d"))
+        ms.map(|ms| Self(Duration::from_millis(ms))).ok_or_else(|| {
+            format!("{text:?} is not a valid duration; use e.g. 3s, 500ms, 12h or 7d")
+        })
     }
 }
 
@@ -50,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_have_units() {
+    fn durations_need_a_unit() {
         for (text, ms) in [("3s", 3_000), ("500ms", 500), ("2m", 120_000), ("1d", 86_400_000)] {
             assert_eq!(text.parse(), Ok(Period(Duration::from_millis(ms))));
         }

@@ -1,39 +1,38 @@
-//! Scores, as people type them and as programs send them.
+//! Parses leaderboard scores without silently rounding them.
 
-/// Reads a score as a person types it: a decimal number, and one that can be kept as it is.
+/// Parses a score typed on the command line. Rejects a number that an `f64` would round.
 pub(crate) fn typed(text: &str) -> Result<f64, String> {
-    let wrong = || match text.replace(',', ".").parse::<f64>() {
+    let invalid = || match text.replace(',', ".").parse::<f64>() {
         Ok(meant) => {
-            format!("decimals follow a point, as in {meant}, and nothing divides thousands")
+            format!("use a decimal point, as in {meant}, and no thousands separators")
         }
-        Err(_) => "it is no decimal number, as in 16 or -0.5".to_owned(),
+        Err(_) => "not a decimal number such as 16 or -0.5".to_owned(),
     };
-    whole(text, text.parse().ok().ok_or_else(wrong)?)
+    exact(text, text.parse().ok().ok_or_else(invalid)?)
 }
 
-/// Reads a score as a program sends it. That may have more digits of a fraction than a score holds, but a whole number
-/// is meant as it is.
+/// Parses a score sent by a Redis client. A fraction may be rounded, but an integer must be exact.
 #[cfg(any(feature = "server", test))]
 pub(crate) fn sent(text: &str) -> Result<f64, String> {
     let score = text.parse().map_err(|_no_number| "value is not a valid float".to_owned())?;
     let is_fraction = text.contains(['.', 'e', 'E']);
-    if is_fraction { Ok(score) } else { whole(text, score) }
+    if is_fraction { Ok(score) } else { exact(text, score) }
 }
 
-/// The score, if it has all digits of the text.
-fn whole(text: &str, score: f64) -> Result<f64, String> {
+/// Returns `score` if it preserves every significant digit of `text`.
+fn exact(text: &str, score: f64) -> Result<f64, String> {
     let typed = significant(text);
-    // As many digits of the score as were typed: some numbers have more than a score holds.
+    // Format the score with as many digits as the input has, and compare the two.
     if score.is_finite() && significant(&format!("{score:.*e}", typed.len().max(1) - 1)) != typed {
         return Err(format!(
-            "it would be rounded to {score}: a score holds {} digits",
+            "the score would be rounded to {score}: scores have {} significant digits",
             f64::DIGITS
         ));
     }
     Ok(score)
 }
 
-/// The digits of a decimal number without the zeros around them.
+/// Returns the digits of a decimal number without leading and trailing zeros.
 fn significant(number: &str) -> String {
     let number = number.split(['e', 'E']).next().unwrap_or_default();
     let digits: String = number.chars().filter(char::is_ascii_digit).collect();
@@ -45,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scores_are_kept_as_they_are_typed() {
+    fn typed_scores_are_never_rounded() {
         for (text, value) in [
             ("-5", -5.0),
             (".5", 0.5),
@@ -63,8 +62,8 @@ mod tests {
         }
         for (text, problem) in [
             ("1,5", "as in 1.5"),
-            ("0x10", "no decimal number"),
-            ("", "no decimal number"),
+            ("0x10", "not a decimal number"),
+            ("", "not a decimal number"),
             ("1234567890123456789", "rounded to 1234567890123456800"),
             ("0.1234567890123456789", "rounded to 0.12345678901234568"),
             ("1.00000000000000001e5", "rounded to 100000"),
@@ -77,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_may_send_more_digits_of_fractions_only() {
+    fn sent_scores_round_only_fractions() {
         assert_eq!(sent("0.1234567890123456789"), Ok(0.12345678901234568));
         assert_eq!(sent("12345678901234567.89"), Ok(12345678901234568.0));
         assert_eq!(sent("inf"), Ok(f64::INFINITY));

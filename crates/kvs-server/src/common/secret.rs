@@ -1,4 +1,4 @@
-//! Passwords and keys, which come from files.
+//! Reads passwords and keys from files.
 
 #[cfg(feature = "server")]
 use std::fmt;
@@ -7,64 +7,61 @@ use std::path::Path;
 use crate::common::encoding;
 use crate::common::error::{Failure, Result};
 
-/// Reads the password of clients from the file `path`, without the white space around it.
+/// Reads the client password from `path`, trimming surrounding whitespace.
 ///
 /// # Errors
-/// A file that can't be read, or is empty. What isn't Unicode is refused, too: the same letters would be other bytes
-/// to clients.
+/// Fails if the file is unreadable or empty. Also fails if it is not Unicode, because clients would encode the same
+/// characters differently.
 pub(crate) fn password(path: &Path) -> Result<String> {
     password_of(path, "--password-file")
 }
 
-/// The same for the file of another `flag`.
+/// Like [`password`], but names `flag` in errors.
 pub(crate) fn password_of(path: &Path, flag: &str) -> Result<String> {
     let bytes = read(path, flag)?;
     let text = encoding::unicode(&bytes).filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| {
         let name = path.display();
-        Failure::Refused(format!("{flag}: {name} isn't UTF-8: save it as that"))
+        Failure::Refused(format!("{flag}: {name} is not valid UTF-8; save it as UTF-8"))
     })?;
-    Ok(checked(text.trim_ascii(), path, flag)?.to_owned())
+    Ok(non_empty(text.trim_ascii(), path, flag)?.to_owned())
 }
 
-fn read(path: &Path, what: &str) -> Result<Vec<u8>> {
-    let failed =
-        |source| Failure::input(format!("{what}: {} can't be read", path.display()), source);
+fn read(path: &Path, flag: &str) -> Result<Vec<u8>> {
+    let failed = |source| Failure::input(format!("{flag}: cannot read {}", path.display()), source);
     std::fs::read(path).map_err(failed)
 }
 
-fn checked<'a, T: AsRef<[u8]> + ?Sized>(secret: &'a T, path: &Path, what: &str) -> Result<&'a T> {
+fn non_empty<'a, T: AsRef<[u8]> + ?Sized>(secret: &'a T, path: &Path, flag: &str) -> Result<&'a T> {
     match secret.as_ref().is_empty() {
-        true => Err(Failure::Refused(format!("{what}: {} is empty", path.display()))),
+        true => Err(Failure::Refused(format!("{flag}: {} is empty", path.display()))),
         false => Ok(secret),
     }
 }
 
-/// A password or key of a server. It isn't shown when printed.
+/// A password or key. Its `Debug` output is redacted.
 #[cfg(feature = "server")]
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(Vec<u8>);
 
 #[cfg(feature = "server")]
 impl Secret {
-    /// Reads a key from the file `path`, whatever its bytes are, without the white space around it and the byte-order
-    /// mark that an editor may have put before it.
+    /// Reads a key of arbitrary bytes from `path`, removing surrounding whitespace and a byte-order mark.
     ///
     /// # Errors
-    /// A file that can't be read, or that holds nothing.
-    pub(crate) fn read(path: &Path, what: &str) -> Result<Self> {
-        let bytes = read(path, what)?;
-        Ok(Self(checked(encoding::unmarked(&bytes).trim_ascii(), path, what)?.to_vec()))
+    /// Fails if the file is unreadable or empty.
+    pub(crate) fn read(path: &Path, flag: &str) -> Result<Self> {
+        let bytes = read(path, flag)?;
+        Ok(Self(non_empty(encoding::strip_bom(&bytes).trim_ascii(), path, flag)?.to_vec()))
     }
 
-    /// The secret's bytes.
+    /// Returns the secret's bytes.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Whether `given` is this secret. How long that takes tells nothing about where they differ,
-    /// only whether they are of one length.
-    pub(crate) fn is(&self, given: &[u8]) -> bool {
+    /// Compares `given` with this secret in constant time. The timing reveals only the length.
+    pub(crate) fn matches(&self, given: &[u8]) -> bool {
         let pairs = self.0.iter().zip(given);
         let difference =
             pairs.fold(0, |difference, (a, b)| std::hint::black_box(difference | (a ^ b)));
@@ -91,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_read_without_the_space_around_them() {
+    fn secrets_are_trimmed() {
         let dir = tempfile::tempdir().unwrap();
         let file = |content: &[u8]| {
             let path = dir.path().join("secret");
@@ -107,7 +104,7 @@ mod tests {
             ("pass word ", false),
             ("", false),
         ] {
-            assert_eq!(secret.is(given.as_bytes()), right, "{given:?}");
+            assert_eq!(secret.matches(given.as_bytes()), right, "{given:?}");
         }
         let utf_16: Vec<u8> =
             "\u{feff}pass word\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -115,11 +112,11 @@ mod tests {
             assert_eq!(file(content).unwrap(), secret);
         }
         let binary = b"\x00\x9f\xff\xfe\x01";
-        assert!(file(binary).unwrap().is(binary));
+        assert!(file(binary).unwrap().matches(binary));
         let empty = file(b" \n").unwrap_err().to_string();
         assert!(empty.starts_with("--password-file: ") && empty.ends_with("is empty"), "{empty}");
         let missing = Secret::read(&dir.path().join("none"), "--password-file").unwrap_err();
-        assert!(missing.to_string().contains("none can't be read"), "{missing}");
+        assert!(missing.to_string().contains("--password-file: cannot read "), "{missing}");
     }
 
     #[test]
@@ -138,7 +135,10 @@ mod tests {
         assert_eq!(saved(&utf_16("pass wörd\r\n")).unwrap(), "pass wörd");
         for content in [&b"p\xe4ssw\xf6rd\r\n"[..], &utf_16("pässwörd\r\n"), &utf_16("a東")] {
             let refused = saved(content).unwrap_err();
-            assert!(refused.ends_with("password isn't UTF-8: save it as that"), "{refused}");
+            assert!(
+                refused.ends_with("password is not valid UTF-8; save it as UTF-8"),
+                "{refused}"
+            );
         }
         assert!(saved(b" \n").unwrap_err().ends_with("is empty"));
     }

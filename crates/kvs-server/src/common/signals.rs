@@ -4,12 +4,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::common::error::{Failure, Result};
 
-/// Receives a signal from now on, which also disables its default action.
+/// Installs a handler for a signal, which replaces its default action.
 pub(crate) fn listen(kind: SignalKind) -> Result<Signal> {
-    signal(kind).map_err(|source| Failure::input("signals can't be received", source))
+    signal(kind).map_err(|source| Failure::input("cannot install a signal handler", source))
 }
 
-/// SIGTERM and SIGINT, noted from the moment this is made.
+/// Receives SIGTERM and SIGINT from the time it is created.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -23,7 +23,7 @@ impl Signals {
         })
     }
 
-    /// The name of the next signal.
+    /// Waits for the next signal and returns its name.
     pub(crate) async fn next(&mut self) -> &'static str {
         tokio::select! {
             biased;

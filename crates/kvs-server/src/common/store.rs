@@ -1,4 +1,4 @@
-//! Which store, and opening it.
+//! The flags that select and open an embedded store.
 
 use std::path::{Path, PathBuf};
 
@@ -9,34 +9,35 @@ use serde::Serialize;
 use crate::common::error::{Failure, Result};
 use crate::common::paths;
 
-/// Where the data is when nothing else is said.
+/// The default data directory.
 pub(crate) const DATA_DIR: &str = "data";
 
-/// The same for the demo; beside it, as a store's folder holds nothing else.
+/// The demo's default directory. It is separate because a data directory must contain only its store.
 const DEMO_DIR: &str = "demo-data";
 
-/// The environment's say in that.
+/// The environment variable for `--data-dir`.
 const DATA_DIR_ENV: &str = "KVS_DATA_DIR";
 
-/// The store of a command.
+/// The location and options of an embedded store.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct StoreArgs {
-    /// The folder of the store [default: data, or demo-data/<backend> for the demo]
+    /// Data directory of the store [default: data, or demo-data/<backend> for the demo]
     #[arg(long, global = true, env = DATA_DIR_ENV, hide_env_values = true, value_name = "DIR")]
     #[arg(value_parser = paths::parser())]
     pub(crate) data_dir: Option<PathBuf>,
 
-    /// rocksdb, fjall, leveldb or fs, as built in [default: what the folder holds, or the first]
+    /// Storage engine: rocksdb, fjall, leveldb or fs [default: the existing store's, or the first of these that is
+    /// compiled in]
     #[arg(long, global = true)]
     pub(crate) backend: Option<Backend>,
 
-    /// When writes are safe from a loss of power: always (at once), interval (after a second), os
-    /// (at some time) [default: interval]
+    /// When writes are synced to disk: always (before each reply), interval (every second) or os (left to the operating
+    /// system) [default: interval]
     #[arg(long, global = true, value_enum, ignore_case = true, hide_possible_values = true)]
     pub(crate) durability: Option<Durability>,
 }
 
-/// When writes reach the disk for good.
+/// When writes are synced to disk.
 #[derive(Clone, Copy, Debug, Default, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Durability {
@@ -47,12 +48,12 @@ pub(crate) enum Durability {
 }
 
 impl StoreArgs {
-    /// Opens the store, and makes it if it isn't there: for commands that write.
+    /// Opens the store for a command that writes, creating it if necessary.
     pub(crate) async fn open_or_create(&self) -> Result<Kvs> {
         self.open_in(self.dir()).await
     }
 
-    /// Opens the store that is there: for commands that read or remove.
+    /// Opens an existing store for a command that reads or deletes.
     pub(crate) async fn open(&self) -> Result<Kvs> {
         let dir = self.dir();
         if !Options::exists(dir)? {
@@ -62,7 +63,7 @@ impl StoreArgs {
         self.open_in(dir).await
     }
 
-    /// The same, but with a folder of its own for each backend unless the folder was said.
+    /// Defaults the data directory to `demo-data/<backend>`.
     pub(crate) fn for_demo(self) -> Self {
         let built_in = || Backend::ALL.into_iter().find(|backend| backend.is_built_in());
         let backend = self.backend.or_else(built_in).map_or("none", Backend::name);
@@ -70,8 +71,8 @@ impl StoreArgs {
         Self { data_dir: Some(self.data_dir.unwrap_or_else(own)), ..self }
     }
 
-    /// A flag that says which store, if there is one. The environment is not asked.
-    pub(crate) fn said(&self) -> Option<&'static str> {
+    /// Returns the name of a store flag that was given on the command line, if any. Environment variables do not count.
+    pub(crate) fn explicit_flag(&self) -> Option<&'static str> {
         let from_env =
             std::env::var_os(DATA_DIR_ENV).map(|dir| paths::expand_tilde(Path::new(&dir)));
         if self.data_dir.is_some() && self.data_dir != from_env {
@@ -83,7 +84,7 @@ impl StoreArgs {
         }
     }
 
-    /// The store's folder.
+    /// Returns the data directory.
     pub(crate) fn dir(&self) -> &Path {
         self.data_dir.as_deref().unwrap_or(Path::new(DATA_DIR))
     }
@@ -92,7 +93,7 @@ impl StoreArgs {
         Ok(self.options().open(dir).await?)
     }
 
-    /// How it is opened.
+    /// Returns the options for opening the store.
     pub(crate) fn options(&self) -> Options {
         let durability = match self.durability.unwrap_or_default() {
             Durability::Always => kvs::Durability::Always,

@@ -1,4 +1,4 @@
-//! Who may do what: by the password that they give.
+//! Client passwords and the access that they grant.
 
 use std::net::SocketAddr;
 
@@ -15,33 +15,35 @@ pub(crate) fn report_wrong_password(port: &'static str, from: SocketAddr) {
     }
 }
 
-/// What a password allows.
+/// The access that a password grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// Reading.
+    /// Read-only access.
     Reading,
-    /// Everything.
+    /// Read, write and administrative access.
     Full,
 }
 
-/// The passwords of clients. Without any, everybody may do everything.
+/// The client passwords. If none is set, every client has full access.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Passwords {
-    /// With which everything may be done.
+    /// The password for full access.
     pub(crate) full: Option<Secret>,
-    /// With which may only be read; there is none without the other.
+    /// The password for read-only access. It can only be set together with `full`.
     pub(crate) reading: Option<Secret>,
 }
 
 impl Passwords {
-    /// Whether one has to be given.
+    /// Returns whether clients must authenticate.
     pub(crate) fn are_needed(&self) -> bool {
         self.full.is_some()
     }
 
-    /// What a password allows; `None` if it is wrong. How long that takes tells only how long the right ones are.
+    /// Returns the access that a password grants, or `None` if it is wrong. The timing reveals only the passwords'
+    /// lengths.
     pub(crate) fn access(&self, given: &[u8]) -> Option<Access> {
-        let is = |secret: &Option<Secret>| secret.as_ref().is_some_and(|secret| secret.is(given));
+        let is =
+            |secret: &Option<Secret>| secret.as_ref().is_some_and(|secret| secret.matches(given));
         let (is_full, is_reading) = (is(&self.full), is(&self.reading));
         if is_full || !self.are_needed() {
             Some(Access::Full)
@@ -62,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_password_allows_its_part() {
+    fn each_password_grants_its_access() {
         let both = Passwords { full: Some("all".into()), reading: Some("some".into()) };
         for (given, expected) in
             [("all", Some(Access::Full)), ("some", Some(Access::Reading)), ("", None), ("al", None)]

@@ -1,12 +1,12 @@
-//! What files leave behind that were deleted or replaced through a server.
+//! Garbage collection of the chunks of files that clients have deleted or replaced.
 
 use kvs::{Files, env};
 
-/// Has the room of it given back, in the background. Should that fail, the next time does it.
+/// Deletes the directory's unreferenced chunks in the background. If that fails, the next call deletes them.
 pub(crate) fn clean(files: Files) {
     env::spawn(async move {
         if let Err(error) = files.cleanup().await {
-            tracing::debug!(%error, "what is left of files is removed another time");
+            tracing::debug!(%error, "file garbage collection failed; the next run will retry");
         }
     });
 }

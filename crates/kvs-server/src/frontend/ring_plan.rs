@@ -1,53 +1,55 @@
-//! What a change of the ring would move: `RING.PLAN` on the Redis port and `/v1/ring/plan` on the admin port, as JSON.
+//! The JSON reply of `RING.PLAN` and `/v1/ring/plan`: how much data a ring change would move.
 
 use kvs::cluster::{Change, Node, ProposeError};
 use serde::{Deserialize, Serialize};
 
-/// What a change would move, as one node foresees it.
+/// One node's estimate of the rebalance that a change would cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RingPlan {
-    /// Buckets that would be on their way.
+    /// The number of buckets whose replica set would change.
     pub(crate) moving: u32,
-    /// All buckets.
+    /// The total number of buckets.
     pub(crate) buckets: u32,
-    /// Copies of buckets that members would have to get.
+    /// The number of bucket replicas that would be transferred.
     pub(crate) copies: u32,
-    /// About how many bytes these have, by what the node that answers holds, if its engine tells.
+    /// Their approximate size, extrapolated from this node's data. Absent if its engine does not report sizes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bytes: Option<u64>,
-    /// What becomes of each member.
+    /// The effect on each member.
     pub(crate) members: Vec<MemberPlan>,
 }
 
-/// What a change would mean for a member.
+/// The effect of a change on one member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemberPlan {
-    /// Its name, for people.
+    /// The member's name.
     pub(crate) name: String,
-    /// Its id, a UUID.
+    /// The member's ID, a UUID.
     pub(crate) id: String,
-    /// Buckets that it holds.
+    /// The number of buckets that the member holds now.
     pub(crate) buckets: u32,
-    /// Buckets that it would hold.
+    /// The number of buckets that it would hold afterwards.
     pub(crate) then: u32,
-    /// Those of them that it would have to get.
+    /// The number of buckets that it would receive.
     pub(crate) gets: u32,
 }
 
 impl RingPlan {
-    /// What `change` would move.
+    /// Computes the plan for `change`, without applying it.
     ///
     /// # Errors
-    /// The change would be refused.
+    /// Fails if the ring would reject the change.
     pub(crate) async fn of(node: &Node, change: Change) -> Result<Self, ProposeError> {
         let forecast = node.forecast(change).await?;
         let layout = node.layout();
         let name = |id| Some(layout.as_ref()?.member(id)?.name.clone());
-        let here = forecast.members.get(&node.id()).map_or(0, |member| member.buckets);
+        let local_buckets = forecast.members.get(&node.id()).map_or(0, |member| member.buckets);
         let stats = node.store().engine_stats();
-        let held = stats.tables_bytes.map(|bytes| bytes + stats.write_buffer_bytes.unwrap_or(0));
-        let bytes = held
-            .and_then(|held| held.saturating_mul(forecast.copies.into()).checked_div(here.into()));
+        let stored_bytes =
+            stats.tables_bytes.map(|bytes| bytes + stats.write_buffer_bytes.unwrap_or(0));
+        let bytes = stored_bytes.and_then(|stored_bytes| {
+            stored_bytes.saturating_mul(forecast.copies.into()).checked_div(local_buckets.into())
+        });
         let members = forecast.members.iter().map(|(id, member)| MemberPlan {
             name: name(*id).unwrap_or_default(),
             id: id.to_string(),

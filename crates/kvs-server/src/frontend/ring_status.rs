@@ -1,86 +1,85 @@
-//! What a node tells about its ring: `RING.STATUS` on the Redis port and `/v1/ring` on the admin port,
-//! as JSON.
+//! The JSON reply of `RING.STATUS` and `/v1/ring`.
 //!
-//! It is the ring as one node sees it: the newest layout that it knows, and its own opinion of who is
-//! up. Two nodes may differ while news travels. A node that serves by itself leaves out what only a
-//! cluster has. Fields may be added; readers skip those that they don't know.
+//! The reply is one node's view: the newest layout that it knows, and its own failure detector's verdicts. Two nodes
+//! may disagree until gossip converges. A standalone server omits the cluster fields. Fields may be added, so readers
+//! must ignore unknown ones.
 
 use std::fmt;
 
 use kvs::cluster::Logs;
 use serde::{Deserialize, Serialize};
 
-/// The ring as a node sees it.
+/// One node's view of the ring.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RingStatus {
-    /// The id of the node that says so.
+    /// The ID of the reporting node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<String>,
-    /// The cluster's name, for people.
+    /// The cluster's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster_name: Option<String>,
-    /// The cluster's id, a UUID.
+    /// The cluster's ID, a UUID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster_id: Option<String>,
-    /// The version of the layout, which grows with each change.
+    /// The layout version, which increases with each change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) layout_version: Option<u64>,
     /// The feature level of the ring.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) level: Option<u16>,
-    /// How many replicas there are of each key, and how many of them have to answer.
+    /// The replica count and the read and write quorums.
     pub(crate) quorum: QuorumStatus,
-    /// What the ring can do now.
+    /// Whether the ring can serve reads and writes.
     pub(crate) state: RingState,
     /// Whether any one node can be stopped now: all members are up, and all replicas are in sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) safe_to_stop: Option<bool>,
-    /// Why not, for people.
+    /// The reasons why `safe_to_stop` is false, as messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) stop_blockers: Vec<String>,
-    /// How far data is that moves at present, if any does.
+    /// The progress of the current rebalance, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) moving: Option<MovingStatus>,
-    /// Who saves the ring, which takes no writes meanwhile.
+    /// The name of the node whose backup is blocking writes, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) saved_by: Option<String>,
-    /// What is wrong with how the ring is set up, if anything is.
+    /// A warning about the ring's configuration, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) warning: Option<String>,
-    /// How many buckets the keys are spread over.
+    /// The number of buckets that keys are hashed into.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) buckets: Option<u32>,
-    /// Whether names with the same part in braces are in one bucket.
+    /// Whether hash tags are enabled, so that names with the same `{tag}` share a bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) groups: Option<bool>,
     /// The members of the layout.
     pub(crate) members: Vec<MemberStatus>,
-    /// What the node itself has done for entities.
+    /// The reporting node's entity counters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) entities: Option<EntityStatus>,
 }
 
-/// What a node has done for entities since it started.
+/// Counters of a node's work on entities since it started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EntityStatus {
-    /// Commands that it committed as the owner of their entities …
+    /// Commands committed as the owner of their entity.
     pub(crate) commands: u64,
-    /// … and round trips to a majority that this took: many commands share one.
+    /// Round trips to a majority for those commands. Many commands share one round.
     pub(crate) rounds: u64,
-    /// Reads that it answered as the owner.
+    /// Reads served as the owner.
     pub(crate) reads_confirmed: u64,
-    /// Reads of sessions that it answered as a replica.
+    /// Session reads served as a replica.
     pub(crate) reads_here: u64,
-    /// Requests to other nodes.
+    /// Requests sent to other nodes.
     pub(crate) calls: u64,
     /// Writes to disk.
     pub(crate) writes: u64,
-    /// Buckets in memory.
+    /// Buckets whose logs are loaded in memory.
     pub(crate) buckets_open: u64,
 }
 
 impl EntityStatus {
-    /// The counters by their names in the JSON.
+    /// Returns the counters with their JSON names.
     pub(crate) fn counters(self) -> [(&'static str, u64); 7] {
         [
             ("commands", self.commands),
@@ -109,32 +108,28 @@ impl From<&Logs> for EntityStatus {
     }
 }
 
-/// How far data is that moves.
+/// The progress of a rebalance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MovingStatus {
-    /// Buckets that move, all in all.
+    /// The total number of buckets to move.
     pub(crate) buckets: u32,
-    /// Those of them that have arrived.
+    /// The number of buckets moved so far.
     pub(crate) arrived: u32,
-    /// For how long they have been moving, as far as the node knows that answers, in seconds.
+    /// The elapsed time, as observed by the reporting node.
     pub(crate) seconds: u64,
-    /// How long it will take at this rate, in seconds.
+    /// The estimated remaining time at the current rate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) seconds_left: Option<u64>,
-    /// The names of members that are down, and that the rest waits for.
+    /// The names of the members that are down and block the remaining buckets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) waits_for: Vec<String>,
 }
 
 impl fmt::Display for MovingStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} buckets have arrived", self.arrived, self.buckets)?;
+        write!(f, "{} of {} buckets moved", self.arrived, self.buckets)?;
         if !self.waits_for.is_empty() {
-            return write!(
-                f,
-                "; the rest waits for {}, down at present",
-                self.waits_for.join(", ")
-            );
+            return write!(f, "; waiting for {} (down)", self.waits_for.join(", "));
         }
         match self.seconds_left {
             Some(seconds @ 0..120) => write!(f, ", about {seconds} s left"),
@@ -148,28 +143,28 @@ impl fmt::Display for MovingStatus {
 /// N, W and R.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct QuorumStatus {
-    /// Replicas of each key.
+    /// The number of replicas of each key.
     pub(crate) n: u32,
-    /// Replicas that a write needs.
+    /// The write quorum.
     pub(crate) w: u32,
-    /// Replicas that a read needs.
+    /// The read quorum.
     pub(crate) r: u32,
 }
 
-/// What a ring can do.
+/// Whether a ring can serve reads and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum RingState {
-    /// Too few members are up to read all keys.
+    /// No quorum: too few members are up to read all keys.
     Unsatisfied,
     /// All keys can be read, but not all can be written.
     Readonly,
-    /// All keys can be read and written.
+    /// Healthy: all keys can be read and written.
     Effective,
 }
 
 impl RingState {
-    /// Its name, as in the JSON.
+    /// Returns the JSON name.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Unsatisfied => "unsatisfied",
@@ -177,44 +172,53 @@ impl RingState {
             Self::Effective => "effective",
         }
     }
+
+    /// Returns the state as it is shown to people.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Unsatisfied => "no quorum",
+            Self::Readonly => "read-only",
+            Self::Effective => "healthy",
+        }
+    }
 }
 
 /// A member of a ring.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct MemberStatus {
-    /// Its name, for people.
+    /// The member's name.
     pub(crate) name: String,
-    /// Its id, a UUID.
+    /// The member's ID, a UUID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) id: Option<String>,
-    /// What other members connect to.
+    /// The address that other members connect to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<String>,
-    /// What it shares a fate with, such as a rack; empty if nothing was said.
+    /// The failure domain, such as a rack; empty if not set.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) zone: String,
-    /// How much it holds compared with others.
+    /// The member's relative share of the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) weight: Option<u32>,
-    /// How it does.
+    /// The member's health.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) state: Option<MemberState>,
-    /// Whether it is on its way out of the ring.
+    /// Whether the member is being decommissioned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) leaving: bool,
-    /// Its part in agreeing on layouts.
+    /// The member's role in the Raft group that manages the layout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) role: Option<MemberRole>,
-    /// How many buckets have a replica on it.
+    /// The number of buckets with a replica on this member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) buckets: Option<u32>,
-    /// Which part of all replicas that is, from 0 to 1.
+    /// The member's fraction of all replicas, from 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<f64>,
-    /// How many writes the node that answers keeps for it until it is back.
+    /// The number of hinted writes that the reporting node holds for this member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) hints: Option<u64>,
-    /// The version of its release, if it is up.
+    /// The member's release version, if it is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) version: Option<String>,
     /// The highest feature level that its release supports, if it is up.
@@ -222,22 +226,22 @@ pub(crate) struct MemberStatus {
     pub(crate) level: Option<u16>,
 }
 
-/// How a member does, in the opinion of the node that answers.
+/// A member's health, as seen by the reporting node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum MemberState {
-    /// It answers.
+    /// The member responds to probes.
     Up,
-    /// It missed a probe and may yet refute that.
+    /// The member missed a probe, and can still refute the suspicion.
     Suspect,
-    /// It is held to be gone.
+    /// The member is considered failed.
     Down,
-    /// It is back from an unclean end and catches up.
+    /// The member is catching up after an unclean shutdown.
     Recovering,
 }
 
 impl MemberState {
-    /// Its name, as in the JSON.
+    /// Returns the JSON name.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Up => "up",
@@ -248,20 +252,20 @@ impl MemberState {
     }
 }
 
-/// A member's part in agreeing on layouts.
+/// A member's role in the Raft group that manages the layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum MemberRole {
-    /// The voter that leads.
+    /// The current leader.
     Leader,
-    /// It votes.
+    /// A voting follower.
     Voter,
-    /// It takes note of what is agreed.
+    /// A non-voting follower.
     Learner,
 }
 
 impl MemberRole {
-    /// Its name, as in the JSON.
+    /// Returns the JSON name.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -277,7 +281,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn names_are_those_of_the_json() {
+    fn names_match_the_json() {
         for state in [RingState::Unsatisfied, RingState::Readonly, RingState::Effective] {
             assert_eq!(json!(state), state.name());
         }
@@ -308,13 +312,13 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_cluster_has_may_be_left_out() {
-        let lonely = json!({
+    fn cluster_fields_are_optional() {
+        let standalone = json!({
             "state": "effective",
             "quorum": { "n": 1, "w": 1, "r": 1 },
             "members": [{ "name": "n1" }],
         });
-        let status: RingStatus = serde_json::from_value(lonely.clone()).unwrap();
-        assert_eq!(json!(status), lonely);
+        let status: RingStatus = serde_json::from_value(standalone.clone()).unwrap();
+        assert_eq!(json!(status), standalone);
     }
 }

@@ -1,4 +1,4 @@
-//! TLS on the ports of clients.
+//! TLS for client connections.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -14,20 +14,20 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{Accept, TlsAcceptor};
 
-/// The certificate that clients see, if connections are encrypted. Clones share it.
+/// The TLS configuration of the client ports; the default is plaintext. Clones share the certificate.
 #[derive(Clone, Default)]
 pub(crate) struct Tls(Option<Arc<RwLock<TlsAcceptor>>>);
 
 impl Tls {
-    /// From a certificate chain and its key, as PEM.
+    /// Creates a configuration from a PEM certificate chain and its private key.
     ///
     /// # Errors
-    /// They are malformed, or don't belong together.
+    /// Fails if either is malformed, or if the key does not match the certificate.
     pub(crate) fn from_pem(chain: &[u8], key: &[u8]) -> Result<Self, String> {
         Ok(Self(Some(Arc::new(RwLock::new(acceptor(chain, key)?)))))
     }
 
-    /// Uses another certificate for new connections.
+    /// Replaces the certificate for new connections.
     ///
     /// # Errors
     /// As for [`from_pem`](Self::from_pem). The previous certificate stays in use.
@@ -43,18 +43,18 @@ impl Tls {
     pub(crate) fn accept(&self, stream: TcpStream) -> Stream {
         let Some(acceptor) = &self.0 else { return Stream::Plain(stream) };
         let acceptor = acceptor.read().unwrap_or_else(PoisonError::into_inner);
-        Stream::Shaking(Box::new(acceptor.accept(stream)))
+        Stream::Handshaking(Box::new(acceptor.accept(stream)))
     }
 }
 
 fn acceptor(chain: &[u8], key: &[u8]) -> Result<TlsAcceptor, String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain).collect();
-    let chain = chain.map_err(|problem| format!("the certificate: {problem}"))?;
+    let chain = chain.map_err(|problem| format!("invalid certificate: {problem}"))?;
     if chain.is_empty() {
-        return Err("no certificate in the PEM".to_owned());
+        return Err("the PEM file contains no certificate".to_owned());
     }
-    let key =
-        PrivateKeyDer::from_pem_slice(key).map_err(|problem| format!("the key: {problem}"))?;
+    let key = PrivateKeyDer::from_pem_slice(key)
+        .map_err(|problem| format!("invalid private key: {problem}"))?;
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key))
@@ -62,22 +62,22 @@ fn acceptor(chain: &[u8], key: &[u8]) -> Result<TlsAcceptor, String> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-/// A connection of a client. If it is encrypted, the first use of it waits for the handshake.
+/// A client connection. With TLS, the first read or write performs the handshake.
 pub(crate) enum Stream {
     Plain(TcpStream),
-    Shaking(Box<Accept<TcpStream>>),
+    Handshaking(Box<Accept<TcpStream>>),
     Secure(Box<TlsStream<TcpStream>>),
-    /// The handshake has failed.
-    Refused,
+    /// The handshake failed.
+    Failed,
 }
 
 impl Stream {
-    fn poll_shaken(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let Self::Shaking(shaking) = self {
-            match ready!(Pin::new(shaking).poll(cx)) {
+    fn poll_handshake(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if let Self::Handshaking(handshake) = self {
+            match ready!(Pin::new(handshake).poll(cx)) {
                 Ok(stream) => *self = Self::Secure(Box::new(stream)),
                 Err(error) => {
-                    *self = Self::Refused;
+                    *self = Self::Failed;
                     return Poll::Ready(Err(error));
                 }
             }
@@ -86,8 +86,8 @@ impl Stream {
     }
 }
 
-/// What there is after the handshake has failed.
-fn refused<T>() -> Poll<io::Result<T>> {
+/// Returns the error for I/O after a failed handshake.
+fn aborted<T>() -> Poll<io::Result<T>> {
     Poll::Ready(Err(ErrorKind::ConnectionAborted.into()))
 }
 
@@ -97,11 +97,11 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.poll_shaken(cx))?;
+        ready!(self.poll_handshake(cx))?;
         match &mut *self {
             Self::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
             Self::Secure(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Self::Shaking(_) | Self::Refused => refused(),
+            Self::Handshaking(_) | Self::Failed => aborted(),
         }
     }
 }
@@ -112,11 +112,11 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_shaken(cx))?;
+        ready!(self.poll_handshake(cx))?;
         match &mut *self {
             Self::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
             Self::Secure(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Self::Shaking(_) | Self::Refused => refused(),
+            Self::Handshaking(_) | Self::Failed => aborted(),
         }
     }
 
@@ -125,11 +125,11 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.poll_shaken(cx))?;
+        ready!(self.poll_handshake(cx))?;
         match &mut *self {
             Self::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Self::Secure(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
-            Self::Shaking(_) | Self::Refused => refused(),
+            Self::Handshaking(_) | Self::Failed => aborted(),
         }
     }
 
@@ -141,8 +141,8 @@ impl AsyncWrite for Stream {
         match &mut *self {
             Self::Plain(stream) => Pin::new(stream).poll_flush(cx),
             Self::Secure(stream) => Pin::new(stream).poll_flush(cx),
-            // Nothing was written.
-            Self::Shaking(_) | Self::Refused => Poll::Ready(Ok(())),
+            // Nothing has been written, so there is nothing to flush.
+            Self::Handshaking(_) | Self::Failed => Poll::Ready(Ok(())),
         }
     }
 
@@ -150,7 +150,7 @@ impl AsyncWrite for Stream {
         match &mut *self {
             Self::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
             Self::Secure(stream) => Pin::new(stream).poll_shutdown(cx),
-            Self::Shaking(_) | Self::Refused => Poll::Ready(Ok(())),
+            Self::Handshaking(_) | Self::Failed => Poll::Ready(Ok(())),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The folder of archives, which jobs save and load.
+//! The directory that holds this node's backup archives.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,52 +6,55 @@ use std::time::Duration;
 use kvs::Kvs;
 use tokio::time::sleep;
 
-use super::response::Refused;
+use super::response::ApiError;
 
-/// Longest name of an archive, in bytes.
+/// The maximum length of an archive name.
 const NAME_BYTES_MAX: usize = 200;
-/// How often it is looked whether the disk still has room.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// How often free disk space is checked while an archive is written.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What the names of archives end with that are being written.
-const UNFINISHED: &str = ".partial";
+/// The file name suffix of an archive that is still being written.
+const PARTIAL_SUFFIX: &str = ".partial";
 
-/// Where the archive `name` is in `folder`, or would be.
+/// Returns the path of the archive `name` in `dir`.
 ///
 /// # Errors
-/// A name that could lead elsewhere, or to one that is being written.
-pub(super) fn path(folder: &Path, name: &str) -> Result<PathBuf, Refused> {
+/// Rejects a name that could escape the directory or refer to a partial archive.
+pub(super) fn path(dir: &Path, name: &str) -> Result<PathBuf, ApiError> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if (1..=NAME_BYTES_MAX).contains(&name.len())
         && name.chars().all(is_plain)
         && !name.starts_with('.')
-        && !name.ends_with(UNFINISHED)
+        && !name.ends_with(PARTIAL_SUFFIX)
     {
-        return Ok(folder.join(name));
+        return Ok(dir.join(name));
     }
-    Err(Refused::bad(format!(
-        "{name:?} can't be the name of an archive: letters, digits, `-`, `_` and `.` can, as in monday.zip, \
-         but for `{UNFINISHED}` at the end"
+    Err(ApiError::bad_request(format!(
+        "invalid archive name {name:?}: use up to {NAME_BYTES_MAX} letters, digits, `-`, `_` and `.`, e.g. monday.zip; \
+         it must not start with `.` or end with `{PARTIAL_SUFFIX}`"
     )))
 }
 
-/// Does work that fills the disk, unless the store itself needs the room.
+/// Runs `work`, which writes to disk, and cancels it before it uses up the space that the store needs.
 ///
 /// # Errors
-/// There is no more than what the store keeps in reserve.
-pub(super) async fn unless_full<T>(kvs: &Kvs, work: impl Future<Output = T>) -> Result<T, String> {
+/// Fails once free disk space drops below the store's reserve.
+pub(super) async fn unless_disk_full<T>(
+    kvs: &Kvs,
+    work: impl Future<Output = T>,
+) -> Result<T, String> {
     let is_full = || {
-        let room = kvs.node().and_then(|node| node.store().disk_room());
-        room.is_some_and(|room| room.free < room.reserve)
+        let space = kvs.node().and_then(|node| node.store().disk_room());
+        space.is_some_and(|space| space.free < space.reserve)
     };
     let filled = async {
         while !is_full() {
-            sleep(LOOK_EVERY).await;
+            sleep(CHECK_INTERVAL).await;
         }
     };
     tokio::select! {
         biased;
-        () = filled => Err("the disk has no more room than what the store keeps in reserve".to_owned()),
+        () = filled => Err("free disk space is below the store's reserve".to_owned()),
         done = work => Ok(done),
     }
 }
@@ -61,14 +64,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_lead_nowhere_else() {
-        let folder = Path::new("archives");
-        assert_eq!(path(folder, "monday-1.zip").unwrap(), folder.join("monday-1.zip"));
+    fn names_cannot_escape_the_directory() {
+        let dir = Path::new("archives");
+        assert_eq!(path(dir, "monday-1.zip").unwrap(), dir.join("monday-1.zip"));
         let long = "a".repeat(NAME_BYTES_MAX + 1);
         for name in
             ["", ".", "..", "../a", "a/b", "a\\b", "/etc/passwd", ".hidden", "a\0", "ä", &long]
         {
-            assert!(path(folder, name).is_err(), "{name:?}");
+            assert!(path(dir, name).is_err(), "{name:?}");
         }
     }
 }

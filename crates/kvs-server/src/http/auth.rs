@@ -1,8 +1,8 @@
-//! Who may ask, and what: by the password, and by where the request comes from.
+//! Authentication, protection against cross-site requests, and the audit log.
 //!
-//! A browser sends requests of any page to any address, with the password if it knows it. So a request that comes from a
-//! page of another site is refused (`Origin`), and without a password also one to a name that anybody could have made
-//! lead here (`Host`).
+//! A browser lets any page send requests to any address, and attaches a cached password. To prevent CSRF, a request
+//! whose `Origin` is another site is rejected. To prevent DNS rebinding, a server without a password also rejects a
+//! `Host` that is a public domain name.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,15 +16,15 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_PAD_INDIFFERENT;
 use tokio::time::sleep;
 
-use super::response::Refused;
+use super::response::ApiError;
 use crate::frontend::auth::{Access, Passwords, report_wrong_password};
 
-/// Delay of the response to a wrong password, to slow down guessing.
-const WRONG_PAUSE: Duration = Duration::from_millis(500);
-/// Characters of a user name that are logged.
+/// The delay before responding to a wrong password, which slows down guessing.
+const WRONG_PASSWORD_DELAY: Duration = Duration::from_millis(500);
+/// The maximum number of characters of a user name in the audit log.
 const USER_CHARS_MAX: usize = 128;
 
-/// Lets a request through that may be answered, and notes in the log who changes something.
+/// Middleware that authorizes a request and writes an audit log entry for each modifying request.
 pub(super) async fn check(
     State(passwords): State<Passwords>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
@@ -32,17 +32,17 @@ pub(super) async fn check(
     next: Next,
 ) -> Response {
     let headers = request.headers();
-    if let Err(refused) = check_site(headers, passwords.are_needed()) {
+    if let Err(refused) = check_origin(headers, passwords.are_needed()) {
         return refused.into_response();
     }
-    let given = headers.get(AUTHORIZATION).and_then(|header| given(header.as_bytes()));
+    let given = headers.get(AUTHORIZATION).and_then(|header| parse_credentials(header.as_bytes()));
     let password = given.as_ref().map(|(_, password)| &password[..]);
     let Some(access) = passwords.access(password.unwrap_or_default()) else {
         if password.is_some() {
             report_wrong_password("http", from);
-            sleep(WRONG_PAUSE).await;
+            sleep(WRONG_PASSWORD_DELAY).await;
         }
-        let refused = Refused::new(StatusCode::UNAUTHORIZED, "the password is missing or wrong");
+        let refused = ApiError::new(StatusCode::UNAUTHORIZED, "the password is missing or wrong");
         let mut refused = refused.into_response();
         let basic = HeaderValue::from_static("Basic realm=\"kvs\"");
         refused.headers_mut().insert(WWW_AUTHENTICATE, basic);
@@ -55,17 +55,17 @@ pub(super) async fn check(
     let (method, uri) = (request.method().clone(), request.uri().clone());
     let mut audit = Audit { user, from, method, uri, status: None };
     let response = if access == Access::Reading {
-        let refused = "this password may only read; nothing was done";
-        Refused::new(StatusCode::FORBIDDEN, refused).into_response()
+        let refused = "this password is read-only; nothing was done";
+        ApiError::new(StatusCode::FORBIDDEN, refused).into_response()
     } else {
         next.run(request).await
     };
-    audit.answered(response.status());
+    audit.set_status(response.status());
     response
 }
 
-/// The log line of a change. It is written on drop, because hyper drops the handler of a client that disconnects, and
-/// the change may be applied all the same.
+/// An audit log entry. It is written on drop, because hyper drops the handler when a client disconnects, and the change
+/// may still be applied.
 struct Audit {
     user: String,
     from: SocketAddr,
@@ -75,7 +75,7 @@ struct Audit {
 }
 
 impl Audit {
-    fn answered(&mut self, status: StatusCode) {
+    fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
     }
 }
@@ -96,23 +96,25 @@ impl Drop for Audit {
     }
 }
 
-/// Refuses what a page of another site has a browser ask for.
-fn check_site(headers: &HeaderMap, has_password: bool) -> Result<(), Refused> {
+/// Rejects cross-site requests, based on the `Origin` and `Host` headers.
+fn check_origin(headers: &HeaderMap, has_password: bool) -> Result<(), ApiError> {
     let text = |name| headers.get(name).map(|value: &HeaderValue| value.to_str().unwrap_or("?"));
-    let refused = |why| Err(Refused::new(StatusCode::FORBIDDEN, why));
+    let refused = |why| Err(ApiError::new(StatusCode::FORBIDDEN, why));
     let host = text(HOST).unwrap_or_default();
     let site = text(ORIGIN).map(|origin| origin.split_once("://").map_or(origin, |(_, site)| site));
     if site.is_some_and(|site| site != host) {
-        return refused("a page of another site asks for this; nothing was done");
+        return refused("cross-origin requests are not allowed; nothing was done");
     }
-    if !has_password && !is_own(host) {
-        return refused("without a password, ask for localhost or an address, not for a name");
+    if !has_password && !is_local_host(host) {
+        return refused(
+            "a server without a password must be addressed as localhost or by IP address, not by domain name",
+        );
     }
     Ok(())
 }
 
-/// Whether nobody else can have made this name lead here: an address, `localhost`, or a name without a dot.
-fn is_own(host: &str) -> bool {
+/// Returns whether `host` is safe from DNS rebinding: an IP address, or a name without a dot such as `localhost`.
+fn is_local_host(host: &str) -> bool {
     let name = match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => name,
         _ => host,
@@ -121,8 +123,8 @@ fn is_own(host: &str) -> bool {
     !name.contains('.') || name.parse::<std::net::IpAddr>().is_ok()
 }
 
-/// User and password in an `Authorization` header.
-fn given(header: &[u8]) -> Option<(String, Vec<u8>)> {
+/// Parses the user name and password in an `Authorization` header.
+fn parse_credentials(header: &[u8]) -> Option<(String, Vec<u8>)> {
     let space = header.iter().position(|byte| *byte == b' ')?;
     let (scheme, rest) = header.split_at(space);
     let credentials = rest.trim_ascii();
@@ -143,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passwords_are_found_in_headers() {
+    fn credentials_are_parsed() {
         let cases = [
             ("Bearer secret", Some("secret")),
             ("bearer  secret ", Some("secret")),
@@ -158,19 +160,19 @@ mod tests {
             ("", None),
         ];
         for (header, expected) in cases {
-            let found = given(header.as_bytes()).map(|(_, password)| password);
+            let found = parse_credentials(header.as_bytes()).map(|(_, password)| password);
             assert_eq!(found.as_deref(), expected.map(str::as_bytes), "{header}");
         }
-        assert_eq!(given(b"Basic YWRtaW46c2VjcmV0").unwrap().0, "admin");
+        assert_eq!(parse_credentials(b"Basic YWRtaW46c2VjcmV0").unwrap().0, "admin");
     }
 
     #[test]
-    fn other_sites_are_refused() {
+    fn cross_site_requests_are_rejected() {
         let check = |host: &str, origin: Option<&str>, has_password| {
             let mut headers = HeaderMap::new();
             headers.insert(HOST, host.parse().unwrap());
             headers.extend(origin.map(|origin| (ORIGIN, origin.parse().unwrap())));
-            check_site(&headers, has_password).is_ok()
+            check_origin(&headers, has_password).is_ok()
         };
         for host in ["127.0.0.1:8343", "localhost:8343", "[::1]:8343", "::1", "node1", "10.0.0.1"] {
             assert!(check(host, None, false), "{host}");
@@ -178,7 +180,7 @@ mod tests {
             assert!(!check(host, Some("http://example.org"), true), "{host}");
             assert!(!check(host, Some("null"), true), "{host}");
         }
-        // A name that anybody can make lead here, as long as a password doesn't keep them out.
+        // A public domain name is accepted only if a password is set.
         assert!(!check("example.org:8343", None, false) && check("example.org:8343", None, true));
     }
 }

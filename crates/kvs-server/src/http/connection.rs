@@ -61,7 +61,7 @@ pub(super) async fn serve(
             Ok::<_, Infallible>(response.map(|body| BusyBody { body, _busy: busy }))
         }
     });
-    // With `writev`, hyper keeps a body's bytes instead of copying them, which `turn` relies on.
+    // With `writev`, hyper keeps a body's bytes instead of copying them, which `memory_budget` relies on.
     let mut connection = Box::pin(
         http1::Builder::new()
             .max_buf_size(BUFFER_BYTES_MAX)

@@ -1,4 +1,4 @@
-//! Where a list goes on: `next` of a page, and `after` of the request for the one behind it.
+//! Pagination cursors. A page returns one as `next`, and the client passes it back as `after`.
 
 use std::str::FromStr;
 
@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Serialize, Serializer};
 
-/// Bytes that only the list itself understands; as a text that a URL takes as it is.
+/// An opaque position in a list, encoded as URL-safe base64.
 pub(super) struct Cursor(pub(super) Vec<u8>);
 
 impl FromStr for Cursor {
@@ -14,7 +14,9 @@ impl FromStr for Cursor {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let bytes = URL_SAFE_NO_PAD.decode(text);
-        bytes.map(Self).map_err(|_malformed| "it takes what `next` of the page before says")
+        bytes
+            .map(Self)
+            .map_err(|_malformed| "invalid cursor; pass the `next` value of the previous page")
     }
 }
 

@@ -1,4 +1,4 @@
-//! Long work that goes on when whoever began it has gone: one piece at a time.
+//! Background jobs. One runs at a time, and it continues after the client that started it disconnects.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,24 +9,24 @@ use kvs::archive::Progress;
 use kvs::env::{Background, Env};
 use serde::Serialize;
 
-use super::response::Refused;
+use super::response::ApiError;
 
-/// How many jobs are remembered.
+/// The number of jobs kept in the history.
 const JOBS_MAX: usize = 100;
 
-/// What can be done.
+/// The kind of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Work {
-    /// The whole cluster into an archive.
+pub(super) enum JobKind {
+    /// Backs up the cluster to an archive.
     Save,
-    /// An archive into the cluster.
+    /// Restores an archive into the cluster.
     Load,
-    /// Gives back the room of what was removed on this node.
+    /// Reclaims disk space on this node.
     Compact,
 }
 
-/// How far a job is.
+/// The state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum State {
@@ -36,24 +36,24 @@ pub(super) enum State {
     Stopped,
 }
 
-/// A job, as it is shown.
+/// The status of a job, as returned by the API.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Job {
     pub(super) id: u64,
-    job: Work,
+    job: JobKind,
     #[serde(skip_serializing_if = "Option::is_none")]
     archive: Option<String>,
     pub(super) state: State,
-    /// Rows that are saved or loaded.
+    /// The number of rows saved or loaded so far.
     rows: u64,
-    /// Rows in all, where that is known.
+    /// The total number of rows, if known.
     total: Option<u64>,
     started_ms: u64,
     ended_ms: Option<u64>,
     error: Option<String>,
 }
 
-/// The jobs of this process. Clones are handles of the same.
+/// The running job and the job history of this process. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Jobs {
     list: Arc<Mutex<List>>,
@@ -62,7 +62,7 @@ pub(super) struct Jobs {
 
 #[derive(Default)]
 struct List {
-    /// The newest first.
+    /// Newest first.
     jobs: VecDeque<Job>,
     last: u64,
     running: Option<Background>,
@@ -77,7 +77,7 @@ impl Jobs {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All that are remembered, the newest first.
+    /// Returns the job history, newest first.
     pub(super) fn all(&self) -> Vec<Job> {
         self.list().jobs.iter().cloned().collect()
     }
@@ -86,23 +86,23 @@ impl Jobs {
         self.list().jobs.iter().find(|job| job.id == id).cloned()
     }
 
-    /// Begins a job that tells how far it is, unless one is under way.
+    /// Starts a job, or fails with 409 if another job is running.
     pub(super) fn start(
         &self,
-        work: Work,
+        kind: JobKind,
         archive: Option<String>,
-        begin: impl FnOnce(Report) -> BoxFuture<'static, Result<(), String>>,
-    ) -> Result<Job, Refused> {
+        run: impl FnOnce(ProgressReporter) -> BoxFuture<'static, Result<(), String>>,
+    ) -> Result<Job, ApiError> {
         let mut list = self.list();
         if let Some(job) = list.jobs.front().filter(|job| job.state == State::Running) {
-            let busy = format!("the job {} is under way; nothing was begun", job.id);
-            return Err(Refused::new(StatusCode::CONFLICT, busy));
+            let busy = format!("job {} is still running; no new job was started", job.id);
+            return Err(ApiError::new(StatusCode::CONFLICT, busy));
         }
         list.last += 1;
         let id = list.last;
         let job = Job {
             id,
-            job: work,
+            job: kind,
             archive,
             state: State::Running,
             rows: 0,
@@ -113,56 +113,58 @@ impl Jobs {
         };
         list.jobs.push_front(job.clone());
         list.jobs.truncate(JOBS_MAX);
-        tracing::info!(id, job = ?work, "a job begins");
-        let (this, doing) = (self.clone(), begin(Report { jobs: self.clone(), id }));
+        tracing::info!(id, job = ?kind, "job started");
+        let (this, future) = (self.clone(), run(ProgressReporter { jobs: self.clone(), id }));
         list.running = Some(Background::run(async move {
-            match doing.await {
-                Ok(()) => this.end(id, State::Done, None),
-                Err(error) => this.end(id, State::Failed, Some(error)),
+            match future.await {
+                Ok(()) => this.finish(id, State::Done, None),
+                Err(error) => this.finish(id, State::Failed, Some(error)),
             }
         }));
         Ok(job)
     }
 
-    /// Stops a job, and gives what became of it.
-    pub(super) fn stop(&self, id: u64) -> Result<Job, Refused> {
-        let missing = || Refused::nothing(format!("there is no job {id}"));
+    /// Stops a job and returns its final status.
+    pub(super) fn stop(&self, id: u64) -> Result<Job, ApiError> {
+        let missing = || ApiError::not_found(format!("there is no job {id}"));
         let job = self.get(id).ok_or_else(missing)?;
-        let conflict = |why: &str| Refused::new(StatusCode::CONFLICT, why);
-        let left = match (job.state, job.job) {
-            (State::Running, Work::Save | Work::Compact) => None,
-            (State::Running, Work::Load) => Some("a part of the archive is loaded: load it again"),
-            _ => return Err(conflict("the job has ended already")),
+        let conflict = |why: &str| ApiError::new(StatusCode::CONFLICT, why);
+        let warning = match (job.state, job.job) {
+            (State::Running, JobKind::Save | JobKind::Compact) => None,
+            (State::Running, JobKind::Load) => {
+                Some("the archive is only partly loaded; load it again")
+            }
+            _ => return Err(conflict("the job has already finished")),
         };
-        self.end(id, State::Stopped, left.map(str::to_owned));
+        self.finish(id, State::Stopped, warning.map(str::to_owned));
         self.get(id).ok_or_else(missing)
     }
 
-    /// Notes how a job ended, unless it has ended already, and lets go of its task.
-    fn end(&self, id: u64, state: State, error: Option<String>) {
+    /// Records the final state of a job that is still running, and drops its task.
+    fn finish(&self, id: u64, state: State, error: Option<String>) {
         let now_ms = self.env.clock.now_ms();
         let mut list = self.list();
         let job = list.jobs.iter_mut().find(|job| job.id == id && job.state == State::Running);
         let Some(job) = job else { return };
         match &error {
-            Some(error) => tracing::warn!(id, ?state, %error, "a job ends"),
-            None => tracing::info!(id, ?state, "a job ends"),
+            Some(error) => tracing::warn!(id, ?state, %error, "job finished"),
+            None => tracing::info!(id, ?state, "job finished"),
         }
         (job.state, job.ended_ms, job.error) = (state, Some(now_ms), error);
         let task = list.running.take();
         drop(list);
-        // Only now, as it may hold what tells how far it is.
+        // Dropped after the lock is released, because the task's `ProgressReporter` may need the lock.
         drop(task);
     }
 }
 
-/// By which a job tells how far it is.
-pub(super) struct Report {
+/// The handle through which a job reports its progress.
+pub(super) struct ProgressReporter {
     jobs: Jobs,
     id: u64,
 }
 
-impl Report {
+impl ProgressReporter {
     pub(super) fn progress(&self, Progress { rows, total }: Progress) {
         if let Some(job) = self.jobs.list().jobs.iter_mut().find(|job| job.id == self.id) {
             (job.rows, job.total) = (rows, total);
@@ -179,22 +181,22 @@ mod tests {
     #[tokio::test]
     async fn every_kind_of_job_can_be_stopped() {
         let jobs = Jobs::new();
-        for work in [Work::Save, Work::Load, Work::Compact] {
+        for kind in [JobKind::Save, JobKind::Load, JobKind::Compact] {
             let kept = Arc::new(());
             let held = kept.clone();
-            let begun = jobs.start(work, None, |_| {
+            let started = jobs.start(kind, None, |_| {
                 Box::pin(async move {
                     pending::<()>().await;
                     drop(held);
                     Ok(())
                 })
             });
-            let id = begun.unwrap().id;
-            assert_eq!(jobs.stop(id).unwrap().state, State::Stopped, "{work:?}");
+            let id = started.unwrap().id;
+            assert_eq!(jobs.stop(id).unwrap().state, State::Stopped, "{kind:?}");
             while Arc::strong_count(&kept) > 1 {
                 tokio::task::yield_now().await;
             }
-            assert!(jobs.stop(id).is_err(), "{work:?} has ended");
+            assert!(jobs.stop(id).is_err(), "{kind:?} has ended");
         }
     }
 }

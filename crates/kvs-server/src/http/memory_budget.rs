@@ -1,4 +1,4 @@
-//! Limits the memory of requests whose body or response is held as a whole.
+//! Limits the memory used by requests whose body or response is fully buffered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,44 +12,48 @@ use kvs::Outcome;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use super::response::{Answer, Refused};
+use super::response::{ApiError, ApiResult};
 
-/// Requests that run at a time. Each holds a body of up to 16 MiB, or a response of about that size.
-const TURNS_MAX: usize = 32;
-/// Bytes of responses that may wait for slow clients without blocking other requests.
+/// The maximum number of concurrent requests. Each holds a body of up to 16 MiB, or a response of about that size.
+const REQUESTS_MAX: usize = 32;
+/// The total size of responses that may wait for slow clients without blocking other requests.
 const UNSENT_BYTES_MAX: usize = 256 << 20;
-/// How long a request waits for its turn before it is refused.
+/// How long a request waits for a slot before it is rejected.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The limits that all requests of a port share.
 #[derive(Clone)]
-pub(super) struct Turns {
+pub(super) struct MemoryBudget {
     running: Arc<Semaphore>,
     unsent_bytes: Arc<Semaphore>,
 }
 
-impl Default for Turns {
+impl Default for MemoryBudget {
     fn default() -> Self {
         Self {
-            running: Arc::new(Semaphore::new(TURNS_MAX)),
+            running: Arc::new(Semaphore::new(REQUESTS_MAX)),
             unsent_bytes: Arc::new(Semaphore::new(UNSENT_BYTES_MAX)),
         }
     }
 }
 
-/// Runs a request when its turn comes, and accounts for the response until it is sent.
-pub(super) async fn take(State(turns): State<Turns>, request: Request, next: Next) -> Answer {
-    let Ok(Ok(turn)) = timeout(WAIT_MAX, turns.running.acquire_owned()).await else {
+/// Middleware that runs a request once a slot is free, and charges the response to the budget until it is sent.
+pub(super) async fn limit(
+    State(budget): State<MemoryBudget>,
+    request: Request,
+    next: Next,
+) -> ApiResult {
+    let Ok(Ok(slot)) = timeout(WAIT_MAX, budget.running.acquire_owned()).await else {
         let busy = "too many requests are in progress; nothing was done";
-        return Err(Refused::of(&busy, Outcome::NotApplied, true));
+        return Err(ApiError::from_outcome(&busy, Outcome::NotApplied, true));
     };
     let (head, body) = next.run(request).await.into_parts();
     let failed =
-        |error: axum::Error| Refused::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+        |error: axum::Error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
     let bytes = to_bytes(body, usize::MAX).await.map_err(failed)?;
     let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-    // A response that exceeds the budget keeps its turn instead.
-    let permit = turns.unsent_bytes.try_acquire_many_owned(size).unwrap_or(turn);
+    // A response that exceeds the budget keeps its request slot instead.
+    let permit = budget.unsent_bytes.try_acquire_many_owned(size).unwrap_or(slot);
     Ok(Response::from_parts(head, Body::from(Bytes::from_owner(Unsent { bytes, _permit: permit }))))
 }
 

@@ -1,21 +1,22 @@
-//! The admin port: HTTP for whoever looks after a node, and for programs without a Redis client.
+//! The HTTP front end (the admin port), for operators and for applications without a Redis client.
 //!
 //! | | |
 //! |---|---|
-//! | `/` | the console, for browsers |
-//! | `/healthz` | 200 as long as the process runs |
-//! | `/readyz` | 200 when reads and writes are served and the node's data is up to date, otherwise 503 and why |
-//! | `/metrics` | what is counted and measured, for Prometheus |
-//! | `/v1` | all data, the ring, jobs; `/v1/openapi.json` describes it |
+//! | `/` | the web console |
+//! | `/healthz` | 200 while the process is running |
+//! | `/readyz` | 200 if reads and writes are served and the node's data is up to date, otherwise 503 with the reason |
+//! | `/metrics` | Prometheus metrics |
+//! | `/v1` | the API for data, the ring and jobs, described by `/v1/openapi.json` |
 //!
-//! With a password, all but `/healthz` and `/readyz` want it as basic authentication with any user name, or as
-//! `Authorization: Bearer <password>`. Errors are JSON: `{"error": "…"}`.
+//! If a password is set, every path except `/healthz` and `/readyz` requires it, as basic authentication with any user
+//! name or as `Authorization: Bearer <password>`. Errors are JSON: `{"error": "…"}`.
 //!
-//! - [`router`]: what is answered. [`auth`]: to whom. [`console`]: the page for browsers.
-//! - [`route_table`]: the routes of `/v1`, each a [`route`], with the functions in [`api`]. [`openapi`]: their description.
-//! - [`request`] and [`response`]: reading and writing them. [`cursor`]: where lists go on. [`memory_budget`]: how many at a time.
-//! - [`transfer`]: files and archives ([`archive_dir`]), which don't fit into memory. [`jobs`]: what takes long.
-//! - [`validate`]: refuses what a route would ignore. [`preconditions`]: conditional requests.
+//! - [`router`]: paths and middleware. [`auth`]: authentication and the audit log. [`console`]: the web console.
+//! - [`route_table`]: the [`route`]s of `/v1`. [`api`]: their handlers. [`openapi`]: the document generated from them.
+//! - [`request`]: extractors. [`response`]: responses and errors. [`cursor`]: pagination.
+//! - [`memory_budget`]: limits on buffered requests. [`transfer`]: streamed uploads and downloads.
+//! - [`jobs`]: background backup, restore and compaction. [`archive_dir`]: the directory of backups.
+//! - [`validate`]: rejects input that a route would ignore. [`preconditions`]: conditional requests.
 //! - [`listener`]: accepts and limits connections. [`connection`]: serves one, with timeouts.
 
 mod api;
@@ -53,20 +54,20 @@ use crate::frontend::tls::Tls;
 
 pub(crate) use router::App;
 
-/// How long answers may take to finish when the server stops.
+/// How long requests in progress may take to finish during shutdown.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 
-/// A port that answers. It is closed when this is dropped.
+/// A running HTTP server. Dropping it closes the port.
 pub(crate) struct Listening {
     address: SocketAddr,
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
 }
 
-/// Answers at `address`; port 0 means any free one.
+/// Starts serving on `address`. Port 0 selects a free port.
 ///
 /// # Errors
-/// The address can't be listened at.
+/// Fails if the address cannot be bound.
 pub(crate) fn listen(
     address: SocketAddr,
     app: App,
@@ -83,15 +84,15 @@ pub(crate) fn listen(
 }
 
 impl Listening {
-    /// Where it listens.
+    /// Returns the bound address.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Takes in nobody else and finishes what is being answered, for five seconds at most.
+    /// Stops accepting connections and waits up to [`DRAIN_MAX`] for the requests in progress.
     pub(crate) async fn stop(mut self) {
         self.stop.send_replace(true);
-        // Whoever isn't done by then is cut off when the task is.
+        // After the timeout, `drop` aborts the task and closes the remaining connections.
         let _ = timeout(DRAIN_MAX, &mut self.task).await;
     }
 }

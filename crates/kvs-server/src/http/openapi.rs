@@ -1,14 +1,14 @@
-//! The OpenAPI document: made of the routes, so that it can't say anything else.
+//! Generates the OpenAPI document from the route table, so that the two always agree.
 
 use serde_json::{Map, Value, json};
 
 use super::route::{Example, Route};
 
-/// The document of these routes.
+/// Returns the OpenAPI document for `routes`.
 pub(super) fn document(routes: &[Route]) -> Value {
     let mut paths = Map::new();
     for route in routes {
-        // Slashes are a part of such a name.
+        // OpenAPI has no syntax for a path parameter that may contain slashes.
         let path = route.path.replace("{*", "{");
         let methods = paths.entry(path).or_insert_with(|| json!({}));
         if let Some(methods) = methods.as_object_mut() {
@@ -20,7 +20,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
         "info": {
             "title": "kvs",
             "version": env!("CARGO_PKG_VERSION"),
-            "description": "What a node of kvs offers over HTTP. A name with a slash is sent with `%2F`.",
+            "description": "The HTTP API of a kvs node. Encode a slash in a name as `%2F`.",
         },
         "paths": paths,
         "components": {
@@ -29,7 +29,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
             },
             "responses": {
                 "Refused": {
-                    "description": "Why it was not done",
+                    "description": "The request failed",
                     "content": { "application/json": { "schema": {
                         "type": "object",
                         "required": ["error"],
@@ -53,27 +53,27 @@ pub(super) fn document(routes: &[Route]) -> Value {
 }
 
 fn operation(route: &Route) -> Value {
-    let Example { url, body, status, answer } = route.example;
+    let Example { url, body, status, response } = route.example;
     let in_path = route.path.split('{').skip(1).filter_map(|rest| rest.split('}').next());
     let in_path = in_path.map(|name| {
         let name = name.trim_start_matches('*');
         let kind = if ["eid", "id"].contains(&name) { "integer" } else { "string" };
         json!({ "name": name, "in": "path", "required": true, "schema": { "type": kind } })
     });
-    let in_query = route.accepts.parameters.iter().map(|(name, kind, about)| {
-        json!({ "name": name, "in": "query", "description": about, "schema": { "type": kind } })
+    let in_query = route.accepts.parameters.iter().map(|(name, kind, summary)| {
+        json!({ "name": name, "in": "query", "description": summary, "schema": { "type": kind } })
     });
-    let about = if status == 204 { "It is done" } else { "What was asked for" };
-    let mut said = Map::from_iter([("description".to_owned(), json!(about))]);
-    if !answer.is_empty() {
-        said.insert("content".to_owned(), content(answer));
+    let summary = if status == 204 { "Success, no content" } else { "Success" };
+    let mut success = Map::from_iter([("description".to_owned(), json!(summary))]);
+    if !response.is_empty() {
+        success.insert("content".to_owned(), content(response));
     }
     let responses = json!({
-        status.to_string(): said,
+        status.to_string(): success,
         "default": { "$ref": "#/components/responses/Refused" },
     });
     let mut operation = Map::from_iter([
-        ("summary".to_owned(), json!(route.about)),
+        ("summary".to_owned(), json!(route.summary)),
         (
             "description".to_owned(),
             json!(format!("For example `{} {url}`", route.method.to_uppercase())),
@@ -82,13 +82,13 @@ fn operation(route: &Route) -> Value {
         ("responses".to_owned(), responses),
     ]);
     if !body.is_empty() {
-        let sent = json!({ "required": true, "content": content(body) });
-        operation.insert("requestBody".to_owned(), sent);
+        let request_body = json!({ "required": true, "content": content(body) });
+        operation.insert("requestBody".to_owned(), request_body);
     }
     Value::Object(operation)
 }
 
-/// A body by its example.
+/// Describes a request or response body, based on an example.
 fn content(example: &str) -> Value {
     match serde_json::from_str::<Value>(example) {
         Ok(value) if value.is_object() => {
@@ -98,7 +98,7 @@ fn content(example: &str) -> Value {
     }
 }
 
-/// What values like this one are.
+/// Infers a JSON schema from an example value.
 fn schema(example: &Value) -> Value {
     match example {
         Value::Null => json!({}),

@@ -13,12 +13,12 @@ use headers::{
 };
 use kvs::Condition;
 
-use super::response::Refused;
+use super::response::ApiError;
 
 /// The last second that an HTTP date can express, in the year 9999.
 const DATE_MAX: Duration = Duration::from_secs(253_402_300_799);
 
-/// What identifies the current content of a file or archive.
+/// The entity tag and modification time of a file or archive.
 pub(super) struct Validators {
     pub(super) etag: ETag,
     modified: SystemTime,
@@ -32,7 +32,7 @@ impl Validators {
         Self { etag, modified: UNIX_EPOCH + Duration::from_millis(modified_ms).min(DATE_MAX) }
     }
 
-    /// The headers that give them to the client.
+    /// Returns the response headers that carry the validators.
     pub(super) fn headers(&self) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.typed_insert(self.etag.clone());
@@ -53,16 +53,16 @@ pub(super) struct Preconditions {
 }
 
 impl<S: Sync> FromRequestParts<S> for Preconditions {
-    type Rejection = Refused;
+    type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refused> {
-        Ok(Self::of(&parts.headers))
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
+        Ok(Self::from_headers(&parts.headers))
     }
 }
 
 impl Preconditions {
     /// As the RFC requires, an invalid date is ignored and an invalid tag matches nothing.
-    pub(super) fn of(headers: &HeaderMap) -> Self {
+    pub(super) fn from_headers(headers: &HeaderMap) -> Self {
         Self {
             if_match: headers.typed_get(),
             if_none_match: headers.typed_get(),
@@ -71,7 +71,7 @@ impl Preconditions {
         }
     }
 
-    /// The condition of a write, unless it depends on more than whether the target exists.
+    /// Returns the write condition if it depends only on whether the target exists, and `None` otherwise.
     pub(super) fn on_existence(&self) -> Option<Condition> {
         match (&self.if_match, &self.if_none_match, self.if_unmodified_since) {
             (None, None, None) => Some(Condition::Always),
@@ -83,7 +83,7 @@ impl Preconditions {
 
     /// Checks a write against the target's `current` state. The caller has to make sure that this state still holds
     /// when it writes.
-    pub(super) fn check_write(&self, current: Option<&Validators>) -> Result<(), Refused> {
+    pub(super) fn check_write(&self, current: Option<&Validators>) -> Result<(), ApiError> {
         let passes = match current {
             None => self.if_match.is_none(),
             Some(current) => {
@@ -94,7 +94,7 @@ impl Preconditions {
         if passes { Ok(()) } else { Err(failed()) }
     }
 
-    /// The response to a read, 304 or 412, if the content is not to be sent.
+    /// Returns a 304 or 412 response if a read must not send the content.
     pub(super) fn check_read(&self, current: &Validators) -> Option<Response> {
         if !self.is_expected(current) {
             return Some(failed().into_response());
@@ -114,19 +114,21 @@ impl Preconditions {
         }
     }
 
-    /// The error for a write to a target that has no validators.
-    pub(super) fn unsupported(&self) -> Refused {
+    /// Returns the error for a conditional write to a target that has no validators.
+    pub(super) fn unsupported(&self) -> ApiError {
         if self.if_match.as_ref().is_some_and(|tags| !tags.is_any()) {
             let problem =
                 "If-Match can't match: only files and archives have an ETag; nothing was done";
-            return Refused::new(StatusCode::PRECONDITION_FAILED, problem);
+            return ApiError::new(StatusCode::PRECONDITION_FAILED, problem);
         }
-        Refused::bad("this route does not support the request's If-* header; nothing was done")
+        ApiError::bad_request(
+            "this route does not support the request's If-* header; nothing was done",
+        )
     }
 }
 
-/// Status 412.
-pub(super) fn failed() -> Refused {
+/// Returns a 412 error.
+pub(super) fn failed() -> ApiError {
     let problem = "the precondition in the request's If-* header is false; nothing was done";
-    Refused::new(StatusCode::PRECONDITION_FAILED, problem)
+    ApiError::new(StatusCode::PRECONDITION_FAILED, problem)
 }

@@ -1,4 +1,4 @@
-//! Answers: what is given, and why something isn't.
+//! Builds success and error responses.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -13,52 +13,65 @@ use kvs::{BoxStream, DbaError, LeaderboardError, Outcome, RegisterError, TableEr
 use serde::Serialize;
 use serde_json::json;
 
-/// What a request comes to.
-pub(super) type Answer = Result<Response, Refused>;
+use crate::common::error::not_strings;
 
-/// Most bytes of a page of a list, beside those of its last item.
+/// The result of a handler.
+pub(super) type ApiResult = Result<Response, ApiError>;
+
+/// The size limit of one page of a list, not counting its last item.
 const PAGE_BYTES_MAX: usize = 4 << 20;
 
-/// Why a request was not done, as JSON: `{"error": "…"}`, and for errors of the store also whether anything may have
-/// changed, and whether the same request may succeed later.
+/// An error response: `{"error": "…"}`. For store errors, the JSON also says whether anything may have changed and
+/// whether a retry may succeed.
 #[derive(Debug)]
-pub(super) struct Refused {
+pub(super) struct ApiError {
     status: StatusCode,
     error: String,
-    /// Of the store: what was left behind, and whether to try again.
-    left: Option<(Outcome, bool)>,
+    /// For store errors: the outcome, and whether the error is retryable.
+    details: Option<(Outcome, bool)>,
 }
 
-impl Refused {
+impl ApiError {
     pub(super) fn new(status: StatusCode, error: impl Into<String>) -> Self {
-        Self { status, error: error.into(), left: None }
+        Self { status, error: error.into(), details: None }
     }
 
-    /// The store refused or failed.
-    pub(super) fn of(error: &dyn Display, outcome: Outcome, may_retry: bool) -> Self {
+    /// Creates the response for a store error, choosing the status from its outcome.
+    pub(super) fn from_outcome(error: &dyn Display, outcome: Outcome, may_retry: bool) -> Self {
         let status = match (outcome, may_retry) {
             (Outcome::Unknown, _) => StatusCode::INTERNAL_SERVER_ERROR,
             (Outcome::NotApplied, true) => StatusCode::SERVICE_UNAVAILABLE,
             (Outcome::NotApplied, false) => StatusCode::BAD_REQUEST,
         };
-        Self { status, error: error.to_string(), left: Some((outcome, may_retry)) }
+        Self { status, error: error.to_string(), details: Some((outcome, may_retry)) }
     }
 
-    /// The request makes no sense.
-    pub(super) fn bad(error: impl Into<String>) -> Self {
+    /// Returns a converter for errors from reading strings out of the entity `name`, which may hold another type.
+    pub(super) fn reading(kind: &str, name: &str) -> impl FnOnce(DbaError) -> Self {
+        move |error| {
+            let error = kvs::Error::from(error);
+            match not_strings(kind, name, &error) {
+                Some(message) => Self { error: message, ..Self::from(error) },
+                None => Self::from(error),
+            }
+        }
+    }
+
+    /// Creates a 400 response.
+    pub(super) fn bad_request(error: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, error)
     }
 
-    /// There is no such thing.
-    pub(super) fn nothing(what: impl Into<String>) -> Self {
+    /// Creates a 404 response.
+    pub(super) fn not_found(what: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, what)
     }
 }
 
-impl IntoResponse for Refused {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
-        let Self { status, error, left } = self;
-        let body = match left {
+        let Self { status, error, details } = self;
+        let body = match details {
             None => json!({ "error": error }),
             Some((outcome, may_retry)) => {
                 let changed = match outcome {
@@ -76,11 +89,11 @@ impl IntoResponse for Refused {
     }
 }
 
-impl<E: Into<kvs::Error>> From<E> for Refused {
+impl<E: Into<kvs::Error>> From<E> for ApiError {
     fn from(error: E) -> Self {
         let error = error.into();
-        let refused = Self::of(&error, error.outcome(), error.is_retryable());
-        let status = match (&error, of_store(&error)) {
+        let generic = Self::from_outcome(&error, error.outcome(), error.is_retryable());
+        let status = match (&error, storage_error(&error)) {
             (kvs::Error::File(FileError::NotFound { .. }), _)
             | (kvs::Error::Table(TableError::NoTable { .. }), _) => StatusCode::NOT_FOUND,
             #[cfg(feature = "search")]
@@ -91,14 +104,14 @@ impl<E: Into<kvs::Error>> From<E> for Refused {
             (_, Some(DbaError::Engine { .. } | DbaError::Poisoned { .. })) => {
                 StatusCode::INTERNAL_SERVER_ERROR
             }
-            _ => refused.status,
+            _ => generic.status,
         };
-        Self { status, ..refused }
+        Self { status, ..generic }
     }
 }
 
-/// The store's own error, whatever it was met by.
-fn of_store(error: &kvs::Error) -> Option<&DbaError> {
+/// Returns the storage error that `error` wraps, if any.
+fn storage_error(error: &kvs::Error) -> Option<&DbaError> {
     match error {
         kvs::Error::Dba(error)
         | kvs::Error::Leaderboard(LeaderboardError::Dba(error))
@@ -109,41 +122,41 @@ fn of_store(error: &kvs::Error) -> Option<&DbaError> {
     }
 }
 
-/// JSON.
-pub(super) fn json(body: impl Serialize) -> Answer {
+/// Returns a 200 response with a JSON body.
+pub(super) fn json(body: impl Serialize) -> ApiResult {
     Ok(Json(body).into_response())
 }
 
-/// JSON about something that is new.
-pub(super) fn created(body: impl Serialize) -> Answer {
+/// Returns a 201 response with a JSON body.
+pub(super) fn created(body: impl Serialize) -> ApiResult {
     Ok((StatusCode::CREATED, Json(body)).into_response())
 }
 
-/// It is done, and there is nothing to say.
-pub(super) fn done() -> Answer {
+/// Returns a 204 response.
+pub(super) fn no_content() -> ApiResult {
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Bytes, which may be anything.
-pub(super) fn bytes(bytes: Vec<u8>) -> Answer {
+/// Returns a 200 response with a binary body.
+pub(super) fn bytes(bytes: Vec<u8>) -> ApiResult {
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
 }
 
-/// The same with how long what it gives lasts, in whole seconds, if it ends.
-pub(super) fn expiring(mut answer: Response, left: Option<Duration>) -> Answer {
-    if let Some(left) = left {
-        let seconds = HeaderValue::from(left.as_millis().div_ceil(1_000) as u64);
-        answer.headers_mut().insert(HeaderName::from_static("kvs-expires-in"), seconds);
+/// Adds the `kvs-expires-in` header, rounded up to whole seconds, if the value has a TTL.
+pub(super) fn expiring(mut response: Response, ttl: Option<Duration>) -> ApiResult {
+    if let Some(ttl) = ttl {
+        let seconds = HeaderValue::from(ttl.as_millis().div_ceil(1_000) as u64);
+        response.headers_mut().insert(HeaderName::from_static("kvs-expires-in"), seconds);
     }
-    Ok(answer)
+    Ok(response)
 }
 
-/// A text.
-pub(super) fn text(text: String) -> Answer {
+/// Returns a 200 response with a plain-text body.
+pub(super) fn text(text: String) -> ApiResult {
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response())
 }
 
-/// The first items of a list, as many as were asked for and as an answer has room for, and the one after them.
+/// Reads up to `limit` items or [`PAGE_BYTES_MAX`] bytes. Also returns the first item of the next page, if any.
 pub(super) async fn page<T, E>(
     mut items: BoxStream<'_, T, E>,
     limit: usize,

@@ -1,19 +1,19 @@
-//! A route of `/v1`: what answers, and what the OpenAPI document says of it.
+//! The definition of a `/v1` route: its handler and its OpenAPI description.
 
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, delete, get, post, put};
 
 use super::router::App;
 
-/// A route, with an example that a test goes through.
+/// A route, with an example request that a test runs.
 pub(super) struct Route {
-    /// In small letters, as the document has it.
+    /// The HTTP method in lower case, as OpenAPI spells it.
     pub(super) method: &'static str,
     pub(super) path: &'static str,
-    pub(super) about: &'static str,
+    pub(super) summary: &'static str,
     pub(super) accepts: Accepts,
     pub(super) example: Example,
-    /// Whether it moves more than fits into memory.
+    /// Whether the request or response body is streamed instead of buffered.
     pub(super) is_transfer: bool,
     pub(super) handler: MethodRouter<App>,
 }
@@ -28,57 +28,57 @@ pub(super) struct Accepts {
     pub(super) preconditions: bool,
 }
 
-/// What may stand behind the `?`: name, type in JSON, meaning.
+/// A query parameter: name, JSON type and description.
 pub(super) type Parameter = (&'static str, &'static str, &'static str);
 
-/// A request and what it is answered with.
+/// An example request and its expected response.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Example {
-    /// Path and parameters.
+    /// The path and query string.
     pub(super) url: &'static str,
     pub(super) body: &'static str,
     pub(super) status: u16,
-    /// JSON or text; nothing if that is nobody's business.
-    pub(super) answer: &'static str,
+    /// The response body as JSON or text; empty if it is not documented.
+    pub(super) response: &'static str,
 }
 
 impl Route {
     pub(super) fn get<T: 'static>(
         path: &'static str,
-        about: &'static str,
+        summary: &'static str,
         handler: impl Handler<T, App>,
     ) -> Self {
-        Self::new("get", path, about, get(handler), 200)
+        Self::new("get", path, summary, get(handler), 200)
     }
 
     pub(super) fn put<T: 'static>(
         path: &'static str,
-        about: &'static str,
+        summary: &'static str,
         handler: impl Handler<T, App>,
     ) -> Self {
-        Self::new("put", path, about, put(handler), 204)
+        Self::new("put", path, summary, put(handler), 204)
     }
 
     pub(super) fn post<T: 'static>(
         path: &'static str,
-        about: &'static str,
+        summary: &'static str,
         handler: impl Handler<T, App>,
     ) -> Self {
-        Self::new("post", path, about, post(handler), 200)
+        Self::new("post", path, summary, post(handler), 200)
     }
 
     pub(super) fn delete<T: 'static>(
         path: &'static str,
-        about: &'static str,
+        summary: &'static str,
         handler: impl Handler<T, App>,
     ) -> Self {
-        Self::new("delete", path, about, delete(handler), 204)
+        Self::new("delete", path, summary, delete(handler), 204)
     }
 
     fn new(
         method: &'static str,
         path: &'static str,
-        about: &'static str,
+        summary: &'static str,
         handler: MethodRouter<App>,
         status: u16,
     ) -> Self {
@@ -86,7 +86,7 @@ impl Route {
         Self {
             method,
             path,
-            about,
+            summary,
             accepts: Accepts::default(),
             example,
             is_transfer: false,
@@ -94,7 +94,7 @@ impl Route {
         }
     }
 
-    /// The same with these parameters.
+    /// Declares the query parameters.
     pub(super) fn with(self, parameters: &'static [Parameter]) -> Self {
         Self { accepts: Accepts { parameters, ..self.accepts }, ..self }
     }
@@ -109,23 +109,23 @@ impl Route {
         Self { accepts: Accepts { preconditions: true, ..self.accepts }, ..self }
     }
 
-    /// The same as something that moves more than fits into memory.
+    /// Marks a route that streams its request or response body.
     pub(super) fn transfer(self) -> Self {
         Self { is_transfer: true, ..self }
     }
 
-    /// The same with a request as an example.
-    pub(super) fn asked(self, url: &'static str) -> Self {
+    /// Sets the URL of the example request.
+    pub(super) fn example_url(self, url: &'static str) -> Self {
         Self { example: Example { url, ..self.example }, ..self }
     }
 
-    /// The same with the body of that request.
-    pub(super) fn sent(self, body: &'static str) -> Self {
+    /// Sets the body of the example request.
+    pub(super) fn example_body(self, body: &'static str) -> Self {
         Self { example: Example { body, ..self.example }, ..self }
     }
 
-    /// The same with the answer to that request.
-    pub(super) fn answered(self, status: u16, answer: &'static str) -> Self {
-        Self { example: Example { status, answer, ..self.example }, ..self }
+    /// Sets the expected response to the example request.
+    pub(super) fn example_response(self, status: u16, response: &'static str) -> Self {
+        Self { example: Example { status, response, ..self.example }, ..self }
     }
 }

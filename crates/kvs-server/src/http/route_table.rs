@@ -1,4 +1,4 @@
-//! The routes of `/v1`.
+//! The table of `/v1` routes, from which the router and the OpenAPI document are built.
 
 #[cfg(feature = "search")]
 use super::api::indexes;
@@ -8,290 +8,290 @@ use super::api::{
 };
 use super::route::{Parameter, Route};
 
-const LIMIT: Parameter =
-    ("limit", "integer", "how many at most: 100 unless it is said, up to 10,000");
+const LIMIT: Parameter = ("limit", "integer", "page size; default 100, maximum 10,000");
 const AFTER: Parameter = (
     "after",
     "string",
-    "goes on where a page has ended: its `next`; the rest of the request stays the same",
+    "the `next` cursor of the previous page; keep the other parameters unchanged",
 );
-const DESCENDING: Parameter = ("descending", "boolean", "from the last to the first");
-const PREFIX: Parameter = ("prefix", "string", "only those that begin with this");
+const DESCENDING: Parameter = ("descending", "boolean", "reverses the order");
+const PREFIX: Parameter = ("prefix", "string", "only names with this prefix");
 const TYPED: Parameter = (
     "typed",
     "boolean",
-    "the value is a text as `kvs put` and applications store it; otherwise bytes as they are",
+    "the value is a typed string, as stored by `kvs put` and applications; otherwise plain bytes",
 );
 
-/// All routes. Examples come in an order in which each works.
+/// Returns all routes. A test runs their examples in this order, so an example may depend on earlier ones.
 pub(super) fn routes() -> Vec<Route> {
-    let routes = [ring_and_records(), entities(), searched(), stored(), managed()];
+    let routes =
+        [ring_and_record_routes(), entity_routes(), search_routes(), file_routes(), job_routes()];
     routes.into_iter().flatten().collect()
 }
 
-fn ring_and_records() -> Vec<Route> {
+fn ring_and_record_routes() -> Vec<Route> {
     vec![
         Route::put(
             "/v1/ring/quorum",
-            "Changes the quorum N,W,R; data moves to as many nodes as that asks for",
+            "Changes the quorum N,W,R and rebalances data to the new replica count",
             ring::set_quorum,
         )
-        .sent(r#"{"quorum":"3,2,2"}"#),
+        .example_body(r#"{"quorum":"3,2,2"}"#),
         Route::delete(
             "/v1/ring/members/{member}",
-            "Takes a member out of the ring, by its name or id, once its data has moved to the others",
+            "Decommissions a member, given by name or ID, after moving its data to the other nodes",
             ring::leave,
         )
         .with(&[
-            ("gone", "boolean", "it is gone for good: it counts for nothing at once, and its copies are made anew"),
-            ("accept_loss", "boolean", "what only this member held may be lost"),
+            ("gone", "boolean", "the member is permanently lost: remove it immediately and rebuild its replicas"),
+            ("accept_loss", "boolean", "confirms that data held only by this member may be lost"),
         ])
-        .asked("/v1/ring/members/n3"),
+        .example_url("/v1/ring/members/n3"),
         Route::put(
             "/v1/ring/members/{member}",
-            "Changes how much a member holds compared with others, or its zone; data moves for it",
+            "Changes a member's weight or zone and rebalances data",
             ring::place,
         )
-        .asked("/v1/ring/members/n2")
-        .sent(r#"{"weight":200,"zone":"cellar"}"#),
-        Route::delete("/v1/ring/moving", "Stops a change for which data is moving", ring::cancel),
+        .example_url("/v1/ring/members/n2")
+        .example_body(r#"{"weight":200,"zone":"cellar"}"#),
+        Route::delete("/v1/ring/moving", "Cancels the rebalance in progress", ring::cancel),
         Route::post("/v1/ring/upgrade", "Raises the feature level after the last node was upgraded", ring::upgrade)
-            .answered(204, ""),
+            .example_response(204, ""),
         Route::get(
             "/v1/ring/plan",
-            "Tells what a change would move: a member that leaves or gets another place, or another quorum; nothing changes",
+            "Dry run: reports how much data a leave, a change of weight or zone, or a quorum change would move",
             ring::plan,
         )
         .with(&[
-            ("leave", "string", "the name or id of the member"),
-            ("quorum", "string", "N,W,R, as in 3,2,2"),
-            ("place", "string", "the name or id of a member that gets another weight or zone"),
-            ("weight", "integer", "how much it would hold compared with others; 100 is ordinary"),
-            ("zone", "string", "the zone that it would be in"),
+            ("leave", "string", "name or ID of the member to decommission"),
+            ("quorum", "string", "the new quorum N,W,R, e.g. 3,2,2"),
+            ("place", "string", "name or ID of the member whose weight or zone changes"),
+            ("weight", "integer", "the member's new weight; a node's default is 100"),
+            ("zone", "string", "the member's new zone"),
         ])
-        .asked("/v1/ring/plan?leave=n3")
-        .answered(200, r#"{"moving":683,"buckets":1024,"copies":683,"bytes":71303168,"members":[{"name":"n1","id":"550e8400-e29b-41d4-a716-446655440000","buckets":683,"then":1024,"gets":341}]}"#),
-        Route::get("/v1/ring", "The ring and its members, as this node sees them", ring::status),
-        Route::put("/v1/records/{key}", "Sets a record of the ring", records::put)
+        .example_url("/v1/ring/plan?leave=n3")
+        .example_response(200, r#"{"moving":683,"buckets":1024,"copies":683,"bytes":71303168,"members":[{"name":"n1","id":"550e8400-e29b-41d4-a716-446655440000","buckets":683,"then":1024,"gets":341}]}"#),
+        Route::get("/v1/ring", "Returns this node's view of the ring and its members", ring::status),
+        Route::put("/v1/records/{key}", "Sets a record", records::put)
             .with(&[
                 TYPED,
-                ("for", "string", "ends the record after this time, as in 30s, 12h or 7d"),
+                ("for", "string", "TTL of the record, e.g. 30s, 12h or 7d"),
             ])
-            .asked("/v1/records/greeting")
-            .sent("hello"),
-        Route::get("/v1/records/{key}", "Gives a record of the ring; the header kvs-expires-in has its last seconds if it ends", records::get)
+            .example_url("/v1/records/greeting")
+            .example_body("hello"),
+        Route::get("/v1/records/{key}", "Returns a record; the kvs-expires-in header has its TTL in seconds, if any", records::get)
             .with(&[TYPED])
-            .asked("/v1/records/greeting")
-            .answered(200, "hello"),
+            .example_url("/v1/records/greeting")
+            .example_response(200, "hello"),
         Route::delete(
             "/v1/records/{key}",
-            "Removes a record of the ring, if it is there",
+            "Deletes a record if it exists",
             records::delete,
         )
-        .asked("/v1/records/greeting"),
+        .example_url("/v1/records/greeting"),
         Route::put(
             "/v1/registers/{register}",
-            "Sets a register: a string of the Redis port",
+            "Sets a register (a string key on the Redis port)",
             registers::put,
         )
         .with(&[
-            ("for", "string", "ends the value after this time, as in 30s, 12h or 7d"),
-            ("keep_expiry", "boolean", "ends it when the value before it would have ended"),
+            ("for", "string", "TTL of the value, e.g. 30s, 12h or 7d"),
+            ("keep_expiry", "boolean", "keeps the TTL of the previous value"),
         ])
         .conditional()
-        .asked("/v1/registers/visitors")
-        .sent("41"),
-        Route::get("/v1/registers/{register}", "Gives the value of a register; the header kvs-expires-in has its last seconds if it ends", registers::get)
-            .asked("/v1/registers/visitors")
-            .answered(200, "41"),
-        Route::delete("/v1/registers/{register}", "Removes a register", registers::delete)
-            .asked("/v1/registers/visitors"),
+        .example_url("/v1/registers/visitors")
+        .example_body("41"),
+        Route::get("/v1/registers/{register}", "Returns the value of a register; the kvs-expires-in header has its TTL in seconds, if any", registers::get)
+            .example_url("/v1/registers/visitors")
+            .example_response(200, "41"),
+        Route::delete("/v1/registers/{register}", "Deletes a register", registers::delete)
+            .example_url("/v1/registers/visitors"),
     ]
 }
 
-fn entities() -> Vec<Route> {
+fn entity_routes() -> Vec<Route> {
     vec![
-        Route::post("/v1/hashes/{hash}", "Sets fields of a hash, and tells how many are new", hashes::put_all)
-            .asked("/v1/hashes/player%2F7")
-            .sent(r#"{"name":"Saka","goals":"58"}"#)
-            .answered(200, r#"{"added":2}"#),
-        Route::put("/v1/hashes/{hash}/{field}", "Sets a field to the body, and tells whether it is new", hashes::put)
-            .asked("/v1/hashes/player%2F7/goals")
-            .sent("59")
-            .answered(200, r#"{"added":false}"#),
-        Route::get("/v1/hashes/{hash}/{field}", "Gives the value of a field", hashes::get)
-            .asked("/v1/hashes/player%2F7/goals")
-            .answered(200, "59"),
+        Route::post("/v1/hashes/{hash}", "Sets fields of a hash and returns how many are new", hashes::put_all)
+            .example_url("/v1/hashes/player%2F7")
+            .example_body(r#"{"name":"Saka","goals":"58"}"#)
+            .example_response(200, r#"{"added":2}"#),
+        Route::put("/v1/hashes/{hash}/{field}", "Sets a field to the body and returns whether it is new", hashes::put)
+            .example_url("/v1/hashes/player%2F7/goals")
+            .example_body("59")
+            .example_response(200, r#"{"added":false}"#),
+        Route::get("/v1/hashes/{hash}/{field}", "Returns the value of a field", hashes::get)
+            .example_url("/v1/hashes/player%2F7/goals")
+            .example_response(200, "59"),
         Route::delete("/v1/hashes/{hash}/{field}", "Removes a field", hashes::remove)
-            .asked("/v1/hashes/player%2F7/goals"),
-        Route::get("/v1/hashes/{hash}", "Gives fields with their values, in no particular order, and where to go on", hashes::list)
-            .with(&[("from", "integer", "goes on where a page has ended: its `next`"), LIMIT])
-            .asked("/v1/hashes/player%2F7")
-            .answered(200, r#"{"fields":[{"field":"name","value":"Saka"}],"next":null}"#),
-        Route::delete("/v1/hashes/{hash}", "Removes a hash", hashes::clear)
-            .asked("/v1/hashes/player%2F7"),
-        Route::post("/v1/feeds/{feed}", "Adds an entry as the newest, and gives its number", feeds::add)
-            .asked("/v1/feeds/match%2F7")
-            .sent("12' Saka")
-            .answered(201, r#"{"eid":1}"#),
-        Route::get("/v1/feeds/{feed}", "Gives entries, the newest first, and where to go on", feeds::list)
-            .with(&[("from", "integer", "begins with the entry of this number"), LIMIT])
-            .asked("/v1/feeds/match%2F7?limit=10")
-            .answered(200, r#"{"entries":[{"eid":1,"value":"12' Saka"}],"next":null}"#),
-        Route::get("/v1/feeds/{feed}/text", "Gives all entries as lines of text, the newest first", feeds::text)
+            .example_url("/v1/hashes/player%2F7/goals"),
+        Route::get("/v1/hashes/{hash}", "Returns a page of fields and values, unordered", hashes::list)
+            .with(&[("from", "integer", "the `next` cursor of the previous page"), LIMIT])
+            .example_url("/v1/hashes/player%2F7")
+            .example_response(200, r#"{"fields":[{"field":"name","value":"Saka"}],"next":null}"#),
+        Route::delete("/v1/hashes/{hash}", "Deletes a hash", hashes::clear)
+            .example_url("/v1/hashes/player%2F7"),
+        Route::post("/v1/feeds/{feed}", "Appends an entry and returns its ID", feeds::add)
+            .example_url("/v1/feeds/match%2F7")
+            .example_body("12' Saka")
+            .example_response(201, r#"{"eid":1}"#),
+        Route::get("/v1/feeds/{feed}", "Returns a page of entries, newest first", feeds::list)
+            .with(&[("from", "integer", "ID of the first entry to return"), LIMIT])
+            .example_url("/v1/feeds/match%2F7?limit=10")
+            .example_response(200, r#"{"entries":[{"eid":1,"value":"12' Saka"}],"next":null}"#),
+        Route::get("/v1/feeds/{feed}/text", "Streams all entries as lines of text, newest first", feeds::text)
             .transfer()
-            .asked("/v1/feeds/match%2F7/text")
-            .answered(200, "1\t12' Saka\n"),
-        Route::get("/v1/feeds/{feed}/{eid}", "Gives an entry", feeds::get)
-            .asked("/v1/feeds/match%2F7/1")
-            .answered(200, r#"{"eid":1,"value":"12' Saka"}"#),
+            .example_url("/v1/feeds/match%2F7/text")
+            .example_response(200, "1\t12' Saka\n"),
+        Route::get("/v1/feeds/{feed}/{eid}", "Returns an entry", feeds::get)
+            .example_url("/v1/feeds/match%2F7/1")
+            .example_response(200, r#"{"eid":1,"value":"12' Saka"}"#),
         Route::delete("/v1/feeds/{feed}/{eid}", "Removes an entry", feeds::remove)
-            .asked("/v1/feeds/match%2F7/1"),
+            .example_url("/v1/feeds/match%2F7/1"),
         Route::put("/v1/sorted/{set}/{element}", "Adds an element to a sorted set", sorted::insert)
-            .asked("/v1/sorted/teams/Arsenal")
-            .answered(200, r#"{"added":true}"#),
-        Route::get("/v1/sorted/{set}", "Gives elements in order", sorted::list)
-            .with(&[("after", "string", "begins behind this element"), DESCENDING, LIMIT])
-            .asked("/v1/sorted/teams")
-            .answered(200, r#"{"elements":["Arsenal"],"more":false}"#),
+            .example_url("/v1/sorted/teams/Arsenal")
+            .example_response(200, r#"{"added":true}"#),
+        Route::get("/v1/sorted/{set}", "Returns a page of elements in order", sorted::list)
+            .with(&[("after", "string", "starts after this element"), DESCENDING, LIMIT])
+            .example_url("/v1/sorted/teams")
+            .example_response(200, r#"{"elements":["Arsenal"],"more":false}"#),
         Route::delete("/v1/sorted/{set}/{element}", "Removes an element", sorted::remove)
-            .asked("/v1/sorted/teams/Arsenal"),
-        Route::put("/v1/leaderboards/{board}/{member}", "Sets the score of a member, and gives the one before", leaderboards::set)
-            .asked("/v1/leaderboards/cup/ann")
-            .sent(r#"{"score":42}"#)
-            .answered(200, r#"{"before":null}"#),
-        Route::get("/v1/leaderboards/{board}", "Gives standings, the best first, and where to go on", leaderboards::list)
-            .with(&[("from", "integer", "begins with this rank"), LIMIT])
-            .asked("/v1/leaderboards/cup?limit=3")
-            .answered(200, r#"{"standings":[{"rank":1,"member":"ann","score":42.0}],"next":null}"#),
-        Route::get("/v1/leaderboards/{board}/{member}", "Gives a member with those next to it", leaderboards::get)
-            .with(&[("around", "integer", "how many above and how many below: 2 unless it is said")])
-            .asked("/v1/leaderboards/cup/ann")
-            .answered(200, r#"{"standings":[{"rank":1,"member":"ann","score":42.0}]}"#),
+            .example_url("/v1/sorted/teams/Arsenal"),
+        Route::put("/v1/leaderboards/{board}/{member}", "Sets the score of a member and returns the previous score", leaderboards::set)
+            .example_url("/v1/leaderboards/cup/ann")
+            .example_body(r#"{"score":42}"#)
+            .example_response(200, r#"{"before":null}"#),
+        Route::get("/v1/leaderboards/{board}", "Returns a page of standings, highest score first", leaderboards::list)
+            .with(&[("from", "integer", "starts at this rank"), LIMIT])
+            .example_url("/v1/leaderboards/cup?limit=3")
+            .example_response(200, r#"{"standings":[{"rank":1,"member":"ann","score":42.0}],"next":null}"#),
+        Route::get("/v1/leaderboards/{board}/{member}", "Returns a member and its neighbours", leaderboards::get)
+            .with(&[("around", "integer", "number of neighbours on each side; default 2")])
+            .example_url("/v1/leaderboards/cup/ann")
+            .example_response(200, r#"{"standings":[{"rank":1,"member":"ann","score":42.0}]}"#),
         Route::delete("/v1/leaderboards/{board}/{member}", "Removes a member", leaderboards::remove)
-            .asked("/v1/leaderboards/cup/ann"),
-        Route::put("/v1/tables/{table}", "Makes a table with these indexes, or adds those that it lacks", tables::create)
-            .asked("/v1/tables/players")
-            .sent(r#"{"key":["id"],"indexes":[["team","goals"]],"unique":[["name"]]}"#),
-        Route::put("/v1/tables/{table}/records/{key}", "Puts a record, and tells whether its key is new", tables::put)
-            .asked("/v1/tables/players/records/7")
-            .sent(r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#)
-            .answered(201, r#"{"added":true}"#),
-        Route::get("/v1/tables/{table}", "Tells how many records there are by schema version, and which indexes", tables::info)
-            .asked("/v1/tables/players"),
-        Route::get("/v1/tables/{table}/records", "Gives records in the order of an index, or of their keys, and where to go on", tables::find)
+            .example_url("/v1/leaderboards/cup/ann"),
+        Route::put("/v1/tables/{table}", "Creates a table with these indexes, or adds the missing ones", tables::create)
+            .example_url("/v1/tables/players")
+            .example_body(r#"{"key":["id"],"indexes":[["team","goals"]],"unique":[["name"]]}"#),
+        Route::put("/v1/tables/{table}/records/{key}", "Writes a record and returns whether its key is new", tables::put)
+            .example_url("/v1/tables/players/records/7")
+            .example_body(r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#)
+            .example_response(201, r#"{"added":true}"#),
+        Route::get("/v1/tables/{table}", "Returns the indexes and the record count per schema version", tables::info)
+            .example_url("/v1/tables/players"),
+        Route::get("/v1/tables/{table}/records", "Returns a page of records, in index order or key order", tables::find)
             .with(&[
-                ("by", "string", "the index, by its fields, as in team,goals"),
-                ("equal", "string", "what its next field is equal to; may repeat"),
-                ("from", "string", "the least value of the field after those"),
-                ("to", "string", "its greatest value"),
+                ("by", "string", "the fields of the index to use, e.g. team,goals"),
+                ("equal", "string", "value of the next index field; repeatable"),
+                ("from", "string", "inclusive lower bound of the first field without `equal`"),
+                ("to", "string", "inclusive upper bound of that field"),
                 DESCENDING,
                 AFTER,
                 LIMIT,
             ])
             .repeatable("equal")
-            .asked("/v1/tables/players/records?by=team,goals&equal=Arsenal&from=50")
-            .answered(200, r#"{"records":[{"key":7,"record":{"id":7,"name":"Saka","team":"Arsenal","goals":58}}],"more":false,"next":null}"#),
-        Route::get("/v1/tables/{table}/records/{key}", "Gives a record", tables::get)
-            .asked("/v1/tables/players/records/7")
-            .answered(200, r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#),
+            .example_url("/v1/tables/players/records?by=team,goals&equal=Arsenal&from=50")
+            .example_response(200, r#"{"records":[{"key":7,"record":{"id":7,"name":"Saka","team":"Arsenal","goals":58}}],"more":false,"next":null}"#),
+        Route::get("/v1/tables/{table}/records/{key}", "Returns a record", tables::get)
+            .example_url("/v1/tables/players/records/7")
+            .example_response(200, r#"{"id":7,"name":"Saka","team":"Arsenal","goals":58}"#),
         Route::delete("/v1/tables/{table}/records/{key}", "Deletes a record", tables::delete)
-            .asked("/v1/tables/players/records/7"),
-        Route::get("/v1/names", "Gives names of feeds, leaderboards and the like, with their types, and where to go on", names::list)
-            .with(&[PREFIX, ("type", "string", "only those of this type, as in feed"), AFTER, LIMIT])
-            .asked("/v1/names?prefix=match")
-            .answered(200, r#"{"names":[{"name":"match/7","type":"feed"}],"more":false,"next":null}"#),
-        Route::get("/v1/names/{name}", "Tells what a name is", names::get)
-            .asked("/v1/names/match%2F7")
-            .answered(200, r#"{"name":"match/7","type":"feed"}"#),
+            .example_url("/v1/tables/players/records/7"),
+        Route::get("/v1/names", "Returns a page of entity names (feeds, leaderboards and so on) with their types", names::list)
+            .with(&[PREFIX, ("type", "string", "only entities of this type, e.g. feed"), AFTER, LIMIT])
+            .example_url("/v1/names?prefix=match")
+            .example_response(200, r#"{"names":[{"name":"match/7","type":"feed"}],"more":false,"next":null}"#),
+        Route::get("/v1/names/{name}", "Returns the type of an entity", names::get)
+            .example_url("/v1/names/match%2F7")
+            .example_response(200, r#"{"name":"match/7","type":"feed"}"#),
     ]
 }
 
 #[cfg(not(feature = "search"))]
-fn searched() -> Vec<Route> {
+fn search_routes() -> Vec<Route> {
     Vec::new()
 }
 
 #[cfg(feature = "search")]
-fn searched() -> Vec<Route> {
+fn search_routes() -> Vec<Route> {
     vec![
-        Route::put("/v1/indexes/{index}", "Makes a full-text index of documents, or of the records of a `table`", indexes::create)
-            .asked("/v1/indexes/reports")
-            .sent(r#"{"text":["title"],"keyword":["team"]}"#),
-        Route::put("/v1/indexes/{index}/documents/{key}", "Indexes a document in place of the one with its key", indexes::put)
-            .asked("/v1/indexes/reports/documents/1")
-            .sent(r#"{"title":"Late goals","team":"Arsenal"}"#),
-        Route::get("/v1/indexes", "Gives the names of all indexes", indexes::list)
-            .answered(200, r#"{"indexes":["reports"]}"#),
-        Route::get("/v1/indexes/{index}", "Tells how many documents an index has, and its fields", indexes::info)
-            .asked("/v1/indexes/reports"),
-        Route::get("/v1/indexes/{index}/documents", "Finds documents, the best first", indexes::search)
+        Route::put("/v1/indexes/{index}", "Creates a full-text index of documents, or of the records of a `table`", indexes::create)
+            .example_url("/v1/indexes/reports")
+            .example_body(r#"{"text":["title"],"keyword":["team"]}"#),
+        Route::put("/v1/indexes/{index}/documents/{key}", "Indexes a document, replacing any with the same key", indexes::put)
+            .example_url("/v1/indexes/reports/documents/1")
+            .example_body(r#"{"title":"Late goals","team":"Arsenal"}"#),
+        Route::get("/v1/indexes", "Returns the names of all indexes", indexes::list)
+            .example_response(200, r#"{"indexes":["reports"]}"#),
+        Route::get("/v1/indexes/{index}", "Returns the document count and the fields of an index", indexes::info)
+            .example_url("/v1/indexes/reports"),
+        Route::get("/v1/indexes/{index}/documents", "Searches an index, best match first", indexes::search)
             .with(&[
-                ("query", "string", "what to look for: all documents unless it is said"),
+                ("query", "string", "the search query; matches all documents by default"),
                 ("sort", "string", "sorts by this field"),
                 DESCENDING,
-                ("highlight", "boolean", "gives the parts with the words that were found, as HTML"),
-                ("offset", "integer", "leaves out so many"),
+                ("highlight", "boolean", "returns HTML snippets with the matched words marked"),
+                ("offset", "integer", "number of hits to skip"),
                 LIMIT,
             ])
-            .asked("/v1/indexes/reports/documents?query=goals&sort=team")
-            .answered(200, r#"{"total":1,"hits":[{"key":"1","document":{"title":"Late goals","team":"Arsenal"},"score":0.0,"highlights":{}}]}"#),
-        Route::delete("/v1/indexes/{index}/documents/{key}", "Removes a document, if it is there", indexes::delete)
-            .asked("/v1/indexes/reports/documents/1"),
+            .example_url("/v1/indexes/reports/documents?query=goals&sort=team")
+            .example_response(200, r#"{"total":1,"hits":[{"key":"1","document":{"title":"Late goals","team":"Arsenal"},"score":0.0,"highlights":{}}]}"#),
+        Route::delete("/v1/indexes/{index}/documents/{key}", "Deletes a document if it exists", indexes::delete)
+            .example_url("/v1/indexes/reports/documents/1"),
     ]
 }
 
-fn stored() -> Vec<Route> {
+fn file_routes() -> Vec<Route> {
     vec![
-        Route::put("/v1/files/{directory}/{*file}", "Stores the body as a file, in place of the one that is there", files::put)
+        Route::put("/v1/files/{directory}/{*file}", "Uploads a file, replacing any with the same name", files::put)
             .conditional()
             .transfer()
-            .with(&[("copy", "string", "stores what this file of the directory holds, and not the body")])
-            .asked("/v1/files/photos/2026/cat.jpg")
-            .sent("all of the ")
-            .answered(201, r#"{"size":11}"#),
-        Route::post("/v1/files/{directory}/{*file}", "Adds the body to the end of a file", files::append)
+            .with(&[("copy", "string", "copies this file of the same directory instead of reading the body")])
+            .example_url("/v1/files/photos/2026/cat.jpg")
+            .example_body("all of the ")
+            .example_response(201, r#"{"size":11}"#),
+        Route::post("/v1/files/{directory}/{*file}", "Appends the body to a file", files::append)
             .conditional()
             .transfer()
-            .asked("/v1/files/photos/2026/cat.jpg")
-            .sent("cat")
-            .answered(200, r#"{"size":14}"#),
-        Route::get("/v1/files/{directory}", "Gives the files of a directory by name, with their sizes", files::list)
-            .with(&[PREFIX, ("after", "string", "begins behind this name"), LIMIT])
-            .asked("/v1/files/photos?prefix=2026/")
-            .answered(200, r#"{"files":[{"name":"2026/cat.jpg","size":14,"created_ms":1,"modified_ms":1}],"more":false}"#),
-        Route::get("/v1/files/{directory}/{*file}", "Gives the bytes of a file, or with `Range` a part of them", files::get)
+            .example_url("/v1/files/photos/2026/cat.jpg")
+            .example_body("cat")
+            .example_response(200, r#"{"size":14}"#),
+        Route::get("/v1/files/{directory}", "Returns a page of a directory's files and their sizes, sorted by name", files::list)
+            .with(&[PREFIX, ("after", "string", "starts after this name"), LIMIT])
+            .example_url("/v1/files/photos?prefix=2026/")
+            .example_response(200, r#"{"files":[{"name":"2026/cat.jpg","size":14,"created_ms":1,"modified_ms":1}],"more":false}"#),
+        Route::get("/v1/files/{directory}/{*file}", "Downloads a file, or part of it with `Range`", files::get)
             .transfer()
-            .asked("/v1/files/photos/2026/cat.jpg")
-            .answered(200, "all of the cat"),
+            .example_url("/v1/files/photos/2026/cat.jpg")
+            .example_response(200, "all of the cat"),
         Route::delete("/v1/files/{directory}/{*file}", "Deletes a file", files::delete)
             .conditional()
-            .asked("/v1/files/photos/2026/cat.jpg"),
-        Route::put("/v1/archives/{archive}", "Takes in an archive, for a job to load", archives::put)
+            .example_url("/v1/files/photos/2026/cat.jpg"),
+        Route::put("/v1/archives/{archive}", "Uploads an archive for a load job", archives::put)
             .conditional()
             .transfer()
-            .asked("/v1/archives/old.zip")
-            .sent("zip")
-            .answered(201, r#"{"size":3}"#),
-        Route::get("/v1/archives", "Gives the archives on this node, with their sizes", archives::list)
-            .answered(200, r#"{"archives":[{"name":"old.zip","size":3,"modified_ms":1}]}"#),
-        Route::get("/v1/archives/{archive}", "Gives an archive as a file", archives::get)
+            .example_url("/v1/archives/old.zip")
+            .example_body("zip")
+            .example_response(201, r#"{"size":3}"#),
+        Route::get("/v1/archives", "Lists the archives on this node and their sizes", archives::list)
+            .example_response(200, r#"{"archives":[{"name":"old.zip","size":3,"modified_ms":1}]}"#),
+        Route::get("/v1/archives/{archive}", "Downloads an archive", archives::get)
             .transfer()
-            .asked("/v1/archives/old.zip")
-            .answered(200, "zip"),
-        Route::delete("/v1/archives/{archive}", "Removes an archive", archives::delete)
+            .example_url("/v1/archives/old.zip")
+            .example_response(200, "zip"),
+        Route::delete("/v1/archives/{archive}", "Deletes an archive", archives::delete)
             .conditional()
-            .asked("/v1/archives/old.zip"),
+            .example_url("/v1/archives/old.zip"),
     ]
 }
 
-fn managed() -> Vec<Route> {
+fn job_routes() -> Vec<Route> {
     vec![
-        Route::post("/v1/jobs", "Begins to `save` the cluster to an archive, to `load` one, or to `compact` this node. Saving over an existing archive needs `replace`. A cluster that can't take snapshots refuses writes during a save, unless `online` is true", jobs::start)
-            .sent(r#"{"job":"save","archive":"monday.zip"}"#)
-            .answered(202, r#"{"id":1,"job":"save","archive":"monday.zip","state":"running","rows":0,"total":null,"started_ms":1,"ended_ms":null,"error":null}"#),
-        Route::get("/v1/jobs", "Gives all jobs, the newest first", jobs::list),
-        Route::get("/v1/jobs/{id}", "Tells how far a job is", jobs::get).asked("/v1/jobs/1"),
-        Route::delete("/v1/jobs/{id}", "Stops a job", jobs::stop).answered(200, ""),
+        Route::post("/v1/jobs", "Starts a job: `save` the cluster to an archive, `load` an archive, or `compact` this node. Saving over an existing archive needs `replace`. A cluster that can't take snapshots refuses writes during a save, unless `online` is true", jobs::start)
+            .example_body(r#"{"job":"save","archive":"monday.zip"}"#)
+            .example_response(202, r#"{"id":1,"job":"save","archive":"monday.zip","state":"running","rows":0,"total":null,"started_ms":1,"ended_ms":null,"error":null}"#),
+        Route::get("/v1/jobs", "Lists all jobs, newest first", jobs::list),
+        Route::get("/v1/jobs/{id}", "Returns the progress of a job", jobs::get).example_url("/v1/jobs/1"),
+        Route::delete("/v1/jobs/{id}", "Stops a job", jobs::stop).example_response(200, ""),
     ]
 }

@@ -1,4 +1,4 @@
-//! What is answered.
+//! Assembles the routes and middleware of the HTTP port.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,35 +16,35 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::jobs::Jobs;
-use super::memory_budget::Turns;
-use super::response::Refused;
+use super::memory_budget::MemoryBudget;
+use super::response::ApiError;
 use super::transfer::TRANSFERS_MAX;
 use super::{auth, console, memory_budget, openapi, route_table, validate};
 use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
 use crate::telemetry::Telemetry;
 
-/// What answers need.
+/// The state that all handlers share.
 #[derive(Clone)]
 pub(crate) struct App {
     pub(super) node: Arc<dyn Node>,
     pub(super) telemetry: Telemetry,
     pub(super) jobs: Jobs,
-    /// The folder of archives.
+    /// The directory of backup archives.
     pub(super) archives: Arc<Path>,
     /// A permit for each [transfer](super::transfer).
     pub(super) transfers: Arc<Semaphore>,
 }
 
 impl App {
-    /// Answers for `node`, with archives in this folder.
+    /// Creates the state for `node`, with backups in the directory `archives`.
     pub(crate) fn new(node: Arc<dyn Node>, telemetry: Telemetry, archives: PathBuf) -> Self {
         let transfers = Arc::new(Semaphore::new(TRANSFERS_MAX));
         Self { node, telemetry, jobs: Jobs::new(), archives: archives.into(), transfers }
     }
 }
 
-/// The routes, with a password before those that tell more than that the node is there.
+/// Returns the router. Every route except the health checks requires authentication.
 pub(super) fn router(app: App, passwords: Passwords) -> Router {
     let guarded = api()
         .merge(console::router())
@@ -55,27 +55,27 @@ pub(super) fn router(app: App, passwords: Passwords) -> Router {
         .route("/readyz", get(ready))
         .merge(guarded)
         .fallback(|| async {
-            Refused::nothing("there is nothing here; /v1/openapi.json tells what there is")
+            ApiError::not_found("no such route; /v1/openapi.json lists all routes")
         })
         .method_not_allowed_fallback(|| async {
-            Refused::new(
+            ApiError::new(
                 StatusCode::METHOD_NOT_ALLOWED,
-                "this can't be done here; /v1/openapi.json tells what can",
+                "method not allowed; /v1/openapi.json lists the methods of each route",
             )
         })
         .with_state(app)
 }
 
-/// All of `/v1`.
+/// Returns the routes of `/v1`.
 fn api() -> Router<App> {
-    let (routes, turns) = (route_table::routes(), Turns::default());
+    let (routes, budget) = (route_table::routes(), MemoryBudget::default());
     let document = openapi::document(&routes).to_string();
     let document = move || async { ([(CONTENT_TYPE, "application/json")], document) };
     let api = routes.into_iter().fold(Router::new(), |api, route| {
         let mut handler = route.handler;
         if !route.is_transfer {
             handler =
-                handler.layer(middleware::from_fn_with_state(turns.clone(), memory_budget::take));
+                handler.layer(middleware::from_fn_with_state(budget.clone(), memory_budget::limit));
         }
         handler = handler.layer(middleware::from_fn_with_state(route.accepts, validate::check));
         let labels = Labels { method: route.method, route: route.path };
@@ -84,14 +84,14 @@ fn api() -> Router<App> {
     api.layer(DefaultBodyLimit::max(VALUE_BYTES_MAX)).route("/v1/openapi.json", get(document))
 }
 
-/// Which route a request has taken.
+/// The metric labels of a route.
 #[derive(Clone, Copy)]
 struct Labels {
     method: &'static str,
     route: &'static str,
 }
 
-/// Notes how long an answer takes.
+/// Middleware that records the request latency.
 async fn time(State(labels): State<Labels>, request: Request, next: Next) -> Response {
     let began = Instant::now();
     let response = next.run(request).await;
@@ -103,7 +103,7 @@ async fn time(State(labels): State<Labels>, request: Request, next: Next) -> Res
 async fn ready(State(app): State<App>) -> Response {
     match app.node.ready().await {
         Ok(()) => "ready\n".into_response(),
-        Err(reason) => Refused::new(StatusCode::SERVICE_UNAVAILABLE, reason).into_response(),
+        Err(reason) => ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason).into_response(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Long transfers: files and archives, which don't fit into memory and take their time.
+//! Streamed uploads and downloads, for files and archives that may not fit in memory.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -14,10 +14,10 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::connection::CLIENT_TIMEOUT;
-use super::response::Refused;
+use super::response::ApiError;
 use super::router::App;
 
-/// Most transfers at a time. Each holds some MiB.
+/// The maximum number of concurrent transfers. Each buffers a few MiB.
 pub(super) const TRANSFERS_MAX: usize = 64;
 
 /// The permit for one transfer.
@@ -26,44 +26,46 @@ pub(super) struct Transfer {
 }
 
 impl FromRequestParts<App> for Transfer {
-    type Rejection = Refused;
+    type Rejection = ApiError;
 
-    async fn from_request_parts(_: &mut Parts, app: &App) -> Result<Self, Refused> {
+    async fn from_request_parts(_: &mut Parts, app: &App) -> Result<Self, ApiError> {
         let busy = |_| {
-            let busy = format!("{TRANSFERS_MAX} files are being transferred, which is the most");
-            Refused::new(StatusCode::SERVICE_UNAVAILABLE, busy)
+            let busy = format!(
+                "the limit of {TRANSFERS_MAX} concurrent transfers is reached; retry later"
+            );
+            ApiError::new(StatusCode::SERVICE_UNAVAILABLE, busy)
         };
         Ok(Self { _permit: app.transfers.clone().try_acquire_owned().map_err(busy)? })
     }
 }
 
 impl Transfer {
-    /// The pieces of a request body. The upload may take any time, but fails if it stalls.
+    /// Streams the chunks of a request body. The upload has no overall deadline, but fails if it stalls.
     pub(super) fn receive(&self, body: Body) -> Source<'_> {
-        Box::pin(stream::try_unfold(body.into_data_stream(), |mut pieces| async move {
+        Box::pin(stream::try_unfold(body.into_data_stream(), |mut chunks| async move {
             let stalled = |_| io::Error::new(ErrorKind::TimedOut, "the client stopped sending");
-            let piece = timeout(CLIENT_TIMEOUT, pieces.try_next()).await.map_err(stalled)?;
-            Ok(piece.map_err(io::Error::other)?.map(|piece| (Vec::from(piece), pieces)))
+            let chunk = timeout(CLIENT_TIMEOUT, chunks.try_next()).await.map_err(stalled)?;
+            Ok(chunk.map_err(io::Error::other)?.map(|chunk| (Vec::from(chunk), chunks)))
         }))
     }
 
-    /// A response body that holds the permit until it is sent.
+    /// Returns a streaming response body that holds the permit until it is sent.
     pub(super) fn send<T: Into<Bytes>, E: Into<BoxError>>(
         self,
-        pieces: impl Stream<Item = Result<T, E>> + Send + 'static,
+        chunks: impl Stream<Item = Result<T, E>> + Send + 'static,
     ) -> Body {
-        Body::from_stream(pieces.inspect_ok(move |_| {
+        Body::from_stream(chunks.inspect_ok(move |_| {
             let _held = &self;
         }))
     }
 }
 
-/// Which bytes of `size` a `Range` header asks for: one range, or `None` for all of them, also if it asks for several
-/// or makes no sense (RFC 9110, section 14.2).
+/// Parses a `Range` header for content of `size` bytes. Returns `None`, which means the whole content, if the header is
+/// malformed or has several ranges (RFC 9110, section 14.2).
 ///
 /// # Errors
-/// There are no such bytes.
-pub(super) fn range(header: &str, size: u64) -> Result<Option<Range<u64>>, NoSuchBytes> {
+/// Fails if the range selects no bytes.
+pub(super) fn range(header: &str, size: u64) -> Result<Option<Range<u64>>, RangeNotSatisfiable> {
     let Some((first, last)) = header.strip_prefix("bytes=").and_then(|range| range.split_once('-'))
     else {
         return Ok(None);
@@ -74,27 +76,27 @@ pub(super) fn range(header: &str, size: u64) -> Result<Option<Range<u64>>, NoSuc
         (Err(_), Ok(length)) if first.is_empty() => size.saturating_sub(length)..size,
         _ => return Ok(None),
     };
-    if range.is_empty() { Err(NoSuchBytes) } else { Ok(Some(range)) }
+    if range.is_empty() { Err(RangeNotSatisfiable) } else { Ok(Some(range)) }
 }
 
-/// A range behind the end.
+/// The error for a range that starts past the end of the content.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct NoSuchBytes;
+pub(super) struct RangeNotSatisfiable;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_those_of_the_standard() {
+    fn ranges_follow_the_rfc() {
         for (header, expected) in [
             ("bytes=0-4", Ok(Some(0..5))),
             ("bytes=4-", Ok(Some(4..10))),
             ("bytes=-3", Ok(Some(7..10))),
             ("bytes=-30", Ok(Some(0..10))),
             ("bytes=9-99", Ok(Some(9..10))),
-            ("bytes=10-", Err(NoSuchBytes)),
-            ("bytes=-0", Err(NoSuchBytes)),
+            ("bytes=10-", Err(RangeNotSatisfiable)),
+            ("bytes=-0", Err(RangeNotSatisfiable)),
             ("bytes=4-3", Ok(None)),
             ("bytes=0-1,3-4", Ok(None)),
             ("bytes=a-b", Ok(None)),
@@ -103,6 +105,6 @@ mod tests {
         ] {
             assert_eq!(range(header, 10), expected, "{header}");
         }
-        assert_eq!(range("bytes=0-", 0), Err(NoSuchBytes));
+        assert_eq!(range("bytes=0-", 0), Err(RangeNotSatisfiable));
     }
 }

@@ -10,48 +10,52 @@ use kvs::Condition;
 
 use super::preconditions::Preconditions;
 use super::request::Parameters;
-use super::response::{Answer, Refused};
+use super::response::{ApiError, ApiResult};
 use super::route::Accepts;
 
 /// Runs before the handler of every route of `/v1`.
-pub(super) async fn check(State(accepts): State<Accepts>, request: Request, next: Next) -> Answer {
-    check_parameters(accepts, &Parameters::of(request.uri())?)?;
+pub(super) async fn check(
+    State(accepts): State<Accepts>,
+    request: Request,
+    next: Next,
+) -> ApiResult {
+    check_parameters(accepts, &Parameters::from_uri(request.uri())?)?;
     if !request.method().is_safe() {
         check_write(accepts, &request)?;
     }
     Ok(next.run(request).await)
 }
 
-fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), Refused> {
+fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), ApiError> {
     let known = || accepts.parameters.iter().map(|(name, ..)| *name);
     if let Some(name) = given.names().find(|name| known().all(|known| known != *name)) {
         let known = known().collect::<Vec<_>>().join(", ");
         let known = if known.is_empty() { "none" } else { &known };
-        return Err(Refused::bad(format!(
-            "there is no parameter {name:?} here (this route takes {known}); nothing was done"
+        return Err(ApiError::bad_request(format!(
+            "unknown parameter {name:?} (this route takes {known}); nothing was done"
         )));
     }
     let is_repeated = |known: &&str| given.names().filter(|name| name == known).count() > 1;
     match known().filter(|name| Some(*name) != accepts.repeatable).find(is_repeated) {
-        Some(name) => {
-            Err(Refused::bad(format!("the parameter {name:?} is given twice; nothing was done")))
-        }
+        Some(name) => Err(ApiError::bad_request(format!(
+            "the parameter {name:?} is given twice; nothing was done"
+        ))),
         None => Ok(()),
     }
 }
 
-fn check_write(accepts: Accepts, request: &Request) -> Result<(), Refused> {
+fn check_write(accepts: Accepts, request: &Request) -> Result<(), ApiError> {
     // RFC 9110, section 14.5.
     if request.headers().contains_key(CONTENT_RANGE) {
-        return Err(Refused::bad(
-            "partial writes (Content-Range) are not supported; nothing was done. Send all of it, or append to a file \
+        return Err(ApiError::bad_request(
+            "partial writes (Content-Range) are not supported; nothing was done. Send the whole content, or append to a file \
              with POST",
         ));
     }
     if request.method() == Method::DELETE && request.body().size_hint().lower() > 0 {
-        return Err(Refused::bad("DELETE takes no body; nothing was done"));
+        return Err(ApiError::bad_request("DELETE takes no body; nothing was done"));
     }
-    let preconditions = Preconditions::of(request.headers());
+    let preconditions = Preconditions::from_headers(request.headers());
     if !accepts.preconditions && preconditions.on_existence() != Some(Condition::Always) {
         return Err(preconditions.unsupported());
     }

@@ -7,23 +7,23 @@ use clap::Args;
 use crate::cli::demo::season::Season;
 use crate::common::paths;
 
-/// Which matches to load, and what to show of them.
+/// The matches to load and the report to print.
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// Whose matches and rank to show [default: who leads the table]
+    /// Team to show matches and rank for [default: the league leader]
     #[arg(long)]
     pub(crate) team: Option<String>,
 
-    /// Whose table to show [default: the team's, or English Premier League]
+    /// Division to show the table for [default: the team's division, or English Premier League]
     #[arg(long)]
     pub(crate) division: Option<String>,
 
-    /// Which season's, as in 2015/16, 2015-16 or 2015 [default: the newest, or 2015/16]
+    /// Season to show, e.g. 2015/16, 2015-16 or 2015 [default: the latest, or 2015/16]
     #[arg(long)]
     pub(crate) season: Option<Season>,
 
-    /// Matches to load, as JSON, JSON Lines or CSV with the fields date, division, home_team,
-    /// away_team, home_score, away_score and, if need be, season [default: those in this program]
+    /// JSON, JSON Lines or CSV file of matches, with the fields date, division, home_team, away_team, home_score,
+    /// away_score and optionally season [default: the built-in data set]
     #[arg(long, value_name = "PATH", value_parser = paths::parser())]
     pub(crate) file: Option<PathBuf>,
 }

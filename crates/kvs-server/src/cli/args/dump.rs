@@ -6,20 +6,20 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DumpCommand {
-    /// Saves the whole store to the zip file PATH
+    /// Back up the whole store to the zip file PATH
     ///
-    /// The backup is point-in-time, and writes continue. Only a cluster that can't take snapshots (it has older nodes, or
-    /// the backend fs or leveldb) refuses writes until the backup is done.
+    /// The backup is a point-in-time snapshot, and writes continue. A cluster that cannot take snapshots (it has older
+    /// nodes, or uses the fs or leveldb backend) refuses writes until the backup is done.
     Save {
-        /// Replaced, if it is there, once the new one is whole
+        /// File to write; an existing file is replaced only when the new one is complete
         path: PathBuf,
-        /// Never refuses writes. A cluster that can't take snapshots is then not saved at one point in time
+        /// Never refuse writes. On a cluster that cannot take snapshots, the backup is then not point-in-time
         #[arg(long)]
         online: bool,
     },
-    /// Loads the zip file PATH, over what is in the store
+    /// Restore the zip file PATH on top of the store's current contents
     Load {
-        /// Checked whole before anything is loaded
+        /// File to read; it is verified in full before anything is loaded
         path: PathBuf,
     },
 }

@@ -4,86 +4,86 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FeedCommand {
-    /// Adds VALUE as the newest entry and prints its number
+    /// Append VALUE to a feed and print its entry ID (EID)
     Add {
-        /// The feed
+        /// Feed name
         id: String,
-        /// Up to 16,383 KiB; - for the standard input
+        /// Value of up to 16,383 KiB, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Prints all entries, newest first, each with its number
+    /// Print all entries with their IDs, newest first
     All {
-        /// The feed
+        /// Feed name
         id: String,
-        /// Begins with this entry
+        /// Start at this entry
         #[arg(long, value_name = "EID")]
         from: Option<u64>,
-        /// Prints no more than this many
+        /// Print at most N entries
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
     },
-    /// Prints each new entry as it comes, until Ctrl-C
+    /// Print new entries as they are added, until Ctrl-C
     Watch {
-        /// The feed
+        /// Feed name
         id: String,
-        /// Begins with the entries newer than this one; 0 for all
+        /// Start with the entries newer than EID; 0 starts with the oldest
         #[arg(long, value_name = "EID")]
         after: Option<u64>,
     },
-    /// Prints the entry EID
+    /// Print the entry EID
     Get {
-        /// The feed
+        /// Feed name
         id: String,
-        /// The entry's number
+        /// Entry ID
         eid: u64,
     },
-    /// Prints the newest entry
+    /// Print the newest entry
     Head {
-        /// The feed
+        /// Feed name
         id: String,
     },
-    /// Prints the next older entry after EID
+    /// Print the next entry older than EID
     Next {
-        /// The feed
+        /// Feed name
         id: String,
-        /// An entry's number
+        /// Entry ID
         eid: u64,
     },
-    /// Prints the next newer entry before EID
+    /// Print the next entry newer than EID
     Prev {
-        /// The feed
+        /// Feed name
         id: String,
-        /// An entry's number
+        /// Entry ID
         eid: u64,
     },
-    /// Prints how many entries there are
+    /// Print the number of entries
     Len {
-        /// The feed
+        /// Feed name
         id: String,
     },
-    /// Removes the entry EID
+    /// Remove the entry EID
     Remove {
-        /// The feed
+        /// Feed name
         id: String,
-        /// The entry's number
+        /// Entry ID
         eid: u64,
     },
-    /// Removes all entries older than EID and prints how many
+    /// Remove all entries older than EID and print the number removed
     RemoveAfter {
-        /// The feed
+        /// Feed name
         id: String,
-        /// An entry's number
+        /// Entry ID
         eid: u64,
     },
-    /// Removes all entries and prints how many
+    /// Remove all entries and print the number removed
     Clear {
-        /// The feed
+        /// Feed name
         id: String,
     },
-    /// Deletes what removed entries left behind and prints how many
+    /// Garbage-collect the rows of removed entries and print the number deleted
     Cleanup {
-        /// The feed
+        /// Feed name
         id: String,
     },
 }

@@ -8,59 +8,59 @@ use crate::common::paths;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FileCommand {
-    /// Stores PATH as the file NAME, in place of the one that is there
+    /// Upload PATH as the file NAME, replacing any existing file
     Put {
-        /// The directory in the store
+        /// Directory in the store
         dir: String,
-        /// The file in the store
+        /// File name in that directory
         name: String,
-        /// Where to read the bytes; - for the standard input
+        /// Local file to read, or - for stdin
         path: PathBuf,
     },
-    /// Adds the bytes of PATH to the end of the file NAME
+    /// Append the contents of PATH to the file NAME
     Append {
-        /// The directory in the store
+        /// Directory in the store
         dir: String,
-        /// The file in the store
+        /// File name in that directory
         name: String,
-        /// Where to read the bytes; - for the standard input
+        /// Local file to read, or - for stdin
         path: PathBuf,
     },
-    /// Writes the bytes of the file NAME, as they are
+    /// Download the file NAME
     Get {
-        /// The directory in the store
+        /// Directory in the store
         dir: String,
-        /// The file in the store
+        /// File name in that directory
         name: String,
-        /// Where to, instead of the standard output
+        /// Write to this path instead of stdout
         #[arg(short, long, value_name = "PATH", value_parser = paths::parser())]
         output: Option<PathBuf>,
     },
-    /// Prints the names and sizes of files
+    /// List file names and sizes
     Ls {
-        /// The directory in the store
+        /// Directory in the store
         dir: String,
-        /// Only names that begin with this
+        /// List only names with this prefix
         #[arg(default_value = "")]
         prefix: String,
     },
-    /// Prints what is known of a file
+    /// Print a file's metadata
     Stat {
-        /// The directory in the store
+        /// Directory in the store
         dir: String,
-        /// The file in the store
+        /// File name in that directory
         name: String,
     },
-    /// Removes a file and its bytes
+    /// Delete a file
     Rm {
-        /// The directory in the store
+        /// Directory in the store
         dir: String,
-        /// The file in the store
+        /// File name in that directory
         name: String,
     },
-    /// Deletes what replaced files and broken uploads left behind
+    /// Garbage-collect the chunks of replaced files and aborted uploads
     Cleanup {
-        /// The directory in the store
+        /// Directory in the store
         dir: String,
     },
 }

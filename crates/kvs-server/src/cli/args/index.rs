@@ -6,86 +6,87 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IndexCommand {
-    /// Makes an index by these fields of its documents; nothing changes if it is there
+    /// Create an index on these document fields; does nothing if it already exists
     ///
-    /// A field team.name is the member name of the object team.
+    /// Use dots for nested fields, e.g. team.name.
     Create {
-        /// The index
+        /// Index name
         name: String,
-        /// Fields of words, as in home_team,away_team; report:english also finds other forms of words
+        /// Full-text fields, e.g. home_team,away_team; add a language for stemming, e.g. report:english
         #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
         text: Vec<String>,
-        /// Fields that are found as a whole
+        /// Fields that match only on their exact value
         #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
         keyword: Vec<String>,
-        /// Fields of whole numbers
+        /// Integer fields
         #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
         integer: Vec<String>,
-        /// Fields of numbers with or without a fraction
+        /// Floating-point fields
         #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
         number: Vec<String>,
-        /// A table whose records are the documents: what is put there is found from then on
+        /// Index the records of this table, and keep the index up to date as they change
         #[arg(long)]
         table: Option<String>,
     },
-    /// Indexes the documents of a file, each in place of the one with its key, and prints how many
+    /// Index the documents in a file, replacing those with the same key, and print the count
     Put {
-        /// The index
+        /// Index name
         name: String,
-        /// JSON objects, in an array or one behind the other, or CSV; - for the standard input
+        /// File of JSON objects (an array or a sequence) or CSV, or - for stdin
         path: PathBuf,
-        /// The fields that make a document's key, as in date,home_team
+        /// Fields that form a document's key, e.g. date,home_team
         #[arg(long, value_name = "FIELDS", value_delimiter = ',', required = true)]
         key: Vec<String>,
-        /// Removes all other documents in the same step; refused if somebody changes the index meanwhile
+        /// Atomically replace the contents of the index; fails if another client changes the index concurrently
         #[arg(long)]
         replace: bool,
     },
-    /// Prints the names of all indexes
+    /// List all indexes
     List,
-    /// Prints how many documents an index has, and its fields
+    /// Print the document count and the fields of an index
     Status {
-        /// The index
+        /// Index name
         name: String,
     },
-    /// Compares all that is stored of an index, and the copy of it, with what was written
+    /// Verify the checksums of an index and of its local copy
     ///
-    /// A copy that differs is fetched again. If what is stored differs, the command fails and names it.
+    /// A damaged local copy is fetched again. If the stored index is damaged, the command fails and names the damaged
+    /// part.
     Verify {
-        /// The index
+        /// Index name
         name: String,
     },
-    /// Removes an index with all its documents
+    /// Delete an index and all its documents
     Drop {
-        /// The index
+        /// Index name
         name: String,
     },
 }
 
-/// What to look for.
+/// A search query and its options.
 #[derive(Debug, Args)]
 pub(crate) struct SearchArgs {
-    /// The index
+    /// Index name
     pub(crate) name: String,
-    /// What to look for
+    /// Search query
     #[arg(allow_hyphen_values = true)]
     pub(crate) query: String,
-    /// Prints no more than this many
+    /// Print at most N documents
     #[arg(long, value_name = "N", default_value_t = 10)]
     pub(crate) limit: usize,
-    /// Leaves out the first N
+    /// Skip the first N documents
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) offset: usize,
-    /// Sorts by this field of keywords or numbers, the lowest first
+    /// Sort by this keyword or numeric field, in ascending order
     #[arg(long, value_name = "FIELD")]
     pub(crate) sort: Option<String>,
-    /// The highest first
+    /// Sort in descending order
     #[arg(long, requires = "sort")]
     pub(crate) descending: bool,
-    /// Prints how many of all matching documents have each keyword of these fields
+    /// Print facet counts for these keyword fields, over all matching documents
     #[arg(long, value_name = "FIELDS", value_delimiter = ',')]
     pub(crate) count: Vec<String>,
-    /// Prints where in the fields of text the words are
+    /// Print snippets of the text fields with the matched words marked
     #[arg(long)]
     pub(crate) highlight: bool,
 }

@@ -6,56 +6,56 @@ use crate::common::score;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaderboardCommand {
-    /// Sets a member's score
+    /// Set a member's score
     Set {
-        /// The leaderboard
+        /// Leaderboard name
         id: String,
-        /// Up to 1,000 bytes
+        /// Member name of up to 1,000 bytes
         member: String,
         /// A finite number
         #[arg(allow_negative_numbers = true, value_parser = score::typed)]
         score: f64,
     },
-    /// Adds to a member's score, 0 if it has none, and prints the sum
+    /// Add DELTA to a member's score (0 for a new member) and print the new score
     Add {
-        /// The leaderboard
+        /// Leaderboard name
         id: String,
-        /// Up to 1,000 bytes
+        /// Member name of up to 1,000 bytes
         member: String,
         /// A finite number
         #[arg(allow_negative_numbers = true, value_parser = score::typed)]
         delta: f64,
     },
-    /// Prints the best
+    /// Print the members with the highest scores
     Top {
-        /// The leaderboard
+        /// Leaderboard name
         id: String,
-        /// How many
+        /// Number of members to print
         #[arg(short, default_value_t = 10)]
         n: usize,
     },
-    /// Prints a member's rank, 1 for the best
+    /// Print a member's rank (1 is the highest score)
     Rank {
-        /// The leaderboard
+        /// Leaderboard name
         id: String,
-        /// The member
+        /// Member name
         member: String,
     },
-    /// Prints a member with those next to it
+    /// Print a member and its neighbours in the ranking
     Around {
-        /// The leaderboard
+        /// Leaderboard name
         id: String,
-        /// The member
+        /// Member name
         member: String,
-        /// How many above and how many below
+        /// Number of neighbours on each side
         #[arg(short, default_value_t = 2)]
         n: usize,
     },
-    /// Removes a member
+    /// Remove a member
     Remove {
-        /// The leaderboard
+        /// Leaderboard name
         id: String,
-        /// The member
+        /// Member name
         member: String,
     },
 }

@@ -7,24 +7,24 @@ use clap::Args;
 use crate::common::paths;
 use crate::common::period::Period;
 
-/// What to load, and how.
+/// The matches to load and the retry policy.
 #[derive(Debug, Args)]
 pub(crate) struct LoadArgs {
-    /// Matches to load, as JSON, JSON Lines or CSV with the fields date, division, home_team,
-    /// away_team, home_score, away_score and, if need be, season [default: those in this program]
+    /// JSON, JSON Lines or CSV file of matches, with the fields date, division, home_team, away_team, home_score,
+    /// away_score and optionally season [default: the built-in data set]
     #[arg(long, value_name = "PATH", value_parser = paths::parser())]
     pub(crate) file: Option<PathBuf>,
-    /// How many connections load at once
+    /// Number of concurrent connections
     #[arg(long, value_name = "N", default_value_t = 4)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) clients: u16,
-    /// How long to try for each record, as in 60s or 500ms
+    /// How long to retry each record, e.g. 60s or 500ms
     #[arg(long, value_name = "TIME", default_value = "60s")]
     pub(crate) patience: Period,
-    /// Reads every record back afterwards and compares
+    /// Read every record back after loading and compare it
     #[arg(long)]
     pub(crate) verify: bool,
-    /// Writes the keys of acknowledged records to this file, one a line, as they come
+    /// Write the key of each acknowledged record to this file, one per line, during the load
     #[arg(long, value_name = "FILE", value_parser = paths::parser())]
     pub(crate) acknowledged: Option<PathBuf>,
 }

@@ -38,14 +38,14 @@ pub(crate) use parse::parse;
 pub(crate) use schema::SchemaCommand;
 pub(crate) use sorted::SortedCommand;
 
-/// Feeds, sorted sets, leaderboards, tables, records and files, kept in a folder.
+/// A key-value store with feeds, sorted sets, leaderboards, tables and files, embedded or clustered.
 #[derive(Debug, Parser)]
 #[command(
     name = "kvs",
     version,
-    after_help = "Commands work on the embedded store in --data-dir, or with --connect on a server. \
-                  Texts are\nUTF-8. In place of a value or path `-` is the standard input or output, as it is, \
-                  except for dump.\nExit codes: 0 done, 1 failed, 2 wrong usage, 3 not found."
+    after_help = "Commands run against the embedded store in --data-dir, or against a server with --connect.\n\
+                  Values are UTF-8. Except in dump, `-` as a value or path means stdin or stdout, byte for byte.\n\
+                  Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -54,7 +54,7 @@ pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) connect: ConnectArgs,
 
-    /// Answers and errors as JSON, one value a line
+    /// Print results and errors as JSON, one value per line
     #[arg(long, global = true)]
     pub(crate) json: bool,
 
@@ -64,136 +64,137 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Prints the record KEY
+    /// Print the record KEY
     ///
-    /// Reads what `kvs put` and applications store as typed text. What `RING.PUT` and `kvs load`
-    /// store are bytes as they are: those need --raw.
+    /// Reads a typed string, as stored by `kvs put` and by applications. Use --raw for records stored by `RING.PUT` or
+    /// `kvs load`, which are plain bytes.
     Get {
-        /// Up to 1,024 bytes
+        /// Key of up to 1,024 bytes
         key: String,
-        /// Writes the stored bytes as they are, with no line end
+        /// Print the stored bytes unchanged, without a trailing newline
         #[arg(long)]
         raw: bool,
     },
-    /// Sets the record KEY
+    /// Set the record KEY
     ///
-    /// Stores the text in the encoding of typed records, on a server as in an embedded store;
-    /// `RING.GET` gives the encoded bytes. With --raw the text itself is stored.
+    /// Stores VALUE as a typed string, both on a server and in an embedded store, so `RING.GET` returns the encoded
+    /// bytes. Use --raw to store plain bytes.
     Put {
-        /// Up to 1,024 bytes
+        /// Key of up to 1,024 bytes
         key: String,
-        /// Up to 16,383 KiB; - for the standard input
+        /// Value of up to 16,383 KiB, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
-        /// Stores the text as it is, as `RING.PUT` does
+        /// Store plain bytes, as `RING.PUT` does
         #[arg(long)]
         raw: bool,
-        /// Ends the record after this time, as in 30s, 12h or 7d
+        /// Expire the record after this TTL, e.g. 30s, 12h or 7d
         #[arg(long = "for", value_name = "TIME")]
-        lasting: Option<Period>,
+        ttl: Option<Period>,
     },
-    /// Removes the record KEY
+    /// Delete the record KEY
     Delete {
-        /// Up to 1,024 bytes
+        /// Key of up to 1,024 bytes
         key: String,
     },
-    /// Prints the names of feeds, sorted sets, leaderboards, tables, hashes, registers and directories, with their types
+    /// List feeds, sorted sets, leaderboards, tables, hashes, registers and directories, with their types
     ///
-    /// In order in a data folder, and in no particular order on a server. Records are no part of it.
+    /// Names are sorted for an embedded store and unordered for a server. Records are not listed.
     Ls {
-        /// What the names begin with [default: all]
+        /// List only names with this prefix
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
     },
-    /// Numbered entries, newest first
+    /// Feeds: numbered entries, read newest first
     #[command(subcommand)]
     Feed(FeedCommand),
-    /// Distinct values in order
+    /// Sorted sets: distinct values in order
     #[command(subcommand)]
     Sorted(SortedCommand),
-    /// Members by score, with ranks
+    /// Leaderboards: members ranked by score
     #[command(subcommand)]
     Leaderboard(LeaderboardCommand),
-    /// Records by key, and by indexes on their fields
+    /// Tables: JSON records with secondary indexes
     #[command(subcommand)]
     Table(table::TableCommand),
-    /// Versions of the types of stored records
+    /// Schema versions of stored records
     #[command(subcommand)]
     Schema(SchemaCommand),
-    /// Files of any size, in directories
+    /// Files of any size, organized in directories
     #[command(subcommand)]
     File(FileCommand),
     /// Full-text indexes of JSON documents
     #[cfg(feature = "search")]
     #[command(subcommand)]
     Index(IndexCommand),
-    /// Prints the documents of an index that match QUERY, best first
+    /// Search an index and print the matching documents, best match first
     ///
-    /// All words have to match, unless there is OR between them: köln OR mainz. Others: "austria wien",
-    /// sal*, salzbrug~, division:"serie a", home_score:[5 TO *], salzburg NOT home_score:0, and * for all.
-    /// Case and accents don't matter.
+    /// All words must match unless they are joined by OR: köln OR mainz. More syntax: "austria wien" (phrase), sal*
+    /// (prefix), salzbrug~ (fuzzy), division:"serie a" (field), home_score:[5 TO *] (range), salzburg NOT home_score:0,
+    /// and * for all documents. Case and accents are ignored.
     #[cfg(feature = "search")]
     Search(SearchArgs),
-    /// The whole store, or a whole cluster, in one zip file
+    /// Back up and restore a store or a cluster as one zip file
     #[command(subcommand)]
     Dump(DumpCommand),
-    /// Gives back the room of what was removed or overwritten
+    /// Reclaim disk space from deleted and overwritten data
     ///
-    /// With --connect on one node only, the first that can be reached: run it for each node.
+    /// With --connect, only the first reachable node is compacted. Run the command once per node.
     Compact,
-    /// Loads 6,508 football matches into a server, one record each
+    /// Load 6,508 football matches into a server, one record per match
     ///
-    /// The record of a match is JSON, as it is; `kvs get --raw` and `RING.GET` read it. Its key:
+    /// Each record is plain JSON, which `kvs get --raw` and `RING.GET` can read. Its key is:
     ///
     /// match/<division>/<season>/<date>/<home team>-<away team>
     ///
-    /// A record counts as loaded once the server has acknowledged it. What isn't acknowledged
-    /// (UNAVAILABLE, UNKNOWN, a lost connection) is put again, at the next --connect address, until
-    /// --patience is over: putting the same record twice is harmless. The first record that can't
-    /// be put ends the load, with exit code 1. Loading again is harmless, too.
+    /// A record counts as loaded once the server acknowledges it. An unacknowledged write (UNAVAILABLE,
+    /// UNKNOWN or a lost connection) is retried at the next --connect address until --patience runs out.
+    /// The first record that cannot be written stops the load with exit code 1. Writes are idempotent, so
+    /// it is safe to run the command again.
     #[command(verbatim_doc_comment)]
     Load(LoadArgs),
-    /// Shows a ring, and changes its members and its quorum; recovers it when a majority of its voters is lost
+    /// Administer a cluster: status, membership, quorum, upgrades and disaster recovery
     #[cfg(feature = "server")]
     #[command(subcommand)]
     Ring(RingCommand),
-    /// Serves the store to Redis clients and over HTTP, until SIGTERM or Ctrl-C
+    /// Run a node that serves the Redis protocol and HTTP, until SIGTERM or Ctrl-C
     ///
-    /// What isn't said by a flag is taken from the environment (KVS_RESP_ADDR for --resp-addr), then
-    /// from the TOML file of --config (resp-addr = "127.0.0.1:6380"), then from the defaults.
+    /// Settings are taken from flags first, then from the environment (KVS_RESP_ADDR for --resp-addr), then from the
+    /// TOML file in --config (resp-addr = "127.0.0.1:6380"), then from the defaults.
     #[cfg(feature = "server")]
     Serve(Box<ServeOptions>),
-    /// Four years of football: loads 6,508 matches and shows what a store is good for
+    /// Load four years of football (6,508 matches) and run example queries
     ///
-    /// Loads matches into the store, if they aren't there yet, and shows the newest matches of a
-    /// team, a league table, and the team's rank and neighbours in it.
+    /// Loads any matches that are not in the store yet. Then prints a team's latest matches, a league
+    /// table, and the team's rank and neighbours in that table.
     ///
-    /// The matches of each team and of each division are a feed: team/<team>, division/<division>.
-    /// Each table is a leaderboard, table/<division>/<season>. Its scores have the order of the
-    /// table: 81.50320068 is 81 points (3 a win, 1 a draw), then 5,000 + goal difference in four
-    /// digits, then goals scored in four. What some leagues do beyond that is left out: comparing
-    /// the matches between two teams first, and taking points off. Seasons begin in summer, after the
-    /// longest pause, or are calendar years, as it fits the matches; the field season says which.
+    /// Each team and each division has a feed of matches: team/<team> and division/<division>.
+    /// Each league table is a leaderboard, table/<division>/<season>. A score encodes the sort order:
+    /// 81.50320068 is 81 points (3 per win, 1 per draw), then 5,000 + goal difference in four digits,
+    /// then goals scored in four digits. Head-to-head tie-breaks and point deductions are not applied.
+    ///
+    /// A match's season comes from its season field. Without that field, seasons are inferred from the
+    /// dates: they start in summer, after the longest break, or they are calendar years.
     #[command(verbatim_doc_comment)]
     Demo(DemoArgs),
-    /// Prints what a shell needs to complete commands and flags
+    /// Print a shell completion script
     ///
     /// For bash: kvs completions bash > /etc/bash_completion.d/kvs
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: Shell,
     },
-    /// Prints the manual page of a command, or of the program
+    /// Print the man page of kvs or of a subcommand
     ///
     /// To read it: kvs man feed add | man -l -
     Man {
-        /// The command, as in feed add
+        /// Subcommand, e.g. feed add
         command: Vec<String>,
     },
 }
 
 impl Command {
-    /// Its name, as it is typed.
+    /// Returns the subcommand's name for error messages.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Get { .. } => "get",
@@ -240,12 +241,12 @@ impl Command {
         }
     }
 
-    /// Where it works.
-    pub(crate) fn works(&self) -> Works {
+    /// Returns the targets that the command can run against.
+    pub(crate) fn supports(&self) -> Supports {
         match self {
-            Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Works::Anywhere,
-            Self::Feed(FeedCommand::Watch { .. }) => Works::OnServer,
-            Self::Feed(_) | Self::Sorted(_) | Self::Leaderboard(_) => Works::Anywhere,
+            Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Supports::Both,
+            Self::Feed(FeedCommand::Watch { .. }) => Supports::Server,
+            Self::Feed(_) | Self::Sorted(_) | Self::Leaderboard(_) => Supports::Both,
             Self::Table(_)
             | Self::Schema(_)
             | Self::Ls { .. }
@@ -254,26 +255,26 @@ impl Command {
             | Self::Completions { .. }
             | Self::Man { .. }
             | Self::Dump(_)
-            | Self::Compact => Works::Anywhere,
+            | Self::Compact => Supports::Both,
             #[cfg(feature = "search")]
-            Self::Index(_) | Self::Search(_) => Works::Anywhere,
-            Self::Load(_) => Works::OnServer,
+            Self::Index(_) | Self::Search(_) => Supports::Both,
+            Self::Load(_) => Supports::Server,
             #[cfg(feature = "server")]
-            Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Works::InFolder,
+            Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Supports::Embedded,
             #[cfg(feature = "server")]
-            Self::Ring(_) => Works::OnServer,
+            Self::Ring(_) => Supports::Server,
         }
     }
 }
 
-/// Where a command works.
+/// The targets that a command supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Works {
-    /// On the data folder, or with `--connect` on a server.
-    Anywhere,
-    /// On a server only.
-    OnServer,
-    /// On the data folder only.
-    #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "a server's commands do"))]
-    InFolder,
+pub(crate) enum Supports {
+    /// An embedded store, or a server with `--connect`.
+    Both,
+    /// Only a server.
+    Server,
+    /// Only a data directory.
+    #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only server commands use it"))]
+    Embedded,
 }

@@ -1,70 +1,69 @@
-//! `kvs ring`.
+//! Arguments of `kvs ring`.
 
 use clap::{ArgGroup, Args, Subcommand};
 use kvs::cluster::Quorum;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RingCommand {
-    /// Prints the ring and its members, as the server sees them
+    /// Print the server's view of the ring and its members
     ///
-    /// "safe to stop" says whether one node can be stopped now: wait for it between the steps of a
-    /// rolling restart.
+    /// "safe to stop" says whether one node can be stopped now. Wait for it between the steps of a rolling restart.
     ///
-    /// The share is the part of all replicas that a member holds; hints are writes that the server
-    /// keeps for it until it is back. With --json: what the server says, as it is.
+    /// "share" is the member's percentage of all replicas. "hints" counts the writes that the server holds for the
+    /// member until it is reachable again. With --json, prints the server's reply unchanged.
     Status,
-    /// Tells what a change would move, before anything does
+    /// Dry run: show how much data a change would move
     #[command(subcommand)]
     Plan(PlanCommand),
-    /// Changes the quorum; data moves to as many nodes as that asks for
+    /// Change the quorum, and rebalance data to the new replica count
     Quorum {
-        /// Replicas of each key, and how many of them a write and a read need, as in 3,2,2
+        /// Replica count, write quorum and read quorum, e.g. 3,2,2
         #[arg(value_name = "N,W,R")]
         quorum: Quorum,
     },
-    /// Takes a node out of the ring, whether it is up or not
+    /// Decommission a node, whether it is up or down
     ///
-    /// Its data moves to the others first, while the ring serves: kvs ring status tells how far that is. Stop the node
-    /// when it is no member any more.
+    /// Its data is first moved to the other nodes while the ring keeps serving; kvs ring status shows the progress.
+    /// Stop the node once it is no longer listed as a member.
     Leave {
-        /// The name or id of the node
+        /// Node name or ID
         #[arg(value_name = "NODE")]
         node: String,
     },
-    /// Takes a node out of the ring that is gone for good, with all that it held
+    /// Forcibly remove a node that is permanently lost, together with its data
     ///
-    /// It counts for nothing at once, and its copies are made anew from the others. That is the way out when too few nodes
-    /// are left to write or to agree without it; otherwise kvs ring leave does the same. Never start it again on its old
-    /// folder.
+    /// The node stops counting towards quorums immediately, and its replicas are rebuilt from the other nodes. Use this
+    /// when too few nodes remain to write or to reach consensus; otherwise use kvs ring leave. Never restart the node
+    /// with its old data directory.
     Remove {
-        /// The name or id of the node
+        /// Node name or ID
         #[arg(value_name = "NODE")]
         node: String,
-        /// That what only this node held may be lost
+        /// Confirm that data held only by this node may be lost
         #[arg(long)]
         accept_loss: bool,
     },
-    /// Changes how much a node holds compared with others, or its zone; data moves for it
+    /// Change a node's weight or zone, and rebalance data accordingly
     Place(PlaceArgs),
-    /// Stops a change for which data is moving
+    /// Cancel the rebalance that is in progress
     ///
-    /// What has arrived stays there, everything else stays where it was. A node that was to leave stays a member. If the
-    /// number of copies was to change, or the quorum, what has arrived goes back.
+    /// Buckets that have already moved stay on their new nodes, and the rest stay on their old nodes. A leaving node
+    /// remains a member. A change of the replica count or the quorum is rolled back completely.
     Cancel,
-    /// Raises the ring's feature level after the last node was upgraded
+    /// Raise the ring's feature level after upgrading the last node
     ///
-    /// Until then new features between nodes stay off, and any node can be rolled back to the older release. Afterwards
-    /// older releases are refused. Every member must be up.
+    /// Until then, new inter-node features stay off and any node can be rolled back to the previous release.
+    /// Afterwards, nodes of older releases are refused. Every member must be up.
     Upgrade,
-    /// DANGER: makes the stopped node in --data-dir the only voter on the layout
+    /// DANGER: make the stopped node in --data-dir the only voter of the layout's Raft group
     ///
-    /// For one node only, and only when a majority of the voters is lost for good: never when they
-    /// are merely down or out of reach. Changes of the layout that this node has not heard of are
-    /// lost, and the lost voters must never be started again on their old folders. The other nodes
-    /// that are left follow as soon as they meet this one. Records are not touched. Without
-    /// --majority-is-lost-for-good it only shows what the folder holds.
+    /// Run this on exactly one node, and only when a majority of the voters is permanently lost, never when they are
+    /// just down or unreachable. Layout changes that this node has not received are lost, and the lost voters must
+    /// never be restarted with their old data directories. The surviving nodes adopt the new configuration when they
+    /// contact this one. Records are not modified. Without --majority-is-lost-for-good, the command only prints the
+    /// state in the data directory.
     RecoverVoters {
-        /// That you know that a majority of the voters will never come back
+        /// Confirm that a majority of the voters will never come back
         #[arg(long)]
         majority_is_lost_for_good: bool,
     },
@@ -73,30 +72,30 @@ pub(crate) enum RingCommand {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("place").required(true).multiple(true).args(["weight", "zone"]))]
 pub(crate) struct PlaceArgs {
-    /// The name or id of the node
+    /// Node name or ID
     #[arg(value_name = "NODE")]
     pub(crate) node: String,
-    /// How much it holds compared with others, 1 to 1000; 100 is ordinary
+    /// Relative share of the data, from 1 to 1000; a node's default is 100
     #[arg(long, value_name = "N")]
     pub(crate) weight: Option<u32>,
-    /// What it shares a fate with, as a room or a rack
+    /// Failure domain, e.g. a rack or an availability zone
     #[arg(long, value_name = "ZONE")]
     pub(crate) zone: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PlanCommand {
-    /// If a node had another weight or zone
+    /// Plan a change of a node's weight or zone
     Place(PlaceArgs),
-    /// If a node left the ring
+    /// Plan the decommissioning of a node
     Leave {
-        /// The name or id of the node
+        /// Node name or ID
         #[arg(value_name = "NODE")]
         node: String,
     },
-    /// If the quorum were another one
+    /// Plan a change of the quorum
     Quorum {
-        /// Replicas of each key, and how many of them a write and a read need, as in 3,2,2
+        /// Replica count, write quorum and read quorum, e.g. 3,2,2
         #[arg(value_name = "N,W,R")]
         quorum: Quorum,
     },

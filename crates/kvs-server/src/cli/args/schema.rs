@@ -4,9 +4,9 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SchemaCommand {
-    /// Prints how many records there are of each schema version, also in tables
+    /// Print the number of records of each schema version, including those in tables
     ///
-    /// On a server of tables only. A program that knows a later version reads the older ones all the same, and
-    /// can rewrite those of a table.
+    /// On a server, only tables are counted. An application with a newer schema version can still read older records,
+    /// and can migrate those in a table.
     Status,
 }

@@ -4,36 +4,36 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SortedCommand {
-    /// Adds VALUE; nothing changes if it is there
+    /// Add VALUE; does nothing if it is already in the set
     Insert {
-        /// The sorted set
+        /// Sorted set name
         id: String,
-        /// Up to 1,000 bytes; - for the standard input
+        /// Value of up to 1,000 bytes, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Removes VALUE
+    /// Remove VALUE
     Remove {
-        /// The sorted set
+        /// Sorted set name
         id: String,
-        /// The value; - for the standard input
+        /// Value to remove, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Prints all values in order
+    /// Print all values in order
     Flatten {
-        /// The sorted set
+        /// Sorted set name
         id: String,
-        /// Prints no more than this many
+        /// Print at most N values
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
-        /// From the highest down
+        /// Print in descending order
         #[arg(long)]
         descending: bool,
     },
-    /// Prints how many values there are
+    /// Print the number of values
     Len {
-        /// The sorted set
+        /// Sorted set name
         id: String,
     },
 }

@@ -1,4 +1,4 @@
-//! `kvs table`.
+//! Arguments of `kvs table`.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use clap::Subcommand;
 
-/// Names of fields, as in `team,rating`.
+/// A comma-separated list of field names, such as `team,rating`.
 #[derive(Clone, Debug)]
 pub(crate) struct FieldNames(pub(crate) Vec<String>);
 
@@ -20,100 +20,98 @@ impl FromStr for FieldNames {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TableCommand {
-    /// Makes a table with these indexes; nothing changes if it is there and has them
+    /// Create a table with these indexes; does nothing if the table already has them
     ///
-    /// An index on team,rating finds the records of a team in the order of their rating. A field team.name is
-    /// the member name of the object team.
+    /// An index on team,rating finds a team's records ordered by rating. Use dots for nested fields, e.g. team.name.
     Create {
-        /// The table
+        /// Table name
         name: String,
-        /// The fields that make a record's key, as in date,home_team
+        /// Fields that form a record's key, e.g. date,home_team
         #[arg(long, value_name = "FIELDS")]
         key: Option<FieldNames>,
-        /// An index on these fields, as in team,rating; may repeat
+        /// Create an index on these fields, e.g. team,rating; repeatable
         #[arg(long, value_name = "FIELDS")]
         index: Vec<FieldNames>,
-        /// The same for an index in which no two records are equal
+        /// Create a unique index on these fields; repeatable
         #[arg(long, value_name = "FIELDS")]
         unique: Vec<FieldNames>,
     },
-    /// Puts the records of a file, each in place of the one with its key, and prints how many
+    /// Import the records in a file, replacing those with the same key, and print the count
     ///
-    /// The file is checked before anything of it is put. In CSV a cell is a number if it looks like one, and a field
-    /// is left out where its cell is empty.
+    /// The whole file is validated before anything is written. In CSV, a cell that looks like a number is stored as a
+    /// number, and empty cells are omitted.
     Put {
-        /// The table
+        /// Table name
         name: String,
-        /// JSON objects, in an array or one behind the other, or CSV; - for the standard input
+        /// File of JSON objects (an array or a sequence) or CSV, or - for stdin
         path: PathBuf,
-        /// The fields that make a record's key [default: those of `table create`]
+        /// Fields that form a record's key [default: the key fields from `table create`]
         #[arg(long, value_name = "FIELDS")]
         key: Option<FieldNames>,
     },
-    /// Prints the record with this key
+    /// Print the record with this key
     Get {
-        /// The table
+        /// Table name
         name: String,
-        /// A number or text; of a key of several fields each of them
+        /// A number or a string; for a composite key, one argument per field
         #[arg(required = true, allow_negative_numbers = true)]
         key: Vec<String>,
     },
-    /// Removes the record with this key
+    /// Delete the record with this key
     Delete {
-        /// The table
+        /// Table name
         name: String,
-        /// A number or text; of a key of several fields each of them
+        /// A number or a string; for a composite key, one argument per field
         #[arg(required = true, allow_negative_numbers = true)]
         key: Vec<String>,
     },
-    /// Prints the records whose fields are like this, by an index
+    /// Print the records that match the conditions, using an index
     ///
-    /// team=Arsenal is equal to Arsenal, rating=80..90 is from 80 up to 90, and rating=80.. at least 80. A text with
-    /// two points in it, or that begins with a sign like =, has quotation marks: 'team="=A"'. There has
-    /// to be an index that begins with the fields that are equal to something, and goes on with the one that has a
-    /// range. Without conditions these are all records, in the order of their keys.
+    /// team=Arsenal tests equality, rating=80..90 is the range from 80 to 90, and rating=80.. is 80 or more. Quote a
+    /// string that contains .. or starts with an operator: 'team="=A"'. The query needs an index that starts with the
+    /// equality fields, followed by the range field. Without conditions, all records are printed in key order.
     Query {
-        /// The table
+        /// Table name
         name: String,
-        /// As in team=Arsenal, rating=80..90
+        /// Conditions, e.g. team=Arsenal rating=80..90
         conditions: Vec<String>,
-        /// The index to go by, as in team,rating; records that lack one of its fields are not in it [default: the
-        /// first that serves]
+        /// Index to use, e.g. team,rating; it omits records that lack one of its fields [default: the first suitable
+        /// index]
         #[arg(long, value_name = "FIELDS")]
         by: Option<FieldNames>,
-        /// From the highest down
+        /// Print in descending order
         #[arg(long)]
         descending: bool,
-        /// Prints no more than this many
+        /// Print at most N records
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
     },
-    /// Adds an index to a table, while others read and write it
+    /// Add an index to a table without blocking reads and writes
     Index {
-        /// The table
+        /// Table name
         name: String,
-        /// As in team,rating
+        /// Fields to index, e.g. team,rating
         fields: FieldNames,
-        /// Has no two records be equal in it
+        /// Make the index unique
         #[arg(long, conflicts_with = "drop")]
         unique: bool,
-        /// Drops the index instead
+        /// Drop the index instead of adding it
         #[arg(long)]
         drop: bool,
     },
-    /// Prints how many records a table has of each schema version, and its indexes
+    /// Print a table's indexes and its record count per schema version
     Status {
-        /// The table
+        /// Table name
         name: String,
     },
-    /// Looks whether the indexes are what the records say
+    /// Check that the indexes are consistent with the records
     Verify {
-        /// The table
+        /// Table name
         name: String,
     },
-    /// Removes a table with all its records
+    /// Delete a table and all its records
     Drop {
-        /// The table
+        /// Table name
         name: String,
     },
 }

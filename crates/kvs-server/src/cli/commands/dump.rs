@@ -1,4 +1,4 @@
-//! `kvs dump`: the whole store in one zip file.
+//! `kvs dump`: backup and restore of the whole store as one zip file.
 
 use std::path::Path;
 
@@ -8,19 +8,19 @@ use serde_json::json;
 
 use crate::cli::args::DumpCommand;
 use crate::cli::progress::{self, Unit};
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 use crate::common::signals::Signals;
 
-pub(crate) async fn run(command: DumpCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: DumpCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         DumpCommand::Save { path, .. } | DumpCommand::Load { path } if path == Path::new("-") => {
-            let usage = "dump works on a file: an archive is checked whole before it is loaded";
+            let usage = "dump needs a file, not stdin or stdout: an archive is verified in full before it is loaded";
             Err(Failure::Usage(usage.to_owned()))
         }
         DumpCommand::Save { path, online } => {
-            let kvs = place.open().await?;
+            let kvs = target.open().await?;
             let bar = progress::bar(out.is_json(), "saving", Unit::Rows, None);
             let progress = |progress: Progress| bar.set_position(progress.rows);
             let rows = if online {
@@ -36,9 +36,9 @@ pub(crate) async fn run(command: DumpCommand, place: &Place, out: &mut Output) -
             out.line(format_args!("saved {} rows", HumanCount(rows)), &json!({ "rows": rows }))
         }
         DumpCommand::Load { path } => {
-            // So that a wrong file leaves no new store behind.
+            // Verify first, so that an invalid file does not leave an empty store behind.
             kvs::archive::check(&path).await?;
-            let kvs = place.open_or_create().await?;
+            let kvs = target.open_or_create().await?;
             let bar = progress::bar(out.is_json(), "loading", Unit::Rows, Some(0));
             let rows = kvs.load(&path, move |progress| {
                 bar.set_length(progress.total.unwrap_or(progress.rows));

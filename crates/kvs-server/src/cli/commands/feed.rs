@@ -6,21 +6,21 @@ use serde_json::json;
 
 use crate::cli::args::FeedCommand;
 use crate::cli::input;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
 use crate::common::limits;
 use crate::common::output::Output;
 
-pub(crate) async fn run(command: FeedCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         FeedCommand::Add { id, value } => {
             let value = input::text(value)?;
-            let added = feed(place.open_or_create().await?, &id).add(&value).await;
+            let added = feed(target.open_or_create().await?, &id).add(&value).await;
             let eid = added.map_err(limits::of_text(value.len()))?;
             out.line(eid, &json!({ "eid": eid }))
         }
         FeedCommand::All { id, from, limit } => {
-            let entries = feed(place.open().await?, &id).all(from.map(Eid));
+            let entries = feed(target.open().await?, &id).all(from.map(Eid));
             let mut entries = entries.take(limit.unwrap_or(usize::MAX));
             while let Some(entry) = entries.try_next().await.map_err(reading(&id))? {
                 print(&entry, out)?;
@@ -28,7 +28,7 @@ pub(crate) async fn run(command: FeedCommand, place: &Place, out: &mut Output) -
             Ok(())
         }
         FeedCommand::Watch { id, after } => {
-            let feed = feed(place.open().await?, &id);
+            let feed = feed(target.open().await?, &id);
             let after = match after {
                 Some(eid) => Some(Eid(eid)),
                 None => feed.head().await.map_err(reading(&id))?.map(|newest| newest.eid),
@@ -41,41 +41,41 @@ pub(crate) async fn run(command: FeedCommand, place: &Place, out: &mut Output) -
             Ok(())
         }
         FeedCommand::Get { id, eid } => {
-            let entry = feed(place.open().await?, &id).get(Eid(eid)).await;
-            one(entry, &id, || format!("feed {id:?} has no entry {eid}"), out)
+            let entry = feed(target.open().await?, &id).get(Eid(eid)).await;
+            print_one(entry, &id, || format!("feed {id:?} has no entry {eid}"), out)
         }
         FeedCommand::Head { id } => {
-            let entry = feed(place.open().await?, &id).head().await;
-            one(entry, &id, || format!("feed {id:?} has no entries"), out)
+            let entry = feed(target.open().await?, &id).head().await;
+            print_one(entry, &id, || format!("feed {id:?} has no entries"), out)
         }
         FeedCommand::Next { id, eid } => {
-            let entry = feed(place.open().await?, &id).next(Eid(eid)).await;
-            one(entry, &id, || format!("feed {id:?} has no entry older than {eid}"), out)
+            let entry = feed(target.open().await?, &id).next(Eid(eid)).await;
+            print_one(entry, &id, || format!("feed {id:?} has no entry older than {eid}"), out)
         }
         FeedCommand::Prev { id, eid } => {
-            let entry = feed(place.open().await?, &id).prev(Eid(eid)).await;
-            one(entry, &id, || format!("feed {id:?} has no entry newer than {eid}"), out)
+            let entry = feed(target.open().await?, &id).prev(Eid(eid)).await;
+            print_one(entry, &id, || format!("feed {id:?} has no entry newer than {eid}"), out)
         }
         FeedCommand::Len { id } => {
-            let len = feed(place.open().await?, &id).len().await?;
+            let len = feed(target.open().await?, &id).len().await?;
             out.line(len, &json!({ "len": len }))
         }
         FeedCommand::Remove { id, eid } => {
-            if !feed(place.open().await?, &id).remove(Eid(eid)).await? {
+            if !feed(target.open().await?, &id).remove(Eid(eid)).await? {
                 return Err(Failure::not_found(format!("feed {id:?} has no entry {eid}")));
             }
             out.quiet(&json!({ "removed": eid }))
         }
         FeedCommand::RemoveAfter { id, eid } => {
-            let entries = feed(place.open().await?, &id).remove_after(Eid(eid)).await?;
+            let entries = feed(target.open().await?, &id).remove_after(Eid(eid)).await?;
             out.line(entries, &json!({ "entries": entries }))
         }
         FeedCommand::Clear { id } => {
-            let entries = feed(place.open().await?, &id).clear().await?;
+            let entries = feed(target.open().await?, &id).clear().await?;
             out.line(entries, &json!({ "entries": entries }))
         }
         FeedCommand::Cleanup { id } => {
-            let entries = feed(place.open().await?, &id).cleanup().await?;
+            let entries = feed(target.open().await?, &id).cleanup().await?;
             out.line(entries, &json!({ "entries": entries }))
         }
     }
@@ -93,15 +93,15 @@ fn print(entry: &Entry<String>, out: &mut Output) -> Result {
     out.line(format_args!("{}\t{}", entry.eid, entry.value), entry)
 }
 
-/// Prints the entry that was asked for, or says that there is none.
-fn one(
+/// Prints a single entry, or fails with the message from `missing` if there is none.
+fn print_one(
     entry: kvs::Result<Option<Entry<String>>, DbaError>,
     id: &str,
-    none: impl FnOnce() -> String,
+    missing: impl FnOnce() -> String,
     out: &mut Output,
 ) -> Result {
     match entry.map_err(reading(id))? {
         Some(entry) => print(&entry, out),
-        None => Err(Failure::not_found(none())),
+        None => Err(Failure::not_found(missing())),
     }
 }

@@ -9,30 +9,30 @@ use serde_json::{Value, json};
 use crate::cli::args::{IndexCommand, SearchArgs};
 use crate::cli::documents::{Document, Documents};
 use crate::cli::progress;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::{self, Failure, Result};
 use crate::common::index_fields::{Kind, fields};
 use crate::common::output::Output;
 
-/// What is between the parts of a key.
-const BETWEEN: &str = "/";
-/// How often documents are put on a server if it isn't known whether they are in the index.
+/// Joins the field values that form a document's key.
+const KEY_SEPARATOR: &str = "/";
+/// The maximum number of attempts to index documents on a server when the outcome is unknown.
 const TRIES_MAX: usize = 5;
 
-pub(crate) async fn run(command: IndexCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         IndexCommand::Create { name, text, keyword, integer, number, table } => {
-            let said = [
+            let declared = [
                 (Kind::Text, text),
                 (Kind::Keyword, keyword),
                 (Kind::Integer, integer),
                 (Kind::Number, number),
             ];
-            let said = said
+            let declared = declared
                 .into_iter()
                 .flat_map(|(kind, fields)| fields.into_iter().map(move |field| (kind, field)));
-            let fields = fields(said).map_err(Failure::Refused)?;
-            let kvs = place.open_or_create().await?;
+            let fields = fields(declared).map_err(Failure::Refused)?;
+            let kvs = target.open_or_create().await?;
             match table {
                 Some(table) => kvs.index_of_table::<Value>(&name, &fields, &table).await?,
                 None => kvs.index(&name, &fields).await?,
@@ -46,25 +46,25 @@ pub(crate) async fn run(command: IndexCommand, place: &Place, out: &mut Output) 
             let documents: Vec<_> = all.iter().map(|it| (self::key(&it.key), &it.value)).collect();
             check_keys(&read, &documents)?;
             let spinner = progress::spinner(out.is_json(), "indexing");
-            let kvs = place.open().await?;
+            let kvs = target.open().await?;
             let index = existing(&kvs, &name).await?;
             match replace {
                 true => self::replace(&index, documents).await.map_err(kvs::Error::from)?,
-                false => put(&index, &documents, place.connect.is_empty()).await?,
+                false => put(&index, &documents, target.connect.is_empty()).await?,
             }
             kvs.shutdown().await;
             drop(spinner);
             out.line(all.len(), &json!({ "documents": all.len() }))
         }
         IndexCommand::List => {
-            for name in place.open().await?.indexes().await? {
+            for name in target.open().await?.indexes().await? {
                 out.line(&name, &json!({ "index": name }))?;
             }
             Ok(())
         }
         IndexCommand::Verify { name } => {
             let Verified { documents, files, bytes, mended, .. } =
-                index(place, &name).await?.verify().await.map_err(kvs::Error::from)?;
+                index(target, &name).await?.verify().await.map_err(kvs::Error::from)?;
             let plain = format!(
                 "documents\t{documents}\nfiles\t{files}\nbytes\t{bytes}\nmended\t{}",
                 mended.len()
@@ -72,7 +72,7 @@ pub(crate) async fn run(command: IndexCommand, place: &Place, out: &mut Output) 
             out.line(plain, &json!({ "documents": documents, "files": files, "bytes": bytes, "mended": mended }))
         }
         IndexCommand::Status { name } => {
-            let kvs = place.open().await?;
+            let kvs = target.open().await?;
             let index = existing(&kvs, &name).await?;
             let documents = index.len().await.map_err(kvs::Error::from)?;
             let fields = index.fields().await.map_err(kvs::Error::from)?;
@@ -84,19 +84,19 @@ pub(crate) async fn run(command: IndexCommand, place: &Place, out: &mut Output) 
                 }
                 None => None,
             };
-            let follows = table.as_ref().zip(records);
-            let follows =
-                follows.map(|(table, records)| format!("\ntable\t{table}\nrecords\t{records}"));
+            let source = table.as_ref().zip(records);
+            let source =
+                source.map(|(table, records)| format!("\ntable\t{table}\nrecords\t{records}"));
             out.line(
                 format_args!(
                     "documents\t{documents}\nfields\t{fields}{}",
-                    follows.unwrap_or_default()
+                    source.unwrap_or_default()
                 ),
                 &json!({ "documents": documents, "fields": fields, "table": table, "records": records }),
             )
         }
         IndexCommand::Drop { name } => {
-            if !place.open().await?.remove_index(&name).await? {
+            if !target.open().await?.remove_index(&name).await? {
                 return Err(Failure::not_found(format!("there is no index {name:?}")));
             }
             out.quiet(&json!({ "dropped": name }))
@@ -104,9 +104,9 @@ pub(crate) async fn run(command: IndexCommand, place: &Place, out: &mut Output) 
     }
 }
 
-pub(crate) async fn search(args: SearchArgs, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn search(args: SearchArgs, target: &Target, out: &mut Output) -> Result {
     let SearchArgs { name, query, limit, offset, sort, descending, count, highlight } = args;
-    let mut search = index(place, &name).await?.search(query).limit(limit).offset(offset);
+    let mut search = index(target, &name).await?.search(query).limit(limit).offset(offset);
     search = match sort {
         Some(field) if descending => search.sort_descending(field),
         Some(field) => search.sort(field),
@@ -119,9 +119,10 @@ pub(crate) async fn search(args: SearchArgs, place: &Place, out: &mut Output) ->
     for Hit { key, record, score, highlights, .. } in found.hits {
         let mut line = json!({ "key": key, "record": record, "score": score });
         if highlight {
-            let shown = highlights.iter().map(|(field, part)| (field.clone(), part.html().into()));
-            let shown = Value::Object(shown.collect());
-            line.as_object_mut().map(|line| line.insert("highlights".to_owned(), shown));
+            let snippets =
+                highlights.iter().map(|(field, part)| (field.clone(), part.html().into()));
+            let snippets = Value::Object(snippets.collect());
+            line.as_object_mut().map(|line| line.insert("highlights".to_owned(), snippets));
         }
         out.line(format_args!("{key}\t{record}"), &line)?;
         if !out.is_json() {
@@ -139,26 +140,26 @@ pub(crate) async fn search(args: SearchArgs, place: &Place, out: &mut Output) ->
     Ok(())
 }
 
-/// Puts documents. On a server those that may be in the index are put again: whoever puts a file wants it there.
+/// Indexes documents. On a server, a write with an unknown outcome is retried, because indexing is idempotent.
 async fn put(index: &Index<Value>, documents: &[(String, &Value)], is_embedded: bool) -> Result {
     let mut tries = 0;
     loop {
         tries += 1;
         let all = documents.iter().map(|(key, document)| (key.as_str(), *document));
         let Err(error) = index.put(all).await else { return Ok(()) };
-        let is_unsure = error.outcome() == Outcome::Unknown;
-        if is_embedded || !is_unsure && tries == 1 {
+        let is_unknown = error.outcome() == Outcome::Unknown;
+        if is_embedded || !is_unknown && tries == 1 {
             return Err(kvs::Error::from(error).into());
         }
-        if !is_unsure || !error.is_retryable() || tries == TRIES_MAX {
+        if !is_unknown || !error.is_retryable() || tries == TRIES_MAX {
             let what =
-                "some documents may not be in the index; putting all of them again is harmless";
+                "some documents may not have been indexed; it is safe to run the command again";
             return Err(Failure::Incomplete { what: what.to_owned(), source: Some(error.into()) });
         }
     }
 }
 
-/// Puts documents in the place of all that the index has.
+/// Atomically replaces the contents of the index with `documents`.
 async fn replace(
     index: &Index<Value>,
     documents: Vec<(String, &Value)>,
@@ -167,14 +168,14 @@ async fn replace(
     next.put(documents).await?.publish().await
 }
 
-/// Refuses documents with the same key if the values that make it are others, as `a/b` and `c`, and `a` and `b/c`.
+/// Rejects two documents whose different field values join to the same key, such as (`a/b`, `c`) and (`a`, `b/c`).
 fn check_keys(read: &Documents, documents: &[(String, &Value)]) -> Result {
     let mut known: HashMap<&str, &Document> = HashMap::with_capacity(documents.len());
     for ((key, _), document) in documents.iter().zip(&read.all) {
         match known.insert(key, document) {
             Some(other) if other.key != document.key => {
                 let problem = format!(
-                    "its key is {key:?}, as that of {}, though the values are others: take other fields",
+                    "its key {key:?} is the same as that of {}, although the field values differ; choose other key fields",
                     other.place
                 );
                 return Err(read.refused(document, &problem));
@@ -185,21 +186,21 @@ fn check_keys(read: &Documents, documents: &[(String, &Value)]) -> Result {
     Ok(())
 }
 
-async fn index(place: &Place, name: &str) -> Result<Index<Value>> {
-    existing(&place.open().await?, name).await
+async fn index(target: &Target, name: &str) -> Result<Index<Value>> {
+    existing(&target.open().await?, name).await
 }
 
 async fn existing(kvs: &Kvs, name: &str) -> Result<Index<Value>> {
     match kvs.existing_index(name).await {
         Err(kvs::Error::Search(SearchError::NoIndex)) => Err(Failure::not_found(format!(
-            "there is no index {name:?}: `kvs index create` makes one, `kvs index list` shows them"
+            "there is no index {name:?}: create it with `kvs index create`, or see `kvs index list`"
         ))),
         index => Ok(index?),
     }
 }
 
-/// The key of a document, from the values of its fields.
+/// Builds a document's key from the values of its key fields.
 fn key(parts: &[Value]) -> String {
     let text = |part: &Value| part.as_str().map_or_else(|| part.to_string(), str::to_owned);
-    parts.iter().map(text).collect::<Vec<_>>().join(BETWEEN)
+    parts.iter().map(text).collect::<Vec<_>>().join(KEY_SEPARATOR)
 }

@@ -5,43 +5,43 @@ use kvs::{DbaError, Kvs, Leaderboard, Standing};
 use serde_json::json;
 
 use crate::cli::args::LeaderboardCommand;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
 use crate::common::limits;
 use crate::common::output::Output;
 
-pub(crate) async fn run(command: LeaderboardCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: LeaderboardCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         LeaderboardCommand::Set { id, member, score } => {
-            let before = board(place.open_or_create().await?, &id).set(&member, score).await;
+            let before = board(target.open_or_create().await?, &id).set(&member, score).await;
             let before = before.map_err(limits::of_member(&member))?;
             out.quiet(&json!({ "member": member, "score": score, "before": before }))
         }
         LeaderboardCommand::Add { id, member, delta } => {
-            let score = board(place.open_or_create().await?, &id).add(&member, delta).await;
+            let score = board(target.open_or_create().await?, &id).add(&member, delta).await;
             let score = score.map_err(limits::of_member(&member))?;
             out.line(score, &json!({ "member": member, "score": score }))
         }
         LeaderboardCommand::Top { id, n } => {
-            let best = board(place.open().await?, &id).top(n).await;
-            table(&best.map_err(reading(&id))?, out)
+            let best = board(target.open().await?, &id).top(n).await;
+            print(&best.map_err(reading(&id))?, out)
         }
         LeaderboardCommand::Rank { id, member } => {
-            let line = board(place.open().await?, &id).around(&member, 0).await;
-            match line.map_err(reading(&id))?.first() {
-                Some(line) => out.line(line.rank, line),
+            let standings = board(target.open().await?, &id).around(&member, 0).await;
+            match standings.map_err(reading(&id))?.first() {
+                Some(standing) => out.line(standing.rank, standing),
                 None => Err(no_member(&id, &member)),
             }
         }
         LeaderboardCommand::Around { id, member, n } => {
-            let lines = board(place.open().await?, &id).around(&member, n).await;
-            match lines.map_err(reading(&id))?.as_slice() {
+            let standings = board(target.open().await?, &id).around(&member, n).await;
+            match standings.map_err(reading(&id))?.as_slice() {
                 [] => Err(no_member(&id, &member)),
-                lines => table(lines, out),
+                standings => print(standings, out),
             }
         }
         LeaderboardCommand::Remove { id, member } => {
-            match board(place.open().await?, &id).remove(&member).await? {
+            match board(target.open().await?, &id).remove(&member).await? {
                 Some(score) => out.quiet(&json!({ "removed": member, "score": score })),
                 None => Err(no_member(&id, &member)),
             }
@@ -61,12 +61,11 @@ fn no_member(id: &str, member: &str) -> Failure {
     Failure::not_found(format!("leaderboard {id:?} has no member {member:?}"))
 }
 
-fn table(lines: &[Standing<String>], out: &mut Output) -> Result {
+fn print(standings: &[Standing<String>], out: &mut Output) -> Result {
     if out.is_json() {
-        return lines.iter().try_for_each(|line| out.json(line));
+        return standings.iter().try_for_each(|standing| out.json(standing));
     }
-    let rows = lines
-        .iter()
-        .map(|line| [line.rank.to_string(), line.member.clone(), line.score.to_string()]);
+    let rows =
+        standings.iter().map(|it| [it.rank.to_string(), it.member.clone(), it.score.to_string()]);
     out.columns(None, [Right, Left, Right], rows)
 }

@@ -1,4 +1,4 @@
-//! `kvs completions` and `kvs man`: the command line, for shells and for readers.
+//! `kvs completions` and `kvs man`: shell completions and man pages, generated from the argument definitions.
 
 use clap::CommandFactory;
 use clap_complete::Shell;
@@ -8,23 +8,23 @@ use crate::cli::args::Cli;
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 
-/// Prints the completions of a shell.
+/// Prints the completion script for `shell`.
 pub(crate) fn completions(shell: Shell, out: &mut Output) -> Result {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "kvs", &mut script);
     out.bytes(&script)
 }
 
-/// Prints the manual page of a command.
+/// Prints the man page of the subcommand named by `words`.
 pub(crate) fn page(words: &[String], out: &mut Output) -> Result {
     let mut command = Cli::command();
     command.build();
     for word in words {
         let found = command.find_subcommand(word).cloned();
-        command = found.ok_or_else(|| Failure::Usage(format!("there is no command {word}")))?;
+        command = found.ok_or_else(|| Failure::Usage(format!("unknown command {word}")))?;
     }
     let mut page = Vec::new();
     let rendered = Man::new(command).render(&mut page);
-    rendered.map_err(|source| Failure::input("the page can't be written", source))?;
+    rendered.map_err(|source| Failure::input("cannot render the man page", source))?;
     out.bytes(&page)
 }

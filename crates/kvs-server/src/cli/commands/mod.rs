@@ -1,4 +1,4 @@
-//! The commands: a module for each group.
+//! The implementations of the subcommands, with a module per command group.
 
 mod dump;
 mod feed;
@@ -18,49 +18,49 @@ mod table;
 use serde_json::json;
 
 use crate::cli::args::{Cli, Command};
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::cli::{demo, load, progress};
 use crate::common::error::Result;
 use crate::common::output::Output;
 #[cfg(feature = "server")]
 use crate::serve;
 
-/// Does what the command line asks for.
+/// Runs the parsed command line.
 pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
-    let place = Place { store: cli.store, connect: cli.connect };
-    place.check(&cli.command)?;
-    let connect = &place.connect;
+    let target = Target { store: cli.store, connect: cli.connect };
+    target.check(&cli.command)?;
+    let connect = &target.connect;
     match cli.command {
-        Command::Get { key, raw } => record::get(key, raw, &place, out).await,
-        Command::Put { key, value, raw, lasting } => {
-            record::put(key, value, raw, lasting, &place, out).await
+        Command::Get { key, raw } => record::get(key, raw, &target, out).await,
+        Command::Put { key, value, raw, ttl } => {
+            record::put(key, value, raw, ttl, &target, out).await
         }
-        Command::Delete { key } => record::delete(key, &place, out).await,
-        Command::Ls { prefix } => list::run(&prefix, &place, out).await,
-        Command::Feed(command) => feed::run(command, &place, out).await,
-        Command::Sorted(command) => sorted::run(command, &place, out).await,
-        Command::Leaderboard(command) => leaderboard::run(command, &place, out).await,
-        Command::Schema(command) => schema::run(command, &place, out).await,
-        Command::Table(command) => table::run(command, &place, out).await,
-        Command::File(command) => file::run(command, &place, out).await,
+        Command::Delete { key } => record::delete(key, &target, out).await,
+        Command::Ls { prefix } => list::run(&prefix, &target, out).await,
+        Command::Feed(command) => feed::run(command, &target, out).await,
+        Command::Sorted(command) => sorted::run(command, &target, out).await,
+        Command::Leaderboard(command) => leaderboard::run(command, &target, out).await,
+        Command::Schema(command) => schema::run(command, &target, out).await,
+        Command::Table(command) => table::run(command, &target, out).await,
+        Command::File(command) => file::run(command, &target, out).await,
         #[cfg(feature = "search")]
-        Command::Index(command) => index::run(command, &place, out).await,
+        Command::Index(command) => index::run(command, &target, out).await,
         #[cfg(feature = "search")]
-        Command::Search(args) => index::search(args, &place, out).await,
-        Command::Dump(command) => dump::run(command, &place, out).await,
+        Command::Search(args) => index::search(args, &target, out).await,
+        Command::Dump(command) => dump::run(command, &target, out).await,
         Command::Compact => {
             let spinner = progress::spinner(out.is_json(), "compacting");
-            place.open().await?.compact().await?;
+            target.open().await?.compact().await?;
             drop(spinner);
             out.quiet(&json!({ "compacted": true }))
         }
         Command::Load(args) => load::run(&args, connect, out).await,
         #[cfg(feature = "server")]
-        Command::Ring(command) => ring::run(command, &place, out).await,
+        Command::Ring(command) => ring::run(command, &target, out).await,
         #[cfg(feature = "server")]
-        Command::Serve(options) => serve::run(*options, place.store, out).await,
+        Command::Serve(options) => serve::run(*options, target.store, out).await,
         Command::Completions { shell } => manual::completions(shell, out),
         Command::Man { command } => manual::page(&command, out),
-        Command::Demo(args) => demo::run(args, &place.for_demo(), out).await,
+        Command::Demo(args) => demo::run(args, &target.for_demo(), out).await,
     }
 }

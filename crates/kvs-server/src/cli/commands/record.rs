@@ -1,27 +1,26 @@
 //! `kvs get`, `put` and `delete`: records, in an embedded store or on a server.
 //!
-//! A record holds bytes. What is typed here is stored in the encoding of typed records
-//! ([`kvs::Value`]), the same in both places, so that each reads what the other wrote, and so do
-//! applications with records of type `String`. With `--raw` the bytes are the text itself, as `RING.PUT`
-//! has it. Which of the two a record holds isn't guessed.
+//! A record holds bytes. By default a value is encoded as a typed `String` ([`kvs::Value`]), in the same way for an
+//! embedded store and a server, so that applications can read it. With `--raw` the bytes are stored unchanged, as by
+//! `RING.PUT`. `get` never guesses which of the two forms a record has.
 
 use kvs::{CallOptions, Key, Value};
 use serde_json::json;
 
 use crate::cli::input;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
 use crate::common::limits;
 use crate::common::output::Output;
 use crate::common::period::Period;
 
-pub(crate) async fn get(key: String, raw: bool, place: &Place, out: &mut Output) -> Result {
-    let bytes = place.open().await?.records().get(&Key::from(key.as_str())).await?;
+pub(crate) async fn get(key: String, raw: bool, target: &Target, out: &mut Output) -> Result {
+    let bytes = target.open().await?.records().get(&Key::from(key.as_str())).await?;
     let bytes = bytes.ok_or_else(|| no_record(&key))?;
     if raw && !out.is_json() {
         return out.bytes(&bytes);
     }
-    let value = if raw { plain(bytes, &key)? } else { typed(&bytes, &key)? };
+    let value = if raw { decode_raw(bytes, &key)? } else { decode_typed(&bytes, &key)? };
     out.line(&value, &json!({ "value": value }))
 }
 
@@ -29,22 +28,22 @@ pub(crate) async fn put(
     key: String,
     value: String,
     raw: bool,
-    lasting: Option<Period>,
-    place: &Place,
+    ttl: Option<Period>,
+    target: &Target,
     out: &mut Output,
 ) -> Result {
     let value = input::text(value)?;
     let of_text = limits::of_text(value.len());
     let bytes = if raw { value.into_bytes() } else { value.to_bytes()? };
     let mut options = CallOptions::default();
-    options.lasting = lasting.map(|Period(time)| time);
-    let records = place.open_or_create().await?.records();
+    options.lasting = ttl.map(|Period(time)| time);
+    let records = target.open_or_create().await?.records();
     records.put_with(&Key::from(key.as_str()), bytes, &options).await.map_err(of_text)?;
     out.quiet(&json!({ "key": key }))
 }
 
-pub(crate) async fn delete(key: String, place: &Place, out: &mut Output) -> Result {
-    let (records, row) = (place.open().await?.records(), Key::from(key.as_str()));
+pub(crate) async fn delete(key: String, target: &Target, out: &mut Output) -> Result {
+    let (records, row) = (target.open().await?.records(), Key::from(key.as_str()));
     if records.get(&row).await?.is_none() {
         return Err(no_record(&key));
     }
@@ -52,14 +51,16 @@ pub(crate) async fn delete(key: String, place: &Place, out: &mut Output) -> Resu
     out.quiet(&json!({ "deleted": key }))
 }
 
-fn typed(bytes: &[u8], key: &str) -> Result<String> {
+fn decode_typed(bytes: &[u8], key: &str) -> Result<String> {
     let text = String::from_bytes(bytes).map_err(kvs::Error::from);
     text.map_err(Failure::reading("record", key))
 }
 
-fn plain(bytes: Vec<u8>, key: &str) -> Result<String> {
+fn decode_raw(bytes: Vec<u8>, key: &str) -> Result<String> {
     String::from_utf8(bytes).map_err(|_binary| {
-        Failure::Refused(format!("record {key:?} isn't UTF-8, so it can't be shown as JSON"))
+        Failure::Refused(format!(
+            "record {key:?} is not valid UTF-8 and cannot be printed as JSON; omit --json"
+        ))
     })
 }
 

@@ -1,4 +1,4 @@
-//! `kvs ring`: shows and changes the ring of a server, and is the way out when a majority of its voters is lost.
+//! `kvs ring`: cluster status, membership changes, upgrades, and recovery from the loss of a voter majority.
 
 use comfy_table::CellAlignment::{Left, Right};
 use kvs::client::Connection;
@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::cli::args::ring::{PlaceArgs, PlanCommand, RingCommand};
-use crate::cli::connect::{ANSWER_MAX, ConnectArgs};
-use crate::cli::target::Place;
+use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
+use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 use crate::common::store::StoreArgs;
@@ -17,51 +17,50 @@ use crate::frontend::ring_status::{
     MemberRole, MemberState, MemberStatus, MovingStatus, RingStatus,
 };
 
-pub(crate) async fn run(command: RingCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: RingCommand, target: &Target, out: &mut Output) -> Result {
     match command {
-        RingCommand::Status => status(&place.connect, out).await,
-        RingCommand::Plan(change) => plan(&place.connect, change, out).await,
-        RingCommand::Quorum { quorum } => set_quorum(&place.connect, quorum, out).await,
-        RingCommand::Leave { node } => leave(&place.connect, &node, out).await,
+        RingCommand::Status => status(&target.connect, out).await,
+        RingCommand::Plan(change) => plan(&target.connect, change, out).await,
+        RingCommand::Quorum { quorum } => set_quorum(&target.connect, quorum, out).await,
+        RingCommand::Leave { node } => leave(&target.connect, &node, out).await,
         RingCommand::Remove { node, accept_loss } => {
-            remove(&place.connect, &node, accept_loss, out).await
+            remove(&target.connect, &node, accept_loss, out).await
         }
-        RingCommand::Place(change) => set_place(&place.connect, change, out).await,
-        RingCommand::Cancel => cancel(&place.connect, out).await,
-        RingCommand::Upgrade => upgrade(&place.connect, out).await,
+        RingCommand::Place(change) => set_place(&target.connect, change, out).await,
+        RingCommand::Cancel => cancel(&target.connect, out).await,
+        RingCommand::Upgrade => upgrade(&target.connect, out).await,
         RingCommand::RecoverVoters { majority_is_lost_for_good } => {
-            recover_voters(&place.store, majority_is_lost_for_good, out).await
+            recover_voters(&target.store, majority_is_lost_for_good, out).await
         }
     }
 }
 
-async fn recover_voters(store: &StoreArgs, is_sure: bool, out: &mut Output) -> Result {
+async fn recover_voters(store: &StoreArgs, is_confirmed: bool, out: &mut Output) -> Result {
     let dir = store.dir();
     let node = cluster::stopped_node(dir, &store.options()).await?;
     let (id, layout) = (node.id(), node.layout());
     let (version, members) = (layout.version(), layout.members().len());
     let name = layout.member(id).map_or("", |member| member.name.as_str());
-    let held = format!(
-        "{} holds node {name} ({id}) of the cluster {} ({}), and version {version} of its layout, \
+    let found = format!(
+        "{} holds node {name} ({id}) of cluster {} ({}), at layout version {version} \
          with {members} members",
         dir.display(),
         layout.name(),
         layout.cluster()
     );
-    if !is_sure {
+    if !is_confirmed {
         return Err(Failure::Refused(format!(
-            "{held}. Nothing was changed. If a majority of the voters is lost for good, and no other \
-             node that is left has a higher version, add --majority-is-lost-for-good: this node will \
-             be the only voter then, and the lost ones must never be started again on their old \
-             folders"
+            "{found}. Nothing was changed. If a majority of the voters is permanently lost, and no surviving \
+             node has a higher layout version, add --majority-is-lost-for-good. This node then becomes \
+             the only voter, and the lost voters must never be restarted with their old data directories"
         )));
     }
     node.force_voters().await.map_err(kvs::Error::from)?;
     out.line(
         format!(
-            "{held}.\nIt is the only voter on the layout now. Start it first, then the other nodes \
-             that are left: they get their votes back as they meet it.\nNever start the lost voters \
-             again on their old folders. Changes of the layout that only they knew are gone."
+            "{found}.\nThis node is now the only voter. Start it first, then the surviving nodes, \
+             which become voters again when they contact it.\nNever restart the lost voters with their \
+             old data directories. Layout changes that only they had received are lost."
         ),
         &json!({ "node": id.to_string(), "layout_version": version, "members": members }),
     )
@@ -78,53 +77,57 @@ async fn plan(connect: &ConnectArgs, change: PlanCommand, out: &mut Output) -> R
             ["PLACE".to_owned(), node].into_iter().chain(options).collect()
         }
     };
-    let server = connect.open_one(ANSWER_MAX).await?;
+    let server = connect.open_one(REPLY_TIMEOUT).await?;
     let json = server.ring_plan(&change).await?;
     let json: Value = serde_json::from_str(&json).map_err(|error| server.strange(false, &error))?;
     if out.is_json() {
         return out.json(&json);
     }
     let RingPlan { moving, buckets, copies, bytes, mut members } = RingPlan::deserialize(&json)
-        .map_err(|error| server.strange(false, &format!("{error}; --json shows it")))?;
+        .map_err(|error| {
+            server.strange(false, &format!("{error}; use --json to see the raw reply"))
+        })?;
     let mib = bytes
         .filter(|_| copies > 0)
-        .map(|bytes| format!(", about {} MiB in all", bytes.div_ceil(1 << 20)));
+        .map(|bytes| format!(", about {} MiB in total", bytes.div_ceil(1 << 20)));
     out.plain(format!(
-        "{moving} of {buckets} buckets would change. Members would have to get {copies} {}{}. Nothing was \
+        "{moving} of {buckets} buckets would change. The rebalance would transfer {copies} {}{}. Nothing was \
          changed.\n",
-        if copies == 1 { "copy" } else { "copies" },
+        if copies == 1 { "replica" } else { "replicas" },
         mib.unwrap_or_default()
     ))?;
     members.sort_by(|a, b| a.name.cmp(&b.name));
     let row = |MemberPlan { name, buckets, then, gets, .. }: &MemberPlan| {
         [name.clone(), buckets.to_string(), then.to_string(), gets.to_string()]
     };
-    let header = ["NAME", "BUCKETS", "THEN", "TO GET"];
+    let header = ["NAME", "BUCKETS", "AFTER", "TO RECEIVE"];
     out.columns(Some(header), [Left, Right, Right, Right], members.iter().map(row))
 }
 
 async fn set_quorum(connect: &ConnectArgs, quorum: Quorum, out: &mut Output) -> Result {
-    connect.open_one(ANSWER_MAX).await?.set_quorum(&quorum.to_string()).await?;
+    connect.open_one(REPLY_TIMEOUT).await?.set_quorum(&quorum.to_string()).await?;
     out.line(
-        format!("the quorum becomes {quorum}; `kvs ring status` shows how far its copies are"),
+        format!(
+            "the quorum is changing to {quorum}; `kvs ring status` shows the rebalance progress"
+        ),
         &json!({ "quorum": quorum }),
     )
 }
 
 async fn leave(connect: &ConnectArgs, node: &str, out: &mut Output) -> Result {
-    connect.open_one(ANSWER_MAX).await?.leave_ring(node).await?;
+    connect.open_one(REPLY_TIMEOUT).await?.leave_ring(node).await?;
     out.line(
-        format!("{node} is leaving; when `kvs ring status` shows it no more, stop it"),
+        format!("{node} is leaving; stop it once `kvs ring status` no longer lists it"),
         &json!({ "leaving": node }),
     )
 }
 
 async fn remove(connect: &ConnectArgs, node: &str, accepts_loss: bool, out: &mut Output) -> Result {
-    connect.open_one(ANSWER_MAX).await?.remove_member(node, accepts_loss).await?;
+    connect.open_one(REPLY_TIMEOUT).await?.remove_member(node, accepts_loss).await?;
     out.line(
         format!(
-            "{node} is no member any more; `kvs ring status` shows how far its copies are made anew. Never start it \
-             again on its old folder"
+            "{node} was removed; `kvs ring status` shows the progress of rebuilding its replicas. Never restart it \
+             with its old data directory"
         ),
         &json!({ "removed": node }),
     )
@@ -132,28 +135,30 @@ async fn remove(connect: &ConnectArgs, node: &str, accepts_loss: bool, out: &mut
 
 async fn set_place(connect: &ConnectArgs, change: PlaceArgs, out: &mut Output) -> Result {
     let PlaceArgs { node, weight, zone } = change;
-    let server = connect.open_one(ANSWER_MAX).await?;
+    let server = connect.open_one(REPLY_TIMEOUT).await?;
     server.place_member(&node, weight, zone.as_deref()).await?;
     out.line(
-        format!("{node} has its new place; `kvs ring status` shows how far its data is"),
+        format!(
+            "{node} has its new weight or zone; `kvs ring status` shows the rebalance progress"
+        ),
         &json!({ "node": node, "weight": weight, "zone": zone }),
     )
 }
 
 async fn cancel(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one(ANSWER_MAX).await?;
+    let server = connect.open_one(REPLY_TIMEOUT).await?;
     server.cancel_moving().await?;
     let status = ask_status(&server).await?;
     let moving = status.get("moving").filter(|moving| !moving.is_null());
     let text = match moving {
-        None => "no data moves any more",
-        Some(_) => "what has arrived goes back; `kvs ring status` shows how far that is",
+        None => "the rebalance is cancelled",
+        Some(_) => "the rebalance is being rolled back; `kvs ring status` shows the progress",
     };
     out.line(text.to_owned(), &json!({ "moving": moving }))
 }
 
 async fn upgrade(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one(ANSWER_MAX).await?;
+    let server = connect.open_one(REPLY_TIMEOUT).await?;
     server.upgrade_ring().await?;
     let level = ask_status(&server).await?.get("level").cloned().unwrap_or_default();
     out.line(format!("the ring is at feature level {level}"), &json!({ "level": level }))
@@ -165,15 +170,16 @@ async fn ask_status(server: &Connection) -> Result<Value> {
 }
 
 async fn status(connect: &ConnectArgs, out: &mut Output) -> Result {
-    let server = connect.open_one(ANSWER_MAX).await?;
+    let server = connect.open_one(REPLY_TIMEOUT).await?;
     let json = ask_status(&server).await?;
     if out.is_json() {
         return out.json(&json);
     }
-    let mut status = RingStatus::deserialize(&json)
-        .map_err(|error| server.strange(false, &format!("{error}; --json shows it")))?;
+    let mut status = RingStatus::deserialize(&json).map_err(|error| {
+        server.strange(false, &format!("{error}; use --json to see the raw reply"))
+    })?;
     status.members.sort_by(|a, b| a.name.cmp(&b.name));
-    out.columns(None, [Left, Left], about(&status))?;
+    out.columns(None, [Left, Left], summary(&status))?;
     out.plain("")?;
     let header = [
         "NAME", "ID", "ADDRESS", "ZONE", "WEIGHT", "STATE", "ROLE", "BUCKETS", "SHARE", "HINTS",
@@ -183,8 +189,8 @@ async fn status(connect: &ConnectArgs, out: &mut Output) -> Result {
     out.columns(Some(header), alignments, status.members.iter().map(row))
 }
 
-/// What there is to say of the ring as a whole.
-fn about(status: &RingStatus) -> Vec<[String; 2]> {
+/// Returns the label and value of each line that describes the ring as a whole.
+fn summary(status: &RingStatus) -> Vec<[String; 2]> {
     let quorum = status.quorum;
     let cluster = match (&status.cluster_name, &status.cluster_id) {
         (Some(name), Some(id)) => Some(format!("{name} ({id})")),
@@ -207,14 +213,17 @@ fn about(status: &RingStatus) -> Vec<[String; 2]> {
         ("layout", layout),
         ("level", level),
         ("buckets", status.buckets.map(|buckets| buckets.to_string())),
-        ("groups", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
+        ("hash tags", status.groups.map(|groups| if groups { "yes" } else { "no" }.to_owned())),
         ("quorum", Some(format!("{},{},{} (N,W,R)", quorum.n, quorum.w, quorum.r))),
-        ("state", Some(status.state.name().to_owned())),
+        ("state", Some(format!("{} ({})", status.state.label(), status.state.name()))),
         ("safe to stop", safe_to_stop),
-        ("moving", status.moving.as_ref().map(MovingStatus::to_string)),
+        ("rebalance", status.moving.as_ref().map(MovingStatus::to_string)),
         (
             "writes",
-            status.saved_by.as_ref().map(|who| format!("refused while {who} saves the ring")),
+            status
+                .saved_by
+                .as_ref()
+                .map(|node| format!("blocked while {node} backs up the cluster")),
         ),
         ("WARNING", status.warning.clone()),
     ];

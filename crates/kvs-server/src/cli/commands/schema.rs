@@ -1,4 +1,4 @@
-//! `kvs schema`: the versions of their types that stored records have.
+//! `kvs schema`: counts stored records by schema version.
 
 use comfy_table::CellAlignment::{Left, Right};
 use futures_util::TryStreamExt;
@@ -6,15 +6,15 @@ use kvs::{JsonRecord, Table};
 use serde_json::{Value, json};
 
 use crate::cli::args::SchemaCommand;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::Result;
 use crate::common::output::Output;
 
-pub(crate) async fn run(command: SchemaCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: SchemaCommand, target: &Target, out: &mut Output) -> Result {
     let SchemaCommand::Status = command;
-    let kvs = place.open().await?;
+    let kvs = target.open().await?;
     let mut counts = Vec::new();
-    if place.connect.is_empty() {
+    if target.connect.is_empty() {
         let versions = kvs.record_versions("").await?;
         counts.extend(versions.into_iter().map(|(version, count)| (None, version, count)));
     }
@@ -33,9 +33,9 @@ pub(crate) async fn run(command: SchemaCommand, place: &Place, out: &mut Output)
         });
     }
     let rows = counts.into_iter().map(|(table, version, count)| {
-        let of = table.map_or_else(|| "records".to_owned(), |name| format!("table {name}"));
-        let version = version.map_or_else(|| "untold".to_owned(), |version| version.to_string());
-        [of, version, count.to_string()]
+        let location = table.map_or_else(|| "records".to_owned(), |name| format!("table {name}"));
+        let version = version.map_or_else(|| "unknown".to_owned(), |version| version.to_string());
+        [location, version, count.to_string()]
     });
-    out.columns(Some(["of", "version", "records"]), [Left, Right, Right], rows)
+    out.columns(Some(["location", "version", "records"]), [Left, Right, Right], rows)
 }

@@ -6,28 +6,28 @@ use serde_json::json;
 
 use crate::cli::args::SortedCommand;
 use crate::cli::input;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
 use crate::common::limits;
 use crate::common::output::Output;
 
-pub(crate) async fn run(command: SortedCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: SortedCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         SortedCommand::Insert { id, value } => {
             let value = input::text(value)?;
-            let inserted = set(place.open_or_create().await?, &id).insert(&value).await;
+            let inserted = set(target.open_or_create().await?, &id).insert(&value).await;
             let inserted = inserted.map_err(limits::of_text(value.len()))?;
             out.quiet(&json!({ "inserted": inserted }))
         }
         SortedCommand::Remove { id, value } => {
             let value = input::text(value)?;
-            if !set(place.open().await?, &id).remove(&value).await? {
+            if !set(target.open().await?, &id).remove(&value).await? {
                 return Err(Failure::not_found(format!("sorted set {id:?} has no such value")));
             }
             out.quiet(&json!({ "removed": true }))
         }
         SortedCommand::Flatten { id, limit, descending } => {
-            let set = set(place.open().await?, &id);
+            let set = set(target.open().await?, &id);
             let values = if descending { set.descending() } else { set.flatten() };
             let mut values = values.take(limit.unwrap_or(usize::MAX));
             while let Some(value) = values.try_next().await.map_err(reading(&id))? {
@@ -36,7 +36,7 @@ pub(crate) async fn run(command: SortedCommand, place: &Place, out: &mut Output)
             Ok(())
         }
         SortedCommand::Len { id } => {
-            let len = set(place.open().await?, &id).len().await?;
+            let len = set(target.open().await?, &id).len().await?;
             out.line(len, &json!({ "len": len }))
         }
     }

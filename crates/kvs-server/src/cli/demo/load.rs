@@ -235,7 +235,7 @@ impl Loader<'_> {
 
 /// What stopped the loading of a division's or team's matches.
 fn stopped(name: &str, source: kvs::Error) -> Failure {
-    Failure::Halfway { work: format!("loading {name:?}"), source }
+    Failure::Interrupted { work: format!("loading {name:?}"), source }
 }
 
 /// A feed that has all matches.

@@ -41,7 +41,7 @@ use selection::Choice;
 
 use crate::cli::args::DemoArgs;
 use crate::cli::input;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::Result;
 use crate::common::output::Output;
 
@@ -59,9 +59,9 @@ pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
 }
 
 /// Loads the matches, and shows what can be asked about them.
-pub(crate) async fn run(args: DemoArgs, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(args: DemoArgs, target: &Target, out: &mut Output) -> Result {
     let file = matches(args.file.as_deref())?;
-    let kvs = place.open_or_create().await?;
+    let kvs = target.open_or_create().await?;
     let entities = kvs.entities();
     let loaded = load::load(entities, &file, out.is_json()).await?;
     #[cfg(feature = "search")]

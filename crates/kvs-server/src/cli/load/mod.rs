@@ -15,7 +15,7 @@ mod workers;
 use serde::Serialize;
 
 use crate::cli::args::LoadArgs;
-use crate::cli::connect::{ANSWER_MAX, ConnectArgs};
+use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
 use crate::cli::demo;
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
@@ -51,7 +51,7 @@ pub(crate) async fn run(args: &LoadArgs, connect: &ConnectArgs, out: &mut Output
     let records = records::of(&file.matches)?;
     let (addresses, password) = (connect.addresses()?, connect.password()?);
     // What is wrong from the start is told at once, not after the patience.
-    connect.open_one(ANSWER_MAX).await?;
+    connect.open_one(REPLY_TIMEOUT).await?;
     let receipts = Receipts::create(args.acknowledged.as_deref())?;
     let each = Each {
         records: &records,

@@ -1,4 +1,4 @@
-//! Archives on this node: what jobs have saved, and are to load.
+//! `/v1/archives`: the backup archives on this node, which save jobs write and load jobs read.
 
 use std::fs::{self, File, Metadata};
 use std::io::{ErrorKind, Write};
@@ -17,27 +17,27 @@ use kvs::env::blocking;
 use kvs::file::{Draft, source};
 use serde_json::json;
 
-use crate::http::archive_dir::{path, unless_full};
+use crate::http::archive_dir::{path, unless_disk_full};
 use crate::http::preconditions::{Preconditions, Validators};
 use crate::http::request::{Path, Store};
-use crate::http::response::{Answer, Refused, created, done, json};
+use crate::http::response::{ApiError, ApiResult, created, json, no_content};
 use crate::http::router::App;
 use crate::http::transfer::Transfer;
 
-/// Pieces that have arrived and are written at once.
-const PIECES_AT_ONCE: usize = 16;
-/// Most archives that are listed.
+/// The maximum number of received chunks per write to disk.
+const CHUNKS_PER_WRITE: usize = 16;
+/// The maximum number of archives in a listing.
 const ARCHIVES_MAX: usize = 1_000;
 
-fn failed(path: &std::path::Path) -> impl Fn(std::io::Error) -> Refused + use<> {
+fn failed(path: &std::path::Path) -> impl Fn(std::io::Error) -> ApiError + use<> {
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     move |error| match error.kind() {
-        ErrorKind::NotFound => Refused::nothing(format!("there is no archive {name:?}")),
-        ErrorKind::ResourceBusy => Refused::new(
+        ErrorKind::NotFound => ApiError::not_found(format!("there is no archive {name:?}")),
+        ErrorKind::ResourceBusy => ApiError::new(
             StatusCode::CONFLICT,
             format!("the archive {name:?} is being written; nothing was done"),
         ),
-        _ => Refused::new(
+        _ => ApiError::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             format!("the archive {name:?}: {error}"),
         ),
@@ -54,7 +54,7 @@ fn validators(file: &Metadata) -> Validators {
 }
 
 /// Starts a draft of an archive, which locks out other writers, and returns the state of the existing archive.
-pub(super) async fn lock(path: PathBuf) -> Result<(Draft, File, Option<Validators>), Refused> {
+pub(super) async fn lock(path: PathBuf) -> Result<(Draft, File, Option<Validators>), ApiError> {
     let failed = failed(&path);
     let locked = blocking(move || {
         fs::create_dir_all(path.parent().unwrap_or(&path))?;
@@ -67,15 +67,15 @@ pub(super) async fn lock(path: PathBuf) -> Result<(Draft, File, Option<Validator
     locked.await.map_err(failed)
 }
 
-/// All archives with their sizes.
-pub(in crate::http) async fn list(State(app): State<App>) -> Answer {
+/// Lists the archives and their sizes.
+pub(in crate::http) async fn list(State(app): State<App>) -> ApiResult {
     let archives = blocking(move || {
-        // Without a folder there are none.
+        // A missing directory means that there are no archives.
         let files = fs::read_dir(&*app.archives).into_iter().flatten().flatten();
         let archives = files.filter_map(|file| {
-            let (name, about) = (file.file_name().into_string().ok()?, file.metadata().ok()?);
-            path(&app.archives, &name).ok().filter(|_| about.is_file())?;
-            Some((name, about.len(), modified_ms(&about)?))
+            let (name, metadata) = (file.file_name().into_string().ok()?, file.metadata().ok()?);
+            path(&app.archives, &name).ok().filter(|_| metadata.is_file())?;
+            Some((name, metadata.len(), modified_ms(&metadata)?))
         });
         let mut archives: Vec<_> = archives.take(ARCHIVES_MAX).collect();
         archives.sort();
@@ -88,32 +88,34 @@ pub(in crate::http) async fn list(State(app): State<App>) -> Answer {
     json(json!({ "archives": archives.collect::<Vec<_>>() }))
 }
 
-/// An archive as a file.
+/// Downloads an archive.
 pub(in crate::http) async fn get(
     transfer: Transfer,
     State(app): State<App>,
     Path(name): Path<String>,
     preconditions: Preconditions,
-) -> Answer {
+) -> ApiResult {
     let path = path(&app.archives, &name)?;
     let opened = path.clone();
-    let (file, about) = blocking(move || {
+    let (file, metadata) = blocking(move || {
         let file = File::open(opened)?;
-        let about = file.metadata()?;
-        Ok((file, about))
+        let metadata = file.metadata()?;
+        Ok((file, metadata))
     })
     .await
     .map_err(failed(&path))?;
-    let current = validators(&about);
+    let current = validators(&metadata);
     if let Some(response) = preconditions.check_read(&current) {
         return Ok(response);
     }
-    let headers =
-        [(CONTENT_TYPE, "application/zip".to_owned()), (CONTENT_LENGTH, about.len().to_string())];
+    let headers = [
+        (CONTENT_TYPE, "application/zip".to_owned()),
+        (CONTENT_LENGTH, metadata.len().to_string()),
+    ];
     Ok((current.headers(), headers, transfer.send(source::reader(file))).into_response())
 }
 
-/// Takes in an archive, in place of the one that has the name.
+/// Uploads an archive, replacing any archive of the same name.
 pub(in crate::http) async fn put(
     transfer: Transfer,
     State(app): State<App>,
@@ -121,11 +123,11 @@ pub(in crate::http) async fn put(
     Path(name): Path<String>,
     preconditions: Preconditions,
     body: Body,
-) -> Answer {
+) -> ApiResult {
     let path = path(&app.archives, &name)?;
     let received = receive(transfer, path, preconditions, body);
-    let full = |problem| Refused::new(StatusCode::INSUFFICIENT_STORAGE, problem);
-    let size = unless_full(&kvs, received).await.map_err(full)??;
+    let full = |problem| ApiError::new(StatusCode::INSUFFICIENT_STORAGE, problem);
+    let size = unless_disk_full(&kvs, received).await.map_err(full)??;
     created(json!({ "size": size }))
 }
 
@@ -134,19 +136,19 @@ async fn receive(
     path: PathBuf,
     preconditions: Preconditions,
     body: Body,
-) -> Result<u64, Refused> {
+) -> Result<u64, ApiError> {
     let failed = failed(&path);
     let (mut draft, mut file, current) = lock(path).await?;
     preconditions.check_write(current.as_ref())?;
-    let (mut pieces, mut size) = (transfer.receive(body).ready_chunks(PIECES_AT_ONCE), 0);
-    while let Some(some) = pieces.next().await {
-        let some = some.into_iter().collect::<Result<Vec<_>, _>>();
-        let some = some
-            .map_err(|error| Refused::bad(format!("the archive was cut off: {error}")))?
+    let (mut chunks, mut size) = (transfer.receive(body).ready_chunks(CHUNKS_PER_WRITE), 0);
+    while let Some(batch) = chunks.next().await {
+        let batch = batch.into_iter().collect::<Result<Vec<_>, _>>();
+        let batch = batch
+            .map_err(|error| ApiError::bad_request(format!("the upload was interrupted: {error}")))?
             .concat();
-        size += some.len() as u64;
+        size += batch.len() as u64;
         (draft, file) = blocking(move || {
-            file.write_all(&some)?;
+            file.write_all(&batch)?;
             Ok((draft, file))
         })
         .await
@@ -156,15 +158,15 @@ async fn receive(
     Ok(size)
 }
 
-/// Removes an archive.
+/// Deletes an archive.
 pub(in crate::http) async fn delete(
     State(app): State<App>,
     Path(name): Path<String>,
     preconditions: Preconditions,
-) -> Answer {
+) -> ApiResult {
     let path = path(&app.archives, &name)?;
     let failed = failed(&path);
-    // The lock is a new file, so a plain delete does without it and works on a full disk.
+    // Locking creates a file, so an unconditional delete skips the lock in order to work on a full disk.
     let mut locked = None;
     if preconditions.on_existence() != Some(Condition::Always) {
         let (draft, file, current) = lock(path.clone()).await?;
@@ -177,5 +179,5 @@ pub(in crate::http) async fn delete(
         fs::remove_file(path)
     });
     removed.await.map_err(failed)?;
-    done()
+    no_content()
 }

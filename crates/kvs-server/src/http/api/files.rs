@@ -1,4 +1,4 @@
-//! Files in directories: the cluster as a network file system.
+//! `/v1/files`: streams files to and from directories in the cluster.
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_RANGE, IF_RANGE, RANGE};
@@ -14,25 +14,25 @@ use serde_json::{Value, json};
 use crate::frontend::file_gc::clean;
 use crate::http::preconditions::{self, Preconditions, Validators};
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{Answer, Refused, created, done, json, page};
-use crate::http::transfer::{NoSuchBytes, Transfer, range};
+use crate::http::response::{ApiError, ApiResult, created, json, no_content, page};
+use crate::http::transfer::{RangeNotSatisfiable, Transfer, range};
 
 fn validators(file: &FileInfo) -> Validators {
     Validators::new(file.id, file.size, file.modified_ms)
 }
 
 /// Checks the preconditions of a write to an existing file. The write must then be one of the `_if_unchanged` methods.
-fn check(kvs: &Kvs, preconditions: &Preconditions, file: &FileInfo) -> Result<(), Refused> {
+fn check(kvs: &Kvs, preconditions: &Preconditions, file: &FileInfo) -> Result<(), ApiError> {
     preconditions.check_write(Some(&validators(file)))?;
     let layout = kvs.node().and_then(|node| node.layout());
     if layout.is_some_and(|layout| layout.level() < Level::V2) {
         let problem = "conditional changes of a file need feature level 2: run `kvs ring upgrade`; nothing was done";
-        return Err(Refused::new(StatusCode::NOT_IMPLEMENTED, problem));
+        return Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, problem));
     }
     Ok(())
 }
 
-fn shown(file: &FileInfo) -> Value {
+fn to_json(file: &FileInfo) -> Value {
     json!({
         "name": file.name,
         "size": file.size,
@@ -41,12 +41,12 @@ fn shown(file: &FileInfo) -> Value {
     })
 }
 
-/// Some files of a directory, by name.
+/// Returns a page of a directory's files, sorted by name.
 pub(in crate::http) async fn list(
     Store(kvs): Store,
     Path(directory): Path<String>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let prefix = parameters.take("prefix").unwrap_or_default();
     let (after, limit) = (parameters.take("after"), parameters.limit()?);
     let files = kvs.files(&*directory).list(&prefix).await?;
@@ -55,20 +55,20 @@ pub(in crate::http) async fn list(
     };
     let files = Box::pin(files.try_skip_while(is_before));
     let (files, next) = page(files, limit, |file| file.name.len()).await?;
-    let files: Vec<_> = files.iter().map(shown).collect();
+    let files: Vec<_> = files.iter().map(to_json).collect();
     json(json!({ "files": files, "more": next.is_some() }))
 }
 
-/// The bytes of a file, or a range of them.
+/// Downloads a file, or a byte range of it.
 pub(in crate::http) async fn get(
     transfer: Transfer,
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     headers: HeaderMap,
-) -> Answer {
+) -> ApiResult {
     let file = kvs.files(&*directory).open(&name).await?;
     let (size, current) = (file.info().size, validators(&file.info()));
-    if let Some(response) = Preconditions::of(&headers).check_read(&current) {
+    if let Some(response) = Preconditions::from_headers(&headers).check_read(&current) {
         return Ok(response);
     }
     // A date has a resolution of one second, which is too coarse to combine ranges.
@@ -78,9 +78,9 @@ pub(in crate::http) async fn get(
     let (status, part) = match wanted.map(|wanted| range(wanted, size)) {
         None | Some(Ok(None)) => (StatusCode::OK, 0..size),
         Some(Ok(Some(part))) => (StatusCode::PARTIAL_CONTENT, part),
-        Some(Err(NoSuchBytes)) => {
-            let refused = format!("there are {size} bytes");
-            let refused = Refused::new(StatusCode::RANGE_NOT_SATISFIABLE, refused);
+        Some(Err(RangeNotSatisfiable)) => {
+            let refused = format!("the range is outside the file, which has {size} bytes");
+            let refused = ApiError::new(StatusCode::RANGE_NOT_SATISFIABLE, refused);
             return Ok(([(CONTENT_RANGE, format!("bytes */{size}"))], refused).into_response());
         }
     };
@@ -93,10 +93,10 @@ pub(in crate::http) async fn get(
     {
         headers.typed_insert(range);
     }
-    let mut pieces = file.read(part)?;
+    let mut chunks = file.read(part)?;
     // An error here still gets a status. After the head is sent, it can only cut the response short.
-    let first = pieces.try_next().await?;
-    let body = transfer.send(stream::iter(first.map(Ok)).chain(pieces));
+    let first = chunks.try_next().await?;
+    let body = transfer.send(stream::iter(first.map(Ok)).chain(chunks));
     Ok((status, headers, body).into_response())
 }
 
@@ -108,7 +108,7 @@ pub(in crate::http) async fn put(
     mut parameters: Parameters,
     preconditions: Preconditions,
     body: Body,
-) -> Answer {
+) -> ApiResult {
     let files = kvs.files(&*directory);
     let source = match parameters.take("copy") {
         None => transfer.receive(body),
@@ -137,14 +137,14 @@ pub(in crate::http) async fn put(
     }
 }
 
-/// Adds the body to the end of a file.
+/// Appends the body to a file.
 pub(in crate::http) async fn append(
     transfer: Transfer,
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     preconditions: Preconditions,
     body: Body,
-) -> Answer {
+) -> ApiResult {
     let (files, source) = (kvs.files(&*directory), transfer.receive(body));
     let added = match preconditions.on_existence() {
         Some(Condition::Always | Condition::IfPresent) => files.append(&name, source).await?,
@@ -162,11 +162,11 @@ pub(in crate::http) async fn delete(
     Store(kvs): Store,
     Path((directory, name)): Path<(String, String)>,
     preconditions: Preconditions,
-) -> Answer {
+) -> ApiResult {
     let files = kvs.files(&*directory);
     if let Some(Condition::Always | Condition::IfPresent) = preconditions.on_existence() {
         if !files.delete(&name).await? {
-            return Err(Refused::nothing(format!(
+            return Err(ApiError::not_found(format!(
                 "the directory {directory:?} has no file {name:?}"
             )));
         }
@@ -176,5 +176,5 @@ pub(in crate::http) async fn delete(
         files.delete_if_unchanged(&seen).await?;
     }
     clean(files);
-    done()
+    no_content()
 }

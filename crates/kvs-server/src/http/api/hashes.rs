@@ -1,19 +1,19 @@
-//! Hashes, as the commands `HSET` and `HGET` of the Redis port see them.
+//! `/v1/hashes`: the same hashes that `HSET` and `HGET` use on the Redis port.
 
 use std::collections::BTreeMap;
 
 use kvs::Raw;
 use serde_json::{Value, json};
 
-use crate::http::request::{Given, Parameters, Path, Store, Whole};
-use crate::http::response::{Answer, Refused, bytes, done, json};
+use crate::http::request::{FullBody, JsonBody, Parameters, Path, Store};
+use crate::http::response::{ApiError, ApiResult, bytes, json, no_content};
 
-/// Some fields with their values; what is no text has no value here.
+/// Returns a page of fields and values. A value that is not UTF-8 is returned as null.
 pub(in crate::http) async fn list(
     Store(kvs): Store,
     Path(hash): Path<String>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(0), parameters.limit()?);
     let (fields, next) = kvs.hash::<Raw>(&*hash).page(from, limit).await?;
     let fields = fields.into_iter().map(|(field, Raw(value))| {
@@ -23,11 +23,11 @@ pub(in crate::http) async fn list(
     json(json!({ "fields": fields.collect::<Vec<Value>>(), "next": next }))
 }
 
-/// The value of a field.
+/// Returns the value of a field.
 pub(in crate::http) async fn get(
     Store(kvs): Store,
     Path((hash, field)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     match kvs.hash::<Raw>(&*hash).get(&field).await? {
         Some(Raw(value)) => bytes(value),
         None => Err(missing(&hash, &field)),
@@ -38,18 +38,18 @@ pub(in crate::http) async fn get(
 pub(in crate::http) async fn put(
     Store(kvs): Store,
     Path((hash, field)): Path<(String, String)>,
-    Whole(value): Whole,
-) -> Answer {
+    FullBody(value): FullBody,
+) -> ApiResult {
     let added = kvs.hash(&*hash).put(&field, &Raw(value.into())).await?;
     json(json!({ "added": added }))
 }
 
-/// Sets several fields in one step.
+/// Sets several fields atomically.
 pub(in crate::http) async fn put_all(
     Store(kvs): Store,
     Path(hash): Path<String>,
-    Given(fields): Given<BTreeMap<String, String>>,
-) -> Answer {
+    JsonBody(fields): JsonBody<BTreeMap<String, String>>,
+) -> ApiResult {
     let fields = fields.into_iter().map(|(field, value)| (field, Raw(value.into_bytes())));
     json(json!({ "added": kvs.hash(&*hash).put_all(fields).await? }))
 }
@@ -58,21 +58,21 @@ pub(in crate::http) async fn put_all(
 pub(in crate::http) async fn remove(
     Store(kvs): Store,
     Path((hash, field)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     match kvs.hash::<Raw>(&*hash).remove(&field).await? {
-        true => done(),
+        true => no_content(),
         false => Err(missing(&hash, &field)),
     }
 }
 
-/// Removes a hash.
-pub(in crate::http) async fn clear(Store(kvs): Store, Path(hash): Path<String>) -> Answer {
+/// Deletes a hash.
+pub(in crate::http) async fn clear(Store(kvs): Store, Path(hash): Path<String>) -> ApiResult {
     match kvs.hash::<Raw>(&*hash).clear().await? {
-        0 => Err(Refused::nothing(format!("there is no hash {hash:?}"))),
-        _ => done(),
+        0 => Err(ApiError::not_found(format!("there is no hash {hash:?}"))),
+        _ => no_content(),
     }
 }
 
-fn missing(hash: &str, field: &str) -> Refused {
-    Refused::nothing(format!("the hash {hash:?} has no field {field:?}"))
+fn missing(hash: &str, field: &str) -> ApiError {
+    ApiError::not_found(format!("the hash {hash:?} has no field {field:?}"))
 }

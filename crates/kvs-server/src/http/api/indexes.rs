@@ -1,4 +1,4 @@
-//! Full-text indexes of JSON documents.
+//! `/v1/indexes`: full-text indexes of JSON documents.
 
 use kvs::Kvs;
 use kvs::env::uncancelled;
@@ -8,25 +8,25 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 use crate::common::index_fields::{Kind, fields};
-use crate::http::request::{Given, Parameters, Path, Store};
-use crate::http::response::{Answer, Refused, done, json};
+use crate::http::request::{JsonBody, Parameters, Path, Store};
+use crate::http::response::{ApiError, ApiResult, json, no_content};
 
-/// A document as it is.
+/// An unparsed JSON document.
 type Document = Box<RawValue>;
 
-async fn index(kvs: &Kvs, name: &str) -> Result<Index<Document>, Refused> {
+async fn index(kvs: &Kvs, name: &str) -> Result<Index<Document>, ApiError> {
     Ok(kvs.existing_index(name).await?)
 }
 
-/// The names of all indexes.
-pub(in crate::http) async fn list(Store(kvs): Store) -> Answer {
+/// Lists the names of all indexes.
+pub(in crate::http) async fn list(Store(kvs): Store) -> ApiResult {
     json(json!({ "indexes": kvs.indexes().await? }))
 }
 
-/// What an index is to have: fields by their kinds, or a table whose records it finds.
+/// The body of a create request: the fields by type, and optionally a table to index.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub(in crate::http) struct Declared {
+pub(in crate::http) struct CreateRequest {
     text: Vec<String>,
     keyword: Vec<String>,
     integer: Vec<String>,
@@ -34,46 +34,47 @@ pub(in crate::http) struct Declared {
     table: Option<String>,
 }
 
-/// Makes an index; nothing changes if it is there.
+/// Creates an index, unless it already exists.
 pub(in crate::http) async fn create(
     Store(kvs): Store,
     Path(name): Path<String>,
-    Given(declared): Given<Declared>,
-) -> Answer {
-    let Declared { text, keyword, integer, number, table } = declared;
-    let said = [
+    JsonBody(declared): JsonBody<CreateRequest>,
+) -> ApiResult {
+    let CreateRequest { text, keyword, integer, number, table } = declared;
+    let declared = [
         (Kind::Text, text),
         (Kind::Keyword, keyword),
         (Kind::Integer, integer),
         (Kind::Number, number),
     ];
-    let said =
-        said.into_iter().flat_map(|(kind, names)| names.into_iter().map(move |name| (kind, name)));
-    let fields = fields(said).map_err(Refused::bad)?;
-    // It may take longer than the client waits.
-    let made = uncancelled(async move {
+    let declared = declared
+        .into_iter()
+        .flat_map(|(kind, names)| names.into_iter().map(move |name| (kind, name)));
+    let fields = fields(declared).map_err(ApiError::bad_request)?;
+    // Building the index continues even if the client disconnects.
+    let created = uncancelled(async move {
         match table {
             Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await.map(drop),
             None => kvs.index::<Document>(&name, &fields).await.map(drop),
         }
     });
-    made.await?;
-    done()
+    created.await?;
+    no_content()
 }
 
-/// How many documents an index has, and its fields.
-pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -> Answer {
+/// Returns the document count and the fields of an index.
+pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
     let index = index(&kvs, &name).await?;
     let (documents, fields) = (index.len().await?, index.fields().await?);
     json(json!({ "documents": documents, "fields": fields }))
 }
 
-/// Finds documents.
+/// Searches an index.
 pub(in crate::http) async fn search(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let query = parameters.take("query").unwrap_or_else(|| "*".to_owned());
     let mut search = index(&kvs, &name).await?.search(query).limit(parameters.limit()?);
     if let Some(offset) = parameters.parse("offset")? {
@@ -89,30 +90,30 @@ pub(in crate::http) async fn search(
         search = search.highlight();
     }
     let Found { total, hits, .. } = search.await?;
-    json(json!({ "total": total, "hits": hits.iter().map(shown).collect::<Vec<_>>() }))
+    json(json!({ "total": total, "hits": hits.iter().map(to_json).collect::<Vec<_>>() }))
 }
 
-fn shown(hit: &Hit<Document>) -> Value {
+fn to_json(hit: &Hit<Document>) -> Value {
     let highlights = hit.highlights.iter().map(|(field, part)| (field.clone(), part.html().into()));
     let highlights: Map<_, _> = highlights.collect();
     json!({ "key": hit.key, "document": hit.record, "score": hit.score, "highlights": highlights })
 }
 
-/// Indexes a document in place of the one with its key.
+/// Indexes a document, replacing any document with the same key.
 pub(in crate::http) async fn put(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-    Given(document): Given<Document>,
-) -> Answer {
+    JsonBody(document): JsonBody<Document>,
+) -> ApiResult {
     index(&kvs, &name).await?.put([(key, document)]).await?;
-    done()
+    no_content()
 }
 
-/// Removes a document, if it is there.
+/// Deletes a document if it exists.
 pub(in crate::http) async fn delete(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     index(&kvs, &name).await?.delete([key]).await?;
-    done()
+    no_content()
 }

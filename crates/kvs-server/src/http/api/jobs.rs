@@ -1,4 +1,4 @@
-//! Jobs: saving and loading the cluster, and compacting this node's store.
+//! `/v1/jobs`: backup and restore of the cluster, and compaction of this node's store.
 
 use std::fs;
 use std::path::Path;
@@ -12,19 +12,19 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::archives;
-use crate::http::archive_dir::{path, unless_full};
-use crate::http::jobs::Work;
-use crate::http::request::{Given, Path as InPath, Store};
-use crate::http::response::{Answer, Refused, json};
+use crate::http::archive_dir::{path, unless_disk_full};
+use crate::http::jobs::JobKind;
+use crate::http::request::{JsonBody, Path as InPath, Store};
+use crate::http::response::{ApiError, ApiResult, json};
 use crate::http::router::App;
 
-/// What is to be done.
+/// The body of a request to start a job.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct Wanted {
-    job: Work,
+pub(in crate::http) struct StartRequest {
+    job: JobKind,
     archive: Option<String>,
-    /// Whether writes go on while the cluster is saved.
+    /// Whether a save allows writes even if the cluster cannot take snapshots.
     #[serde(default)]
     online: bool,
     /// Whether a save may replace an existing archive.
@@ -32,45 +32,47 @@ pub(in crate::http) struct Wanted {
     replace: bool,
 }
 
-/// All jobs, the newest first.
-pub(in crate::http) async fn list(State(app): State<App>) -> Answer {
+/// Lists the jobs, newest first.
+pub(in crate::http) async fn list(State(app): State<App>) -> ApiResult {
     json(json!({ "jobs": app.jobs.all() }))
 }
 
-/// A job.
-pub(in crate::http) async fn get(State(app): State<App>, InPath(id): InPath<u64>) -> Answer {
-    json(app.jobs.get(id).ok_or_else(|| Refused::nothing(format!("there is no job {id}")))?)
+/// Returns the status of a job.
+pub(in crate::http) async fn get(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult {
+    json(app.jobs.get(id).ok_or_else(|| ApiError::not_found(format!("there is no job {id}")))?)
 }
 
-/// Begins a job.
+/// Starts a job.
 pub(in crate::http) async fn start(
     State(app): State<App>,
     Store(kvs): Store,
-    Given(Wanted { job, archive, online, replace }): Given<Wanted>,
-) -> Answer {
-    if (online || replace) && job != Work::Save {
-        return Err(Refused::bad("`online` and `replace` are for saving"));
+    JsonBody(StartRequest { job, archive, online, replace }): JsonBody<StartRequest>,
+) -> ApiResult {
+    if (online || replace) && job != JobKind::Save {
+        return Err(ApiError::bad_request("`online` and `replace` apply only to save jobs"));
     }
     let path = match (job, &archive) {
-        (Work::Compact, None) => None,
-        (Work::Compact, Some(_)) => return Err(Refused::bad("a compaction has no archive")),
+        (JobKind::Compact, None) => None,
+        (JobKind::Compact, Some(_)) => {
+            return Err(ApiError::bad_request("a compact job takes no `archive`"));
+        }
         (_, Some(archive)) => Some(path(&app.archives, archive)?),
-        (_, None) => return Err(Refused::bad("the name of an archive is missing")),
+        (_, None) => return Err(ApiError::bad_request("save and load jobs need an `archive`")),
     };
-    if let (Work::Save, false, Some(path)) = (job, replace, &path)
+    if let (JobKind::Save, false, Some(path)) = (job, replace, &path)
         && let (.., Some(_existing)) = archives::lock(path.clone()).await?
     {
         let exists =
             r#"an archive of this name exists; choose another name, or add "replace": true"#;
-        return Err(Refused::new(StatusCode::CONFLICT, exists));
+        return Err(ApiError::new(StatusCode::CONFLICT, exists));
     }
     let job = app.jobs.start(job, archive, move |report| {
         Box::pin(async move {
             let done = match (job, path) {
-                (Work::Save, Some(path)) => {
-                    let folder = path.parent().map(Path::to_owned).unwrap_or_default();
-                    let made = blocking(move || fs::create_dir_all(folder)).await;
-                    made.map_err(|error| format!("the folder of archives: {error}"))?;
+                (JobKind::Save, Some(path)) => {
+                    let dir = path.parent().map(Path::to_owned).unwrap_or_default();
+                    let made = blocking(move || fs::create_dir_all(dir)).await;
+                    made.map_err(|error| format!("cannot create the archive directory: {error}"))?;
                     let progress = |progress| report.progress(progress);
                     let saved = async {
                         match online {
@@ -78,9 +80,9 @@ pub(in crate::http) async fn start(
                             false => kvs.save(path, progress).await,
                         }
                     };
-                    unless_full(&kvs, saved).await?.map(drop)
+                    unless_disk_full(&kvs, saved).await?.map(drop)
                 }
-                (Work::Load, Some(path)) => {
+                (JobKind::Load, Some(path)) => {
                     kvs.load(path, move |progress| report.progress(progress)).await.map(drop)
                 }
                 _ => kvs.compact().await,
@@ -92,6 +94,6 @@ pub(in crate::http) async fn start(
 }
 
 /// Stops a job.
-pub(in crate::http) async fn stop(State(app): State<App>, InPath(id): InPath<u64>) -> Answer {
+pub(in crate::http) async fn stop(State(app): State<App>, InPath(id): InPath<u64>) -> ApiResult {
     json(app.jobs.stop(id)?)
 }

@@ -1,48 +1,49 @@
-//! Leaderboards whose members are texts.
+//! `/v1/leaderboards`: leaderboards whose members are strings.
 
 use kvs::Standing;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::common::limits;
-use crate::http::request::{Given, Parameters, Path, Store};
-use crate::http::response::{Answer, Refused, done, json, page};
+use crate::http::request::{JsonBody, Parameters, Path, Store};
+use crate::http::response::{ApiError, ApiResult, json, no_content, page};
 
-/// How many above and below a member are shown unless it is said.
+/// The default number of neighbours on each side of a member.
 const AROUND: usize = 2;
 
-fn shown(standing: &Standing<String>) -> Value {
+fn to_json(standing: &Standing<String>) -> Value {
     json!({ "rank": standing.rank, "member": standing.member, "score": standing.score })
 }
 
-/// Some standings, the best first.
+/// Returns a page of standings, highest score first.
 pub(in crate::http) async fn list(
     Store(kvs): Store,
     Path(board): Path<String>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(1), parameters.limit()?);
     let standings = kvs.leaderboard::<String>(&*board).standings_from(from);
-    let (standings, next) = page(standings, limit, |standing| standing.member.len()).await?;
-    let standings: Vec<_> = standings.iter().map(shown).collect();
+    let page = page(standings, limit, |standing| standing.member.len()).await;
+    let (standings, next) = page.map_err(ApiError::reading("leaderboard", &board))?;
+    let standings: Vec<_> = standings.iter().map(to_json).collect();
     json(json!({ "standings": standings, "next": next.map(|standing| standing.rank) }))
 }
 
-/// A member with those next to it.
+/// Returns a member and its neighbours.
 pub(in crate::http) async fn get(
     Store(kvs): Store,
     Path((board, member)): Path<(String, String)>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let around = parameters.parse("around")?.unwrap_or(AROUND);
     let standings = kvs.leaderboard::<String>(&*board).around(&member, around).await?;
     if standings.is_empty() {
         return Err(missing(&board, &member));
     }
-    json(json!({ "standings": standings.iter().map(shown).collect::<Vec<_>>() }))
+    json(json!({ "standings": standings.iter().map(to_json).collect::<Vec<_>>() }))
 }
 
-/// A score, as it is sent.
+/// The body of a request to set a score.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::http) struct Score {
@@ -53,8 +54,8 @@ pub(in crate::http) struct Score {
 pub(in crate::http) async fn set(
     Store(kvs): Store,
     Path((board, member)): Path<(String, String)>,
-    Given(Score { score }): Given<Score>,
-) -> Answer {
+    JsonBody(Score { score }): JsonBody<Score>,
+) -> ApiResult {
     let before = kvs.leaderboard::<String>(&*board).set(&member, score).await;
     json(json!({ "before": before.map_err(limits::of_member(&member))? }))
 }
@@ -63,13 +64,13 @@ pub(in crate::http) async fn set(
 pub(in crate::http) async fn remove(
     Store(kvs): Store,
     Path((board, member)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     match kvs.leaderboard::<String>(&*board).remove(&member).await? {
-        Some(_score) => done(),
+        Some(_score) => no_content(),
         None => Err(missing(&board, &member)),
     }
 }
 
-fn missing(board: &str, member: &str) -> Refused {
-    Refused::nothing(format!("the leaderboard {board:?} has no member {member:?}"))
+fn missing(board: &str, member: &str) -> ApiError {
+    ApiError::not_found(format!("the leaderboard {board:?} has no member {member:?}"))
 }

@@ -1,4 +1,5 @@
-//! What `/v1` offers: a module for each kind of thing. The handles are those of the Redis port and of applications.
+//! The handlers of `/v1`, with a module per resource. They use the same typed handles as the Redis port and
+//! applications.
 
 pub(super) mod archives;
 pub(super) mod feeds;

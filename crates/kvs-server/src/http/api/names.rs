@@ -1,4 +1,4 @@
-//! What there is.
+//! `/v1/names`: lists entities and their types.
 
 use kvs::EntityName;
 use kvs::entities::Place;
@@ -6,56 +6,58 @@ use serde_json::{Value, json};
 
 use crate::http::cursor::Cursor;
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{Answer, Refused, json};
+use crate::http::response::{ApiError, ApiResult, json};
 
-/// How many names are read at a time.
+/// The number of names per read from the store.
 const PAGE: u32 = 1_024;
 
-fn shown(EntityName { name, kind, .. }: &EntityName) -> Value {
+fn to_json(EntityName { name, kind, .. }: &EntityName) -> Value {
     json!({ "name": String::from_utf8_lossy(name), "type": kind })
 }
 
-/// Some names with their types, and where to go on.
-pub(in crate::http) async fn list(Store(kvs): Store, mut parameters: Parameters) -> Answer {
+/// Returns a page of names and types, with the cursor of the next page.
+pub(in crate::http) async fn list(Store(kvs): Store, mut parameters: Parameters) -> ApiResult {
     let (prefix, kind) = (parameters.take("prefix").unwrap_or_default(), parameters.take("type"));
-    let mut place = parameters.parse("after")?.map_or(Ok(Place::default()), place_of)?;
+    let mut position = parameters.parse("after")?.map_or(Ok(Place::default()), decode_cursor)?;
     let limit = parameters.limit()?;
     let mut names = Vec::new();
     let next = 'read: loop {
-        let page = kvs.entities().names_from(prefix.as_bytes(), place.clone(), PAGE).await?;
+        let page = kvs.entities().names_from(prefix.as_bytes(), position.clone(), PAGE).await?;
         for found in page.names {
             let is_wanted = kind.as_ref().is_none_or(|kind| *kind == found.kind);
             if is_wanted && names.len() >= limit {
-                break 'read Some(place);
+                break 'read Some(position);
             }
             if is_wanted {
-                names.push(shown(&found));
+                names.push(to_json(&found));
             }
-            place = Place { part: page.part, after: found.name };
+            position = Place { part: page.part, after: found.name };
         }
         match page.next {
-            Some(next) => place = next,
+            Some(next) => position = next,
             None => break None,
         }
     };
     json(json!({ "names": names, "more": next.is_some(), "next": next.map(cursor) }))
 }
 
-/// The part, and the last name that was seen there.
+/// Encodes a scan position: the part number, then the last name returned from that part.
 fn cursor(Place { part, after }: Place) -> Cursor {
     Cursor([&part.to_be_bytes()[..], &after].concat())
 }
 
-fn place_of(Cursor(bytes): Cursor) -> Result<Place, Refused> {
-    let short = || Refused::bad("after: it takes what `next` of the page before says");
+fn decode_cursor(Cursor(bytes): Cursor) -> Result<Place, ApiError> {
+    let short = || {
+        ApiError::bad_request("after: invalid cursor; pass the `next` value of the previous page")
+    };
     let (part, after) = bytes.split_first_chunk().ok_or_else(short)?;
     Ok(Place { part: u32::from_be_bytes(*part), after: after.to_vec() })
 }
 
-/// What a name is.
-pub(in crate::http) async fn get(Store(kvs): Store, Path(name): Path<String>) -> Answer {
+/// Returns the type of an entity.
+pub(in crate::http) async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
     match kvs.type_of(&name).await? {
         Some(kind) => json(json!({ "name": name, "type": kind })),
-        None => Err(Refused::nothing(format!("there is nothing called {name:?}"))),
+        None => Err(ApiError::not_found(format!("there is no entity named {name:?}"))),
     }
 }

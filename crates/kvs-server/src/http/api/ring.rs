@@ -1,4 +1,4 @@
-//! The ring: who is in it, and how it does.
+//! `/v1/ring`: cluster status and membership changes.
 
 use std::sync::Arc;
 
@@ -8,109 +8,110 @@ use kvs::cluster::{Change, Layout, Node, ProposeError, Quorum};
 use serde::Deserialize;
 
 use crate::frontend::ring_plan::RingPlan;
-use crate::http::request::{Given, Parameters, Path, Store};
-use crate::http::response::{Answer, Refused, done, json};
+use crate::http::request::{JsonBody, Parameters, Path, Store};
+use crate::http::response::{ApiError, ApiResult, json, no_content};
 use crate::http::router::App;
 
-/// The ring as this node sees it.
-pub(in crate::http) async fn status(State(app): State<App>) -> Answer {
+/// Returns this node's view of the ring.
+pub(in crate::http) async fn status(State(app): State<App>) -> ApiResult {
     json(app.node.ring().await)
 }
 
-/// What a change would move: a node that leaves or gets another place, or another quorum.
-pub(in crate::http) async fn plan(Store(kvs): Store, mut parameters: Parameters) -> Answer {
+/// Reports how much data a leave, a change of weight or zone, or a quorum change would move.
+pub(in crate::http) async fn plan(Store(kvs): Store, mut parameters: Parameters) -> ApiResult {
     let (leave, quorum) = (parameters.take("leave"), parameters.parse("quorum")?);
     let place = parameters.take("place");
     let (weight, zone) = (parameters.parse("weight")?, parameters.take("zone"));
     let node = node(&kvs)?;
-    let member = |named: String| node.member(&named).map_err(Refused::bad);
+    let member = |named: String| node.member(&named).map_err(ApiError::bad_request);
     let change = match (leave, quorum, place) {
         (Some(leaving), None, None) => Change::Leave(member(leaving)?),
         (None, Some(quorum), None) => Change::SetQuorum(quorum),
         (None, None, Some(placed)) => {
-            node.placing(member(placed)?, weight, zone).map_err(refused)?
+            node.placing(member(placed)?, weight, zone).map_err(to_api_error)?
         }
         _ => {
             let what = "leave=NODE, quorum=N,W,R, or place=NODE with weight=N or zone=ZONE";
-            return Err(Refused::bad(format!("say what is to change: {what}")));
+            return Err(ApiError::bad_request(format!("specify one change: {what}")));
         }
     };
-    json(RingPlan::of(node, change).await.map_err(refused)?)
+    json(RingPlan::of(node, change).await.map_err(to_api_error)?)
 }
 
-/// N, W and R, as in `3,2,2`.
+/// The body of a quorum change: N, W and R, such as `3,2,2`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct Wanted {
+pub(in crate::http) struct QuorumRequest {
     quorum: String,
 }
 
-/// Changes the quorum; data moves for it.
+/// Changes the quorum, which starts a rebalance.
 pub(in crate::http) async fn set_quorum(
     Store(kvs): Store,
-    Given(Wanted { quorum }): Given<Wanted>,
-) -> Answer {
-    let quorum: Quorum = quorum.parse().map_err(|problem| Refused::bad(format!("{problem}")))?;
-    answer(node(&kvs)?.set_quorum(quorum).await)
+    JsonBody(QuorumRequest { quorum }): JsonBody<QuorumRequest>,
+) -> ApiResult {
+    let quorum: Quorum =
+        quorum.parse().map_err(|problem| ApiError::bad_request(format!("{problem}")))?;
+    respond(node(&kvs)?.set_quorum(quorum).await)
 }
 
-/// How much a member is to hold compared with others, and its zone.
+/// The body of a change to a member's weight or zone.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(in crate::http) struct Placed {
+pub(in crate::http) struct PlaceRequest {
     weight: Option<u32>,
     zone: Option<String>,
 }
 
-/// Gives a member another weight or zone; data moves for it.
+/// Changes a member's weight or zone, which starts a rebalance.
 pub(in crate::http) async fn place(
     Store(kvs): Store,
     Path(member): Path<String>,
-    Given(Placed { weight, zone }): Given<Placed>,
-) -> Answer {
+    JsonBody(PlaceRequest { weight, zone }): JsonBody<PlaceRequest>,
+) -> ApiResult {
     let node = node(&kvs)?;
-    let member = node.member(&member).map_err(Refused::bad)?;
-    answer(node.place(member, weight, zone).await)
+    let member = node.member(&member).map_err(ApiError::bad_request)?;
+    respond(node.place(member, weight, zone).await)
 }
 
-/// Takes a member out: once its data has moved, or at once if it is gone for good.
+/// Decommissions a member, or removes it immediately if `gone` is set.
 pub(in crate::http) async fn leave(
     Store(kvs): Store,
     Path(member): Path<String>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let (is_gone, accepts_loss) = (parameters.flag("gone")?, parameters.flag("accept_loss")?);
     let node = node(&kvs)?;
-    let member = node.member(&member).map_err(Refused::bad)?;
+    let member = node.member(&member).map_err(ApiError::bad_request)?;
     let changed = match (is_gone, accepts_loss) {
         (true, _) => node.remove(member, accepts_loss).await,
         (false, false) => node.leave(member).await,
         (false, true) => {
-            return Err(Refused::bad("accept_loss is for a member that is gone: add gone"));
+            return Err(ApiError::bad_request("accept_loss requires the parameter gone"));
         }
     };
-    answer(changed)
+    respond(changed)
 }
 
-/// Stops a change for which data is moving.
-pub(in crate::http) async fn cancel(Store(kvs): Store) -> Answer {
-    answer(node(&kvs)?.cancel().await)
+/// Cancels the rebalance in progress.
+pub(in crate::http) async fn cancel(Store(kvs): Store) -> ApiResult {
+    respond(node(&kvs)?.cancel().await)
 }
 
 /// Raises the feature level.
-pub(in crate::http) async fn upgrade(Store(kvs): Store) -> Answer {
-    answer(node(&kvs)?.upgrade().await)
+pub(in crate::http) async fn upgrade(Store(kvs): Store) -> ApiResult {
+    respond(node(&kvs)?.upgrade().await)
 }
 
-fn node(kvs: &Kvs) -> Result<&Node, Refused> {
-    kvs.node().ok_or_else(|| Refused::bad("this server has no ring"))
+fn node(kvs: &Kvs) -> Result<&Node, ApiError> {
+    kvs.node().ok_or_else(|| ApiError::bad_request("this server is not part of a ring"))
 }
 
-fn answer(changed: Result<Arc<Layout>, ProposeError>) -> Answer {
-    changed.map_err(refused)?;
-    done()
+fn respond(changed: Result<Arc<Layout>, ProposeError>) -> ApiResult {
+    changed.map_err(to_api_error)?;
+    no_content()
 }
 
-fn refused(error: ProposeError) -> Refused {
-    Refused::of(&error, error.outcome(), error.is_retryable())
+fn to_api_error(error: ProposeError) -> ApiError {
+    ApiError::from_outcome(&error, error.outcome(), error.is_retryable())
 }

@@ -1,4 +1,4 @@
-//! Sorted sets of texts.
+//! `/v1/sorted`: sorted sets of strings.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -6,22 +6,23 @@ use serde_json::json;
 
 use crate::common::limits;
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{Answer, Refused, done, json, page};
+use crate::http::response::{ApiError, ApiResult, json, no_content, page};
 
-/// Some elements in order.
+/// Returns a page of elements in order.
 pub(in crate::http) async fn list(
     Store(kvs): Store,
-    Path(set): Path<String>,
+    Path(name): Path<String>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let after = parameters.take("after").map_or(Unbounded, Excluded);
     let (is_descending, limit) = (parameters.flag("descending")?, parameters.limit()?);
-    let set = kvs.sorted::<String>(&*set);
+    let set = kvs.sorted::<String>(&*name);
     let elements = match is_descending {
         false => set.range((after, Unbounded)),
         true => set.range_descending((Unbounded, after)),
     };
-    let (elements, next) = page(elements, limit, String::len).await?;
+    let (elements, next) =
+        page(elements, limit, String::len).await.map_err(ApiError::reading("sorted set", &name))?;
     json(json!({ "elements": elements, "more": next.is_some() }))
 }
 
@@ -29,7 +30,7 @@ pub(in crate::http) async fn list(
 pub(in crate::http) async fn insert(
     Store(kvs): Store,
     Path((set, element)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     let inserted = kvs.sorted::<String>(&*set).insert(&element).await;
     json(json!({ "added": inserted.map_err(limits::of_text(element.len()))? }))
 }
@@ -38,9 +39,11 @@ pub(in crate::http) async fn insert(
 pub(in crate::http) async fn remove(
     Store(kvs): Store,
     Path((set, element)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     match kvs.sorted::<String>(&*set).remove(&element).await? {
-        true => done(),
-        false => Err(Refused::nothing(format!("the sorted set {set:?} has no {element:?}"))),
+        true => no_content(),
+        false => {
+            Err(ApiError::not_found(format!("the sorted set {set:?} has no element {element:?}")))
+        }
     }
 }

@@ -1,6 +1,6 @@
-//! Tables of JSON records.
+//! `/v1/tables`: tables of JSON records.
 //!
-//! Keys, and values that are asked for, are typed as on the Redis port: `7` is a number, `"7"` and `Saka` are texts.
+//! Keys and query values are parsed as on the Redis port: `7` is a number, while `"7"` and `Saka` are strings.
 
 use std::ops::Bound::{Included, Unbounded};
 
@@ -12,52 +12,52 @@ use serde_json::{Value, json};
 
 use crate::common::json::value;
 use crate::http::cursor::Cursor;
-use crate::http::request::{Given, Parameters, Path, Store, Whole};
-use crate::http::response::{Answer, Refused, created, done, json};
+use crate::http::request::{FullBody, JsonBody, Parameters, Path, Store};
+use crate::http::response::{ApiError, ApiResult, created, json, no_content};
 
 fn table(kvs: &Kvs, name: &str) -> Table<Value, JsonRecord> {
     kvs.entities().existing_table(name)
 }
 
-/// What a table is to have.
+/// The body of a create request: the key fields and the indexes.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[derive(Default)]
-pub(in crate::http) struct Declared {
+pub(in crate::http) struct CreateRequest {
     key: Vec<String>,
     indexes: Vec<Vec<String>>,
     unique: Vec<Vec<String>>,
 }
 
-/// Makes a table with these indexes, or adds those that it doesn't have.
+/// Creates a table with these indexes, or adds the missing indexes to an existing table.
 pub(in crate::http) async fn create(
     Store(kvs): Store,
     Path(name): Path<String>,
-    Given(declared): Given<Declared>,
-) -> Answer {
+    JsonBody(declared): JsonBody<CreateRequest>,
+) -> ApiResult {
     let mut indexes = Indexes::new();
     if !declared.key.is_empty() {
         indexes = indexes.key(declared.key);
     }
     indexes = declared.indexes.into_iter().fold(indexes, Indexes::on);
     indexes = declared.unique.into_iter().fold(indexes, Indexes::unique);
-    // It may take longer than the client waits.
+    // Building the indexes continues even if the client disconnects.
     uncancelled(async move { kvs.table::<Value, JsonRecord>(&*name, &indexes).await.map(drop) })
         .await?;
-    done()
+    no_content()
 }
 
-/// How many records there are, and which indexes.
-pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -> Answer {
+/// Returns the record counts and the indexes of a table.
+pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
     json(table(&kvs, &name).info().await?)
 }
 
-/// Some records, in the order of an index or of their keys.
+/// Returns a page of records, in index order or key order.
 pub(in crate::http) async fn find(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
-) -> Answer {
+) -> ApiResult {
     let table = table(&kvs, &name);
     let mut query = match parameters.take("by") {
         Some(fields) => table.find(fields.split(',')),
@@ -80,31 +80,31 @@ pub(in crate::http) async fn find(
         let record = RawValue::from_string(row.record.text).map_err(damaged)?;
         Ok(json!({ "key": row.key, "record": record }))
     });
-    let records = records.collect::<Result<Vec<_>, Refused>>()?;
+    let records = records.collect::<Result<Vec<_>, ApiError>>()?;
     json(json!({ "records": records, "more": next.is_some(), "next": next.map(Cursor) }))
 }
 
-fn damaged(problem: serde_json::Error) -> Refused {
+fn damaged(problem: serde_json::Error) -> ApiError {
     kvs::DbaError::Decode { what: "record of a table", detail: problem.to_string() }.into()
 }
 
-/// A record.
+/// Returns a record.
 pub(in crate::http) async fn get(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     match table(&kvs, &name).get(&value(key.clone())).await? {
         Some(record) => json(RawValue::from_string(record.text).map_err(damaged)?),
         None => Err(missing(&name, &key)),
     }
 }
 
-/// Puts a record, for the newest schema version that there is.
+/// Writes a record with the table's newest schema version.
 pub(in crate::http) async fn put(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-    body: Whole,
-) -> Answer {
+    body: FullBody,
+) -> ApiResult {
     let table = table(&kvs, &name);
     let version = table.info().await?.newest_version();
     let record = JsonRecord { version, text: body.text("a record")? };
@@ -118,13 +118,13 @@ pub(in crate::http) async fn put(
 pub(in crate::http) async fn delete(
     Store(kvs): Store,
     Path((name, key)): Path<(String, String)>,
-) -> Answer {
+) -> ApiResult {
     match table(&kvs, &name).delete(&value(key.clone())).await? {
-        true => done(),
+        true => no_content(),
         false => Err(missing(&name, &key)),
     }
 }
 
-fn missing(table: &str, key: &str) -> Refused {
-    Refused::nothing(format!("the table {table:?} has no record {key:?}"))
+fn missing(table: &str, key: &str) -> ApiError {
+    ApiError::not_found(format!("the table {table:?} has no record {key:?}"))
 }

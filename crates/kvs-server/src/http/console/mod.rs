@@ -1,5 +1,5 @@
-//! The console: a page for browsers, with all that it needs in this program. It asks `/v1`, `/readyz` and `/metrics` as
-//! anybody may.
+//! The web console. Its static files are compiled into the binary, and it uses only the public endpoints `/v1`,
+//! `/readyz` and `/metrics`.
 
 use axum::Router;
 use axum::http::header::{
@@ -13,7 +13,7 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// The files: path, type, content.
+/// The path, content type and content of each file.
 const FILES: &[(&str, &str, &str)] = &[
     ("/", HTML, include_str!("index.html")),
     ("/console/style.css", CSS, include_str!("style.css")),
@@ -31,7 +31,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/jobs.js", SCRIPT, include_str!("jobs.js")),
 ];
 
-/// What a browser may load and do on the page: nothing from elsewhere, and nobody may show it in a frame.
+/// The content security policy: no resources from other origins, and no embedding in frames.
 const POLICY: &str = "default-src 'self'; img-src 'self' data:; frame-ancestors 'none'; form-action 'none'; base-uri 'none'";
 
 pub(super) fn router() -> Router<App> {

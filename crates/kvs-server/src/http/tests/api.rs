@@ -25,16 +25,16 @@ impl Node for Lonely {
     }
 }
 
-async fn serve(folder: &Path, passwords: Passwords) -> Listening {
-    let config = ClusterConfig::new(folder.join("data"), "127.0.0.1:0".parse().unwrap());
+async fn serve(dir: &Path, passwords: Passwords) -> Listening {
+    let config = ClusterConfig::new(dir.join("data"), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
-    listening(Arc::new(Lonely(kvs)), folder.join("archives"), passwords).await
+    listening(Arc::new(Lonely(kvs)), dir.join("archives"), passwords).await
 }
 
 pub(super) async fn node() -> (TempDir, Listening) {
-    let folder = tempfile::tempdir().unwrap();
-    let listening = serve(folder.path(), Passwords::default()).await;
-    (folder, listening)
+    let dir = tempfile::tempdir().unwrap();
+    let listening = serve(dir.path(), Passwords::default()).await;
+    (dir, listening)
 }
 
 /// Status, head and body of the answer to a request.
@@ -117,8 +117,8 @@ async fn each_route_does_what_its_description_shows() {
         let (method, example) = (route.method, route.example);
         let (status, _, body) = ask(&at, method, example.url, "", example.body).await;
         assert_eq!(status, example.status, "{method} {}: {body}", example.url);
-        if !example.answer.is_empty() {
-            assert_eq!(timeless(&body), timeless(example.answer), "{method} {}", example.url);
+        if !example.response.is_empty() {
+            assert_eq!(timeless(&body), timeless(example.response), "{method} {}", example.url);
         }
     }
     let (_, _, served) = ask(&at, "get", "/v1/openapi.json", "", "").await;
@@ -289,9 +289,9 @@ async fn lists_go_on_where_a_page_has_ended() {
 
 #[tokio::test]
 async fn with_the_second_password_one_may_read() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let passwords = Passwords { full: Some("all".into()), reading: Some("some".into()) };
-    let at = serve(folder.path(), passwords).await;
+    let at = serve(dir.path(), passwords).await;
     let with = |password: &str| format!("Authorization: Bearer {password}\r\n");
     assert_eq!(ask(&at, "put", "/v1/records/a", &with("some"), "v").await.0, 403);
     assert_eq!(ask(&at, "put", "/v1/records/a", &with("all"), "v").await.0, 204);

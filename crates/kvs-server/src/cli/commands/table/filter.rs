@@ -1,4 +1,5 @@
-//! What `kvs table query` asks for, as in `team=Arsenal` and `rating=80..90`, and the index that serves it.
+//! Parses the conditions of `kvs table query`, such as `team=Arsenal` and `rating=80..90`, and selects an index for
+//! them.
 
 use std::ops::Bound;
 
@@ -8,28 +9,28 @@ use serde_json::{Deserializer, Value};
 use crate::common::error::{Failure, Result};
 use crate::common::json;
 
-/// What no value begins with that isn't in quotation marks: the signs of other query languages.
-const SIGNS: [char; 5] = ['=', '<', '>', '[', '{'];
+/// Operators of other query languages. An unquoted value must not start with one of them.
+const OPERATORS: [char; 5] = ['=', '<', '>', '[', '{'];
 
-/// What a field has to be.
+/// A condition on one field.
 #[derive(Debug, PartialEq)]
 pub(super) struct Condition {
     pub(super) field: String,
-    pub(super) is: Is,
+    pub(super) predicate: Predicate,
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Is {
+pub(super) enum Predicate {
     Equal(Value),
-    Within(Bound<Value>, Bound<Value>),
+    Range(Bound<Value>, Bound<Value>),
 }
 
 impl Condition {
-    /// Reads a condition, and its values as `read` does, unless they are in quotation marks.
+    /// Parses a condition. Unquoted values are converted with `read`.
     ///
     /// # Errors
-    /// [`Failure::Usage`] with how conditions are written.
-    pub(super) fn read(text: &str, read: fn(&str) -> Value) -> Result<Self> {
+    /// Returns [`Failure::Usage`] explaining the syntax.
+    pub(super) fn parse(text: &str, read: fn(&str) -> Value) -> Result<Self> {
         let condition = || {
             let (field, value) = text.split_once('=')?;
             let field = field.trim();
@@ -37,42 +38,42 @@ impl Condition {
                 return None;
             }
             let value_of =
-                |word: &str| if word.starts_with('"') { typed(word) } else { read(word) };
+                |word: &str| if word.starts_with('"') { as_json(word) } else { read(word) };
             let bound = |word: &str| match word {
                 "" => Bound::Unbounded,
                 word => Bound::Included(value_of(word)),
             };
             let (start, rest) = word(value)?;
-            let is = match rest.strip_prefix("..").map(word) {
-                None if rest.is_empty() => Is::Equal(value_of(start)),
+            let predicate = match rest.strip_prefix("..").map(word) {
+                None if rest.is_empty() => Predicate::Equal(value_of(start)),
                 Some(Some((end, ""))) if !end.starts_with('.') => {
-                    Is::Within(bound(start), bound(end))
+                    Predicate::Range(bound(start), bound(end))
                 }
                 _ => return None,
             };
-            Some(Self { field: field.to_owned(), is })
+            Some(Self { field: field.to_owned(), predicate })
         };
         condition().ok_or_else(|| {
             Failure::Usage(format!(
-                "{text:?} is no condition, as team=Arsenal, rating=80..90, rating=80.. and rating=..90 are; a text \
-                 with such signs needs quotation marks, as in 'team=\"=A\"'"
+                "{text:?} is not a valid condition; write team=Arsenal, rating=80..90, rating=80.. or rating=..90, and \
+                 quote a string that contains operators, e.g. 'team=\"=A\"'"
             ))
         })
     }
 }
 
-/// The fields of an index that serves these conditions, which has to be the one on the fields `by` if there are any.
+/// Returns the fields of an index that can answer `conditions`. If `by` is given, only that index is considered.
 ///
 /// # Errors
-/// [`Failure::Refused`] with what to do if there is none, or if it doesn't have all records yet.
-pub(super) fn serving<'a>(
+/// Returns [`Failure::Refused`] with advice if no index is suitable, or if the suitable one is still being built.
+pub(super) fn select_index<'a>(
     table: &str,
     info: &'a TableInfo,
     conditions: &[Condition],
     by: Option<&[String]>,
 ) -> Result<&'a [String]> {
     let mut indexes = info.indexes.iter().filter(|index| {
-        by.is_none_or(|by| by == index.fields.as_slice()) && serves(&index.fields, conditions)
+        by.is_none_or(|by| by == index.fields.as_slice()) && is_suitable(&index.fields, conditions)
     });
     let first = indexes.next();
     let ready = first.into_iter().chain(indexes).find(|index| index.is_ready);
@@ -84,22 +85,22 @@ pub(super) fn serving<'a>(
             let unique = if index.is_unique { " --unique" } else { "" };
             let fields = index.fields.join(",");
             format!(
-                "the index on {fields} of table {table:?} is still being built; if nobody builds it, `kvs table index \
-                 {table} {fields}{unique}` goes on with it"
+                "the index on {fields} of table {table:?} is still being built; if the build was interrupted, resume it \
+                 with `kvs table index {table} {fields}{unique}`"
             )
         }
         None => {
             let indexes: Vec<_> = info.indexes.iter().map(|index| index.fields.join(",")).collect();
             let indexes = if indexes.is_empty() { "none".to_owned() } else { indexes.join("; ") };
             let advice = advice(table, &info.key, conditions, by);
-            format!("no index serves this: {advice}; indexes of the table: {indexes}")
+            format!("no index can answer this query: {advice}; existing indexes: {indexes}")
         }
     }))
 }
 
-/// Whether an index on these fields gives what the conditions ask for.
-fn serves(fields: &[String], conditions: &[Condition]) -> bool {
-    let (ranges, equal) = parted(conditions);
+/// Returns whether an index on `fields` can answer `conditions`.
+fn is_suitable(fields: &[String], conditions: &[Condition]) -> bool {
+    let (ranges, equal) = split_ranges(conditions);
     ranges.len() <= 1
         && fields.split_at_checked(equal.len()).is_some_and(|(first, rest)| {
             first.iter().all(|field| equal.iter().any(|it| it.field == *field))
@@ -107,14 +108,14 @@ fn serves(fields: &[String], conditions: &[Condition]) -> bool {
         })
 }
 
-/// The conditions with a range, and the others.
-fn parted(conditions: &[Condition]) -> (Vec<&Condition>, Vec<&Condition>) {
-    conditions.iter().partition(|it| matches!(it.is, Is::Within(..)))
+/// Splits conditions into ranges and equalities.
+fn split_ranges(conditions: &[Condition]) -> (Vec<&Condition>, Vec<&Condition>) {
+    conditions.iter().partition(|it| matches!(it.predicate, Predicate::Range(..)))
 }
 
-/// What to do about conditions that no index of a table with this key serves.
+/// Suggests a fix for conditions that no index can answer. `key` lists the table's key fields.
 fn advice(table: &str, key: &[String], conditions: &[Condition], by: Option<&[String]>) -> String {
-    let (ranges, equal) = parted(conditions);
+    let (ranges, equal) = split_ranges(conditions);
     let mut fields: Vec<String> = Vec::new();
     for Condition { field, .. } in equal.into_iter().chain(ranges.iter().copied()) {
         if !fields.contains(field) {
@@ -123,22 +124,21 @@ fn advice(table: &str, key: &[String], conditions: &[Condition], by: Option<&[St
     }
     let is_key = fields.len() == key.len() && key.iter().all(|field| fields.contains(field));
     if is_key && ranges.is_empty() && !fields.is_empty() {
-        return format!("`kvs table get {table}` prints the record with a key");
+        return format!("use `kvs table get {table}` to look up a key");
     }
-    if !serves(&fields, conditions) {
-        return "a field can have one condition, and one field a range".to_owned();
+    if !is_suitable(&fields, conditions) {
+        return "use one condition per field, and at most one range".to_owned();
     }
     match by {
-        Some(by) if !serves(by, conditions) => {
-            "the one to go by has to begin with the fields that are equal to something, and go on with the one that \
-             has a range"
+        Some(by) if !is_suitable(by, conditions) => {
+            "the --by index must start with the equality fields, followed by the range field"
                 .to_owned()
         }
         by => format!("`kvs table index {table} {}` adds one", by.unwrap_or(&fields).join(",")),
     }
 }
 
-/// The word that a text begins with, up to two points or the second quotation mark, and what follows it.
+/// Splits off the first value of `text`: a quoted string, or everything before `..`.
 fn word(text: &str) -> Option<(&str, &str)> {
     let text = text.trim();
     let end = if text.starts_with('"') {
@@ -148,11 +148,11 @@ fn word(text: &str) -> Option<(&str, &str)> {
     } else {
         text.find("..").unwrap_or(text.len())
     };
-    text.split_at_checked(end).filter(|(word, _)| !word.starts_with(SIGNS))
+    text.split_at_checked(end).filter(|(word, _)| !word.starts_with(OPERATORS))
 }
 
-/// A value as it is typed: `7`, `true` and `"7"` as in JSON, anything else a text.
-pub(super) fn typed(text: &str) -> Value {
+/// Parses `7`, `true` and `"7"` as JSON, and anything else as a string.
+pub(super) fn as_json(text: &str) -> Value {
     match json::read(text) {
         Ok(value @ (Value::Number(_) | Value::Bool(_) | Value::String(_))) => value,
         _ => text.into(),
@@ -170,28 +170,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_are_read_as_they_are_typed() {
+    fn conditions_are_parsed() {
         let from = |value| Bound::Included(value);
-        for (text, field, is) in [
-            ("team=Arsenal", "team", Is::Equal(json!("Arsenal"))),
-            ("rating = 7", "rating", Is::Equal(json!(7))),
-            ("id=18446744073709551616", "id", Is::Equal(json!("18446744073709551616"))),
-            ("team=", "team", Is::Equal(json!(""))),
-            ("team=\"=A..\"", "team", Is::Equal(json!("=A.."))),
-            ("rating=80..90.5", "rating", Is::Within(from(json!(80)), from(json!(90.5)))),
-            ("rating=80..", "rating", Is::Within(from(json!(80)), Bound::Unbounded)),
-            ("rating=..-1", "rating", Is::Within(Bound::Unbounded, from(json!(-1)))),
-            ("x=\"7\"..\"<\"", "x", Is::Within(from(json!("7")), from(json!("<")))),
+        for (text, field, predicate) in [
+            ("team=Arsenal", "team", Predicate::Equal(json!("Arsenal"))),
+            ("rating = 7", "rating", Predicate::Equal(json!(7))),
+            ("id=18446744073709551616", "id", Predicate::Equal(json!("18446744073709551616"))),
+            ("team=", "team", Predicate::Equal(json!(""))),
+            ("team=\"=A..\"", "team", Predicate::Equal(json!("=A.."))),
+            ("rating=80..90.5", "rating", Predicate::Range(from(json!(80)), from(json!(90.5)))),
+            ("rating=80..", "rating", Predicate::Range(from(json!(80)), Bound::Unbounded)),
+            ("rating=..-1", "rating", Predicate::Range(Bound::Unbounded, from(json!(-1)))),
+            ("x=\"7\"..\"<\"", "x", Predicate::Range(from(json!("7")), from(json!("<")))),
         ] {
-            let expected = Condition { field: field.to_owned(), is };
-            assert_eq!(Condition::read(text, typed).unwrap(), expected, "{text}");
+            let expected = Condition { field: field.to_owned(), predicate };
+            assert_eq!(Condition::parse(text, as_json).unwrap(), expected, "{text}");
         }
-        let quoted = Condition::read("x=\"7\"", as_text).unwrap();
-        assert_eq!(quoted.is, Is::Equal(json!("7")));
+        let quoted = Condition::parse("x=\"7\"", as_text).unwrap();
+        assert_eq!(quoted.predicate, Predicate::Equal(json!("7")));
     }
 
     #[test]
-    fn other_languages_are_refused() {
+    fn foreign_syntax_is_rejected() {
         for text in [
             "rating",
             "=5",
@@ -204,8 +204,11 @@ mod tests {
             "rating=[1 TO 5]",
             "team=\"A\" FC",
         ] {
-            let refused = Condition::read(text, typed).unwrap_err().to_string();
-            assert!(refused.contains("is no condition, as team=Arsenal"), "{text}: {refused}");
+            let refused = Condition::parse(text, as_json).unwrap_err().to_string();
+            assert!(
+                refused.contains("is not a valid condition; write team=Arsenal"),
+                "{text}: {refused}"
+            );
         }
     }
 
@@ -214,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_serves_or_the_error_says_what_does() {
+    fn an_index_is_selected_or_suggested() {
         let info = |indexes: Value| -> TableInfo {
             let info = json!({ "versions": {}, "key": ["id"], "indexes": indexes });
             serde_json::from_value(info).unwrap()
@@ -224,53 +227,52 @@ mod tests {
             index(&["team", "rating"], false, true),
             index(&["name"], true, false),
         ]));
-        let serving = |info: &TableInfo, conditions: &[&str], by: Option<&str>| {
-            let conditions = conditions.iter().map(|text| Condition::read(text, typed).unwrap());
+        let select_index = |info: &TableInfo, conditions: &[&str], by: Option<&str>| {
+            let conditions = conditions.iter().map(|text| Condition::parse(text, as_json).unwrap());
             let conditions: Vec<_> = conditions.collect();
             let by = by.map(|by| vec![by.to_owned()]);
-            let found = super::serving("t", info, &conditions, by.as_deref());
+            let found = super::select_index("t", info, &conditions, by.as_deref());
             found.map_or_else(|error| error.to_string(), |fields| fields.join(","))
         };
-        let none = "no index serves this: ";
-        let there = "; indexes of the table: team; team,rating; name";
+        let none = "no index can answer this query: ";
+        let existing = "; existing indexes: team; team,rating; name";
         for (conditions, by, expected) in [
             (&["team=A"][..], None, "team,rating".to_owned()),
             (&["rating=80..", "team=A"], None, "team,rating".to_owned()),
             (
                 &["team=A"],
                 Some("team"),
-                "the index on team of table \"t\" is still being built; if nobody builds it, `kvs table index t \
-                 team` goes on with it"
+                "the index on team of table \"t\" is still being built; if the build was interrupted, resume it with \
+                 `kvs table index t team`"
                     .to_owned(),
             ),
             (
                 &["name=Ann"],
                 None,
-                "the index on name of table \"t\" is still being built; if nobody builds it, `kvs table index t \
-                 name --unique` goes on with it"
+                "the index on name of table \"t\" is still being built; if the build was interrupted, resume it with \
+                 `kvs table index t name --unique`"
                     .to_owned(),
             ),
-            (&["rating=80.."], None, format!("{none}`kvs table index t rating` adds one{there}")),
-            (&[], Some("rating"), format!("{none}`kvs table index t rating` adds one{there}")),
-            (&["id=7"], None, format!("{none}`kvs table get t` prints the record with a key{there}")),
-            (&["id=7.."], None, format!("{none}`kvs table index t id` adds one{there}")),
+            (&["rating=80.."], None, format!("{none}`kvs table index t rating` adds one{existing}")),
+            (&[], Some("rating"), format!("{none}`kvs table index t rating` adds one{existing}")),
+            (&["id=7"], None, format!("{none}use `kvs table get t` to look up a key{existing}")),
+            (&["id=7.."], None, format!("{none}`kvs table index t id` adds one{existing}")),
             (
                 &["rating=80..", "rating=..90"],
                 None,
-                format!("{none}a field can have one condition, and one field a range{there}"),
+                format!("{none}use one condition per field, and at most one range{existing}"),
             ),
             (
                 &["team=A"],
                 Some("rating"),
                 format!(
-                    "{none}the one to go by has to begin with the fields that are equal to something, and go on with \
-                     the one that has a range{there}"
+                    "{none}the --by index must start with the equality fields, followed by the range field{existing}"
                 ),
             ),
         ] {
-            assert_eq!(serving(&some, conditions, by), expected, "{conditions:?}");
+            assert_eq!(select_index(&some, conditions, by), expected, "{conditions:?}");
         }
-        let refused = serving(&info(json!([])), &["team=A"], None);
-        assert!(refused.ends_with("adds one; indexes of the table: none"), "{refused}");
+        let refused = select_index(&info(json!([])), &["team=A"], None);
+        assert!(refused.ends_with("adds one; existing indexes: none"), "{refused}");
     }
 }

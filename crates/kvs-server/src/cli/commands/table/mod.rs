@@ -1,4 +1,4 @@
-//! `kvs table`: records by key, and by indexes on their fields.
+//! `kvs table`: JSON records with secondary indexes.
 
 mod filter;
 mod import;
@@ -17,35 +17,35 @@ use serde_json::{Value, json};
 use crate::cli::args::table::{FieldNames, TableCommand};
 use crate::cli::documents::{Document, Documents};
 use crate::cli::progress;
-use crate::cli::target::Place;
+use crate::cli::target::Target;
 use crate::common::error::{self, Failure, Result};
 use crate::common::output::Output;
-use filter::{Condition, Is, as_text, serving, typed};
-use import::Steps;
+use filter::{Condition, Predicate, as_json, as_text, select_index};
+use import::Import;
 
-/// Whole numbers below this are exact as floats.
-const WHOLE_MAX: f64 = 9_007_199_254_740_992.0;
-/// How many records have columns in common on the screen.
+/// 2^53. Integers below this are exact as `f64`.
+const EXACT_INTEGER_MAX: f64 = 9_007_199_254_740_992.0;
+/// The number of records that are aligned together as one printed table.
 const SCREEN_ROWS: usize = 1_000;
 
 type Records = Table<Value, JsonRecord>;
 
-pub(crate) async fn run(command: TableCommand, place: &Place, out: &mut Output) -> Result {
+pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         TableCommand::Create { name, key, index, unique } => {
             let indexes = key.into_iter().fold(Indexes::new(), |all, FieldNames(it)| all.key(it));
             let indexes = index.into_iter().fold(indexes, |all, FieldNames(it)| all.on(it));
             let indexes = unique.into_iter().fold(indexes, |all, FieldNames(it)| all.unique(it));
-            declare(&place.open_or_create().await?, &name, &indexes, out).await?;
+            declare(&target.open_or_create().await?, &name, &indexes, out).await?;
             out.quiet(&json!({ "table": name }))
         }
         TableCommand::Put { name, path, key } => {
-            let (_kvs, table) = open(place, &name).await?;
+            let (_kvs, table) = open(target, &name).await?;
             let put = put(&table, &path, key, out.is_json()).await?;
             out.line(put, &json!({ "records": put }))
         }
         TableCommand::Get { name, key } => {
-            let (_kvs, table) = open(place, &name).await?;
+            let (_kvs, table) = open(target, &name).await?;
             for key in keys(&key) {
                 if let Some(record) = table.get(&key).await? {
                     let json = json!({ "key": key, "record": value(&record)? });
@@ -55,7 +55,7 @@ pub(crate) async fn run(command: TableCommand, place: &Place, out: &mut Output) 
             Err(no_record(&name, &key))
         }
         TableCommand::Delete { name, key } => {
-            let (_kvs, table) = open(place, &name).await?;
+            let (_kvs, table) = open(target, &name).await?;
             for key in keys(&key) {
                 if table.delete(&key).await? {
                     return out.quiet(&json!({ "deleted": key }));
@@ -64,12 +64,12 @@ pub(crate) async fn run(command: TableCommand, place: &Place, out: &mut Output) 
             Err(no_record(&name, &key))
         }
         TableCommand::Query { name, conditions, by, descending, limit } => {
-            let (_kvs, table) = open(place, &name).await?;
+            let (_kvs, table) = open(target, &name).await?;
             let info = table.info().await?;
             let by = by.map(|FieldNames(by)| by);
-            // 7 is a number, and if none is found, a text.
-            for read in [typed, as_text] {
-                let conditions = conditions.iter().map(|text| Condition::read(text, read));
+            // Try `7` as a number first, and as a string if nothing matches.
+            for read in [as_json, as_text] {
+                let conditions = conditions.iter().map(|text| Condition::parse(text, read));
                 let conditions = conditions.collect::<Result<Vec<_>>>()?;
                 let query = query(&name, &table, &info, &conditions, by.as_deref())?;
                 let query = if descending { query.descending() } else { query };
@@ -84,7 +84,7 @@ pub(crate) async fn run(command: TableCommand, place: &Place, out: &mut Output) 
             Ok(())
         }
         TableCommand::Index { name, fields: FieldNames(fields), drop: true, .. } => {
-            match open(place, &name).await?.1.drop_index(fields.clone()).await? {
+            match open(target, &name).await?.1.drop_index(fields.clone()).await? {
                 true => out.quiet(&json!({ "dropped": fields })),
                 false => {
                     let fields = fields.join(",");
@@ -93,7 +93,7 @@ pub(crate) async fn run(command: TableCommand, place: &Place, out: &mut Output) 
             }
         }
         TableCommand::Index { name, fields: FieldNames(fields), unique, .. } => {
-            let (kvs, _) = open(place, &name).await?;
+            let (kvs, _) = open(target, &name).await?;
             let indexes = match unique {
                 true => Indexes::new().unique(fields.clone()),
                 false => Indexes::new().on(fields.clone()),
@@ -101,10 +101,10 @@ pub(crate) async fn run(command: TableCommand, place: &Place, out: &mut Output) 
             declare(&kvs, &name, &indexes, out).await?;
             out.quiet(&json!({ "index": fields }))
         }
-        TableCommand::Status { name } => status(&open(place, &name).await?.1.info().await?, out),
+        TableCommand::Status { name } => status(&open(target, &name).await?.1.info().await?, out),
         TableCommand::Verify { name } => {
-            let spinner = progress::spinner(out.is_json(), "looking at all rows");
-            let found = open(place, &name).await?.1.verify().await?;
+            let spinner = progress::spinner(out.is_json(), "verifying");
+            let found = open(target, &name).await?.1.verify().await?;
             drop(spinner);
             let (records, terms, problems) = (found.records, found.terms, found.problems);
             let json = json!({ "records": records, "terms": terms, "problems": problems });
@@ -112,22 +112,24 @@ pub(crate) async fn run(command: TableCommand, place: &Place, out: &mut Output) 
             match problems.first() {
                 None => Ok(()),
                 Some(first) => {
-                    let (count, more) = (problems.len(), "remove the index, and add it again");
-                    Err(Failure::Refused(format!("{count} rows are wrong, as {first}; {more}")))
+                    let (count, advice) = (problems.len(), "drop the index and add it again");
+                    Err(Failure::Refused(format!(
+                        "{count} rows are inconsistent, e.g. {first}; {advice}"
+                    )))
                 }
             }
         }
         TableCommand::Drop { name } => {
-            let (kvs, _) = open(place, &name).await?;
+            let (kvs, _) = open(target, &name).await?;
             kvs.entities().remove(name.as_str(), &CallOptions::default()).await?;
             out.quiet(&json!({ "dropped": name }))
         }
     }
 }
 
-/// The store, and the table that is there.
-async fn open(place: &Place, name: &str) -> Result<(Kvs, Records)> {
-    let kvs = place.open().await?;
+/// Opens the target and an existing table in it.
+async fn open(target: &Target, name: &str) -> Result<(Kvs, Records)> {
+    let kvs = target.open().await?;
     let table: Records = kvs.entities().existing_table(name);
     match table.info().await {
         Ok(_) => Ok((kvs, table)),
@@ -144,59 +146,61 @@ async fn declare(kvs: &Kvs, name: &str, indexes: &Indexes, out: &Output) -> Resu
     Ok(())
 }
 
-/// Puts the records of a file, once all that can be known of them before is right.
+/// Validates the records in a file and then imports them. Returns their number.
 async fn put(
     table: &Records,
     path: &Path,
     key: Option<FieldNames>,
     no_progress: bool,
 ) -> Result<usize> {
-    // They are taken for the newest there are.
+    // The records are assumed to have the table's newest schema version.
     let info = table.info().await?;
     let version = info.newest_version();
     let key = key.map_or_else(|| info.key.clone(), |FieldNames(key)| key);
     if key.is_empty() {
-        let problem = "the table doesn't say which fields are the key: --key FIELDS";
+        let problem = "the table has no key fields; pass --key FIELDS";
         return Err(Failure::Usage(problem.to_owned()));
     }
     let documents = Documents::read(path, &key)?;
     documents.notes.iter().for_each(|note| error::note(note, no_progress));
     check_unique(&documents, &info)?;
 
-    let _spinner = progress::spinner(no_progress, "putting records");
+    let _spinner = progress::spinner(no_progress, "importing");
     let total = documents.all.len();
     let rows = documents.all.into_iter().map(|Document { key, value, .. }| {
         let key = one_or_list(key.into_iter().map(canonical).collect());
         (key, JsonRecord { version, text: value.to_string() })
     });
-    Steps::new(table, rows).put().await?;
+    Import::new(table, rows).put().await?;
     Ok(total)
 }
 
-/// A part of a key as the table gives it back: 7 for 7.0.
+/// Normalizes a key field as the table does: 7.0 becomes 7.
 fn canonical(part: Value) -> Value {
-    let is_whole = |float: &f64| float.fract() == 0.0 && float.abs() < WHOLE_MAX;
+    let is_whole = |float: &f64| float.fract() == 0.0 && float.abs() < EXACT_INTEGER_MAX;
     match part.as_f64().filter(is_whole) {
         Some(float) if part.is_f64() => Value::from(float as i64),
         _ => part,
     }
 }
 
-/// Refuses a file of which two records can't both be in the table.
+/// Rejects a file in which two records would violate a unique index.
 fn check_unique(documents: &Documents, info: &TableInfo) -> Result {
     let name = |values: &[Value]| serde_json::to_string(values).unwrap_or_default();
-    // Of several records with one key the last one stays.
+    // If a key repeats, its last record wins.
     let last: HashMap<_, _> =
         documents.all.iter().enumerate().map(|(at, it)| (name(&it.key), at)).collect();
     let stays = |(at, it): &(usize, &Document)| last.get(&name(&it.key)) == Some(at);
     for index in info.indexes.iter().filter(|index| index.is_unique) {
         let mut seen = HashMap::new();
         for (_, document) in documents.all.iter().enumerate().filter(stays) {
-            let values = index.fields.iter().map(|field| member(&document.value, field).cloned());
+            let values =
+                index.fields.iter().map(|field| field_value(&document.value, field).cloned());
             let Some(values) = values.collect::<Option<Vec<_>>>() else { continue };
             if let Some(first) = seen.insert(name(&values), document.place) {
                 let fields = index.fields.join(",");
-                let problem = format!("{first} has the same {fields}, and no two records may");
+                let problem =
+                    format!("{first} has the same {fields}, which violates a unique index");
                 return Err(documents.refused(document, &problem));
             }
         }
@@ -204,8 +208,8 @@ fn check_unique(documents: &Documents, info: &TableInfo) -> Result {
     Ok(())
 }
 
-/// The field of that name, unless it is `null`; `team.name` is the member `name` of the object `team`.
-fn member<'a>(record: &'a Value, name: &str) -> Option<&'a Value> {
+/// Returns a field unless it is missing or `null`. A dotted name such as `team.name` selects a nested field.
+fn field_value<'a>(record: &'a Value, name: &str) -> Option<&'a Value> {
     let inner = || record.pointer(&format!("/{}", name.replace('.', "/")));
     record.get(name).or_else(inner).filter(|value| !value.is_null())
 }
@@ -217,12 +221,12 @@ fn one_or_list(parts: Vec<Value>) -> Value {
     }
 }
 
-/// What a typed key may mean: 7 is a number, and if there is none, a text.
+/// Returns both readings of a key argument, in the order to try them: `7` as a number, then as a string.
 fn keys(parts: &[String]) -> [Value; 2] {
-    [typed, as_text].map(|read| one_or_list(parts.iter().map(|part| read(part)).collect()))
+    [as_json, as_text].map(|read| one_or_list(parts.iter().map(|part| read(part)).collect()))
 }
 
-/// The query by an index that serves these conditions.
+/// Builds the query for `conditions` on a suitable index.
 fn query(
     name: &str,
     table: &Records,
@@ -233,44 +237,46 @@ fn query(
     if conditions.is_empty() && by.is_none() {
         return Ok(table.all());
     }
-    let fields = serving(name, info, conditions, by)?;
+    let fields = select_index(name, info, conditions, by)?;
     let mut query = table.find(fields);
     for field in fields {
-        let is = conditions.iter().find(|it| it.field == *field).map(|it| &it.is);
-        query = match is {
-            Some(Is::Equal(value)) => query.equal(value),
-            Some(Is::Within(start, end)) => return Ok(query.range((start.clone(), end.clone()))),
+        let predicate = conditions.iter().find(|it| it.field == *field).map(|it| &it.predicate);
+        query = match predicate {
+            Some(Predicate::Equal(value)) => query.equal(value),
+            Some(Predicate::Range(start, end)) => {
+                return Ok(query.range((start.clone(), end.clone())));
+            }
             None => break,
         };
     }
     Ok(query)
 }
 
-/// Prints records, for people as columns, and tells whether there are any.
+/// Prints the query's records as JSON or in columns. Returns whether there were any.
 async fn print(
     query: TableQuery<Value, JsonRecord>,
     key: &[String],
     out: &mut Output,
 ) -> Result<bool> {
     let mut rows = query.stream();
-    let (mut some, mut is_any) = (Vec::new(), false);
-    while let Some(TableRow { key: of, record }) = rows.try_next().await? {
+    let (mut batch, mut is_any) = (Vec::new(), false);
+    while let Some(TableRow { key: row_key, record }) = rows.try_next().await? {
         let record = value(&record)?;
         is_any = true;
         if out.is_json() {
-            out.json(&json!({ "key": of, "record": record }))?;
+            out.json(&json!({ "key": row_key, "record": record }))?;
             continue;
         }
-        some.push((of, record));
-        if some.len() == SCREEN_ROWS {
-            columns(&std::mem::take(&mut some), key, out)?;
+        batch.push((row_key, record));
+        if batch.len() == SCREEN_ROWS {
+            columns(&std::mem::take(&mut batch), key, out)?;
         }
     }
-    columns(&some, key, out)?;
+    columns(&batch, key, out)?;
     Ok(is_any)
 }
 
-/// The key, or the fields that it is made of, and then all other fields.
+/// Prints records in columns: first the key or the key fields, then all other fields.
 fn columns(rows: &[(Value, Value)], key: &[String], out: &mut Output) -> Result {
     let mut names: Vec<&str> = key.iter().map(String::as_str).collect();
     for (_, record) in rows {
@@ -281,7 +287,7 @@ fn columns(rows: &[(Value, Value)], key: &[String], out: &mut Output) -> Result 
             }
         }
     }
-    let shown = |value: Option<&Value>| match value {
+    let cell = |value: Option<&Value>| match value {
         None | Some(Value::Null) => String::new(),
         Some(Value::String(text)) => text.clone(),
         Some(value) => value.to_string(),
@@ -292,9 +298,9 @@ fn columns(rows: &[(Value, Value)], key: &[String], out: &mut Output) -> Result 
     let alignments: Vec<_> = key.is_empty().then_some(Left).into_iter().chain(alignments).collect();
     let header = key.is_empty().then_some("key").into_iter().chain(names.iter().copied());
     let header = header.map(str::to_owned).collect();
-    let cells = rows.iter().map(|(of, record)| {
-        let of = key.is_empty().then(|| shown(Some(of))).into_iter();
-        of.chain(names.iter().map(|name| shown(record.get(name)))).collect()
+    let cells = rows.iter().map(|(row_key, record)| {
+        let row_key = key.is_empty().then(|| cell(Some(row_key))).into_iter();
+        row_key.chain(names.iter().map(|name| cell(record.get(name)))).collect()
     });
     out.table(Some(header), &alignments, cells)
 }
