@@ -1,4 +1,4 @@
-// Clicks through the console of a node as a person would. CONSOLE is its address, CHROMIUM the browser.
+// Clicks through the console of a node like a user. CONSOLE is the node's URL and CHROMIUM the browser's path.
 import assert from "node:assert/strict";
 import { chromium } from "playwright-core";
 
@@ -15,7 +15,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   const fits = async () => assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${page.url()} is wider than ${width}`);
   const go = (view) => page.getByRole("link", { name: view, exact: true }).click();
   const find = async (key) => {
-    await page.getByLabel("Key, or the beginning").fill(key);
+    await page.getByLabel("Key or name prefix").fill(key);
     await page.keyboard.press("Enter");
   };
 
@@ -24,7 +24,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "this node" }).waitFor();
   await fits();
 
-  // A feed that is there, by keyboard; what is stored stays text.
+  // Edit an existing feed by keyboard. Stored markup must be shown as text.
   await go("Data");
   await find("match/7");
   await page.getByRole("heading", { name: "match/7: a feed" }).waitFor();
@@ -35,7 +35,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "<b>goal</b>" }).waitFor({ state: "detached" });
   await fits();
 
-  // A hash, as an application has made it.
+  // Edit a hash that an application created.
   await fetch(`${address}v1/hashes/player%2F${width}`, { method: "POST", body: JSON.stringify({ name: "Saka" }) });
   await find(`player/${width}`);
   await page.getByRole("heading", { name: `player/${width}: a hash` }).waitFor();
@@ -47,7 +47,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "Saka" }).waitFor({ state: "detached" });
   await fits();
 
-  // A record that isn't there yet.
+  // Create a record.
   const key = `greeting ${width}`;
   await find(key);
   await page.getByLabel("Value of the record").fill("hello");
@@ -57,11 +57,11 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("heading", { name: `${key}: a record` }).waitFor();
   assert.equal(await page.getByLabel("Value of the record").inputValue(), "hello");
 
-  // What is no text can't be changed, and lines end as before.
+  // Binary values are read-only, and editing preserves line endings.
   const register = (name, options) => fetch(`${address}v1/registers/${name}`, options);
   await register("bytes", { method: "PUT", body: Uint8Array.from({ length: 256 }, (_, at) => at) });
   await find("bytes");
-  await page.getByText(/256 bytes.* no text/).waitFor();
+  await page.getByText(/256 bytes.* binary/).waitFor();
   assert.equal(await page.getByRole("button", { name: "Save" }).count(), 0);
   await register("lines", { method: "PUT", body: "one\r\ntwo\r\n" });
   await find("lines");
@@ -77,19 +77,19 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.goBack();
   await page.getByRole("heading", { name: "bytes: a register" }).waitFor();
 
-  // Views that are opened while the node doesn't answer come to life with it, and keep what was typed.
+  // Views opened while the node is unreachable recover when it returns, and keep the user's input.
   await page.context().setOffline(true);
-  await page.getByText("This node does not answer").waitFor();
+  await page.getByText("This node is not responding").waitFor();
   await go("Jobs");
   await go("Data");
-  await page.getByLabel("Key, or the beginning").fill("typed");
-  await page.getByText("The list of names can't be read now").waitFor();
+  await page.getByLabel("Key or name prefix").fill("typed");
+  await page.getByText("The list of names could not be loaded").waitFor();
   await page.context().setOffline(false);
   await page.getByRole("link", { name: "match/7" }).waitFor();
-  assert.equal(await page.getByLabel("Key, or the beginning").inputValue(), "typed");
-  await page.getByText("This node does not answer").waitFor({ state: "detached" });
+  assert.equal(await page.getByLabel("Key or name prefix").inputValue(), "typed");
+  await page.getByText("This node is not responding").waitFor({ state: "detached" });
 
-  // An error takes the place of what was found before.
+  // An error replaces the previous search results.
   const index = `${address}v1/indexes/games`;
   const made = await fetch(index, { method: "PUT", body: JSON.stringify({ text: ["title"] }) });
   await go("Search");

@@ -1,4 +1,4 @@
-//! The validity dates of certificates: warnings in the log, and a metric.
+//! Monitors certificate expiry with log warnings and a metric.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,13 +13,13 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long before a certificate expires the daily warnings begin. The alert rule has the same value.
 const WARNING_PERIOD: Duration = DAY.saturating_mul(14);
 
-/// The validity periods of the certificates in a PEM file; `None` for one that can't be parsed.
+/// Returns the validity period of each certificate in a PEM file, or `None` for one that cannot be parsed.
 fn validities(pem: &[u8]) -> impl Iterator<Item = Option<Validity>> {
     CertificateDer::pem_slice_iter(pem)
         .map(|der| Some(*Certificate::from_der(&der.ok()?).ok()?.tbs_certificate().validity()))
 }
 
-/// Checks that the first certificate of a chain is valid at `now`, the time since 1970.
+/// Checks that the first certificate of a chain is valid at `now`, a Unix time.
 pub(super) fn check_dates(chain: &[u8], now: Duration) -> Result<(), String> {
     let Some(validity) = validities(chain).next().flatten() else { return Ok(()) };
     if now < validity.not_before.to_unix_duration() {

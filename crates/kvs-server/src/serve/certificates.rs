@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 struct Files {
     certificate: PathBuf,
     key: PathBuf,
-    /// Only a node's certificate has one.
+    /// Only set for the inter-node certificate.
     ca: Option<PathBuf>,
 }
 
@@ -48,7 +48,7 @@ impl Files {
         })
     }
 
-    /// Whether one is a pipe or the like. It can be read only once, and a second read may block.
+    /// Returns whether any file is not a regular file. A pipe can be read only once, and a second read may block.
     fn has_special_file(&self) -> bool {
         let is_special = |path: &Path| path.metadata().is_ok_and(|file| !file.is_file());
         is_special(&self.certificate)
@@ -64,7 +64,7 @@ impl Pem {
     }
 }
 
-/// Where a certificate is in use.
+/// The TLS configuration that uses a certificate.
 enum Target {
     Client(Tls),
     Node(Certificates),
@@ -148,7 +148,7 @@ impl Reloader {
     /// Loads the certificate of the Redis and HTTP ports, if there is one.
     ///
     /// # Errors
-    /// Files that can't be read, or don't belong together. An expired certificate is only reported.
+    /// Fails if a file is unreadable or the key does not match the certificate. An expired certificate is only logged.
     pub(super) fn load_client(&mut self, settings: &Settings) -> Result<Tls> {
         let (Some(certificate), Some(key)) =
             (settings.client_cert.clone(), settings.client_key.clone())

@@ -1,4 +1,4 @@
-//! What a node tells about itself, on the standard error.
+//! Sets up logging to stderr.
 
 use std::io::{self, Write};
 
@@ -9,34 +9,34 @@ use tracing_subscriber::filter::LevelFilter;
 
 use crate::common::error::{Failure, Result};
 
-/// The environment's say in what is logged, as in `debug` or `kvs_rng=debug,info`.
+/// The environment variable with the log filter, such as `debug` or `kvs_rng=debug,info`.
 const FILTER: &str = "KVS_LOG";
 
-/// How a line of the log looks.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// An object for each line, for machines.
+    /// One JSON object per line.
     Json,
 }
 
-/// What is logged if the environment says nothing. The consensus tells its inner life as `info`, and
-/// each attempt to reach a node that is down as an error, which the transport tells better.
+/// The default filter. `openraft` is silenced because it logs its internals at `info`, and every attempt to reach a
+/// failed node as an error. The transport reports those failures more usefully.
 const FILTER_DEFAULT: &str = "info,openraft=off";
 
-/// Begins to log, unless that was done before: `info` and worse, or what `KVS_LOG` says.
+/// Installs the global logger, unless one is already installed.
 ///
 /// # Errors
-/// A level in `KVS_LOG` that isn't known.
+/// Fails if `KVS_LOG` contains an unknown level.
 pub(super) fn start(format: LogFormat) -> Result {
-    let said = std::env::var(FILTER).ok().filter(|said| !said.trim().is_empty());
-    let filter = filter(said.as_deref().unwrap_or(FILTER_DEFAULT));
+    let spec = std::env::var(FILTER).ok().filter(|spec| !spec.trim().is_empty());
+    let filter = filter(spec.as_deref().unwrap_or(FILTER_DEFAULT));
     let filter = filter.map_err(|problem| Failure::Refused(format!("{FILTER}: {problem}")))?;
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Line::default);
-    // An error means that somebody logs already, which is as good.
+    // An error means that a logger is already installed, which is fine.
     let _ = match format {
         LogFormat::Text => log.try_init(),
         LogFormat::Json => log.json().flatten_event(true).try_init(),
@@ -44,8 +44,8 @@ pub(super) fn start(format: LogFormat) -> Result {
     Ok(())
 }
 
-/// Collects one event and writes it to the standard error as exactly one line, so that no text from a client or
-/// another node can forge a line or control a terminal.
+/// Buffers one event and writes it to stderr as exactly one line, so that text from a client or another node cannot
+/// forge a log line or control a terminal.
 #[derive(Default)]
 struct Line(Vec<u8>);
 
@@ -61,7 +61,7 @@ impl Write for Line {
 
 impl Drop for Line {
     fn drop(&mut self) {
-        // A node outlives its terminal, and keeps serving when its log can't be written.
+        // The node must keep serving if its terminal is gone or the log cannot be written.
         let _ = io::stderr().write_all(escaped(&String::from_utf8_lossy(&self.0)).as_bytes());
     }
 }
@@ -83,26 +83,26 @@ fn escaped(event: &str) -> String {
     line + "\n"
 }
 
-/// A list of levels, each for all or, as in `kvs_rng=debug`, for a part of the program.
+/// Parses a comma-separated list of levels, each either global or for one module, as in `kvs_rng=debug`.
 ///
-/// The library would take a level that it doesn't know for a part of the program, and log nothing else.
-fn filter(said: &str) -> Result<EnvFilter, String> {
-    let directive = |said: &str| {
-        let (part, level) = said.rsplit_once('=').unwrap_or(("", said));
+/// `EnvFilter` alone would take a misspelled level for a module name, and then log nothing else.
+fn filter(spec: &str) -> Result<EnvFilter, String> {
+    let directive = |spec: &str| {
+        let (module, level) = spec.rsplit_once('=').unwrap_or(("", spec));
         let level = if level.eq_ignore_ascii_case("warning") { "warn" } else { level };
         match level.parse::<LevelFilter>() {
-            Ok(level) if part.is_empty() => Ok(level.to_string()),
-            Ok(level) => Ok(format!("{part}={level}")),
-            // All that this part says.
-            Err(_) if said.starts_with("kvs") && part.is_empty() => Ok(said.to_owned()),
+            Ok(level) if module.is_empty() => Ok(level.to_string()),
+            Ok(level) => Ok(format!("{module}={level}")),
+            // A bare module name enables all levels for that module.
+            Err(_) if spec.starts_with("kvs") && module.is_empty() => Ok(spec.to_owned()),
             Err(_) => Err(format!(
-                "{level:?} is no level; there are off, error, warn, info, debug and trace, also for a part of the \
-                 program, as in kvs_rng=debug,info"
+                "{level:?} is not a log level; use off, error, warn, info, debug or trace, optionally per module, \
+                 as in kvs_rng=debug,info"
             )),
         }
     };
-    let said = said.split(',').map(str::trim).filter(|said| !said.is_empty());
-    let directives = said.map(directive).collect::<Result<Vec<_>, _>>()?;
+    let spec = spec.split(',').map(str::trim).filter(|spec| !spec.is_empty());
+    let directives = spec.map(directive).collect::<Result<Vec<_>, _>>()?;
     EnvFilter::builder().parse(directives.join(",")).map_err(|problem| problem.to_string())
 }
 
@@ -117,19 +117,19 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_understood_or_refused() {
-        for (said, expected) in [
+    fn log_levels_are_validated() {
+        for (spec, expected) in [
             ("warning", "warn"),
             ("DEBUG", "debug"),
             ("kvs_rng=Warning, info", "kvs_rng=warn,info"),
             ("kvs_rng", "kvs_rng=trace"),
             (FILTER_DEFAULT, "openraft=off,info"),
         ] {
-            assert_eq!(filter(said).unwrap().to_string(), expected, "{said}");
+            assert_eq!(filter(spec).unwrap().to_string(), expected, "{spec}");
         }
-        for said in ["DEBG", "verbose", "kvs_rng=DEBG", "info,DEBG"] {
-            let refused = filter(said).unwrap_err();
-            assert!(refused.contains("is no level; there are off, error, warn"), "{refused}");
+        for spec in ["DEBG", "verbose", "kvs_rng=DEBG", "info,DEBG"] {
+            let refused = filter(spec).unwrap_err();
+            assert!(refused.contains("is not a log level; use off, error, warn"), "{refused}");
         }
     }
 }

@@ -1,12 +1,12 @@
-//! `kvs serve`: a node that runs until it is told to stop.
+//! `kvs serve`: starts a node and runs it until a signal stops it.
 //!
-//! Settings come from flags, else from the environment (`KVS_…`), else from a TOML file, else from
-//! defaults. On SIGTERM or SIGINT a node takes in nobody else, answers what was asked, and ends with
-//! exit code 0. SIGHUP reloads its [`certificates`], whose [`certificate_expiry`] it monitors.
+//! Settings are taken from flags, then from the environment (`KVS_…`), then from a TOML file, then from the defaults.
+//! On SIGTERM or SIGINT the node stops accepting connections, finishes the requests in progress and exits with code 0.
+//! SIGHUP reloads its TLS certificates.
 //!
-//! - [`options`]: what can be said, and where. [`settings`]: what is meant, checked. [`values`]:
-//!   its parts.
-//! - [`logging`]: what a node tells about itself. [`status`]: what the ports tell of the ring.
+//! - [`options`]: the flags and the config file. [`values`]: their value types. [`settings`]: the validated result.
+//! - [`certificates`]: loading and reloading. [`certificate_expiry`]: expiry warnings.
+//! - [`logging`]: the log. [`status`]: the readiness and ring status that the front ends report.
 
 mod certificate_expiry;
 mod certificates;
@@ -35,18 +35,18 @@ use crate::http;
 use crate::resp;
 use crate::telemetry::Telemetry;
 use certificates::Reloader;
-use status::{Awaited, Member};
+use status::{Startup, Member};
 
 pub(crate) use options::ServeOptions;
 use settings::Settings;
 
-/// How often a node tries to start that has no room on its disk.
-const TRY_EVERY: Duration = Duration::from_secs(2);
+/// The interval between attempts to start while the disk is full.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Serves as a member of a cluster until a signal says stop.
+/// Runs a cluster node until SIGTERM or SIGINT.
 pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Output) -> Result {
     let hangup = signals::listen(SignalKind::hangup())?;
-    let settings = Settings::new(options.with_store(store).complete()?)?;
+    let settings = Settings::new(options.with_store(store).with_config_file()?)?;
     let mut cluster = settings.cluster()?;
     logging::start(settings.log_format)?;
     let mut certificates = Reloader::default();
@@ -55,17 +55,17 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
     }
     let (passwords, tls) = (settings.passwords()?, certificates.load_client(&settings)?);
     let mut signals = Signals::new()?;
-    let unusable = |flag: &str, address| {
-        let what = format!("{flag}: {address} can't be listened at");
+    let bind_error = |flag: &str, address| {
+        let what = format!("{flag}: cannot listen on {address}");
         move |source| Failure::input(what, source)
     };
 
-    // Whoever looks after the node wants to know how it is before it is a member.
-    let awaited = Arc::new(Awaited::default());
+    // The HTTP port opens first, so that operators can check on a node that has not joined yet.
+    let startup = Arc::new(Startup::default());
     let http_addr = settings.http_addr;
     let telemetry = Telemetry::start(settings.metrics)?;
     let _reloading = Background::run(certificates.run(hangup));
-    let app = http::App::new(awaited.clone(), telemetry, settings.archive_dir.clone());
+    let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone());
     let http = http::listen(
         http_addr,
         app,
@@ -73,14 +73,14 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
         tls.clone(),
         settings.http_connections_max(),
     );
-    let http = http.map_err(unusable("--http-addr", http_addr))?;
+    let http = http.map_err(bind_error("--http-addr", http_addr))?;
     tracing::info!(http = %http.address(), "starting");
     let kvs = tokio::select! {
         biased;
-        kvs = start(cluster, &awaited) => kvs?,
-        // A node that waits to be taken in has nothing to finish.
+        kvs = start(cluster, &startup) => kvs?,
+        // A node that is still waiting to join has no requests to finish.
         signal = signals.next() => {
-            tracing::info!(signal, "stopped before it was a member");
+            tracing::info!(signal, "stopped before joining the cluster");
             return Ok(());
         }
     };
@@ -97,11 +97,11 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
 
     let resp_addr = settings.resp_addr;
     let resp = resp::listen(resp_addr, Arc::new(server.secured(tls))).await;
-    let resp = resp.map_err(unusable("--resp-addr", resp_addr))?;
-    awaited.has_come(member);
+    let resp = resp.map_err(bind_error("--resp-addr", resp_addr))?;
+    startup.set_member(member);
 
     let (resp_addr, http_addr) = (resp.address(), http.address());
-    // A node of a cluster, which it always is here, listens for others.
+    // `kvs.node()` is always set here. Its address has the actual port if port 0 was requested.
     let rpc_addr = kvs.node().map_or(settings.rpc_addr, |node| node.address());
     tracing::info!(
         settings = %settings.as_json(),
@@ -126,18 +126,18 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
     Ok(())
 }
 
-/// Starts the node, once there is room for that on its disk.
-async fn start(cluster: ClusterConfig, awaited: &Awaited) -> kvs::Result<Kvs> {
+/// Starts the node, retrying for as long as the disk is full.
+async fn start(cluster: ClusterConfig, startup: &Startup) -> kvs::Result<Kvs> {
     loop {
         let full = match Kvs::cluster(cluster.clone()).await {
             Err(kvs::Error::Dba(full @ DbaError::DiskFull { .. })) => full,
             Err(kvs::Error::Node(NodeError::Store(full @ DbaError::DiskFull { .. }))) => full,
             started => return started,
         };
-        let obstacle = format!("the node can't start: {full}");
-        if awaited.is_kept_by(obstacle.clone()) {
+        let obstacle = format!("the node cannot start: {full}");
+        if startup.set_obstacle(obstacle.clone()) {
             tracing::error!("not ready: {obstacle}");
         }
-        tokio::time::sleep(TRY_EVERY).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

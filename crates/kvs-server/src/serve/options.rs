@@ -1,4 +1,4 @@
-//! What can be said on the command line, in the environment and in a file.
+//! The options of `kvs serve`, from flags, environment variables and a TOML file.
 
 use std::path::{Path, PathBuf};
 
@@ -16,16 +16,16 @@ use crate::common::period::Period;
 use crate::common::store::{Durability, StoreArgs};
 use crate::frontend::RedisStrings;
 
-/// The options of `kvs serve`; what isn't said is left to the next in line. The file has the same
-/// names, as in `resp-addr = "127.0.0.1:6380"`.
+/// The options of `kvs serve`. `None` falls back to the config file, and then to the default. The config file uses the
+/// flag names, such as `resp-addr = "127.0.0.1:6380"`.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ServeOptions {
-    /// Settings in TOML, for what flags and environment leave open
+    /// TOML config file; flags and environment variables override its settings
     #[arg(long, env = "KVS_CONFIG", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) config: Option<PathBuf>,
 
-    // These three are flags of every command.
+    // These three are global flags, copied in by `with_store`.
     #[arg(skip)]
     pub(crate) data_dir: Option<PathBuf>,
     #[arg(skip)]
@@ -33,213 +33,210 @@ pub(crate) struct ServeOptions {
     #[arg(skip)]
     pub(crate) durability: Option<Durability>,
 
-    /// The node's name, for people [default: the host's]
+    /// Display name of this node [default: the host name]
     #[arg(long, env = "KVS_NODE_NAME", hide_env_values = true, value_name = "NAME")]
     pub(crate) node_name: Option<String>,
-    /// Where to listen for other nodes: TCP, and UDP on the same port [default: 127.0.0.1:4343]
+    /// Listen address for other nodes; uses both TCP and UDP [default: 127.0.0.1:4343]
     #[arg(long, env = "KVS_RPC_ADDR", hide_env_values = true, value_name = "ADDRESS")]
     pub(crate) rpc_addr: Option<Listen>,
-    /// Where to listen for the Redis protocol [default: 127.0.0.1:6380]
+    /// Listen address for Redis clients [default: 127.0.0.1:6380]
     #[arg(long, env = "KVS_RESP_ADDR", hide_env_values = true, value_name = "ADDRESS")]
     pub(crate) resp_addr: Option<Listen>,
-    /// Where to listen for HTTP, for administration [default: 127.0.0.1:8343]
+    /// Listen address for the HTTP API, metrics and web console [default: 127.0.0.1:8343]
     #[arg(long, env = "KVS_HTTP_ADDR", hide_env_values = true, value_name = "ADDRESS")]
     pub(crate) http_addr: Option<Listen>,
-    /// Most HTTP connections at a time; further clients wait. Limited to an eighth of the open files limit
-    /// [default: 4096]
+    /// Maximum number of HTTP connections, capped at an eighth of the open-file limit; further clients wait [default:
+    /// 4096]
     #[arg(long, env = "KVS_HTTP_MAX_CONNECTIONS", hide_env_values = true, value_name = "N")]
     pub(crate) http_max_connections: Option<u32>,
-    /// What other nodes connect to [default: the RPC address]
+    /// Address that other nodes use to reach this node [default: the RPC address]
     #[arg(long, env = "KVS_ADVERTISE_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
     pub(crate) advertise_addr: Option<String>,
 
-    /// A member of the cluster to join; may repeat [default: none, a cluster of its own]
+    /// RPC address of a member of the cluster to join; repeatable [default: start a new cluster]
     #[arg(long, env = "KVS_JOIN", hide_env_values = true, value_name = "HOST:PORT")]
     #[arg(value_delimiter = ',', action = ArgAction::Append)]
     pub(crate) join: Option<Vec<String>>,
-    /// Replicas of each key, and how many of them a write and a read need, for a new cluster
-    /// [default: 1,1,1]
+    /// Replica count, write quorum and read quorum of a new cluster [default: 1,1,1]
     #[arg(long, env = "KVS_QUORUM", hide_env_values = true, value_name = "N,W,R")]
     pub(crate) quorum: Option<Quorum>,
-    /// Allows a quorum in which a read may miss a write
+    /// Allow a quorum with R + W <= N, in which a read may miss an acknowledged write
     #[arg(long, env = "KVS_ALLOW_WEAK_QUORUM", hide_env_values = true)]
     #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub(crate) allow_weak_quorum: Option<bool>,
-    /// Parts of a new cluster's data [default: 1024]
+    /// Number of buckets (shards) of a new cluster [default: 1024]
     #[arg(long, env = "KVS_BUCKETS", hide_env_values = true, value_name = "N")]
     pub(crate) buckets: Option<u32>,
-    /// Places of each node on a new cluster's ring [default: 128]
+    /// Number of virtual nodes per node in a new cluster [default: 128]
     #[arg(long, env = "KVS_VIRTUAL_NODES", hide_env_values = true, value_name = "N")]
     pub(crate) virtual_nodes: Option<u32>,
-    /// Bits of a key's hash in a new cluster [default: 32]
+    /// Length in bits of the key hash in a new cluster [default: 32]
     #[arg(long, env = "KVS_HASH_LENGTH", hide_env_values = true, value_name = "BITS")]
     pub(crate) hash_length: Option<u8>,
-    /// How long to wait for other nodes' answers, as in 3s or 500ms [default: 3s]
+    /// Timeout for replies from other nodes, e.g. 3s or 500ms [default: 3s]
     #[arg(long, env = "KVS_GATHER_TIMEOUT", hide_env_values = true, value_name = "TIME")]
     pub(crate) gather_timeout: Option<Period>,
-    /// How long an owner may answer reads of entities without asking others, as in 2s; who is gone is
-    /// replaced that much later. The same on all nodes; 0 for never [default: 0]
+    /// Length of the lease during which a bucket's owner serves entity reads locally, e.g. 2s; failover takes that much
+    /// longer. Must be the same on all nodes; 0 disables leases [default: 0]
     #[arg(long, env = "KVS_READ_LEASE", hide_env_values = true, value_name = "TIME")]
     pub(crate) read_lease: Option<Lease>,
-    /// Most MiB of records that come from other nodes in a second, as data moves or is compared; 0 for as
-    /// much as goes [default: 64]
+    /// Rate limit in MiB/s for records received during rebalancing and anti-entropy; 0 for no limit [default: 64]
     #[arg(long, env = "KVS_TRANSFER_RATE", hide_env_values = true, value_name = "MIB")]
     pub(crate) transfer_rate: Option<u32>,
-    /// What this node shares a fate with, as a room or a rack [default: none]
+    /// Failure domain of this node, e.g. a rack or an availability zone [default: none]
     #[arg(long, env = "KVS_ZONE", hide_env_values = true, value_name = "ZONE")]
     pub(crate) zone: Option<String>,
-    /// How much this node holds compared with others, 1 to 1000 [default: 100]
+    /// This node's relative share of the data, from 1 to 1000 [default: 100]
     #[arg(long, env = "KVS_WEIGHT", hide_env_values = true, value_name = "N")]
     pub(crate) weight: Option<u32>,
-    /// The cluster's name, the same on all nodes [default: kvs]
+    /// Cluster name; must be the same on all nodes [default: kvs]
     #[arg(long, env = "KVS_CLUSTER_NAME", hide_env_values = true, value_name = "NAME")]
     pub(crate) cluster_name: Option<String>,
 
-    /// A file with the secret that nodes share
+    /// File that contains the shared secret with which nodes authenticate each other
     #[arg(long, env = "KVS_CLUSTER_KEY_FILE", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) cluster_key_file: Option<PathBuf>,
-    /// A file with the password of clients (Redis protocol and HTTP)
+    /// File that contains the client password for the Redis and HTTP ports
     #[arg(long, env = "KVS_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) password_file: Option<PathBuf>,
-    /// A file with a second password, with which clients may only read
+    /// File that contains a second client password, which grants read-only access
     #[arg(long, env = "KVS_READ_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) read_password_file: Option<PathBuf>,
-    /// The certificate that clients see, as PEM: with it the Redis and HTTP ports are encrypted (TLS)
+    /// PEM certificate presented to clients; enables TLS on the Redis and HTTP ports
     #[arg(long, env = "KVS_CLIENT_CERT", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) client_cert: Option<PathBuf>,
-    /// Its private key, as PEM
+    /// PEM private key for --client-cert
     #[arg(long, env = "KVS_CLIENT_KEY", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) client_key: Option<PathBuf>,
-    /// The folder of archives that are saved and loaded over HTTP [default: archives in the data folder]
+    /// Directory for backups that are saved and loaded over HTTP [default: archives in the data directory]
     #[arg(long, env = "KVS_ARCHIVE_DIR", hide_env_values = true, value_name = "DIR")]
     #[arg(value_parser = paths::parser())]
     pub(crate) archive_dir: Option<PathBuf>,
-    /// This node's certificate for other nodes, as PEM
+    /// PEM certificate presented to other nodes; enables TLS between nodes
     #[arg(long, env = "KVS_TLS_CERT", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) tls_cert: Option<PathBuf>,
-    /// The certificate's private key, as PEM
+    /// PEM private key for --tls-cert
     #[arg(long, env = "KVS_TLS_KEY", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) tls_key: Option<PathBuf>,
-    /// The authority that has signed all nodes' certificates, as PEM
+    /// PEM certificate of the CA that signed all node certificates
     #[arg(long, env = "KVS_TLS_CA", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) tls_ca: Option<PathBuf>,
 
-    /// How to log, to the standard error: text or json [default: text]
+    /// Format of the log on stderr: text or json [default: text]
     #[arg(long, env = "KVS_LOG_FORMAT", hide_env_values = true, value_name = "FORMAT")]
     #[arg(value_enum, ignore_case = true, hide_possible_values = true)]
     pub(crate) log_format: Option<LogFormat>,
-    /// Whether to keep metrics, for Prometheus and the console's curves [default: true]
+    /// Collect metrics for Prometheus and the console's charts [default: true]
     #[arg(long, env = "KVS_METRICS", hide_env_values = true, value_name = "BOOL")]
     #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     pub(crate) metrics: Option<bool>,
-    /// Where Redis' strings are kept: `entity`, where the commands of a key have one order and a
-    /// majority of its replicas is needed, or `ring`, where any W replicas take a write and commands
-    /// that need an order are refused [default: entity]
+    /// How Redis strings are stored: `entity` orders all commands on a key and needs a majority of its replicas; `ring`
+    /// accepts a write on any W replicas and refuses commands that need ordering [default: entity]
     #[arg(long, env = "KVS_REDIS_STRINGS", hide_env_values = true, value_enum)]
     #[arg(ignore_case = true, hide_possible_values = true)]
     pub(crate) redis_strings: Option<RedisStrings>,
 }
 
 impl ServeOptions {
-    /// The same with the flags of every command.
+    /// Copies in the global store flags.
     pub(super) fn with_store(self, store: StoreArgs) -> Self {
         let backend = store.backend.map(|backend| backend.name().to_owned());
         Self { data_dir: store.data_dir, backend, durability: store.durability, ..self }
     }
 
-    /// The same with what the file says, if one was named, for what is left open.
-    pub(super) fn complete(self) -> Result<Self> {
+    /// Fills in unset options from the config file, if one was given.
+    pub(super) fn with_config_file(self) -> Result<Self> {
         match &self.config {
             Some(path) => {
-                let beneath = Self::read(path)?;
-                Ok(self.or(beneath))
+                let fallback = Self::read(path)?;
+                Ok(self.or(fallback))
             }
             None => Ok(self),
         }
     }
 
-    /// Reads a file: each line of it is a flag.
+    /// Reads a config file by translating each setting into a flag.
     ///
     /// # Errors
-    /// A file that can't be read, and one with an unknown name or a wrong value, which are told.
+    /// Fails if the file is unreadable, or has an unknown setting or an invalid value.
     fn read(path: &Path) -> Result<Self> {
         let name = path.display();
         let bytes = std::fs::read(path)
-            .map_err(|source| Failure::input(format!("--config: {name} can't be read"), source))?;
+            .map_err(|source| Failure::input(format!("--config: cannot read {name}"), source))?;
         let refused = |problem: String| Failure::Refused(format!("--config: {name}: {problem}"));
-        let text = encoding::unicode(&bytes).ok_or_else(|| refused("it isn't UTF-8".to_owned()))?;
+        let text = encoding::unicode(&bytes).ok_or_else(|| refused("the file is not valid UTF-8".to_owned()))?;
         let settings: Table =
-            toml::from_str(&text).map_err(|problem| refused(in_line(&text, &problem)))?;
+            toml::from_str(&text).map_err(|problem| refused(describe_syntax_error(&text, &problem)))?;
         let flags = settings.iter().map(|(name, value)| flag(name, value));
         let flags = flags.collect::<Result<Vec<_>, _>>().map_err(refused)?;
         let command = Command::new("kvs").no_binary_name(true);
         let command = StoreArgs::augment_args(Self::augment_args(command));
-        let said = command.mut_args(|flag| flag.env(None::<&str>)).try_get_matches_from(flags);
-        let options = said.and_then(|said| {
-            Ok(Self::from_arg_matches(&said)?.with_store(StoreArgs::from_arg_matches(&said)?))
+        let matches = command.mut_args(|flag| flag.env(None::<&str>)).try_get_matches_from(flags);
+        let options = matches.and_then(|matches| {
+            Ok(Self::from_arg_matches(&matches)?.with_store(StoreArgs::from_arg_matches(&matches)?))
         });
         options.map_err(|problem| refused(error::problem(&problem)))
     }
 
-    /// What is said here, and `beneath` for what isn't.
-    fn or(self, beneath: Self) -> Self {
+    /// Fills in unset options from `fallback`.
+    fn or(self, fallback: Self) -> Self {
         Self {
             config: self.config,
-            data_dir: self.data_dir.or(beneath.data_dir),
-            backend: self.backend.or(beneath.backend),
-            durability: self.durability.or(beneath.durability),
-            node_name: self.node_name.or(beneath.node_name),
-            rpc_addr: self.rpc_addr.or(beneath.rpc_addr),
-            resp_addr: self.resp_addr.or(beneath.resp_addr),
-            http_addr: self.http_addr.or(beneath.http_addr),
-            http_max_connections: self.http_max_connections.or(beneath.http_max_connections),
-            advertise_addr: self.advertise_addr.or(beneath.advertise_addr),
-            join: self.join.or(beneath.join),
-            quorum: self.quorum.or(beneath.quorum),
-            allow_weak_quorum: self.allow_weak_quorum.or(beneath.allow_weak_quorum),
-            buckets: self.buckets.or(beneath.buckets),
-            virtual_nodes: self.virtual_nodes.or(beneath.virtual_nodes),
-            hash_length: self.hash_length.or(beneath.hash_length),
-            gather_timeout: self.gather_timeout.or(beneath.gather_timeout),
-            read_lease: self.read_lease.or(beneath.read_lease),
-            transfer_rate: self.transfer_rate.or(beneath.transfer_rate),
-            zone: self.zone.or(beneath.zone),
-            weight: self.weight.or(beneath.weight),
-            cluster_name: self.cluster_name.or(beneath.cluster_name),
-            cluster_key_file: self.cluster_key_file.or(beneath.cluster_key_file),
-            password_file: self.password_file.or(beneath.password_file),
-            read_password_file: self.read_password_file.or(beneath.read_password_file),
-            client_cert: self.client_cert.or(beneath.client_cert),
-            client_key: self.client_key.or(beneath.client_key),
-            archive_dir: self.archive_dir.or(beneath.archive_dir),
-            tls_cert: self.tls_cert.or(beneath.tls_cert),
-            tls_key: self.tls_key.or(beneath.tls_key),
-            tls_ca: self.tls_ca.or(beneath.tls_ca),
-            log_format: self.log_format.or(beneath.log_format),
-            metrics: self.metrics.or(beneath.metrics),
-            redis_strings: self.redis_strings.or(beneath.redis_strings),
+            data_dir: self.data_dir.or(fallback.data_dir),
+            backend: self.backend.or(fallback.backend),
+            durability: self.durability.or(fallback.durability),
+            node_name: self.node_name.or(fallback.node_name),
+            rpc_addr: self.rpc_addr.or(fallback.rpc_addr),
+            resp_addr: self.resp_addr.or(fallback.resp_addr),
+            http_addr: self.http_addr.or(fallback.http_addr),
+            http_max_connections: self.http_max_connections.or(fallback.http_max_connections),
+            advertise_addr: self.advertise_addr.or(fallback.advertise_addr),
+            join: self.join.or(fallback.join),
+            quorum: self.quorum.or(fallback.quorum),
+            allow_weak_quorum: self.allow_weak_quorum.or(fallback.allow_weak_quorum),
+            buckets: self.buckets.or(fallback.buckets),
+            virtual_nodes: self.virtual_nodes.or(fallback.virtual_nodes),
+            hash_length: self.hash_length.or(fallback.hash_length),
+            gather_timeout: self.gather_timeout.or(fallback.gather_timeout),
+            read_lease: self.read_lease.or(fallback.read_lease),
+            transfer_rate: self.transfer_rate.or(fallback.transfer_rate),
+            zone: self.zone.or(fallback.zone),
+            weight: self.weight.or(fallback.weight),
+            cluster_name: self.cluster_name.or(fallback.cluster_name),
+            cluster_key_file: self.cluster_key_file.or(fallback.cluster_key_file),
+            password_file: self.password_file.or(fallback.password_file),
+            read_password_file: self.read_password_file.or(fallback.read_password_file),
+            client_cert: self.client_cert.or(fallback.client_cert),
+            client_key: self.client_key.or(fallback.client_key),
+            archive_dir: self.archive_dir.or(fallback.archive_dir),
+            tls_cert: self.tls_cert.or(fallback.tls_cert),
+            tls_key: self.tls_key.or(fallback.tls_key),
+            tls_ca: self.tls_ca.or(fallback.tls_ca),
+            log_format: self.log_format.or(fallback.log_format),
+            metrics: self.metrics.or(fallback.metrics),
+            redis_strings: self.redis_strings.or(fallback.redis_strings),
         }
     }
 }
 
-/// A setting as the flag that it stands for.
+/// Translates a setting of the config file into a flag.
 fn flag(name: &str, value: &Value) -> Result<String, String> {
     let text = |value: &Value| match value {
         Value::String(text) => Ok(text.clone()),
-        Value::Table(_) => Err(format!("{name} is a table, and settings are in none")),
+        Value::Table(_) => Err(format!("{name} is a table; all settings must be at the top level")),
         value => serde_json::to_string(value).map_err(|problem| format!("{name}: {problem}")),
     };
     if name == "config" {
-        return Err("config is for the command line: one file says all".to_owned());
+        return Err("config cannot be set in a config file".to_owned());
     }
     let value = match value {
         Value::Array(values) => values.iter().map(text).collect::<Result<Vec<_>, _>>()?.join(","),
@@ -248,23 +245,23 @@ fn flag(name: &str, value: &Value) -> Result<String, String> {
     Ok(format!("--{}={value}", name.replace('_', "-")))
 }
 
-/// What is wrong with a text that is no TOML, with the line.
-fn in_line(text: &str, problem: &toml::de::Error) -> String {
+/// Describes a TOML syntax error, with its line number.
+fn describe_syntax_error(text: &str, problem: &toml::de::Error) -> String {
     let before = problem.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     let number = before.matches('\n').count();
     let line = text.lines().nth(number).unwrap_or_default();
     let (name, value) = line.split_once('=').unwrap_or((line, ""));
     let (name, value) = (name.trim(), value.split(" #").next().unwrap_or_default().trim());
-    let tip = if is_bare_text(value) {
-        format!("; a text needs quotes: {name} = \"{value}\"")
+    let tip = if is_unquoted_string(value) {
+        format!("; a string needs quotes: {name} = \"{value}\"")
     } else {
         String::new()
     };
     format!("line {}, {name}: {}{tip}", number + 1, problem.message())
 }
 
-/// Whether a value is a text without quotes, as in `node-name = node1`.
-fn is_bare_text(value: &str) -> bool {
+/// Returns whether `value` is an unquoted string, as in `node-name = node1`.
+fn is_unquoted_string(value: &str) -> bool {
     !value.starts_with(['"', '\'', '[', '{'])
         && !matches!(value, "" | "true" | "false")
         && value.parse::<f64>().is_err()

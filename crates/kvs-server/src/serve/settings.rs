@@ -1,4 +1,4 @@
-//! What a node is to do: every option with its value, checked.
+//! The validated settings of a node, with defaults applied.
 
 use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -59,13 +59,13 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// The settings of `options`, with defaults for what is left open.
+    /// Applies defaults to `options` and validates the result.
     ///
     /// # Errors
-    /// Values that make no sense, alone or together, and ports that would be open to everybody.
+    /// Rejects invalid or conflicting values, and ports that would be exposed without authentication.
     pub(super) fn new(options: ServeOptions) -> Result<Self> {
-        let address = |said: Option<Listen>, port| {
-            said.map_or(SocketAddr::from(([127, 0, 0, 1], port)), |Listen(address)| address)
+        let address = |given: Option<Listen>, port| {
+            given.map_or(SocketAddr::from(([127, 0, 0, 1], port)), |Listen(address)| address)
         };
         let members = options.join.unwrap_or_default();
         let data_dir = options.data_dir.unwrap_or_else(|| DATA_DIR.into());
@@ -114,22 +114,22 @@ impl Settings {
     fn check_values(&self) -> Result<(), String> {
         if let Some(quorum) = self.quorum {
             let is_only_weak = !self.allow_weak_quorum && quorum.check(true).is_ok();
-            let way_out = if is_only_weak { "; see --allow-weak-quorum" } else { "" };
+            let hint = if is_only_weak { "; see --allow-weak-quorum" } else { "" };
             let quorum = quorum.check(self.allow_weak_quorum);
-            quorum.map_err(|problem| format!("--quorum: {problem}{way_out}"))?;
+            quorum.map_err(|problem| format!("--quorum: {problem}{hint}"))?;
         }
         self.hashing()?;
-        within("--virtual-nodes", self.virtual_nodes.unwrap_or(128), 1, 1_024)?;
-        within("--http-max-connections", self.http_max_connections, 1, 100_000)?;
-        within("--weight", self.weight, 1, 1_000)?;
-        for (flag, name, least, most) in [
+        check_range("--virtual-nodes", self.virtual_nodes.unwrap_or(128), 1, 1_024)?;
+        check_range("--http-max-connections", self.http_max_connections, 1, 100_000)?;
+        check_range("--weight", self.weight, 1, 1_000)?;
+        for (flag, name, min, max) in [
             ("--node-name", &self.node_name, 1, NAME_BYTES_MAX),
             ("--cluster-name", &self.cluster_name, 1, CLUSTER_NAME_MAX),
             ("--zone", &self.zone, 0, NAME_BYTES_MAX),
         ] {
-            if !(least..=most).contains(&name.len()) {
+            if !(min..=max).contains(&name.len()) {
                 let found = name.len();
-                return Err(format!("{flag}: {found} bytes, not {least} to {most}"));
+                return Err(format!("{flag}: the length must be {min} to {max} bytes, but is {found}"));
             }
         }
         if let Some(name) = &self.advertise_addr {
@@ -139,25 +139,24 @@ impl Settings {
         let tls = [&self.tls_cert, &self.tls_key, &self.tls_ca];
         let given = tls.iter().filter(|file| file.is_some()).count();
         if given != 0 && given != tls.len() {
-            return Err("--tls-cert, --tls-key and --tls-ca go together".to_owned());
+            return Err("--tls-cert, --tls-key and --tls-ca must be used together".to_owned());
         }
         if self.client_cert.is_some() != self.client_key.is_some() {
-            return Err("--client-cert and --client-key go together".to_owned());
+            return Err("--client-cert and --client-key must be used together".to_owned());
         }
         if self.read_password_file.is_some() && self.password_file.is_none() {
             return Err(
-                "--read-password-file needs --password-file: without that one everybody may do \
-                        everything"
+                "--read-password-file requires --password-file, without which every client has full access"
                     .to_owned(),
             );
         }
         Ok(())
     }
 
-    /// Refuses ports that whoever reaches this machine could use.
+    /// Rejects ports that other machines could reach without authentication.
     fn check_listeners(&self) -> Result<(), String> {
         let password = (self.password_file.is_some(), "--password-file");
-        // Certificates protect streams; gossip needs the key all the same.
+        // TLS protects only the TCP streams, so UDP gossip needs the cluster key in any case.
         let key = (self.cluster_key_file.is_some(), "--cluster-key-file");
         for (flag, address, (protected, remedy)) in [
             ("--resp-addr", self.resp_addr, password),
@@ -165,29 +164,29 @@ impl Settings {
             ("--rpc-addr", self.rpc_addr, key),
         ] {
             Exposed::check(address, protected).map_err(|problem| {
-                format!("{flag}: {problem}; {remedy} does, or listen on 127.0.0.1")
+                format!("{flag}: {problem}; set {remedy}, or listen on 127.0.0.1")
             })?;
         }
         Ok(())
     }
 
-    /// How partitions map to buckets, if anything was said of that.
+    /// Returns the mapping from keys to buckets, or `None` if neither of its options is set.
     fn hashing(&self) -> Result<Option<Hashing>, String> {
         if self.buckets.is_none() && self.hash_length.is_none() {
             return Ok(None);
         }
-        let usual = Hashing::default();
+        let default = Hashing::default();
         let hashing = Hashing::new(
-            self.hash_length.unwrap_or(usual.hash_length()),
-            self.buckets.unwrap_or(usual.buckets()),
+            self.hash_length.unwrap_or(default.hash_length()),
+            self.buckets.unwrap_or(default.buckets()),
         );
         hashing.map(Some).map_err(|problem| format!("--buckets, --hash-length: {problem}"))
     }
 
-    /// How the node takes part in its cluster.
+    /// Builds the node's cluster configuration.
     ///
     /// # Errors
-    /// A key file that can't be read, an address that stands for nothing.
+    /// Fails if the cluster key is unreadable or invalid, or if the advertised address does not resolve.
     pub(super) fn cluster(&self) -> Result<ClusterConfig> {
         let refused =
             |flag: &str, problem: &dyn Display| Failure::Refused(format!("{flag}: {problem}"));
@@ -202,8 +201,8 @@ impl Settings {
                 let mut found = name.to_socket_addrs().map_err(|problem| {
                     refused("--advertise-addr", &format!("{name}: {problem}"))
                 })?;
-                let nothing = || refused("--advertise-addr", &format!("{name} is no address"));
-                Some(found.next().ok_or_else(nothing)?)
+                let unresolved = || refused("--advertise-addr", &format!("{name} does not resolve to an address"));
+                Some(found.next().ok_or_else(unresolved)?)
             }
         };
         node.join = self.join.clone();
@@ -226,7 +225,7 @@ impl Settings {
         Ok(cluster)
     }
 
-    /// The limit of HTTP connections, lowered to their share of the open files limit.
+    /// Returns the HTTP connection limit, capped at an eighth of the open-file limit.
     pub(super) fn http_connections_max(&self) -> usize {
         let (wanted, allowed) = (self.http_max_connections as usize, (open_files_max() / 8).max(1));
         if wanted > allowed {
@@ -239,7 +238,7 @@ impl Settings {
         wanted.min(allowed)
     }
 
-    /// The passwords of clients, if there are to be any.
+    /// Reads the client passwords, if any are configured.
     pub(super) fn passwords(&self) -> Result<Passwords> {
         let read = |path: &Option<PathBuf>, flag| {
             let path = path.as_deref();
@@ -252,7 +251,7 @@ impl Settings {
         })
     }
 
-    /// Which store, as other commands have it.
+    /// Returns the store settings in the form that other commands use.
     pub(super) fn store(&self) -> StoreArgs {
         StoreArgs {
             data_dir: Some(self.data_dir.clone()),
@@ -261,20 +260,20 @@ impl Settings {
         }
     }
 
-    /// All of it, for the log. Secrets are files, which are only named.
+    /// Returns the settings as JSON for the log. Secrets appear only as file paths.
     pub(super) fn as_json(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
 }
 
-/// Longest name of a node or a zone, in bytes.
+/// The maximum length of a node name or a zone.
 const NAME_BYTES_MAX: usize = 255;
 
-fn within(flag: &str, found: u32, least: u32, most: u32) -> Result<(), String> {
-    if (least..=most).contains(&found) {
+fn check_range(flag: &str, found: u32, min: u32, max: u32) -> Result<(), String> {
+    if (min..=max).contains(&found) {
         Ok(())
     } else {
-        Err(format!("{flag}: {found} isn't between {least} and {most}"))
+        Err(format!("{flag}: {found} is not between {min} and {max}"))
     }
 }
 
@@ -282,11 +281,11 @@ fn host_and_port(flag: &str, text: &str) -> Result<(), String> {
     let parts = text.rsplit_once(':');
     match parts.map(|(host, port)| (host, port.parse::<u16>())) {
         Some((host, Ok(_))) if !host.is_empty() && !host.contains([' ', ',', ';', '/']) => Ok(()),
-        _ => Err(format!("{flag}: {text:?} isn't host:port")),
+        _ => Err(format!("{flag}: {text:?} is not of the form host:port")),
     }
 }
 
-/// What the machine is called, as far as that can be found out.
+/// Returns the host name, or `node` if it is unknown.
 fn host_name() -> String {
     let kernel = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
     let name = kernel.or_else(|| std::env::var("HOSTNAME").ok()).unwrap_or_default();

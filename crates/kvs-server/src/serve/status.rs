@@ -1,4 +1,4 @@
-//! What the ports tell of this node and its ring.
+//! Implements [`Node`]: the readiness and ring status that the front ends report.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -17,34 +17,34 @@ use crate::frontend::ring_status::{
 };
 use crate::telemetry::process;
 
-/// A node that starts, and is a member once it has opened its store and was taken in.
+/// A node during startup. It delegates to a [`Member`] once it has opened its store and joined the cluster.
 #[derive(Default)]
-pub(super) struct Awaited {
+pub(super) struct Startup {
     member: OnceLock<Member>,
-    /// What keeps it from starting, and doesn't end by itself.
+    /// The persistent problem that prevents startup, if any.
     obstacle: Mutex<Option<String>>,
 }
 
-impl Awaited {
-    /// It is one, and serves.
-    pub(super) fn has_come(&self, member: Member) {
-        // Nobody says so twice.
+impl Startup {
+    /// Records that the node has joined and is serving.
+    pub(super) fn set_member(&self, member: Member) {
+        // This is called only once.
         let _ = self.member.set(member);
     }
 
-    /// It can't start for this reason, and goes on trying. Says whether that is new.
-    pub(super) fn is_kept_by(&self, obstacle: String) -> bool {
+    /// Records why startup is blocked. Returns whether it was not blocked before.
+    pub(super) fn set_obstacle(&self, obstacle: String) -> bool {
         let mut known = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner);
         known.replace(obstacle).is_none()
     }
 }
 
-impl Node for Awaited {
+impl Node for Startup {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         let Some(member) = self.member.get() else {
             let obstacle = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let starting =
-                "the node is starting, or waits to be taken in by its cluster: the log says more";
+                "the node is starting, or waiting to join its cluster; see the log";
             return ready(Err(obstacle.unwrap_or_else(|| starting.to_owned()))).boxed();
         };
         member.ready()
@@ -62,7 +62,7 @@ impl Node for Awaited {
     }
 }
 
-/// A member of a ring.
+/// A node that has joined a ring.
 #[derive(Clone)]
 pub(super) struct Member(pub(super) Kvs);
 
@@ -72,7 +72,7 @@ impl Node for Member {
             let Some(node) = self.0.node() else { return Ok(()) };
             let problems = node.problems().await.into_iter().map(|problem| problem.to_string());
             let problems: Vec<_> =
-                problems.chain(blocking(process::few_files_left).await).collect();
+                problems.chain(blocking(process::open_files_warning).await).collect();
             if problems.is_empty() { Ok(()) } else { Err(problems.join(". Also: ")) }
         }
         .boxed()
@@ -94,8 +94,8 @@ impl Node for Member {
     }
 }
 
-/// Whether the data of the node that says so is not up to date yet, or never will be.
-fn is_flawed(status: &Status) -> bool {
+/// Returns whether the reporting node's data is out of date or damaged.
+fn is_recovering_data(status: &Status) -> bool {
     status.condition != Condition::Clean || status.logs_in_doubt > 0
 }
 
@@ -137,7 +137,7 @@ fn ring(
     }
 }
 
-/// How far the data is that moves; the rest takes as long as what has arrived, bucket by bucket.
+/// Returns the progress of the rebalance. The remaining time is extrapolated from the buckets moved so far.
 fn moving(status: &Status) -> Option<MovingStatus> {
     let (moving, seconds) = (status.moving?, status.moving_for.as_secs());
     let left = u64::from(moving.moving - moving.settled);
@@ -160,7 +160,7 @@ fn member(
     copies: u32,
     release: Option<&Release>,
 ) -> MemberStatus {
-    let is_recovering = member.id == status.node && is_flawed(status);
+    let is_recovering = member.id == status.node && is_recovering_data(status);
     let state = match member.state {
         _ if is_recovering => MemberState::Recovering,
         Some(State::Up) => MemberState::Up,

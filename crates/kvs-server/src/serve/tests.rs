@@ -1,11 +1,11 @@
-//! Settings: where they come from, and which are refused.
+//! Tests the precedence and validation of settings.
 
 use clap::{Args, Parser};
 
 use super::*;
 use crate::cli::args::{Cli, Command};
 
-/// The settings of a command line, with a file of this content.
+/// Parses the settings from `args` and an optional config file with the given content.
 fn settings(args: &[&str], file: Option<&str>) -> Result<Settings, String> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kvs.toml");
@@ -17,12 +17,12 @@ fn settings(args: &[&str], file: Option<&str>) -> Result<Settings, String> {
     }
     let cli = Cli::try_parse_from(all).map_err(|error| error.to_string())?;
     let Command::Serve(options) = cli.command else { panic!("{cli:?}") };
-    let complete = options.with_store(cli.store).complete().map_err(|error| error.to_string())?;
-    Settings::new(complete).map_err(|error| error.to_string())
+    let with_config_file = options.with_store(cli.store).with_config_file().map_err(|error| error.to_string())?;
+    Settings::new(with_config_file).map_err(|error| error.to_string())
 }
 
 #[test]
-fn without_anything_said_defaults_hold() {
+fn defaults_apply_without_options() {
     let settings = settings(&[], None).unwrap();
     assert_eq!(settings.rpc_addr.to_string(), "127.0.0.1:4343");
     assert_eq!(settings.resp_addr.to_string(), "127.0.0.1:6380");
@@ -37,7 +37,7 @@ fn without_anything_said_defaults_hold() {
 }
 
 #[test]
-fn flags_come_before_the_file() {
+fn flags_override_the_file() {
     let file = r#"
         data-dir = "elsewhere"
         durability = "always"
@@ -65,7 +65,7 @@ fn flags_come_before_the_file() {
 }
 
 #[test]
-fn settings_are_read_as_people_write_them() {
+fn common_spellings_are_accepted() {
     let home = std::env::home_dir().unwrap();
     let args = ["--join", "a:1, b:2", "--resp-addr", "localhost:1", "--tls-ca", "~/ca"];
     let file = "\u{feff}data-dir = \"~/x\"\nhttp-addr = \"localhost:2\"";
@@ -77,9 +77,9 @@ fn settings_are_read_as_people_write_them() {
     assert_eq!((settings.tls_ca, settings.tls_cert), (Some(home.join("ca")), Some(home.join("c"))));
 }
 
-/// A setting may be written as the flag would be, whatever TOML calls its type.
+/// A value in the config file is parsed like the flag's value, whatever its TOML type.
 #[test]
-fn a_file_says_what_flags_say() {
+fn the_file_is_equivalent_to_flags() {
     for (file, flags) in [
         ("join = \"a:1, b:2\"\nquorum = [3, 2, 2]", ["--join=a:1,b:2", "--quorum=3,2,2"]),
         ("weight = \"7\"\nread-lease = 0", ["--weight=7", "--read-lease=0"]),
@@ -89,30 +89,30 @@ fn a_file_says_what_flags_say() {
             ["--log-format=json", "--durability=always"],
         ),
     ] {
-        let of_file = settings(&[], Some(file)).unwrap().as_json();
-        assert_eq!(of_file, settings(&flags, None).unwrap().as_json(), "{file}");
+        let from_file = settings(&[], Some(file)).unwrap().as_json();
+        assert_eq!(from_file, settings(&flags, None).unwrap().as_json(), "{file}");
     }
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_by_name() {
+fn errors_name_the_invalid_setting() {
     let cases: [(&[&str], Option<&str>, &str); 31] = [
         (&[], Some("resp-adr = \"127.0.0.1:1\""), "resp-adr"),
         (&[], Some("resp-addr = 6380"), "as in 127.0.0.1:6380"),
-        (&[], Some("gather-timeout = 3"), "\"3\" isn't a time, as in 3s"),
+        (&[], Some("gather-timeout = 3"), "\"3\" is not a valid duration; use e.g. 3s"),
         (&[], Some("[server]\nresp-addr = \"127.0.0.1:1\""), "server is a table"),
         (&[], Some("config = \"other.toml\""), "config"),
         (&[], Some("data-dir = \"$NOWHERE/data\""), "without quotes, variables"),
         (&["--data-dir", "\"data\""], None, "without quotes, variables"),
-        (&["--join", "a:1;b:2"], None, "--join: \"a:1;b:2\" isn't host:port"),
+        (&["--join", "a:1;b:2"], None, "--join: \"a:1;b:2\" is not of the form host:port"),
         (&[], Some("buckets = \"many\""), "buckets"),
         (&[], Some("quorum = \"3\""), "like 3,2,2"),
         (&[], Some("backend = \"tape\""), "tape"),
         (&[], Some("\nnode-name = node1 # mine"), "line 2, node-name: "),
-        (&[], Some("node-name = node1"), "a text needs quotes: node-name = \"node1\""),
+        (&[], Some("node-name = node1"), "a string needs quotes: node-name = \"node1\""),
         (&[], Some("resp-addr = \"node-1:1\""), "as in 127.0.0.1:6380"),
         (&["--resp-addr", "node-1:6380"], None, "as in 127.0.0.1:6380"),
-        (&["--config", "none.toml"], None, "none.toml can't be read"),
+        (&["--config", "none.toml"], None, "cannot read none.toml"),
         (&["--quorum", "3,1,1"], None, "--allow-weak-quorum"),
         (&["--quorum", "2,3,1"], None, "W must be 1 to N"),
         (&["--buckets", "0"], None, "--buckets, --hash-length: "),
@@ -120,11 +120,11 @@ fn what_makes_no_sense_is_refused_by_name() {
         (&["--weight", "0"], None, "--weight"),
         (&["--redis-strings", "paper"], None, "paper"),
         (&["--cluster-name", ""], None, "--cluster-name"),
-        (&["--join", "nowhere"], None, "--join: \"nowhere\" isn't host:port"),
+        (&["--join", "nowhere"], None, "--join: \"nowhere\" is not of the form host:port"),
         (&["--advertise-addr", ":1"], None, "--advertise-addr"),
-        (&["--gather-timeout", "3"], None, "isn't a time"),
+        (&["--gather-timeout", "3"], None, "is not a valid duration"),
         (&["--read-lease", "5m"], None, "100ms to 1m"),
-        (&["--tls-cert", "a.pem"], None, "go together"),
+        (&["--tls-cert", "a.pem"], None, "must be used together"),
         (&["--resp-addr", "0.0.0.0:6380"], None, "--password-file"),
         (&["--http-addr", "[::]:8343"], None, "--password-file"),
         (&["--rpc-addr", "192.0.2.1:4343"], None, "--cluster-key-file"),
@@ -133,7 +133,7 @@ fn what_makes_no_sense_is_refused_by_name() {
         let problem = settings(args, file).unwrap_err();
         assert!(problem.contains(expected), "{args:?} {file:?}: {problem}");
     }
-    // No way out is named that is none.
+    // The flag is suggested only when it would help.
     let problem = settings(&["--quorum", "2,3,1"], None).unwrap_err();
     assert!(!problem.contains("--allow-weak-quorum"), "{problem}");
     let open = ["--resp-addr", "0.0.0.0:1", "--password-file", "p", "--rpc-addr", "0.0.0.0:2"];

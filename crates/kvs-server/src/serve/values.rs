@@ -1,4 +1,4 @@
-//! Values of options that have a form of their own.
+//! Parsers for option values with their own syntax.
 
 use std::net::SocketAddr;
 use std::str::FromStr;
@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::common::period::Period;
 
-/// An address to listen at, by its number; of names only `localhost` is known.
+/// A listen address: an IP address or `localhost`, and a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Listen(pub(crate) SocketAddr);
 
@@ -22,14 +22,14 @@ impl FromStr for Listen {
             port.map_or_else(|| text.trim().to_owned(), |port| format!("127.0.0.1:{port}"));
         number.parse().map(Self).map_err(|_invalid| {
             format!(
-                "{text:?} isn't an IP address and a port, as in 127.0.0.1:6380, or 0.0.0.0:6380 for all \
+                "{text:?} is not an IP address and port; write it as in 127.0.0.1:6380, or 0.0.0.0:6380 for all \
                  addresses of this machine"
             )
         })
     }
 }
 
-/// How long leases are: a length of time, or `0` for none.
+/// The length of read leases, or `0` to disable them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(into = "String")]
 pub(crate) struct Lease(pub(crate) Duration);
@@ -44,7 +44,7 @@ impl FromStr for Lease {
         let Period(lease) = text.parse()?;
         match READ_LEASE.contains(&lease) {
             true => Ok(Self(lease)),
-            false => Err(format!("{text:?} isn't 0, nor 100ms to 1m")),
+            false => Err(format!("{text:?} must be 0, or from 100ms to 1m")),
         }
     }
 }
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_to_listen_at_are_numbers() {
+    fn listen_addresses_are_numeric() {
         for (text, address) in [
             ("localhost:6380", "127.0.0.1:6380"),
             ("0.0.0.0:1", "0.0.0.0:1"),

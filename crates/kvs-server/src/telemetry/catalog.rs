@@ -1,15 +1,15 @@
-//! What each metric is: the help that `/metrics` gives, and the tables of `docs/METRICS.md`.
+//! The name, type and help text of every metric. A test keeps `docs/METRICS.md` in sync with this list.
 
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram};
 
-/// What a metric is.
+/// The Prometheus type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
-    /// It only grows, from 0 at the start of the process.
+    /// A count that starts at 0 when the process starts.
     Counter,
-    /// How things are now.
+    /// A current value.
     Gauge,
-    /// How many there were up to each of some sizes.
+    /// A distribution of observed values.
     Histogram,
 }
 
@@ -212,7 +212,8 @@ const METRICS: &[(&str, Kind, &str)] = &[
     ("kvs_search_query_errors_total", Counter, "Failed full-text queries."),
 ];
 
-/// Counters of what may never happen. They have to be there before: else nobody sees them grow the first time.
+/// Counters of rare events, with their `outcome` labels. They are exported as 0 from the start, because Prometheus
+/// would otherwise miss their first increase.
 const RARE: &[(&str, &[&str])] = &[
     ("kvs_authentication_failures_total", &[]),
     ("kvs_redis_errors_total", &[]),
@@ -222,7 +223,7 @@ const RARE: &[(&str, &[&str])] = &[
     ("kvs_search_query_errors_total", &[]),
 ];
 
-/// Tells what each metric is.
+/// Registers the help text of every metric, and initializes the rare counters.
 pub(super) fn describe() {
     for (name, outcomes) in RARE {
         match outcomes {
@@ -244,22 +245,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_manual_tells_the_same() {
+    fn the_manual_lists_the_same_metrics() {
         let manual = include_str!("../../../../docs/METRICS.md");
         let mut written: Vec<_> =
             manual.lines().filter(|line| line.starts_with("| `kvs_")).collect();
         for (name, kind, help) in METRICS {
             let kind = format!("{kind:?}").to_lowercase();
             let (start, end) = (format!("| `{name}` | {kind} | "), format!("| {help} |"));
-            let place =
-                written.iter().position(|row| row.starts_with(&start) && row.ends_with(&end));
-            written.remove(place.unwrap_or_else(|| panic!("no row {start}… {end}")));
+            let index = written.iter().position(|row| row.starts_with(&start) && row.ends_with(&end));
+            written.remove(index.unwrap_or_else(|| panic!("no row {start}… {end}")));
         }
         assert!(written.is_empty(), "{written:?}");
     }
 
     #[test]
-    fn names_tell_the_kind() {
+    fn only_counters_end_in_total() {
         for (name, kind, help) in METRICS {
             assert_eq!(name.ends_with("_total"), *kind == Counter, "{name}");
             assert!(help.ends_with('.'), "{name}: {help}");
@@ -267,29 +267,29 @@ mod tests {
     }
 
     #[test]
-    fn alerts_and_dashboard_ask_for_what_there_is() {
+    fn alerts_and_dashboard_use_existing_metrics() {
         let alerts = include_str!("../../../../deploy/prometheus/kvs.rules.yml");
         let dashboard = include_str!("../../../../deploy/grafana/kvs.json");
-        for asked in [alerts, dashboard] {
-            let words = asked.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        for text in [alerts, dashboard] {
+            let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
             for word in words.filter(|word| word.starts_with("kvs_")) {
                 let parts = ["_bucket", "_count", "_sum"];
                 let name = parts.iter().find_map(|part| word.strip_suffix(part)).unwrap_or(word);
                 assert!(METRICS.iter().any(|(known, ..)| *known == name), "there is no {word}");
             }
         }
-        // Where a heading of the manual is found, as browsers have it.
+        // The anchors that browsers derive from the manual's headings.
         let manual = include_str!("../../../../docs/OPERATIONS.md");
         let headings = manual.lines().filter_map(|line| line.strip_prefix("### "));
-        let places: Vec<_> = headings
+        let anchors: Vec<_> = headings
             .map(|heading| heading.to_lowercase().replace(' ', "-").replace([',', '\''], ""))
             .collect();
         let named = alerts.lines().filter_map(|line| line.trim().strip_prefix("manual: "));
         let named: Vec<_> = named.collect();
         assert_eq!(named.len(), alerts.matches("- alert:").count());
-        for place in named {
-            let place = place.strip_prefix("docs/OPERATIONS.md#").unwrap();
-            assert!(places.iter().any(|known| known == place), "the manual has no {place}");
+        for anchor in named {
+            let anchor = anchor.strip_prefix("docs/OPERATIONS.md#").unwrap();
+            assert!(anchors.iter().any(|known| known == anchor), "the manual has no {anchor}");
         }
     }
 }

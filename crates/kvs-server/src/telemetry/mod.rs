@@ -1,9 +1,9 @@
-//! Metrics for Prometheus, at `/metrics` of the admin port.
+//! Prometheus metrics, served at `/metrics` on the HTTP port.
 //!
-//! What happens is counted and timed as it happens, by whoever does it, with the crate `metrics`. What stands in a
-//! counter already, or is a matter of the moment, is looked up when somebody asks: [`node`], [`process`].
+//! Each component records its own events with the `metrics` crate. Gauges, and counters that a component keeps anyway,
+//! are read at scrape time by [`node`] and [`process`].
 //!
-//! [`catalog`] says what there is. No label has a key, a name of an entity or anything else that clients choose.
+//! [`catalog`] lists all metrics. No label contains a key, an entity name or any other client-chosen value.
 
 mod catalog;
 mod node;
@@ -22,72 +22,72 @@ use tokio::time::{Instant, sleep};
 use crate::common::error::{Failure, Result};
 use crate::frontend::Node;
 
-/// How often what was timed is sorted into the buckets of its histogram. Until then each time takes 16 bytes: some MiB at
-/// a hundred thousand commands a second.
-const SORT_EVERY: Duration = Duration::from_secs(1);
-/// For so long everybody gets the same answer.
-const FRESH: Duration = Duration::from_secs(1);
-/// Of who is no member any more nothing is told after this time.
-const GONE_AFTER: Duration = Duration::from_secs(60);
+/// How often samples are folded into their histograms. Until then each sample takes 16 bytes, which is a few MiB at
+/// 100,000 commands per second.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a rendered scrape is reused.
+const SCRAPE_CACHE_TTL: Duration = Duration::from_secs(1);
+/// How long a gauge, such as that of a removed member, stays exported after its last update.
+const GAUGE_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Upper bounds for times: from what memory answers to what a client gives up on.
+/// Histogram buckets for latencies, from an in-memory read to a client timeout.
 const SECONDS: &[f64] = &[
     0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
     1.0, 2.5, 10.0,
 ];
-/// Upper bounds for what a bucket goes through as it moves.
+/// Histogram buckets for the joint-quorum phase of a migration.
 const STAGE_SECONDS: &[f64] = &[0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0];
-/// Upper bounds for sizes: up to the largest value.
+/// Histogram buckets for sizes, up to the largest value.
 const BYTES: &[f64] =
     &[64.0, 256.0, 1_024.0, 4_096.0, 16_384.0, 65_536.0, 262_144.0, 1_048_576.0, 16_777_216.0];
 
-/// What keeps the metrics of this process: there is one.
+/// The process-wide metrics recorder.
 static METRICS: OnceLock<Result<PrometheusHandle, String>> = OnceLock::new();
 
-/// The metrics of this process, for whoever asks. Clones are handles of the same.
+/// A handle for scraping the metrics of this process. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct Telemetry {
     metrics: PrometheusHandle,
-    /// The last answer, and when it was made: many may ask at once.
+    /// The last scrape and its time, which concurrent scrapers share.
     last: Arc<Mutex<Option<(Instant, Bytes)>>>,
-    _sorting: Arc<Background>,
+    _upkeep: Arc<Background>,
 }
 
 impl Telemetry {
-    /// Keeps what is counted and timed from now on, or nothing.
+    /// Installs the metrics recorder. If `enabled` is false, nothing is recorded.
     ///
     /// # Errors
-    /// Somebody else in this process keeps it.
-    pub(crate) fn start(keep: bool) -> Result<Self> {
+    /// Fails if the process already has a different recorder.
+    pub(crate) fn start(enabled: bool) -> Result<Self> {
         let metrics = METRICS.get_or_init(|| {
-            let metrics = recorder(keep).map_err(|problem| problem.to_string())?;
+            let metrics = recorder(enabled).map_err(|problem| problem.to_string())?;
             catalog::describe();
             Ok(metrics)
         });
         let metrics = metrics
             .clone()
-            .map_err(|problem| Failure::Refused(format!("metrics can't be kept: {problem}")))?;
-        let sorted = metrics.clone();
-        let sorting = Background::run(async move {
+            .map_err(|problem| Failure::Refused(format!("cannot set up metrics: {problem}")))?;
+        let handle = metrics.clone();
+        let upkeep = Background::run(async move {
             loop {
-                sleep(SORT_EVERY).await;
-                sorted.run_upkeep();
+                sleep(UPKEEP_INTERVAL).await;
+                handle.run_upkeep();
             }
         });
-        Ok(Self { metrics, last: Arc::default(), _sorting: Arc::new(sorting) })
+        Ok(Self { metrics, last: Arc::default(), _upkeep: Arc::new(upkeep) })
     }
 
-    /// All metrics, in Prometheus' text format.
+    /// Returns all metrics in the Prometheus text format.
     pub(crate) async fn scrape(&self, local: &dyn Node) -> Bytes {
         let mut last = self.last.lock().await;
-        if let Some((_, metrics)) = last.as_ref().filter(|(at, _)| at.elapsed() < FRESH) {
+        if let Some((_, metrics)) = last.as_ref().filter(|(at, _)| at.elapsed() < SCRAPE_CACHE_TTL) {
             return metrics.clone();
         }
-        node::look(local).await;
+        node::update(local).await;
         let metrics = self.metrics.clone();
         let metrics = Bytes::from(
             blocking(move || {
-                process::look();
+                process::update();
                 metrics.render()
             })
             .await,
@@ -97,14 +97,14 @@ impl Telemetry {
     }
 }
 
-/// What keeps the metrics. Nobody tells it any unless they are to be kept, and they cost nothing then.
-fn recorder(keep: bool) -> Result<PrometheusHandle, BuildError> {
+/// Builds the recorder. It is installed only if `enabled`, so disabled metrics cost nothing.
+fn recorder(enabled: bool) -> Result<PrometheusHandle, BuildError> {
     let stages = Matcher::Full("kvs_ring_joint_duration_seconds".to_owned());
     let builder = PrometheusBuilder::new()
         .set_buckets_for_metric(stages, STAGE_SECONDS)?
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), SECONDS)?
         .set_buckets_for_metric(Matcher::Suffix("_bytes".to_owned()), BYTES)?
-        // Gauges are set at each look, so one that isn't is about something that is gone.
-        .idle_timeout(MetricKindMask::GAUGE, Some(GONE_AFTER));
-    if keep { builder.install_recorder() } else { Ok(builder.build_recorder().handle()) }
+        // Every scrape updates all live gauges, so an idle gauge describes something that no longer exists.
+        .idle_timeout(MetricKindMask::GAUGE, Some(GAUGE_IDLE_TIMEOUT));
+    if enabled { builder.install_recorder() } else { Ok(builder.build_recorder().handle()) }
 }

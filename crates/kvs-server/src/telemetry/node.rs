@@ -1,4 +1,4 @@
-//! The node: its store, its ring, its part in both.
+//! Metrics of the node's storage engine, ring, peers and entity logs.
 
 use kvs::Kvs;
 use kvs::cluster::{DiskRoom, EngineStats, Node, PeerCounters, RingState, State, Status};
@@ -7,7 +7,7 @@ use metrics::{counter, gauge};
 use crate::frontend;
 
 /// Updates the metrics that are read from the node's current state.
-pub(super) async fn look(local: &dyn frontend::Node) {
+pub(super) async fn update(local: &dyn frontend::Node) {
     let kvs = local.kvs();
     // The same check as `/readyz`.
     let is_ready = kvs.is_some() && local.ready().await.is_ok();
@@ -16,8 +16,8 @@ pub(super) async fn look(local: &dyn frontend::Node) {
     gauge!("kvs_build_info", "version" => env!("CARGO_PKG_VERSION"),
         "engine" => node.store().engine_name())
     .set(1.0);
-    if let Some(room) = node.store().disk_room() {
-        disk(&room);
+    if let Some(space) = node.store().disk_room() {
+        disk(&space);
     }
     engine(&node.store().engine_stats());
     if let Some(status) = node.status().await {
@@ -34,7 +34,7 @@ pub(super) async fn look(local: &dyn frontend::Node) {
     gauge!("kvs_ring_buckets_collecting").set(collection.map_or(0, |it| it.buckets.len()) as f64);
     counter!("kvs_ring_hints_dropped_total").absolute(coordinator.hints().dropped().await);
     for (peer, traffic) in node.traffic() {
-        wire(peer.to_string(), &traffic);
+        peer_traffic(peer.to_string(), &traffic);
     }
     entities(node);
 }
@@ -49,17 +49,17 @@ fn disk(DiskRoom { total, free, reserve, .. }: &DiskRoom) {
     gauge!("kvs_disk_reserve_bytes").set(*reserve as f64);
 }
 
-/// Engines differ in what they tell.
+/// Exports the statistics that this engine provides.
 fn engine(stats: &EngineStats) {
-    for (name, figure) in [
+    for (name, value) in [
         ("kvs_engine_tables_size_bytes", stats.tables_bytes),
         ("kvs_engine_write_buffer_size_bytes", stats.write_buffer_bytes),
         ("kvs_engine_cache_size_bytes", stats.cache_bytes),
         ("kvs_engine_compactions", stats.compactions_running),
         ("kvs_engine_stalled", stats.is_stalled.map(u64::from)),
     ] {
-        if let Some(figure) = figure {
-            gauge!(name).set(figure as f64);
+        if let Some(value) = value {
+            gauge!(name).set(value as f64);
         }
     }
     for (name, count) in [
@@ -97,8 +97,8 @@ fn ring(status: &Status) {
     }
 }
 
-/// What went between this node and a peer.
-fn wire(peer: String, traffic: &PeerCounters) {
+/// Exports the traffic between this node and a peer.
+fn peer_traffic(peer: String, traffic: &PeerCounters) {
     for (name, count) in [
         ("kvs_peer_received_bytes_total", traffic.bytes_in),
         ("kvs_peer_sent_bytes_total", traffic.bytes_out),

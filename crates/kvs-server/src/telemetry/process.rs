@@ -1,12 +1,12 @@
-//! The process and its machine, as Linux tells in `/proc`. Elsewhere these metrics are missing.
+//! Metrics of the process and its host, read from `/proc`. They are absent on systems other than Linux.
 
-/// Notes how things are now. What can't be read is left out.
+/// Does nothing on this platform.
 #[cfg(not(target_os = "linux"))]
-pub(super) fn look() {}
+pub(super) fn update() {}
 
-/// Notes how things are now. What can't be read is left out.
+/// Updates the process and host metrics, skipping any that cannot be read.
 #[cfg(target_os = "linux")]
-pub(super) fn look() {
+pub(super) fn update() {
     use kvs::env::open_files_max;
     use metrics::{counter, gauge};
     use procfs::process::Process;
@@ -37,7 +37,7 @@ pub(super) fn look() {
     }
 }
 
-/// How many files and sockets this process has open, as far as that can be found out.
+/// Returns the number of open file descriptors, if it is available.
 #[cfg(target_os = "linux")]
 fn open_files() -> Option<usize> {
     procfs::process::Process::myself().and_then(|process| process.fd_count()).ok()
@@ -48,13 +48,13 @@ fn open_files() -> Option<usize> {
     None
 }
 
-/// What to do if this process can hardly open another file.
-pub(crate) fn few_files_left() -> Option<String> {
-    let (open, most) = (open_files()?, kvs::env::open_files_max());
-    (open >= most - most / 20).then(|| {
+/// Returns a readiness problem if the process has used 95% of its open-file limit.
+pub(crate) fn open_files_warning() -> Option<String> {
+    let (open, max) = (open_files()?, kvs::env::open_files_max());
+    (open >= max - max / 20).then(|| {
         format!(
-            "this process has {open} of the {most} files and sockets open that it may have; raise the limit \
-             (ulimit -n, LimitNOFILE), or have clients close connections"
+            "the process is using {open} of its {max} file descriptors; raise the open-file limit (ulimit -n, \
+             LimitNOFILE) or close client connections"
         )
     })
 }

@@ -1,14 +1,14 @@
-//! What is refused: each with an error that names it, and without changing anything.
+//! Invalid input is rejected with a specific error, and changes nothing.
 
 use std::ffi::OsStr;
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 
-use crate::store::{Store, backends, ended};
+use crate::store::{Store, backends, finished};
 
 const VALUE_BYTES_MAX: usize = 16 << 20;
 
-/// A store with something in it, that must stay.
+/// Returns a store with data that must survive each test.
 fn store() -> Store {
     let store = Store::new();
     store.run(["put", "k", "v"]).done();
@@ -67,7 +67,7 @@ fn names_that_are_empty_or_too_long() {
     store
         .run(["leaderboard", "set", "l", &long, "1"])
         .failed(1, "member length in bytes is 1025, the limit is 1002");
-    // What the help says.
+    // The limits stated in the help.
     store.run(["sorted", "insert", "long", &long[..1_000]]).done();
     store.run(["leaderboard", "set", "long-board", &long[..1_000], "1"]).done();
     store.run(["file", "put", "d", &long, "/dev/null"]).failed(1, "512");
@@ -83,13 +83,13 @@ fn values_over_the_limit() {
     let limit = "standard input has more than 16777216 bytes, the limit of a value";
     for command in [&["put", "k", "-"][..], &["feed", "add", "f", "-"]] {
         store.run_with(command, &over).failed(1, limit);
-        // As many bytes as the limit are too many with the few that are stored beside them.
+        // A value of exactly the limit is too large once its encoding overhead is added.
         let refused = store.run_with(command, &over[1..]);
         refused.failed(1, "value length in bytes is 16777216, the limit is 167772");
     }
     store.play(UNCHANGED);
     store.run_with(&["put", "large", "-"], &over[16..]).done();
-    // What the help says.
+    // The limit stated in the help.
     let fits = &over[..16_383 << 10];
     store.run_with(&["put", "large", "-"], fits).done();
     store.run_with(&["feed", "add", "large-feed", "-"], fits).done();
@@ -97,7 +97,7 @@ fn values_over_the_limit() {
 }
 
 #[test]
-fn texts_that_are_no_utf_8() {
+fn strings_that_are_not_utf_8() {
     let store = store();
     let no_text = OsStr::from_bytes(b"no\xfftext");
     for command in [
@@ -114,7 +114,7 @@ fn texts_that_are_no_utf_8() {
         let refused = store.run_with(command, b"no\xfftext");
         refused.failed(1, "kvs: standard input is no text: byte 2 begins no UTF-8 character");
     }
-    // A file's bytes need not be text, nor the path it comes from.
+    // Neither a file's contents nor its local path need to be UTF-8.
     let path = store.path("").join(no_text);
     std::fs::write(&path, b"\xff").unwrap();
     let put = ["file", "put", "d", "raw"].map(OsStr::new);
@@ -145,7 +145,7 @@ fn names_of_another_type() {
 }
 
 #[test]
-fn folders_that_cannot_be_used() {
+fn unusable_data_directories() {
     let store = Store::new();
     store.write("file", "text");
     std::fs::create_dir(store.path("other")).unwrap();
@@ -166,7 +166,7 @@ fn folders_that_cannot_be_used() {
     assert_eq!(std::fs::read(store.path("other/thesis.txt")).unwrap(), b"mine");
     assert_eq!(std::fs::read_dir(store.path("other")).unwrap().count(), 1);
 
-    // Nobody may make a folder there, not even root.
+    // Not even root can create a directory there.
     store
         .run(["put", "k", "v", "--data-dir", "/proc/kvs"])
         .failed(1, "kvs: data folder /proc/kvs: ");
@@ -175,7 +175,7 @@ fn folders_that_cannot_be_used() {
 }
 
 #[test]
-fn a_folder_of_another_backend() {
+fn a_directory_of_another_backend() {
     let store = store();
     let [own, others @ ..] = &*backends() else { panic!("there is no backend") };
     store.run(["get", "k", "--backend", own]).done();
@@ -191,7 +191,7 @@ fn a_store_that_is_open_elsewhere() {
     let store = store();
     let large = "x".repeat(1 << 20);
     store.run_with(&["feed", "add", "large", "-"], large.as_bytes()).done();
-    // More than the pipe holds: with the first of it read, the store is open, and stays so.
+    // The output exceeds the pipe buffer, so after the first read the process blocks with the store open.
     let mut child = store.command(["feed", "all", "large"]).spawn().unwrap();
     let mut out = child.stdout.take().unwrap();
     out.read_exact(&mut [0]).unwrap();
@@ -199,7 +199,7 @@ fn a_store_that_is_open_elsewhere() {
         format!("kvs: data folder data: it is open elsewhere, in process {} (kvs)", child.id());
     store.run(["get", "k"]).failed(1, &whose);
     drop(out);
-    ended(child).done();
+    finished(child).done();
     store.play(UNCHANGED);
 }
 
@@ -208,6 +208,6 @@ fn short_commands_at_the_same_time_wait_for_one_another() {
     let store = store();
     let adds = (0..6).map(|n| store.command(["feed", "add", "together", &n.to_string()]));
     let adds: Vec<_> = adds.map(|mut add| add.spawn().unwrap()).collect();
-    adds.into_iter().for_each(|add| drop(ended(add).done()));
+    adds.into_iter().for_each(|add| drop(finished(add).done()));
     assert_eq!(store.run(["feed", "all", "together"]).done().text().lines().count(), 6);
 }

@@ -1,4 +1,4 @@
-//! A program of one's own on a running cluster.
+//! The Rust client library against a running node.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::serve::Node;
 use crate::store::Store;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn records_over_a_connection_keep_the_contract_of_a_store() {
+async fn remote_records_pass_the_store_contract() {
     let store = Store::new();
     let node = Node::start(&store, &[]);
     let kvs = Kvs::connect([&node.resp], None).await.unwrap();
@@ -19,7 +19,7 @@ async fn records_over_a_connection_keep_the_contract_of_a_store() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_program_has_the_handles_that_it_knows() {
+async fn typed_handles_work_remotely() {
     let store = Store::new();
     let password = store.write("password", "pass word\n");
     let node = Node::start(&store, &["--password-file", &password]);

@@ -1,6 +1,6 @@
 use crate::store::Store;
 
-/// A store with something of everything.
+/// Returns a store with data of every type.
 fn filled() -> Store {
     let store = Store::new();
     store.write("local", "some bytes");
@@ -48,15 +48,15 @@ fn a_saved_store_loads_into_another() {
     let loaded = other.run(["dump", "load", "all.zip"]).done();
     assert_eq!(loaded.text(), format!("loaded {rows} rows\n"));
     other.play(EVERYTHING);
-    // Loaded once more, it takes the place of what came after it.
+    // Loading again overwrites the later changes.
     assert_eq!(other.run(["--json", "dump", "load", "all.zip"]).done().json(), saved);
     other.play(EVERYTHING);
     store.play(EVERYTHING);
 }
 
-/// The library for archives has nothing to add.
+/// The zip library must not print an error of its own.
 #[test]
-fn a_full_disk_is_told_in_one_line() {
+fn a_full_disk_is_reported_in_one_line() {
     let saved = filled().run(["dump", "save", "/dev/full"]).failed(1, "No space left on device");
     assert!(saved.err.starts_with("kvs: archive /dev/full: "), "{}", saved.err);
     filled().run(["dump", "save", "/dev/null"]).done();
@@ -70,7 +70,7 @@ fn an_archive_is_a_file() {
 }
 
 #[test]
-fn what_is_no_archive_is_refused_and_changes_nothing() {
+fn an_invalid_archive_changes_nothing() {
     let store = filled();
     store.run(["dump", "save", "all.zip"]).done();
     let mut bytes = std::fs::read(store.path("all.zip")).unwrap();

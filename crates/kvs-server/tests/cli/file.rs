@@ -2,13 +2,13 @@ use serde_json::json;
 
 use crate::store::{Store, backends};
 
-/// Bytes that are no text, more than two chunks of them.
+/// Returns binary data that spans more than two chunks.
 fn bytes() -> Vec<u8> {
     (0..2_500_000_u64).map(|n| ((n * n) >> 7) as u8).collect()
 }
 
 #[test]
-fn files_are_stored_and_given_back_as_they_were() {
+fn files_round_trip() {
     let store = Store::new();
     store.write("local.bin", bytes());
     store.run(["file", "put", "dir", "a/local", "local.bin"]).done();
@@ -58,9 +58,9 @@ fn files_are_stored_and_given_back_as_they_were() {
     assert!(!store.path("new").exists());
 }
 
-/// A file that can't be written whole leaves what was there.
+/// A failed download leaves the existing local file intact.
 #[test]
-fn a_file_outside_is_replaced_as_a_whole() {
+fn a_download_replaces_the_local_file_atomically() {
     if !backends().contains(&"fs") {
         return;
     }
@@ -114,7 +114,7 @@ fn files_as_json() {
 }
 
 #[test]
-fn what_cannot_be_read_or_written_outside_is_named() {
+fn local_io_errors_name_the_path() {
     let store = Store::new();
     store.write("text", "hello");
     store.run(["file", "put", "dir", "name", "text"]).done();

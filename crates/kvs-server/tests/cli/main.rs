@@ -1,6 +1,6 @@
-//! The program `kvs` from outside: what it prints, and how it ends.
+//! Black-box tests of the `kvs` binary: its output and exit codes.
 //!
-//! Most tests are scripts: commands, and below each what it should print. See [`store::Store::play`].
+//! Most tests are scripts of commands, each followed by its expected output. See [`store::Store::play`].
 
 #![allow(
     clippy::expect_used,

@@ -2,12 +2,12 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use crate::store::{Store, ended};
+use crate::store::{Store, finished};
 
 #[test]
-fn a_reader_that_goes_away_is_no_error() {
+fn a_broken_pipe_is_not_an_error() {
     let store = Store::new();
-    // More than a pipe holds.
+    // Larger than the pipe buffer.
     let line = "x".repeat(1 << 20);
     store.run_with(&["feed", "add", "f", "-"], line.as_bytes()).done();
     store.run(["feed", "add", "f", "newest"]).done();
@@ -19,23 +19,23 @@ fn a_reader_that_goes_away_is_no_error() {
         let mut out = BufReader::with_capacity(16, child.stdout.take().unwrap());
         assert!(!out.fill_buf().unwrap().is_empty());
         drop(out);
-        ended(child).done();
+        finished(child).done();
     }
 }
 
 #[test]
-fn an_answer_that_cannot_be_written_is_an_error() {
+fn unwritable_output_is_an_error() {
     let store = Store::new();
     store.run(["put", "k", "v"]).done();
     let full = || Stdio::from(File::options().write(true).open("/dev/full").unwrap());
-    let plain = ended(store.command(["get", "k"]).stdout(full()).spawn().unwrap());
+    let plain = finished(store.command(["get", "k"]).stdout(full()).spawn().unwrap());
     plain.failed(1, "kvs: the answer can't be written: No space left on device");
-    let json = ended(store.command(["get", "k", "--json"]).stdout(full()).spawn().unwrap());
+    let json = finished(store.command(["get", "k", "--json"]).stdout(full()).spawn().unwrap());
     json.failed(1, r#""applied":"unknown""#);
 }
 
 #[test]
-fn wrong_usage_is_told_with_code_2() {
+fn usage_errors_exit_with_code_2() {
     let store = Store::new();
     for (command, error) in [
         ("", "Usage: kvs"),
@@ -69,7 +69,7 @@ fn wrong_usage_is_told_with_code_2() {
 }
 
 #[test]
-fn help_and_version_are_answers() {
+fn help_and_version_succeed() {
     let store = Store::new();
     for (command, answer) in [
         ("--help", "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 not found."),
@@ -78,8 +78,8 @@ fn help_and_version_are_answers() {
         ("--version", concat!("kvs ", env!("CARGO_PKG_VERSION"))),
         ("--version --json", "kvs "),
     ] {
-        let ended = store.run(command.split_whitespace()).done();
-        assert!(ended.text().contains(answer), "{command}: {}", ended.text());
+        let finished = store.run(command.split_whitespace()).done();
+        assert!(finished.text().contains(answer), "{command}: {}", finished.text());
     }
 }
 
@@ -94,7 +94,7 @@ fn long_work_shows_its_progress_on_a_terminal_only() {
     ] {
         let seen = store.run_on_terminal(80, command);
         assert!(seen.contains(shown), "{command}: {seen}");
-        // Nothing but answers is written there.
+        // Without a terminal, no progress is drawn.
         store.run(command.split(' ')).done();
     }
 }
@@ -114,10 +114,10 @@ fn a_table_is_no_wider_than_the_terminal() {
     let seen = store.run_on_terminal(52, "demo --file matches.json");
     for row in ["1  Manchester City", "2  Tottenham Hotspur"] {
         let row = seen.lines().find(|line| line.trim_start().starts_with(row));
-        // What stands last, the points, is in the same line.
+        // The last column, the points, stays on the same line.
         assert!(row.is_some_and(|row| row.len() <= 52 && row.ends_with(['3', '0'])), "{seen}");
     }
-    // Whatever reads it gets it whole.
+    // Piped output is not wrapped.
     assert_eq!(
         store.run(["leaderboard", "top", "l"]).done().text(),
         format!("1  {name}  1234.5\n")
@@ -125,7 +125,7 @@ fn a_table_is_no_wider_than_the_terminal() {
 }
 
 #[test]
-fn a_text_in_a_table_stays_in_its_row() {
+fn control_characters_do_not_break_a_table() {
     let store = Store::new();
     store.run(["leaderboard", "set", "l", "a\nb \u{1b}[31mred\ttab", "1"]).done();
     let top = store.run(["leaderboard", "top", "l"]).done();

@@ -64,7 +64,7 @@ fn a_value_can_come_from_the_standard_input_and_stays_as_it_is() {
 }
 
 #[test]
-fn the_data_folder_can_be_chosen() {
+fn the_data_directory_can_be_chosen() {
     let store = Store::new();
     store.play(
         r#"
@@ -130,7 +130,7 @@ fn reading_creates_no_store() {
 }
 
 #[test]
-fn a_text_may_look_like_a_flag() {
+fn a_value_may_look_like_a_flag() {
     Store::new().play(
         r#"
 > put k -- --Raw
@@ -144,7 +144,7 @@ fn a_text_may_look_like_a_flag() {
 }
 
 #[test]
-fn a_tilde_in_a_flag_is_the_home_folder() {
+fn a_tilde_in_a_flag_is_expanded() {
     let store = Store::new();
     let mut put = store.command(["put", "k", "v", "--data-dir=~/x"]);
     assert!(put.env("HOME", store.path("home")).status().unwrap().success());
@@ -152,7 +152,7 @@ fn a_tilde_in_a_flag_is_the_home_folder() {
 }
 
 #[test]
-fn an_empty_variable_says_nothing() {
+fn an_empty_environment_variable_is_ignored() {
     let store = Store::new();
     let mut put = store.command(["put", "k", "v"]);
     put.env("KVS_PASSWORD_FILE", "").env("KVS_DATA_DIR", "");
@@ -161,7 +161,7 @@ fn an_empty_variable_says_nothing() {
 }
 
 #[test]
-fn a_record_ends_after_its_time() {
+fn a_record_expires_after_its_ttl() {
     Store::new().play(
         r#"
 > put k v --for 1ms

@@ -1,4 +1,4 @@
-//! Full-text indexes, in a folder and on a server.
+//! Full-text indexes, on an embedded store and on a server.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -11,8 +11,8 @@ use serde_json::json;
 use crate::serve::Node;
 use crate::store::{Store, files_below};
 
-/// The demo's matches are found, with their records.
-fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Ended) {
+/// Checks that searches return the demo's matches with their records.
+fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Finished) {
     run(&["demo", "--json"]).done();
     let found =
         run(&["search", "matches", "salzburg AND home_score:[5 TO *]", "--limit", "20", "--json"]);
@@ -45,8 +45,8 @@ fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Ended) {
         .failed(3, "there is no index \"none\": `kvs index create`");
 }
 
-/// An index of one's own.
-fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
+/// Creates an index and fills it from a file.
+fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Finished, path: &str) {
     run(&[
         "index",
         "create",
@@ -62,7 +62,7 @@ fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
     run(&["index", "create", "both", "--text", "name", "--integer", "name"])
         .failed(1, "a field is one of text, keyword, integer and number");
     run(&["index", "put", "players", path, "--key", "team"]).failed(1, r#"no field "team""#);
-    // Two with the same key, of which one would be lost.
+    // Two documents with the same key, one of which would be lost.
     let alike = std::path::Path::new(path).with_file_name("alike.json");
     std::fs::write(&alike, r#"[{"a": "x/y", "b": "z"}, {"a": "x", "b": "y/z"}]"#).unwrap();
     run(&["index", "put", "players", alike.to_str().unwrap(), "--key", "a,b"])
@@ -85,8 +85,8 @@ fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
     run(&["index", "drop", "players"]).failed(3, "there is no index");
 }
 
-/// An index that one of two records of a table doesn't fit.
-fn counts_what_does_not_fit(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
+/// Indexes a table in which one of two records does not fit the index's fields.
+fn counts_what_does_not_fit(run: impl Fn(&[&str]) -> crate::store::Finished, path: &str) {
     run(&["table", "create", "transfers", "--key", "name"]).done();
     run(&["table", "put", "transfers", path]).done();
     let create = ["index", "create", "found", "--table", "transfers", "--text", "name"];
@@ -98,17 +98,17 @@ fn counts_what_does_not_fit(run: impl Fn(&[&str]) -> crate::store::Ended, path: 
     );
 }
 
-/// All that is in the folders for copies of indexes.
+/// Counts the entries in the directories of local index copies.
 fn copied(store: &Store) -> usize {
     let files = files_below(&store.data().join("copies"));
     files.iter().filter(|file| !file.ends_with("boot")).count()
 }
 
 #[test]
-fn in_a_folder() {
+fn on_an_embedded_store() {
     let store = Store::new();
     let players = players(&store);
-    // The demo has a folder of its own.
+    // The demo uses its own data directory by default.
     let run = |args: &[&str]| store.run([args, &["--data-dir", "data"]].concat());
     finds_matches(run);
     let before = copied(&store);
@@ -133,13 +133,13 @@ fn on_a_server() {
     }
 }
 
-/// Stands before a server. The first connection on which this word comes is lost, and the server never has it.
-struct Breaking {
+/// A proxy that drops the first connection on which `word` appears, before the server receives it.
+struct FlakyProxy {
     address: String,
     is_broken: Arc<AtomicBool>,
 }
 
-impl Breaking {
+impl FlakyProxy {
     fn at(server: &str, word: &'static str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -147,7 +147,7 @@ impl Breaking {
         let broken = is_broken.clone();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                // It is gone when the test ends.
+                // The thread exits with the test process.
                 let Ok(server) = TcpStream::connect(&server) else { return };
                 let broken = broken.clone();
                 thread::spawn(move || pass(client, server, word.as_bytes(), &broken));
@@ -170,15 +170,15 @@ fn pass(mut client: TcpStream, mut server: TcpStream, word: &[u8], is_broken: &A
             break;
         }
     }
-    // Either may be closed already.
+    // Either side may already be closed.
     let _ = (client.shutdown(Shutdown::Both), server.shutdown(Shutdown::Both));
 }
 
 #[test]
-fn documents_are_put_again_if_nobody_knows_what_became_of_them() {
+fn indexing_is_retried_after_an_unknown_outcome() {
     let store = Store::new();
     let (node, players) = (Node::start(&store, &[]), players(&store));
-    let relay = Breaking::at(&node.resp, "Bukayo");
+    let relay = FlakyProxy::at(&node.resp, "Bukayo");
     let run = |args: &[&str]| store.run([args, &["--connect", &relay.address]].concat());
     run(&["index", "create", "players", "--text", "name"]).done();
     let put = ["index", "put", "players", &players, "--key", "name"];
@@ -188,7 +188,7 @@ fn documents_are_put_again_if_nobody_knows_what_became_of_them() {
     assert_eq!(found.text().lines().next(), Some("1 found"));
 }
 
-/// Whatever can't be written, tantivy's files or the store's own, the last commit stays.
+/// The last commit survives, whether tantivy's files or the store's fail to be written.
 #[test]
 fn a_disk_that_fills_during_a_commit() {
     let store = Store::new();

@@ -1,4 +1,4 @@
-//! A node that runs, serves, and stops when it is told to.
+//! Starts `kvs serve`, uses it, and stops it with a signal.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -9,7 +9,7 @@ use crate::store::Store;
 /// A running node. It is killed when this is dropped.
 pub(crate) struct Node {
     child: Child,
-    // Kept, as a node whose output nobody reads any more is another matter.
+    // Kept open, because a closed stdout is a different scenario.
     _out: BufReader<ChildStdout>,
     pub(crate) rpc: String,
     pub(crate) resp: String,
@@ -30,7 +30,7 @@ impl Node {
         Self { child, _out: out, rpc, resp, http }
     }
 
-    /// Sends bytes to a port, and gives what comes back until the connection ends.
+    /// Sends bytes to a port and returns everything received until the connection closes.
     fn exchange(address: &str, bytes: &str) -> String {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.write_all(bytes.as_bytes()).unwrap();
@@ -48,7 +48,7 @@ impl Node {
         Self::exchange(&self.http, &request)
     }
 
-    /// Tells it to stop, and gives its exit code and log.
+    /// Sends `signal` and returns the node's exit code and log.
     pub(crate) fn stop(mut self, signal: &str) -> (Option<i32>, String) {
         let id = self.child.id().to_string();
         assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
@@ -61,14 +61,14 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        // It may have ended already.
+        // It may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
 #[test]
-fn what_is_served_is_kept() {
+fn writes_survive_a_restart() {
     let store = Store::new();
     for (signal, before) in [("-TERM", "$-1"), ("-INT", "$5\r\nhello"), ("-TERM", "$5\r\nhello")] {
         let node = Node::start(&store, &[]);
@@ -78,7 +78,7 @@ fn what_is_served_is_kept() {
         let ring = node.http("/v1/ring");
         assert!(ring.contains(r#""state":"effective""#), "{ring}");
         let mut idle = TcpStream::connect(&node.resp).unwrap();
-        // An answer shows that the node has accepted it.
+        // A reply proves that the node has accepted the connection.
         idle.write_all(b"PING\r\n").unwrap();
         idle.read_exact(&mut [0; b"+PONG\r\n".len()]).unwrap();
         let (code, log) = node.stop(signal);
@@ -91,7 +91,7 @@ fn what_is_served_is_kept() {
 #[test]
 fn a_password_is_asked_for_and_logs_can_be_json() {
     let store = Store::new();
-    // As some editors save it.
+    // Saved the way some editors do.
     let file = store.write("password", "\u{feff}secret\r\n");
     let node = Node::start(&store, &["--password-file", &file, "--log-format", "json"]);
     let answer = node.redis("GET k\r\nAUTH secret\r\nGET k");
@@ -139,7 +139,7 @@ fn a_node_that_cannot_start_says_why() {
 }
 
 #[test]
-fn the_environment_stands_in_for_flags() {
+fn environment_variables_replace_flags() {
     let store = Store::new();
     let mut command = store.command(["serve"]);
     let output = command.env("KVS_QUORUM", "3,1,1").output().unwrap();

@@ -1,7 +1,7 @@
 use crate::store::Store;
 
 #[test]
-fn values_are_in_order_and_each_there_once() {
+fn values_are_sorted_and_distinct() {
     Store::new().play(
         r#"
 > sorted insert s banana

@@ -1,12 +1,12 @@
-//! Tables, in a folder and on a server.
+//! Tables, on an embedded store and on a server.
 
 use crate::serve::Node;
-use crate::store::{Ended, Store};
+use crate::store::{Finished, Store};
 
 const PLAYERS: &str = "id,name,team,rating\n7,Saka,Arsenal,87\n41,Rice,Arsenal,88\n20,Palmer,Chelsea,86\n9,Jesus,Arsenal,\n";
 
-/// What each command prints, or its exit code and error.
-fn play(run: impl Fn(&[&str]) -> Ended) {
+/// Checks each command's output, or its exit code and error.
+fn play(run: impl Fn(&[&str]) -> Finished) {
     let script = [
         ("table create players --key id --index team,rating --unique name", ""),
         ("table create players --key id --index team,rating --unique name", ""),
@@ -71,8 +71,8 @@ fn play(run: impl Fn(&[&str]) -> Ended) {
     }
 }
 
-/// Of a file that can't be put as a whole nothing is put, or the error says how much.
-fn check_first(store: &Store, run: impl Fn(&[&str]) -> Ended) {
+/// An invalid file imports nothing, or the error says how much was imported.
+fn check_first(store: &Store, run: impl Fn(&[&str]) -> Finished) {
     let rows = |odd: &str| {
         let row = |n| if n == 501 { odd.to_owned() } else { format!("{n},Player {n}") };
         format!("id,name\n{}\n", (1..=600).map(row).collect::<Vec<_>>().join("\n"))
@@ -100,8 +100,8 @@ fn check_first(store: &Store, run: impl Fn(&[&str]) -> Ended) {
     assert_eq!(run(&["table", "query", "t", "--json"]).done().json().len(), 501);
 }
 
-/// Two records get each other's values, however far they are from each other in their file.
-fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Ended) {
+/// Two records can swap unique values, however far apart they are in the file.
+fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Finished) {
     let put = |ranks: [usize; 2]| {
         let rank = |id: usize| match id {
             499 => ranks[0],
@@ -119,8 +119,8 @@ fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Ended) {
     assert_eq!(swapped.text(), "{\"id\":499,\"rank\":500}\n");
 }
 
-/// Numbers are numbers, whatever else is in their file.
-fn read_numbers(store: &Store, run: impl Fn(&[&str]) -> Ended) {
+/// Numeric cells are imported as numbers, whatever else the file contains.
+fn read_numbers(store: &Store, run: impl Fn(&[&str]) -> Finished) {
     run(&["table", "create", "ratings", "--key", "name", "--index", "rating"]).done();
     store.write("ratings.csv", "name, rating\nSaka,87\nRice,n/a\nKai,100\nAnn,ill\n");
     let put = run(&["table", "put", "ratings", "ratings.csv"]);
@@ -145,7 +145,7 @@ fn store() -> Store {
 }
 
 #[test]
-fn in_a_folder() {
+fn on_an_embedded_store() {
     let store = store();
     let run = |args: &[&str]| store.run(args);
     play(run);

@@ -50,7 +50,8 @@ pub(crate) enum IndexCommand {
     },
     /// Verify the checksums of an index and of its local copy
     ///
-    /// A damaged local copy is fetched again. If the stored index is damaged, the command fails and names the damaged
+    /// A damaged local copy is fetched again (counted as "mended").
+    /// If the stored index is damaged, the command fails and names the damaged
     /// part.
     Verify {
         /// Index name

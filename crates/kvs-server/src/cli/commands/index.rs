@@ -176,7 +176,7 @@ fn check_keys(read: &Documents, documents: &[(String, &Value)]) -> Result {
             Some(other) if other.key != document.key => {
                 let problem = format!(
                     "its key {key:?} is the same as that of {}, although the field values differ; choose other key fields",
-                    other.place
+                    other.position
                 );
                 return Err(read.refused(document, &problem));
             }

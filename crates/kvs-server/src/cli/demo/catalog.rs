@@ -1,4 +1,4 @@
-//! Which teams and tables there are, as sorted sets.
+//! The sorted sets that list all teams and league tables.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use super::season::Season;
 pub(crate) struct Catalog {
     pub(crate) teams: SortedSet<String>,
     pub(crate) tables: SortedSet<(String, Season)>,
-    /// The tables as bytes: anybody may add to a set, whatever it is.
+    /// `tables` as raw bytes, for skipping elements of other types that a client may have added.
     any_tables: SortedSet<OrderedBytes>,
 }
 
@@ -28,7 +28,7 @@ impl Catalog {
         }
     }
 
-    /// The seasons of a division, the oldest first.
+    /// Returns the seasons of a division, oldest first.
     pub(crate) async fn seasons(&self, division: &str) -> Result<Vec<Season>> {
         let of = |season| (division.to_owned(), season);
         let tables = self.tables.range(of(Season::FIRST)..=of(Season::LAST));
@@ -37,7 +37,7 @@ impl Catalog {
         Ok(seasons)
     }
 
-    /// All divisions.
+    /// Returns all divisions.
     pub(crate) async fn divisions(&self) -> Result<BTreeSet<String>> {
         let division = |table: OrderedBytes| {
             ready(Ok(table.decode::<(String, Season)>().ok().map(|(division, _)| division)))
@@ -46,16 +46,16 @@ impl Catalog {
     }
 }
 
-/// The three of `names` that are most like `name`, for a message.
+/// Returns the three `names` most similar to `name`, as suggestions in an error message.
 pub(crate) fn nearest(name: &str, names: impl IntoIterator<Item = String>) -> String {
     let wanted = name.to_lowercase();
     let mut names: Vec<_> = names
         .into_iter()
         .map(|name| {
             let lower = name.to_lowercase();
-            let likeness = strsim::jaro_winkler(&wanted, &lower);
-            // Whole thousandths, so that they can be ordered.
-            (Reverse((lower.contains(&wanted), (likeness * 1e3) as u32)), name)
+            let similarity = strsim::jaro_winkler(&wanted, &lower);
+            // Converted to an integer, because `f64` is not `Ord`.
+            (Reverse((lower.contains(&wanted), (similarity * 1e3) as u32)), name)
         })
         .collect();
     names.sort();

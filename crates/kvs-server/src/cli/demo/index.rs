@@ -1,4 +1,4 @@
-//! The matches as an index: `kvs search matches "salzburg AND home_score:[5 TO *]"`.
+//! The search index of matches: `kvs search matches "salzburg AND home_score:[5 TO *]"`.
 
 use std::collections::HashMap;
 
@@ -16,7 +16,7 @@ use crate::common::error::Result;
 /// The name of the index.
 const INDEX: &str = "matches";
 
-/// A match as it is found.
+/// The indexed form of a match.
 #[derive(Serialize, Deserialize)]
 struct Document {
     date: String,
@@ -27,7 +27,7 @@ struct Document {
     away_score: Option<u16>,
 }
 
-/// Indexes the matches of a file, unless nothing of it `is_new` and the index is there.
+/// Indexes the matches of a file. Skips the work if the index is populated and no match `is_new`.
 pub(super) async fn index(kvs: &Kvs, file: &Matches, is_new: bool, no_progress: bool) -> Result {
     let fields = Fields::new().text("home_team").text("away_team").keyword("division");
     let fields = fields.keyword("date").integer("home_score").integer("away_score");
@@ -37,25 +37,25 @@ pub(super) async fn index(kvs: &Kvs, file: &Matches, is_new: bool, no_progress: 
     }
     let _spinner = progress::spinner(no_progress, "indexing");
     let (season, mut meetings) = (Seasons::of_all(&file.matches), HashMap::new());
-    let documents = file.matches.iter().map(|one| {
-        let teams = teams(one, season(one));
+    let documents = file.matches.iter().map(|game| {
+        let teams = teams(game, season(game));
         let meeting = meetings.entry(teams.clone()).or_insert(0);
         *meeting += 1;
-        (format!("{teams}/{meeting}"), document(one))
+        (format!("{teams}/{meeting}"), document(game))
     });
     matches.put(documents).await.map_err(kvs::Error::from)?;
     Ok(())
 }
 
-/// Who meets where, in which season. The day is no part of a match's key, as it may be put right; some teams meet more
-/// than once at the same place.
-fn teams(one: &Match, season: Season) -> String {
-    let Match { division, home_team, away_team, .. } = one;
+/// Returns the key prefix of a match. It omits the date, which a later file may correct. The caller appends a counter,
+/// because some teams meet more than once at the same ground in a season.
+fn teams(game: &Match, season: Season) -> String {
+    let Match { division, home_team, away_team, .. } = game;
     format!("{division}/{season}/{home_team}/{away_team}")
 }
 
-fn document(one: &Match) -> Document {
-    let Match { date, division, home_team, away_team, score, season: _ } = one.clone();
+fn document(game: &Match) -> Document {
+    let Match { date, division, home_team, away_team, score, season: _ } = game.clone();
     let (home_score, away_score) = (score.map(|score| score.home), score.map(|score| score.away));
     Document { date: date.to_string(), division, home_team, away_team, home_score, away_score }
 }

@@ -1,17 +1,15 @@
-//! From a file of matches to feeds and tables.
+//! Loads a file of matches into feeds and league tables.
 //!
-//! The feeds themselves say what is loaded. Of each feed that the file is about, what is there is
-//! read first, and only what isn't is added, the oldest match first. So loading again changes
-//! nothing; a load that was killed goes on where it ended; and another file adds what it knows more.
+//! Loading is idempotent, and the feeds are its only record of progress. Each feed is read first, and only missing
+//! matches are added, oldest first. So a repeated load changes nothing, an interrupted load resumes, and another file
+//! adds only its new matches.
 //!
-//! A match that has been played meanwhile, or whose score was put right, is added once more as it is now,
-//! and then the older entry is removed. Between the two a crash leaves both: so of several entries of one
-//! match the newest counts, and the others are removed when they are seen. A match that has moved to another
-//! day is removed first: a crash leaves it out until the file is loaded again. Entries that are no matches
-//! stay where they are.
+//! When a match gets a new or corrected score, the new entry is added before the old one is removed. A crash in between
+//! leaves both, so the newest entry of a match wins and older ones are removed on the next load. A rescheduled match is
+//! removed first, so a crash can leave it missing until the file is loaded again. Entries of other types are left
+//! untouched.
 //!
-//! Tables are counted from all matches of a division, old and new, and set. Setting what is already
-//! so changes nothing either.
+//! League tables are recomputed from all matches of a division and overwritten, which is also idempotent.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, hash_map};
 
@@ -22,7 +20,7 @@ use kvs::{Eid, Entry, Feed, Raw, Result, Value, Versioned};
 use serde::Serialize;
 
 use super::catalog::Catalog;
-use super::file::{Matches, tidy};
+use super::file::{Matches, normalize};
 use super::model::{Match, MatchId};
 use super::season::Season;
 use super::season_inference::Seasons;
@@ -31,17 +29,17 @@ use super::warnings;
 use crate::cli::progress::{self, Unit};
 use crate::common::error::Failure;
 
-/// How many feeds are filled at once. They don't wait for each other.
+/// The number of feeds that are filled concurrently.
 const FEEDS_AT_ONCE: usize = 16;
 /// A match is an entry in the feeds of its division and of both teams.
 const ENTRIES_PER_MATCH: usize = 3;
 
-/// What loading has done.
+/// The statistics of a load.
 #[derive(Debug, Serialize)]
 pub(crate) struct Summary {
     /// Matches in the file.
     pub(crate) found: usize,
-    /// Records that told again what another one had told.
+    /// Duplicate records in the file.
     pub(crate) repeated: usize,
     /// Matches in the file without a score.
     pub(crate) not_played: usize,
@@ -49,22 +47,22 @@ pub(crate) struct Summary {
     pub(crate) loaded: usize,
     /// Entries added to feeds.
     pub(crate) entries: usize,
-    /// Tables that are counted.
+    /// League tables that were recomputed.
     pub(crate) tables: usize,
-    /// What the file left open, and how it was taken.
+    /// Notes for the user on how ambiguous input was interpreted.
     pub(crate) notes: Vec<String>,
-    /// How long it took.
+    /// The duration of the load.
     pub(crate) seconds: f64,
 }
 
-/// What is loaded.
+/// The result of a load.
 pub(crate) struct Loaded {
     pub(crate) summary: Summary,
-    /// The tables that the matches of the file are in.
+    /// The league tables that the file's matches belong to.
     pub(crate) tables: BTreeSet<(Season, String)>,
 }
 
-/// Loads the matches of a file, except what is there.
+/// Loads the matches of a file that are not in the store yet.
 pub(crate) async fn load(
     entities: &Executor,
     file: &Matches,
@@ -73,22 +71,22 @@ pub(crate) async fn load(
     let entries = (ENTRIES_PER_MATCH * file.matches.len()) as u64;
     let bar = progress::bar(no_progress, "loading", Unit::Entries, Some(entries));
     let loader = Loader { entities, catalog: Catalog::of(entities), bar: &bar };
-    let done = loader.load(file).await?;
+    let outcome = loader.load(file).await?;
     let summary = Summary {
         found: file.matches.len(),
         repeated: file.repeated,
-        not_played: file.matches.iter().filter(|one| one.score.is_none()).count(),
-        loaded: done.added.iter().collect::<HashSet<_>>().len(),
-        entries: done.added.len(),
-        tables: done.tables,
-        notes: file.notes.iter().cloned().chain(done.notes).collect(),
+        not_played: file.matches.iter().filter(|game| game.score.is_none()).count(),
+        loaded: outcome.added.iter().collect::<HashSet<_>>().len(),
+        entries: outcome.added.len(),
+        tables: outcome.tables,
+        notes: file.notes.iter().cloned().chain(outcome.notes).collect(),
         seconds: bar.elapsed().as_secs_f64(),
     };
-    Ok(Loaded { summary, tables: done.of_file })
+    Ok(Loaded { summary, tables: outcome.of_file })
 }
 
-/// A match by its place in the file, and what it says.
-type Wanted<'a> = (usize, &'a Match);
+/// A match and its index in the file.
+type Incoming<'a> = (usize, &'a Match);
 
 struct Loader<'a> {
     entities: &'a Executor,
@@ -96,62 +94,62 @@ struct Loader<'a> {
     bar: &'a ProgressBar,
 }
 
-/// What was done for a division, or for all.
+/// The result of loading one division, or all of them.
 #[derive(Default)]
-struct Done {
-    /// For each entry that was added, the place of its match in the file.
+struct Outcome {
+    /// For each added entry, the index of its match in the file.
     added: Vec<usize>,
-    /// How many tables were counted.
+    /// The number of league tables that were recomputed.
     tables: usize,
-    /// Those that the matches of the file are in.
+    /// The league tables that the file's matches belong to.
     of_file: BTreeSet<(Season, String)>,
-    /// What is to be said.
+    /// Notes for the user.
     notes: Vec<String>,
 }
 
 impl Loader<'_> {
-    async fn load(&self, file: &Matches) -> Result<Done, Failure> {
-        let mut divisions = BTreeMap::<&str, Vec<Wanted<'_>>>::new();
-        let mut teams = BTreeMap::<&str, Vec<Wanted<'_>>>::new();
-        for wanted in file.matches.iter().enumerate() {
-            divisions.entry(&wanted.1.division).or_default().push(wanted);
-            for team in wanted.1.teams() {
-                teams.entry(team).or_default().push(wanted);
+    async fn load(&self, file: &Matches) -> Result<Outcome, Failure> {
+        let mut divisions = BTreeMap::<&str, Vec<Incoming<'_>>>::new();
+        let mut teams = BTreeMap::<&str, Vec<Incoming<'_>>>::new();
+        for incoming in file.matches.iter().enumerate() {
+            divisions.entry(&incoming.1.division).or_default().push(incoming);
+            for team in incoming.1.teams() {
+                teams.entry(team).or_default().push(incoming);
             }
         }
-        let mut done = Done::default();
+        let mut outcome = Outcome::default();
 
-        let filling = divisions.iter().map(|(name, wanted)| {
-            self.division(name, wanted).map_err(|error| stopped(name, error))
+        let filling = divisions.iter().map(|(name, incoming)| {
+            self.division(name, incoming).map_err(|error| interrupted(name, error))
         });
         let mut filling = stream::iter(filling).buffer_unordered(FEEDS_AT_ONCE);
         while let Some(more) = filling.try_next().await? {
-            done.added.extend(more.added);
-            done.tables += more.tables;
-            done.of_file.extend(more.of_file);
-            done.notes.extend(more.notes);
+            outcome.added.extend(more.added);
+            outcome.tables += more.tables;
+            outcome.of_file.extend(more.of_file);
+            outcome.notes.extend(more.notes);
         }
         let filling = teams
             .iter()
-            .map(|(name, wanted)| self.team(name, wanted).map_err(|error| stopped(name, error)));
+            .map(|(name, incoming)| self.team(name, incoming).map_err(|error| interrupted(name, error)));
         let mut filling = stream::iter(filling).buffer_unordered(FEEDS_AT_ONCE);
         while let Some(added) = filling.try_next().await? {
-            done.added.extend(added);
+            outcome.added.extend(added);
         }
         let divisions =
-            self.catalog.divisions().await.map_err(|error| stopped("divisions", error))?;
-        done.notes.extend(warnings::alike("divisions", divisions.iter().map(String::as_str)));
-        Ok(done)
+            self.catalog.divisions().await.map_err(|error| interrupted("divisions", error))?;
+        outcome.notes.extend(warnings::alike("divisions", divisions.iter().map(String::as_str)));
+        Ok(outcome)
     }
 
-    async fn team(&self, team: &str, wanted: &[Wanted<'_>]) -> Result<Vec<usize>> {
-        let filled = self.fill(&team_feed(self.entities, team), wanted).await?;
+    async fn team(&self, team: &str, incoming: &[Incoming<'_>]) -> Result<Vec<usize>> {
+        let filled = self.fill(&team_feed(self.entities, team), incoming).await?;
         self.catalog.teams.insert(&team.to_owned()).await?;
         Ok(filled.added)
     }
 
-    async fn division(&self, division: &str, wanted: &[Wanted<'_>]) -> Result<Done> {
-        let filled = self.fill(&division_feed(self.entities, division), wanted).await?;
+    async fn division(&self, division: &str, incoming: &[Incoming<'_>]) -> Result<Outcome> {
+        let filled = self.fill(&division_feed(self.entities, division), incoming).await?;
         let seasons = Seasons::of(&filled.matches);
         let tables = standings::tables(&filled.matches, &seasons);
         for season in self.catalog.seasons(division).await? {
@@ -164,15 +162,15 @@ impl Loader<'_> {
             self.set(division, *season, table).await?;
             self.catalog.tables.insert(&(division.to_owned(), *season)).await?;
         }
-        let told: HashSet<_> = wanted.iter().map(|(_, one)| one.id()).collect();
+        let listed: HashSet<_> = incoming.iter().map(|(_, game)| game.id()).collect();
         let notes = [
             warnings::moved(&filled.moved),
-            warnings::again(&filled.new, &told, &filled.matches, &seasons),
+            warnings::again(&filled.new, &listed, &filled.matches, &seasons),
             warnings::seasons(division, &seasons),
             warnings::alike(division, filled.matches.iter().flat_map(Match::teams)),
         ];
-        let of_file = wanted.iter().map(|(_, one)| (seasons.season(one), division.to_owned()));
-        Ok(Done {
+        let of_file = incoming.iter().map(|(_, game)| (seasons.season(game), division.to_owned()));
+        Ok(Outcome {
             added: filled.added,
             tables: tables.len(),
             of_file: of_file.collect(),
@@ -180,7 +178,7 @@ impl Loader<'_> {
         })
     }
 
-    /// Sets a table, and takes out of it who isn't there any more.
+    /// Overwrites a league table, removing teams that are no longer in it.
     async fn set(&self, division: &str, season: Season, table: &Table) -> Result<()> {
         let register = self.entities.register::<Table>(standings::totals(division, season));
         let board = self.entities.leaderboard(standings::name(division, season));
@@ -200,21 +198,21 @@ impl Loader<'_> {
     }
 
     /// Adds the matches that are not in a feed, and removes entries that a newer one replaces.
-    async fn fill(&self, feed: &MatchFeed, wanted: &[Wanted<'_>]) -> Result<Filled> {
+    async fn fill(&self, feed: &MatchFeed, incoming: &[Incoming<'_>]) -> Result<Filled> {
         let Stored { mut newest, mut replaced, respelled } = stored(feed).await?;
-        let Moves { moved, outdated } = Moves::of(&newest, wanted);
+        let Moves { moved, outdated } = Moves::of(&newest, incoming);
         for [old, _] in &moved {
             if let Some(Entry { eid, .. }) = newest.remove(&old.id()) {
                 feed.remove(eid).await?;
             }
         }
         let (mut added, mut new_ones) = (Vec::new(), HashSet::new());
-        for (index, wanted) in wanted {
-            let id = wanted.id();
+        for (index, incoming) in incoming {
+            let id = incoming.id();
             let old = newest.get(&id).map(|old| &old.value);
-            let new = old.map_or_else(|| (*wanted).clone(), |old| wanted.over(old));
-            let is_there = old == Some(&new) && !respelled.contains(&id);
-            if !is_there && !outdated.contains(&id) {
+            let new = old.map_or_else(|| (*incoming).clone(), |old| incoming.merged_with(old));
+            let is_stored = old == Some(&new) && !respelled.contains(&id);
+            if !is_stored && !outdated.contains(&id) {
                 let eid = feed.add(&Raw(Versioned(new.clone()).to_bytes()?)).await?;
                 match newest.insert(id.clone(), Entry { eid, value: new }) {
                     Some(old) => replaced.push(old.eid),
@@ -228,47 +226,47 @@ impl Loader<'_> {
             feed.remove(eid).await?;
         }
         let mut matches: Vec<_> = newest.into_values().map(|entry| entry.value).collect();
-        matches.sort_by(|a, b| a.when().cmp(&b.when()));
+        matches.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
         Ok(Filled { matches, added, new: new_ones, moved })
     }
 }
 
-/// What stopped the loading of a division's or team's matches.
-fn stopped(name: &str, source: kvs::Error) -> Failure {
+/// Wraps an error that interrupted the load of a division or a team.
+fn interrupted(name: &str, source: kvs::Error) -> Failure {
     Failure::Interrupted { work: format!("loading {name:?}"), source }
 }
 
-/// A feed that has all matches.
+/// The result of filling a feed.
 struct Filled {
-    /// All of them, the oldest first.
+    /// All matches in the feed, oldest first.
     matches: Vec<Match>,
-    /// The places in the file of those that were added.
+    /// The file indexes of the added matches.
     added: Vec<usize>,
-    /// Those of them that had no entry before.
+    /// The added matches that had no previous entry.
     new: HashSet<MatchId>,
-    /// Those that have moved to another day: as they were, and as they are.
+    /// The rescheduled matches, as old and new pairs.
     moved: Vec<[Match; 2]>,
 }
 
-/// Matches that a file has on another day than a feed.
+/// Matches whose date in the file differs from their date in the feed.
 #[derive(Default)]
 struct Moves {
-    /// As the feed has them, and as the file does, which is newer.
+    /// Pairs of the feed's version and the file's newer version.
     moved: Vec<[Match; 2]>,
-    /// Those of the file, if the feed knows more: the file is older.
+    /// Matches for which the file is out of date: it has no score, but the feed has one.
     outdated: HashSet<MatchId>,
 }
 
 impl Moves {
-    fn of(newest: &HashMap<MatchId, Entry<Match>>, wanted: &[Wanted<'_>]) -> Self {
-        let told: HashSet<_> = wanted.iter().map(|(_, one)| one.id()).collect();
+    fn of(newest: &HashMap<MatchId, Entry<Match>>, incoming: &[Incoming<'_>]) -> Self {
+        let listed: HashSet<_> = incoming.iter().map(|(_, game)| game.id()).collect();
         let mut by_teams = HashMap::<_, Vec<&Match>>::new();
-        for old in newest.iter().filter(|(id, _)| !told.contains(id)).map(|(_, old)| &old.value) {
+        for old in newest.iter().filter(|(id, _)| !listed.contains(id)).map(|(_, old)| &old.value) {
             by_teams.entry((old.division.as_str(), old.teams())).or_default().push(old);
         }
         let mut moves = Self::default();
-        // A match whose day is stored has not moved there.
-        for (_, new) in wanted.iter().filter(|(_, new)| !newest.contains_key(&new.id())) {
+        // A match that is already stored under this date has not been rescheduled.
+        for (_, new) in incoming.iter().filter(|(_, new)| !newest.contains_key(&new.id())) {
             let same_teams = by_teams.get_mut(&(new.division.as_str(), new.teams()));
             let Some(others) = same_teams else { continue };
             let moved = others.iter().enumerate().filter(|(_, old)| old.has_moved_to(new));
@@ -281,18 +279,18 @@ impl Moves {
                 moves.moved.push([old.clone(), (*new).clone()]);
             }
         }
-        moves.moved.sort_by(|[a, _], [b, _]| a.when().cmp(&b.when()));
+        moves.moved.sort_by(|[a, _], [b, _]| a.sort_key().cmp(&b.sort_key()));
         moves
     }
 }
 
-/// What a feed holds.
+/// The contents of a feed.
 struct Stored {
     /// The newest entry of each match.
     newest: HashMap<MatchId, Entry<Match>>,
-    /// The other entries.
+    /// Older entries that a newer one supersedes.
     replaced: Vec<Eid>,
-    /// Matches whose names are stored in another spelling.
+    /// Matches whose names are stored in a non-normalized spelling.
     respelled: HashSet<MatchId>,
 }
 
@@ -301,13 +299,13 @@ async fn stored(feed: &MatchFeed) -> Result<Stored> {
         Stored { newest: HashMap::new(), replaced: Vec::new(), respelled: HashSet::new() };
     let mut entries = feed.all(None);
     while let Some(Entry { eid, value: Raw(bytes) }) = entries.try_next().await? {
-        // Anybody may add to a feed, whatever it is.
-        let Ok(Versioned(one)) = Versioned::<Match>::from_bytes(&bytes) else { continue };
-        let value = one.with_names(tidy);
+        // Skip entries of other types, which any client may have added.
+        let Ok(Versioned(game)) = Versioned::<Match>::from_bytes(&bytes) else { continue };
+        let value = game.with_names(normalize);
         let id = value.id();
         match stored.newest.entry(id.clone()) {
             hash_map::Entry::Vacant(newest) => {
-                if value != one {
+                if value != game {
                     stored.respelled.insert(id);
                 }
                 newest.insert(Entry { eid, value });
@@ -318,7 +316,7 @@ async fn stored(feed: &MatchFeed) -> Result<Stored> {
     Ok(stored)
 }
 
-/// A feed of matches, whose other entries can be read too.
+/// A feed of matches, read as raw bytes so that entries of other types can be skipped.
 type MatchFeed = Feed<Raw>;
 
 fn team_feed(entities: &Executor, team: &str) -> MatchFeed {
@@ -329,7 +327,7 @@ fn division_feed(entities: &Executor, division: &str) -> MatchFeed {
     entities.feed(format!("division/{division}"))
 }
 
-/// All matches of a team, the newest first.
+/// Returns all matches of a team, newest first.
 ///
 /// The feed has that order already, unless an older file was loaded after a newer one.
 pub(crate) async fn matches_of(entities: &Executor, team: &str) -> Result<Vec<Match>> {
@@ -339,7 +337,7 @@ pub(crate) async fn matches_of(entities: &Executor, team: &str) -> Result<Vec<Ma
     Ok(entries.into_iter().map(|entry| entry.value).collect())
 }
 
-/// The seasons of a division.
+/// Infers the seasons of a division from its stored matches.
 pub(crate) async fn seasons_of(entities: &Executor, division: &str) -> Result<Seasons> {
     let newest = stored(&division_feed(entities, division)).await?.newest;
     Ok(Seasons::of(newest.values().map(|entry| &entry.value)))
@@ -352,7 +350,7 @@ mod tests {
     use super::super::model::{MatchV1, Score};
     use super::*;
 
-    fn one(date: &str, teams: [&str; 2], score: Option<[u16; 2]>) -> Match {
+    fn game(date: &str, teams: [&str; 2], score: Option<[u16; 2]>) -> Match {
         Match {
             date: date.parse().unwrap(),
             division: "Cup".to_owned(),
@@ -371,22 +369,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_an_older_release_has_stored_is_known() {
+    async fn data_of_an_older_release_is_recognized() {
         let kvs = Kvs::memory();
         let matches = vec![
-            one("2020-06-20", ["Ant FC", "Bee"], Some([1, 0])),
-            one("2020-07-19", ["Bee", "Ant FC"], Some([1, 1])),
+            game("2020-06-20", ["Ant FC", "Bee"], Some([1, 0])),
+            game("2020-07-19", ["Bee", "Ant FC"], Some([1, 1])),
         ];
         let feeds = ["division/Cup", "team/Ant FC", "team/Bee"];
         for feed in feeds {
-            for one in &matches {
-                kvs.feed::<MatchV1>(feed).add(&MatchV1::of(one)).await.unwrap();
+            for game in &matches {
+                kvs.feed::<MatchV1>(feed).add(&MatchV1::of(game)).await.unwrap();
             }
-            // One in another spelling.
-            let spelled = one("2020-03-01", ["Ant\u{a0}FC", "Bee"], Some([3, 0]));
+            // One match with a non-normalized team name.
+            let spelled = game("2020-03-01", ["Ant\u{a0}FC", "Bee"], Some([3, 0]));
             kvs.feed::<MatchV1>(feed).add(&MatchV1::of(&spelled)).await.unwrap();
         }
-        // July was of the next season then, whatever the league.
+        // That release always started a new season in July.
         let catalog = Catalog::of(kvs.entities());
         for (season, team) in [("2019/20", "Ant\u{a0}FC"), ("2020/21", "Bee")] {
             let season: Season = season.parse().unwrap();

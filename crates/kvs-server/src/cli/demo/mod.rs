@@ -1,25 +1,23 @@
 //! `kvs demo`: four years of football in feeds and leaderboards.
 //!
-//! It works on an embedded store and on a server alike, as all that it keeps are entities.
+//! The demo stores only entities, so it runs the same way on an embedded store and on a server.
 //!
-//! What an application with feeds does all day: it takes in what happened, in order, once; keeps a
-//! table up to date; and answers who is where in it.
+//! It models a typical feed application: ingest events in order and exactly once, maintain a ranking, and query it.
 //!
-//! | name | what it is |
+//! | name | contents |
 //! |---|---|
 //! | `team/<team>` | feed of a team's matches |
 //! | `division/<division>` | feed of a division's matches |
 //! | `table/<division>/<season>` | leaderboard of the teams: see [`standings`] for the score |
-//! | `totals/<division>/<season>` | register of what each team has done: see [`standings`] |
-//! | `teams`, `tables` | sorted sets of what there is |
+//! | `totals/<division>/<season>` | register with each team's wins, draws, losses and goals |
+//! | `teams`, `tables` | sorted sets of all teams and league tables |
 //! | `matches` | full-text index of all matches |
 //!
-//! - [`file`]: a file of matches, read and checked. [`model`]: a match. [`season`]: days and seasons.
-//!   [`season_inference`]: which season a match is of. [`warnings`]: what is said where that isn't certain.
-//! - [`load`]: from the file to feeds and tables. [`standings`]: points, and the order of a table.
-//! - `index`: the matches as an index.
-//! - [`catalog`]: which teams and tables there are. [`selection`]: which of them to show. [`report`]: the
-//!   answers.
+//! - [`file`]: parses and validates a file of matches. [`model`]: the stored types. [`season`]: dates and seasons.
+//! - [`season_inference`]: assigns matches to seasons. [`warnings`]: notes about ambiguous data.
+//! - [`load`]: writes the feeds and league tables. [`standings`]: points and ranking.
+//! - `index`: builds the search index.
+//! - [`catalog`]: lists the teams and tables. [`selection`]: picks those to show. [`report`]: prints them.
 
 mod catalog;
 mod file;
@@ -37,7 +35,7 @@ mod warnings;
 use std::path::Path;
 
 use file::Matches;
-use selection::Choice;
+use selection::Selection;
 
 use crate::cli::args::DemoArgs;
 use crate::cli::input;
@@ -45,10 +43,10 @@ use crate::cli::target::Target;
 use crate::common::error::Result;
 use crate::common::output::Output;
 
-/// The matches that the program carries.
+/// The built-in data set.
 const FOOTBALL: &[u8] = include_bytes!("../../../data/football.json");
 
-/// The matches of a file, or else those that the program carries.
+/// Reads the matches in `file`, or the built-in ones.
 pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
     match file {
         Some(path) => {
@@ -58,7 +56,7 @@ pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
     }
 }
 
-/// Loads the matches, and shows what can be asked about them.
+/// Loads the matches and prints the example queries.
 pub(crate) async fn run(args: DemoArgs, target: &Target, out: &mut Output) -> Result {
     let file = matches(args.file.as_deref())?;
     let kvs = target.open_or_create().await?;
@@ -67,6 +65,6 @@ pub(crate) async fn run(args: DemoArgs, target: &Target, out: &mut Output) -> Re
     #[cfg(feature = "search")]
     index::index(&kvs, &file, loaded.summary.loaded > 0, out.is_json()).await?;
     report::summary(&loaded.summary, out)?;
-    let choice = Choice::of(&args, &loaded.tables, entities).await?;
-    report::show(&choice, entities, out).await
+    let selection = Selection::of(&args, &loaded.tables, entities).await?;
+    report::show(&selection, entities, out).await
 }

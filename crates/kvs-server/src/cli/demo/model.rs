@@ -1,4 +1,4 @@
-//! A match, as it is stored in feeds.
+//! The match type that the demo stores in feeds.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::season::{Date, Season};
 
-/// A match.
+/// A football match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Match {
     pub(crate) date: Date,
@@ -16,11 +16,11 @@ pub(crate) struct Match {
     pub(crate) away_team: String,
     /// `None` if it was not played.
     pub(crate) score: Option<Score>,
-    /// `None` if its record doesn't say: then [`Seasons`](super::season::Seasons) tells.
+    /// `None` if the file does not name it. [`Seasons`](super::season_inference::Seasons) then infers it.
     pub(crate) season: Option<Season>,
 }
 
-/// Goals.
+/// The goals of both teams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Score {
     pub(crate) home: u16,
@@ -33,7 +33,7 @@ impl fmt::Display for Score {
     }
 }
 
-/// A match before records could name their season.
+/// Schema version 1 of [`Match`], which had no season.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MatchV1 {
     date: Date,
@@ -45,8 +45,8 @@ pub(crate) struct MatchV1 {
 
 #[cfg(test)]
 impl MatchV1 {
-    pub(crate) fn of(one: &Match) -> Self {
-        let Match { date, division, home_team, away_team, score, season: _ } = one.clone();
+    pub(crate) fn of(game: &Match) -> Self {
+        let Match { date, division, home_team, away_team, score, season: _ } = game.clone();
         Self { date, division, home_team, away_team, score }
     }
 }
@@ -70,13 +70,13 @@ impl Schema for Match {
     }
 }
 
-/// What tells a match from the others of its division: the day and both teams.
+/// Identifies a match by its date, division and teams.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct MatchId(Date, String, String, String);
 
-/// How far a match that was played may have been put from its day, by who corrects the date. No two
-/// teams meet at the same place twice within that time.
-const CORRECTED_DAYS: i32 = 42;
+/// The largest date change that counts as a correction of a played match. Two teams never meet twice at the same ground
+/// within this time.
+const CORRECTION_DAYS_MAX: i32 = 42;
 
 impl Match {
     pub(crate) fn id(&self) -> MatchId {
@@ -88,28 +88,28 @@ impl Match {
         [&self.home_team, &self.away_team]
     }
 
-    /// What matches are in order by.
-    pub(crate) fn when(&self) -> impl Ord {
+    /// Returns the sort key: the date, then the home team.
+    pub(crate) fn sort_key(&self) -> impl Ord {
         (self.date, self.home_team.clone())
     }
 
-    /// The same match with its names changed.
+    /// Returns a copy with `change` applied to the division and team names.
     pub(crate) fn with_names(&self, change: impl Fn(&str) -> String) -> Self {
         let [division, home_team, away_team] =
             [&self.division, &self.home_team, &self.away_team].map(|name| change(name));
         Self { division, home_team, away_team, ..self.clone() }
     }
 
-    /// This match, with what only `older` tells of it.
-    pub(crate) fn over(&self, older: &Self) -> Self {
+    /// Returns a copy with a missing score or season taken from `older`.
+    pub(crate) fn merged_with(&self, older: &Self) -> Self {
         let (score, season) = (self.score.or(older.score), self.season.or(older.season));
         Self { score, season, ..self.clone() }
     }
 
-    /// Whether `newer`, which is told later, is this match on another day.
+    /// Returns whether `newer`, from a later record, is this match rescheduled to another date.
     ///
-    /// Two teams may meet twice at the same place in a season: Austria's ten teams play four rounds.
-    /// Those matches are months apart.
+    /// Two teams may meet twice at the same ground in a season (Austria's ten teams play four rounds), but those
+    /// matches are months apart.
     pub(crate) fn has_moved_to(&self, newer: &Self) -> bool {
         let is_later = newer.date > self.date && newer.date.season() == self.date.season();
         let is_postponed = self.score.is_none() && is_later;
@@ -117,6 +117,6 @@ impl Match {
         self.division == newer.division
             && self.teams() == newer.teams()
             && seasons.is_none_or(|(season, newer)| season == newer)
-            && (is_postponed || newer.date.days_since(self.date).abs() <= CORRECTED_DAYS)
+            && (is_postponed || newer.date.days_since(self.date).abs() <= CORRECTION_DAYS_MAX)
     }
 }

@@ -1,4 +1,4 @@
-//! The answers: what was loaded, a team's newest matches, a table, and the team's place in it.
+//! Prints the demo's output: the load summary, a team's latest matches, a league table and the team's rank.
 
 use std::fmt::Display;
 
@@ -12,17 +12,17 @@ use serde::Serialize;
 use super::load::{self, Summary};
 use super::model::Match;
 use super::season::Date;
-use super::selection::Choice;
+use super::selection::Selection;
 use super::standings::{self, Table, Totals};
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 
-/// How many matches are shown.
+/// The number of matches to show.
 const MATCHES: usize = 10;
-/// How many neighbours are shown on each side.
+/// The number of neighbours to show on each side.
 const NEIGHBOURS: usize = 2;
 
-/// A line of JSON.
+/// A line of `--json` output.
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 enum Line<'a> {
@@ -39,7 +39,7 @@ enum Line<'a> {
         home_score: Option<u16>,
         away_score: Option<u16>,
     },
-    Table(&'a Place<'a>),
+    Table(&'a Row<'a>),
     Rank {
         division: &'a str,
         season: String,
@@ -47,12 +47,12 @@ enum Line<'a> {
         rank: u64,
         teams: usize,
     },
-    Neighbour(&'a Place<'a>),
+    Neighbour(&'a Row<'a>),
 }
 
-/// A team's place in a table.
+/// A row of a league table.
 #[derive(Serialize)]
-struct Place<'a> {
+struct Row<'a> {
     division: &'a str,
     season: String,
     rank: u64,
@@ -64,11 +64,11 @@ struct Place<'a> {
     points: u64,
 }
 
-impl<'a> Place<'a> {
-    /// A line of the leaderboard, with the totals behind its score.
-    fn of(standing: Standing<String>, choice: &'a Choice, table: &Table) -> Self {
+impl<'a> Row<'a> {
+    /// Combines a leaderboard standing with the totals that its score encodes.
+    fn of(standing: Standing<String>, selection: &'a Selection, table: &Table) -> Self {
         let Standing { rank, member: team, score: _ } = standing;
-        let Choice { division, season, team: _ } = choice;
+        let Selection { division, season, team: _ } = selection;
         let totals = table.get(&team).copied().unwrap_or_default();
         Self {
             division,
@@ -83,10 +83,10 @@ impl<'a> Place<'a> {
     }
 }
 
-/// Tells what was loaded.
+/// Prints the load summary.
 pub(crate) fn summary(summary: &Summary, out: &mut Output) -> Result {
     let Summary { found, repeated, not_played, loaded, entries, tables, seconds, .. } = *summary;
-    // A load without any duration has no speed: what is no finite number becomes 0 or the largest.
+    // If the duration is zero, the cast saturates: NaN becomes 0 and infinity becomes `u64::MAX`.
     let entries_per_second = (entries as f64 / seconds) as u64;
     if out.is_json() {
         return out.json(&Line::Load { summary, entries_per_second });
@@ -98,7 +98,7 @@ pub(crate) fn summary(summary: &Summary, out: &mut Output) -> Result {
         let of_all = if loaded < found { format!(" of {}", count(found)) } else { String::new() };
         out.plain(format_args!(
             "loaded {}{of_all} matches as {} feed entries, and {} tables, in {seconds:.2} s: {} \
-             entries a second",
+             entries per second",
             count(loaded),
             count(entries),
             count(tables),
@@ -106,17 +106,17 @@ pub(crate) fn summary(summary: &Summary, out: &mut Output) -> Result {
         ))?;
     }
     if not_played > 0 {
-        out.plain(format_args!("without a score, as not played: {}", count(not_played)))?;
+        out.plain(format_args!("unplayed matches (no score): {}", count(not_played)))?;
     }
     if repeated > 0 {
-        out.plain(format_args!("{} records tell what another one tells", count(repeated)))?;
+        out.plain(format_args!("duplicate records: {}", count(repeated)))?;
     }
     summary.notes.iter().try_for_each(|note| out.plain(note))
 }
 
-/// Shows what was chosen.
-pub(crate) async fn show(choice: &Choice, entities: &Executor, out: &mut Output) -> Result {
-    let Choice { team, division, season } = choice;
+/// Prints the matches, table and rank of the selected team.
+pub(crate) async fn show(selection: &Selection, entities: &Executor, out: &mut Output) -> Result {
+    let Selection { team, division, season } = selection;
     let all = load::matches_of(entities, team).await?;
     let newest = all.get(..MATCHES).unwrap_or(&all);
     let (shown, count) = (newest.len(), all.len());
@@ -126,25 +126,25 @@ pub(crate) async fn show(choice: &Choice, entities: &Executor, out: &mut Output)
     let board = entities.leaderboard::<String>(standings::name(division, *season));
     let totals = entities.register::<Table>(standings::totals(division, *season)).get().await?;
     let totals = totals.unwrap_or_default();
-    let place = |standing| Place::of(standing, choice, &totals);
-    let places: Vec<_> = board.standings().map_ok(place).try_collect().await?;
+    let row = |standing| Row::of(standing, selection, &totals);
+    let table_rows: Vec<_> = board.standings().map_ok(row).try_collect().await?;
     heading(out, format_args!("{division} {season}"))?;
-    table(&places, out)?;
+    table(&table_rows, out)?;
 
     let Some(rank) = board.rank(team).await? else {
-        let missing = format!("{team:?} is not yet in {division} {season}: load its file again");
+        let missing = format!("{team:?} is not yet in {division} {season}; load its file again");
         return Err(Failure::not_found(missing));
     };
-    let around: Vec<_> = board.around(team, NEIGHBOURS).await?.into_iter().map(place).collect();
-    let teams = places.len();
+    let around: Vec<_> = board.around(team, NEIGHBOURS).await?.into_iter().map(row).collect();
+    let teams = table_rows.len();
     if out.is_json() {
         let season = season.to_string();
         out.json(&Line::Rank { division, season, team, rank, teams })?;
-        let mut neighbours = around.iter().filter(|place| place.team != *team);
-        return neighbours.try_for_each(|place| out.json(&Line::Neighbour(place)));
+        let mut neighbours = around.iter().filter(|row| row.team != *team);
+        return neighbours.try_for_each(|row| out.json(&Line::Neighbour(row)));
     }
-    heading(out, format_args!("{team}: number {rank} of {teams} in {division} {season}"))?;
-    let rows = around.into_iter().map(|Place { rank, team, points, .. }| {
+    heading(out, format_args!("{team}: rank {rank} of {teams} in {division} {season}"))?;
+    let rows = around.into_iter().map(|Row { rank, team, points, .. }| {
         [rank.to_string(), team, format!("{points} point{}", if points == 1 { "" } else { "s" })]
     });
     out.columns(None, [Right, Left, Right], rows)
@@ -156,41 +156,41 @@ fn heading(out: &mut Output, text: impl Display) -> Result {
 
 fn matches(matches: &[Match], out: &mut Output) -> Result {
     if out.is_json() {
-        return matches.iter().try_for_each(|one| {
+        return matches.iter().try_for_each(|game| {
             out.json(&Line::Match {
-                date: one.date,
-                division: &one.division,
-                home_team: &one.home_team,
-                away_team: &one.away_team,
-                home_score: one.score.map(|score| score.home),
-                away_score: one.score.map(|score| score.away),
+                date: game.date,
+                division: &game.division,
+                home_team: &game.home_team,
+                away_team: &game.away_team,
+                home_score: game.score.map(|score| score.home),
+                away_score: game.score.map(|score| score.away),
             })
         });
     }
-    let rows = matches.iter().map(|one| {
-        let score = one.score.map_or("not played".to_owned(), |score| score.to_string());
-        [one.date.to_string(), one.home_team.clone(), score, one.away_team.clone()]
+    let rows = matches.iter().map(|game| {
+        let score = game.score.map_or("not played".to_owned(), |score| score.to_string());
+        [game.date.to_string(), game.home_team.clone(), score, game.away_team.clone()]
     });
     out.columns(None, [Left, Right, Center, Left], rows)
 }
 
-fn table(places: &[Place<'_>], out: &mut Output) -> Result {
+fn table(table_rows: &[Row<'_>], out: &mut Output) -> Result {
     if out.is_json() {
-        return places.iter().try_for_each(|place| out.json(&Line::Table(place)));
+        return table_rows.iter().try_for_each(|row| out.json(&Line::Table(row)));
     }
     let header = ["", "team", "played", "won", "drawn", "lost", "goals", "difference", "points"];
-    let rows = places.iter().map(|place| {
-        let Totals { won, drawn, lost, goals_for, goals_against } = place.totals;
+    let rows = table_rows.iter().map(|row| {
+        let Totals { won, drawn, lost, goals_for, goals_against } = row.totals;
         [
-            place.rank.to_string(),
-            place.team.clone(),
-            place.played.to_string(),
+            row.rank.to_string(),
+            row.team.clone(),
+            row.played.to_string(),
             won.to_string(),
             drawn.to_string(),
             lost.to_string(),
             format!("{goals_for}:{goals_against}"),
-            format!("{:+}", place.difference),
-            place.points.to_string(),
+            format!("{:+}", row.difference),
+            row.points.to_string(),
         ]
     });
     let alignments = [Right, Left, Right, Right, Right, Right, Right, Right, Right];

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A day of the Gregorian calendar, written as in 2016-05-02.
+/// A Gregorian date, formatted as 2016-05-02.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct Date {
@@ -15,45 +15,45 @@ pub(crate) struct Date {
     day: u8,
 }
 
-/// A season, of two years as 2015/16, or of one as 2016.
+/// A season that spans two years (2015/16) or one calendar year (2016).
 ///
-/// It is stored as a number: the year in which it begins, and 10,000 more if it ends there.
+/// It is stored as its starting year, plus 10,000 for a calendar-year season.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Season(u16);
 
-/// The first month that may be of a new season.
+/// The earliest month in which a two-year season starts.
 pub(crate) const FIRST_MONTH: u8 = 7;
-/// What a season of one year has more in its number.
+/// The offset that marks a calendar-year season.
 const ONE_YEAR: u16 = 10_000;
 
 impl Season {
-    /// The least number.
+    /// The smallest stored value, for range scans.
     pub(crate) const FIRST: Self = Self(0);
-    /// The greatest number.
+    /// The largest stored value, for range scans.
     pub(crate) const LAST: Self = Self(u16::MAX);
 
-    /// The season from this year to the next.
+    /// Returns the two-year season that starts in `year`.
     pub(crate) fn from_year(year: u16) -> Self {
         Self(year % ONE_YEAR)
     }
 
-    /// The season that begins and ends in this year.
+    /// Returns the calendar-year season `year`.
     pub(crate) fn within_year(year: u16) -> Self {
         Self(year % ONE_YEAR + ONE_YEAR)
     }
 
-    /// The year in which it begins.
+    /// Returns the starting year.
     pub(crate) fn year(self) -> u16 {
         self.0 % ONE_YEAR
     }
 
-    /// Whether it ends in the year in which it begins.
+    /// Returns whether this is a calendar-year season.
     pub(crate) fn is_within_year(self) -> bool {
         self.0 >= ONE_YEAR
     }
 
-    /// Whether this, as it was typed, means `season`. A year alone means either season that begins
-    /// in it.
+    /// Returns whether this season, as typed by the user, selects `season`. A bare year selects either season that
+    /// starts in it.
     pub(crate) fn means(self, season: Self) -> bool {
         self == season || self.is_within_year() && self.year() == season.year()
     }
@@ -72,7 +72,7 @@ impl PartialOrd for Season {
 }
 
 impl Date {
-    /// The day, if there is one.
+    /// Returns the date, if it is valid.
     pub(crate) fn new(year: u16, month: u8, day: u8) -> Option<Self> {
         let is_day = (1..=9_999).contains(&year) && (1..=days_in(year, month)).contains(&day);
         is_day.then_some(Self { year, month, day })
@@ -86,18 +86,18 @@ impl Date {
         self.month
     }
 
-    /// The season that it is of in most leagues: those begin in July.
+    /// Returns the season of this date, assuming that seasons start in July.
     pub(crate) fn season(self) -> Season {
         let has_begun = self.month >= FIRST_MONTH;
         Season::from_year(if has_begun { self.year } else { self.year.saturating_sub(1) })
     }
 
-    /// How many days it comes after `earlier`.
+    /// Returns the number of days after `earlier`.
     pub(crate) fn days_since(self, earlier: Self) -> i32 {
         self.number() - earlier.number()
     }
 
-    /// The number of the day, counted from the year 0.
+    /// Returns the day number, where 0001-01-01 is day 1.
     fn number(self) -> i32 {
         let years = i32::from(self.year) - 1;
         let months = (1..self.month).map(|month| i32::from(days_in(self.year, month))).sum::<i32>();
@@ -117,12 +117,12 @@ fn days_in(year: u16, month: u8) -> u8 {
     }
 }
 
-/// The year that two digits stand for, from 1970 to 2069.
+/// Expands a two-digit year to the range 1970 to 2069.
 pub(crate) fn with_century(year: u16) -> u16 {
     if year < 70 { 2_000 + year } else { 1_900 + year }
 }
 
-/// A number of exactly so many digits.
+/// Parses a number of exactly `count` digits.
 fn digits<T: FromStr>(text: &str, count: usize) -> Option<T> {
     let is_number = text.len() == count && text.bytes().all(|byte| byte.is_ascii_digit());
     if is_number { text.parse().ok() } else { None }
@@ -137,7 +137,7 @@ impl FromStr for Date {
             let (month, day) = rest.split_once('-')?;
             Self::new(digits(year, 4)?, digits(month, 2)?, digits(day, 2)?)
         };
-        date().ok_or_else(|| format!("{text:?} is no date, as in 2016-05-02"))
+        date().ok_or_else(|| format!("{text:?} is not a date such as 2016-05-02"))
     }
 }
 
@@ -164,18 +164,18 @@ impl fmt::Display for Date {
 impl FromStr for Season {
     type Err = String;
 
-    /// Reads 2015/16, 2015-16, 2015–16, 2015/2016, 15/16 and 2015.
+    /// Parses 2015/16, 2015-16, 2015–16, 2015/2016, 15/16 and 2015.
     fn from_str(text: &str) -> Result<Self, String> {
         let season = || {
             let Some((first, second)) = text.split_once(['/', '-', '–']) else {
                 return digits(text, 4).map(Self::within_year);
             };
-            let first = digits(first, 4).or_else(|| digits(first, 2).map(with_century))?;
+            let first = digits(first, 4).alternative(|| digits(first, 2).map(with_century))?;
             let next = first + 1;
             let fits = digits(second, 2) == Some(next % 100) || digits(second, 4) == Some(next);
             fits.then(|| Self::from_year(first))
         };
-        season().ok_or_else(|| format!("{text:?} is no season, as in 2015/16 or 2016"))
+        season().ok_or_else(|| format!("{text:?} is not a season such as 2015/16 or 2016"))
     }
 }
 
@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_days_of_the_calendar_are_dates() {
+    fn only_valid_iso_dates_parse() {
         for text in ["2013-07-20", "2016-02-29", "2000-02-29", "0001-01-01", "9999-12-31"] {
             assert_eq!(text.parse::<Date>().map(|date| date.to_string()).as_deref(), Ok(text));
         }
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_are_in_order_of_time() {
+    fn dates_sort_chronologically() {
         let date = |text: &str| text.parse::<Date>().unwrap();
         for (earlier, later) in [
             ("2015-12-31", "2016-01-01"),
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_season_can_be_written_in_some_ways() {
+    fn season_spellings_parse() {
         for text in ["2015/16", "2015-16", "2015–16", "2015/2016", "2015-2016", "15/16"] {
             assert_eq!(text.parse(), Ok(Season::from_year(2015)), "{text:?}");
         }
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn seasons_are_in_order_of_time() {
+    fn seasons_sort_chronologically() {
         let mut seasons = ["2016", "2015/16", "2014/15", "2015", "2016/17"]
             .map(|text| text.parse::<Season>().unwrap());
         seasons.sort();

@@ -1,9 +1,9 @@
-//! Which season a match is of, where its record doesn't say.
+//! Infers the season of a match whose record does not name one.
 //!
-//! Most leagues rest in summer, and their seasons begin in July or August. A season that is late ends
-//! in July or August itself: what divides the two is the longest pause. A league that plays on through
-//! the summer has seasons of one year. So has one whose matches fit fewer seasons then, if no two teams meet
-//! twice at one place within a year.
+//! Most leagues have a summer break and start a new season in July or August. A delayed season may itself end in those
+//! months, so the longest gap between matches marks the boundary. A league uses calendar-year seasons if it plays
+//! through the summer. It also does if calendar years give fewer seasons and no two teams meet twice at the same ground
+//! within a year.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -12,38 +12,38 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::model::Match;
 use super::season::{Date, FIRST_MONTH, Season};
 
-/// The month by which all seasons have begun.
-const BEGUN_MONTH: u8 = 10;
-/// A league that pauses no longer than this in summer plays on.
-const PAUSE_DAYS: i32 = 35;
+/// The month by which every new season has started.
+const STARTED_BY_MONTH: u8 = 10;
+/// The shortest gap that counts as a summer break.
+const BREAK_DAYS_MIN: i32 = 35;
 
-/// The seasons of a division.
+/// The inferred season boundaries of a division.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Seasons {
-    /// Whether they are of one year each.
+    /// Whether seasons are calendar years.
     are_years: bool,
-    /// The last days of seasons that went on after June, by year.
+    /// By year, the last match day of a season that continued after June.
     late: BTreeMap<u16, Date>,
-    /// Seasons of two years of which records name only one.
+    /// Maps a season that records name by a single year to the two-year season that it really is.
     named_by_one: BTreeMap<Season, Season>,
-    /// What they would be otherwise, if the matches would go with that as well.
-    pub(crate) or_else: Vec<Season>,
+    /// The seasons under the other interpretation, if the dates fit both.
+    pub(crate) alternative: Vec<Season>,
 }
 
 impl Seasons {
-    /// What a division's matches tell.
+    /// Infers the seasons from a division's matches.
     pub(crate) fn of<'a>(matches: impl IntoIterator<Item = &'a Match>) -> Self {
         let mut days = BTreeSet::new();
         let mut named_by_one = BTreeMap::new();
         let (mut meetings, mut meet_again) = (HashSet::new(), false);
-        for one in matches {
-            match one.season {
+        for game in matches {
+            match game.season {
                 None => {
-                    days.insert(one.date);
-                    meet_again |= !meetings.insert((one.date.year(), one.teams()));
+                    days.insert(game.date);
+                    meet_again |= !meetings.insert((game.date.year(), game.teams()));
                 }
-                Some(season) if season.is_within_year() && season.year() != one.date.year() => {
-                    let first = season.year().min(one.date.year());
+                Some(season) if season.is_within_year() && season.year() != game.date.year() => {
+                    let first = season.year().min(game.date.year());
                     named_by_one.insert(season, Season::from_year(first));
                 }
                 Some(_) => {}
@@ -52,44 +52,44 @@ impl Seasons {
         Self { named_by_one, ..Self::of_days(&days, meet_again) }
     }
 
-    /// What the days of matches tell whose records don't name a season, and whether two teams meet again at
-    /// the same place within a year.
+    /// Infers the seasons from the dates of matches without a season. `meet_again` is whether two teams meet twice at
+    /// the same ground within a year.
     fn of_days(days: &BTreeSet<Date>, meet_again: bool) -> Self {
         let summers = Self { late: late(days), ..Self::default() };
         let years = Self { are_years: true, ..Self::default() };
         let [seasons, of_years] = [&summers, &years]
             .map(|it| days.iter().map(|day| it.on(*day)).collect::<BTreeSet<_>>());
         let mut pairs = days.iter().zip(days.iter().skip(1));
-        let plays_on = pairs.any(|(day, next)| {
-            summers.on(*day) != summers.on(*next) && next.days_since(*day) < PAUSE_DAYS
+        let plays_all_summer = pairs.any(|(day, next)| {
+            summers.on(*day) != summers.on(*next) && next.days_since(*day) < BREAK_DAYS_MIN
         });
-        // The right seasons are those that need the fewest.
+        // Prefer the interpretation with fewer seasons.
         match seasons.len().cmp(&of_years.len()) {
             Ordering::Less => summers,
-            _ if plays_on => years,
+            _ if plays_all_summer => years,
             Ordering::Equal => summers,
             Ordering::Greater if meet_again => {
-                Self { or_else: of_years.into_iter().collect(), ..summers }
+                Self { alternative: of_years.into_iter().collect(), ..summers }
             }
-            Ordering::Greater => Self { or_else: seasons.into_iter().collect(), ..years },
+            Ordering::Greater => Self { alternative: seasons.into_iter().collect(), ..years },
         }
     }
 
-    /// What tells the season of each of these matches, of whichever division.
+    /// Returns a function that gives the season of any of `matches`, which may be from several divisions.
     pub(crate) fn of_all(matches: &[Match]) -> impl Fn(&Match) -> Season {
         let mut divisions = HashMap::<_, Vec<_>>::new();
-        for one in matches {
-            divisions.entry(one.division.clone()).or_default().push(one);
+        for game in matches {
+            divisions.entry(game.division.clone()).or_default().push(game);
         }
         let seasons = divisions.into_iter().map(|(name, matches)| (name, Self::of(matches)));
         let seasons: HashMap<_, _> = seasons.collect();
         let others = Self::default();
-        move |one| seasons.get(&one.division).unwrap_or(&others).season(one)
+        move |game| seasons.get(&game.division).unwrap_or(&others).season(game)
     }
 
-    /// The season of one of the matches.
-    pub(crate) fn season(&self, one: &Match) -> Season {
-        let season = one.season.unwrap_or_else(|| self.on(one.date));
+    /// Returns the season of a match.
+    pub(crate) fn season(&self, game: &Match) -> Season {
+        let season = game.season.unwrap_or_else(|| self.on(game.date));
         self.named_by_one.get(&season).copied().unwrap_or(season)
     }
 
@@ -105,21 +105,21 @@ impl Seasons {
     }
 }
 
-/// The last days of seasons that went on after June, by year.
+/// Returns, by year, the last match day of each season that continued after June.
 fn late(days: &BTreeSet<Date>) -> BTreeMap<u16, Date> {
     let june = days.iter().filter(|day| day.month() + 1 == FIRST_MONTH);
-    // Of each year the last one stays.
+    // Keeps the last June date of each year.
     let june: BTreeMap<u16, Date> = june.map(|day| (day.year(), *day)).collect();
     let last = june.into_iter().map(|(year, june)| (year, end(june, days)));
     last.filter(|(_, last)| last.month() >= FIRST_MONTH).collect()
 }
 
-/// The day before the longest pause of a summer, from the last match in June on.
+/// Returns the match day before the longest gap of the summer, starting from the last match in June.
 fn end(june: Date, days: &BTreeSet<Date>) -> Date {
     let (mut end, mut longest) = (june, 0);
     let mut last = june;
     for day in days.range((Excluded(june), Unbounded)) {
-        let autumn = Date::new(june.year(), BEGUN_MONTH, 1).unwrap_or(*day);
+        let autumn = Date::new(june.year(), STARTED_BY_MONTH, 1).unwrap_or(*day);
         let pause = autumn.min(*day).days_since(last);
         if pause > longest {
             (end, longest) = (last, pause);
@@ -129,8 +129,8 @@ fn end(june: Date, days: &BTreeSet<Date>) -> Date {
         }
         last = *day;
     }
-    // Nobody knows how long the pause is that has begun.
-    if longest < PAUSE_DAYS { last } else { end }
+    // The data ends during the summer, so the length of the final gap is unknown.
+    if longest < BREAK_DAYS_MIN { last } else { end }
 }
 
 #[cfg(test)]
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     fn matches(days: &[&str]) -> Vec<Match> {
-        let one = |(number, day): (usize, &&str)| Match {
+        let game = |(number, day): (usize, &&str)| Match {
             date: day.parse().unwrap(),
             division: "Cup".to_owned(),
             home_team: format!("Reds {number}"),
@@ -146,7 +146,7 @@ mod tests {
             score: None,
             season: None,
         };
-        days.iter().enumerate().map(one).collect()
+        days.iter().enumerate().map(game).collect()
     }
 
     fn seasons(days: &[&str]) -> (Vec<String>, bool) {
@@ -155,8 +155,8 @@ mod tests {
 
     fn seasons_of(matches: &[Match]) -> (Vec<String>, bool) {
         let seasons = Seasons::of(matches);
-        let names = matches.iter().map(|one| seasons.season(one).to_string()).collect();
-        (names, !seasons.or_else.is_empty())
+        let names = matches.iter().map(|game| seasons.season(game).to_string()).collect();
+        (names, !seasons.alternative.is_empty())
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
                 ],
                 &["2019/20", "2019/20", "2019/20", "2019/20", "2020/21", "2020/21"],
             ),
-            // The first match of a new season is known, and no other yet.
+            // The data contains only the first match of the new season.
             (&["2015-08-01", "2016-06-05", "2016-07-20"], &["2015/16", "2015/16", "2016/17"]),
         ] {
             let expected = expected.iter().map(|season| (*season).to_owned()).collect();
@@ -191,29 +191,29 @@ mod tests {
     }
 
     #[test]
-    fn who_plays_on_in_summer_has_seasons_of_one_year() {
+    fn playing_through_summer_implies_calendar_years() {
         let days =
             ["2024-04-01", "2024-06-20", "2024-07-10", "2024-08-01", "2024-09-01", "2025-04-01"];
         assert_eq!(seasons(&days).0, ["2024", "2024", "2024", "2024", "2024", "2025"]);
     }
 
     #[test]
-    fn what_days_cannot_tell_is_known() {
+    fn ambiguous_dates_are_flagged() {
         let mut matches = matches(&["2025-03-01", "2025-10-01"]);
         assert_eq!(seasons_of(&matches), (vec!["2025".to_owned(); 2], true));
-        // Who meets again at the same place does so in the next season.
+        // A repeated fixture implies a new season.
         matches[1].home_team = matches[0].home_team.clone();
         let split = ["2024/25", "2025/26"].map(str::to_owned).to_vec();
         assert_eq!(seasons_of(&matches), (split, true));
     }
 
     #[test]
-    fn a_season_that_is_told_counts() {
+    fn an_explicit_season_wins() {
         let mut matches = matches(&["2025-03-01", "2025-10-01"]);
-        let told = Season::within_year(2025);
-        matches.iter_mut().for_each(|one| one.season = Some(told));
+        let listed = Season::within_year(2025);
+        matches.iter_mut().for_each(|game| game.season = Some(listed));
         let seasons = Seasons::of(&matches);
-        assert!(matches.iter().all(|one| seasons.season(one) == told));
-        assert!(seasons.or_else.is_empty());
+        assert!(matches.iter().all(|game| seasons.season(game) == listed));
+        assert!(seasons.alternative.is_empty());
     }
 }

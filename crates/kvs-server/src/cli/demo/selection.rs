@@ -1,4 +1,4 @@
-//! Which team and which table to show.
+//! Selects the team and the league table to show.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,36 +6,35 @@ use futures_util::TryStreamExt;
 use kvs::entities::Executor;
 
 use super::catalog::{Catalog, nearest};
-use super::file::tidy;
+use super::file::normalize;
 use super::season::Season;
 use super::{load, standings};
 use crate::cli::args::DemoArgs;
 use crate::common::error::{Failure, Result};
 
-/// The table to show if the file has it: the one that nobody saw coming.
+/// The default table, if the file has it: the season that Leicester City won.
 const DIVISION: &str = "English Premier League";
 const SEASON: &str = "2015/16";
 
-/// A team and a table that it is in.
+/// A team and a league table that contains it.
 #[derive(Debug)]
-pub(crate) struct Choice {
+pub(crate) struct Selection {
     pub(crate) team: String,
     pub(crate) division: String,
     pub(crate) season: Season,
 }
 
-impl Choice {
-    /// What was asked for, and for what wasn't the most fitting. `of_file` are the tables of the
-    /// file's matches.
+impl Selection {
+    /// Resolves the demo's flags, with defaults for those not given. `of_file` lists the tables of the file's matches.
     ///
     /// # Errors
-    /// [`Failure::NotFound`] with what comes nearest.
+    /// Returns [`Failure::NotFound`] with suggestions for an unknown team, division or season.
     pub(crate) async fn of(
         args: &DemoArgs,
         of_file: &BTreeSet<(Season, String)>,
         entities: &Executor,
     ) -> Result<Self> {
-        let (team, division) = (args.team.as_deref().map(tidy), args.division.as_deref().map(tidy));
+        let (team, division) = (args.team.as_deref().map(normalize), args.division.as_deref().map(normalize));
         let args = DemoArgs { team, division, season: args.season, file: None };
         let catalog = Catalog::of(entities);
         let divisions = catalog.divisions().await?;
@@ -58,10 +57,10 @@ impl Choice {
 
 fn unknown(kind: &str, name: &str, names: impl IntoIterator<Item = String>) -> Failure {
     let nearest = nearest(name, names);
-    Failure::not_found(format!("there is no {kind} {name:?}; the nearest: {nearest}"))
+    Failure::not_found(format!("there is no {kind} {name:?}; similar names: {nearest}"))
 }
 
-/// The table of a team's newest match, as far as it is not given.
+/// Returns the table of the team's latest match that fits `--division` and `--season`.
 async fn of_team(team: &str, args: &DemoArgs, entities: &Executor) -> Result<(String, Season)> {
     let matches = load::matches_of(entities, team).await?;
     if matches.is_empty() {
@@ -69,13 +68,13 @@ async fn of_team(team: &str, args: &DemoArgs, entities: &Executor) -> Result<(St
         return Err(unknown("team", team, teams));
     }
     let mut seasons = BTreeMap::new();
-    for division in matches.iter().map(|one| &one.division).collect::<BTreeSet<_>>() {
+    for division in matches.iter().map(|game| &game.division).collect::<BTreeSet<_>>() {
         seasons.insert(division, load::seasons_of(entities, division).await?);
     }
-    // The newest first.
-    let tables = matches.iter().filter_map(|one| {
-        let season = seasons.get(&one.division)?.season(one);
-        Some((one.division.clone(), season))
+    // Newest first.
+    let tables = matches.iter().filter_map(|game| {
+        let season = seasons.get(&game.division)?.season(game);
+        Some((game.division.clone(), season))
     });
     let mut tables: Vec<_> = tables.collect();
     tables.dedup();
@@ -90,10 +89,10 @@ async fn of_team(team: &str, args: &DemoArgs, entities: &Executor) -> Result<(St
     let asked: Vec<_> = asked.into_iter().flatten().collect();
     let tables = tables.iter().map(|(division, season)| format!("{division} {season}"));
     let (asked, tables) = (asked.join(" "), tables.collect::<Vec<_>>().join(", "));
-    Err(Failure::not_found(format!("{team:?} has no matches in {asked}, but in: {tables}")))
+    Err(Failure::not_found(format!("{team:?} has no matches in {asked}; it has matches in: {tables}")))
 }
 
-/// The table of a division in its newest season, or else one that the file is about.
+/// Returns the table of `--division` in the requested or latest season. Without that flag, picks a table from the file.
 async fn of_division(
     args: &DemoArgs,
     file: &BTreeSet<(Season, String)>,
@@ -109,7 +108,7 @@ async fn of_division(
     found.ok_or_else(|| no_season(division, args.season, seasons))
 }
 
-/// The favourite table if the file has it, or else the first of the newest season.
+/// Returns the default table if the file has it, and otherwise the first table of the latest season.
 fn of_file(asked: Option<Season>, file: &BTreeSet<(Season, String)>) -> Result<(String, Season)> {
     let fits = |(season, _): &&(Season, String)| asked.is_none_or(|asked| asked.means(*season));
     let tables: Vec<_> = file.iter().filter(fits).collect();
@@ -138,7 +137,7 @@ fn no_season(
     Failure::not_found(format!("{of} has no season {season}; it has: {seasons}"))
 }
 
-/// Who leads a table.
+/// Returns the team at the top of a table.
 async fn leader(division: &str, season: Season, entities: &Executor) -> Result<String> {
     let first = entities.leaderboard(standings::name(division, season)).at(1).await?;
     let leader = first.map(|line| line.member);

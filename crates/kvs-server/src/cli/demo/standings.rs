@@ -1,7 +1,7 @@
-//! Points, and the order of a table.
+//! Computes league tables and encodes their order as leaderboard scores.
 //!
-//! A table is ordered by points, then by goal difference, then by goals scored. A leaderboard orders
-//! by one number, so the three make one:
+//! A table is sorted by points, then goal difference, then goals scored. A leaderboard sorts by a single number, so the
+//! score packs all three:
 //!
 //! ```text
 //!   81.50320068
@@ -10,9 +10,9 @@
 //!   └┴───────── points: 81
 //! ```
 //!
-//! With that, `rank`, `top` and `around` of the leaderboard are the league table's. A number of
-//! 64 bits keeps 15 decimal digits, so up to 9,999,999 points are exact. Goal differences beyond
-//! ±4,999 and goals beyond 9,999 in one season count as just that; no league comes near.
+//! The leaderboard's `rank`, `top` and `around` then follow the league's order. An `f64` has 15 significant digits, so
+//! up to 9,999,999 points are exact. Goal difference is clamped to ±4,999 and goals to 9,999, far beyond any real
+//! season.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use super::season_inference::Seasons;
 const DIFFERENCE_MAX: i64 = 4_999;
 const GOALS_MAX: i64 = 9_999;
 
-/// What a team has done in a season.
+/// A team's results in a season.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Totals {
     pub(crate) won: u64,
@@ -36,7 +36,7 @@ pub(crate) struct Totals {
 }
 
 impl Totals {
-    /// Counts a match with this many goals for and against.
+    /// Adds the result of one match.
     fn count(&mut self, goals_for: u16, goals_against: u16) {
         self.goals_for += u64::from(goals_for);
         self.goals_against += u64::from(goals_against);
@@ -51,7 +51,7 @@ impl Totals {
         self.won + self.drawn + self.lost
     }
 
-    /// 3 a win, 1 a draw.
+    /// Returns 3 points per win and 1 per draw.
     pub(crate) fn points(&self) -> u64 {
         3 * self.won + self.drawn
     }
@@ -60,7 +60,7 @@ impl Totals {
         self.goals_for as i64 - self.goals_against as i64
     }
 
-    /// The team's score in the leaderboard.
+    /// Returns the team's leaderboard score.
     pub(crate) fn score(&self) -> f64 {
         let difference = self.difference().clamp(-DIFFERENCE_MAX, DIFFERENCE_MAX);
         let goals = (self.goals_for as i64).min(GOALS_MAX);
@@ -69,34 +69,33 @@ impl Totals {
     }
 }
 
-/// The teams of a table, by name.
+/// A league table: the totals by team name.
 pub(crate) type Table = BTreeMap<String, Totals>;
 
-/// The tables of a division's matches. A match that was not played brings its teams into the table,
-/// and no more.
+/// Computes a division's table for each season. An unplayed match only adds its teams to the table.
 pub(crate) fn tables(matches: &[Match], seasons: &Seasons) -> BTreeMap<Season, Table> {
     let mut tables = BTreeMap::<_, Table>::new();
-    for one in matches {
-        let table = tables.entry(seasons.season(one)).or_default();
-        let [home, away] = one.teams().map(str::to_owned);
+    for game in matches {
+        let table = tables.entry(seasons.season(game)).or_default();
+        let [home, away] = game.teams().map(str::to_owned);
         let home = table.entry(home).or_default();
-        if let Some(score) = one.score {
+        if let Some(score) = game.score {
             home.count(score.home, score.away);
         }
         let away = table.entry(away).or_default();
-        if let Some(score) = one.score {
+        if let Some(score) = game.score {
             away.count(score.away, score.home);
         }
     }
     tables
 }
 
-/// The name of a table's leaderboard.
+/// Returns the name of a table's leaderboard.
 pub(crate) fn name(division: &str, season: Season) -> String {
     format!("table/{division}/{season}")
 }
 
-/// The name of the register with the [`Table`] itself: what the scores are made of.
+/// Returns the name of the register that stores the [`Table`] behind the scores.
 pub(crate) fn totals(division: &str, season: Season) -> String {
     format!("totals/{division}/{season}")
 }
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_the_bounds_counts_as_the_bound() {
+    fn extreme_totals_are_clamped() {
         assert_eq!(totals(1, 0, 20_000, 0).score(), 3.99999999);
         assert_eq!(totals(1, 0, 0, 20_000).score(), 3.0001);
     }

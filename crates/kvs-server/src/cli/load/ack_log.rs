@@ -1,4 +1,4 @@
-//! Which records were acknowledged, for whoever checks later that they are there.
+//! The `--acknowledged` file, which lets a later check verify that no acknowledged record was lost.
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -7,25 +7,25 @@ use std::path::{Path, PathBuf};
 
 use crate::common::error::{Failure, Result};
 
-/// A file with a key in each line, or nothing at all.
-pub(super) struct Receipts {
+/// A log with one acknowledged key per line. It does nothing if no file was given.
+pub(super) struct AckLog {
     file: Option<(PathBuf, File)>,
     failed: RefCell<Option<io::Error>>,
 }
 
-impl Receipts {
-    /// An empty file at `path`, if there is one.
+impl AckLog {
+    /// Creates or truncates the file at `path`, if given.
     pub(super) fn create(path: Option<&Path>) -> Result<Self> {
         let create = |path: &Path| match File::create(path) {
             Ok(file) => Ok((path.to_owned(), file)),
-            Err(source) => Err(unusable(path, source)),
+            Err(source) => Err(write_error(path, source)),
         };
         Ok(Self { file: path.map(create).transpose()?, failed: RefCell::default() })
     }
 
-    /// Notes that the record `key` was acknowledged. It is with the operating system then, so that
-    /// it stays if this process is killed. If it can't be noted, [`Self::check`] tells.
-    pub(super) fn note(&self, key: &str) {
+    /// Appends `key`. The write is unbuffered, so it survives if this process is killed. [`Self::check`] reports any
+    /// error.
+    pub(super) fn append(&self, key: &str) {
         let Some((_, mut file)) = self.file.as_ref().map(|(path, file)| (path, file)) else {
             return;
         };
@@ -34,15 +34,15 @@ impl Receipts {
         }
     }
 
-    /// An error if not all could be noted.
+    /// Returns the first write error, if any.
     pub(super) fn check(&self) -> Result {
         match (&self.file, self.failed.take()) {
-            (Some((path, _)), Some(error)) => Err(unusable(path, error)),
+            (Some((path, _)), Some(error)) => Err(write_error(path, error)),
             _ => Ok(()),
         }
     }
 }
 
-fn unusable(path: &Path, source: io::Error) -> Failure {
-    Failure::input(format!("--acknowledged: {} can't be written", path.display()), source)
+fn write_error(path: &Path, source: io::Error) -> Failure {
+    Failure::input(format!("--acknowledged: cannot write {}", path.display()), source)
 }

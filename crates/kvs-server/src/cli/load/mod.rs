@@ -1,12 +1,10 @@
-//! `kvs load`: football matches into a server, one record each, whatever happens to its nodes
-//! meanwhile.
+//! `kvs load`: writes football matches to a server, one record per match, and tolerates node failures.
 //!
-//! A record counts as loaded when a server has acknowledged it, and not before. What isn't
-//! acknowledged is put again: the same bytes under the same key, so that it does no harm if the
-//! first attempt turns out to have been applied.
+//! A record counts as loaded only once a server acknowledges it. An unacknowledged write is retried with the same key
+//! and value, so the retry is harmless if the first attempt was applied after all.
 //!
-//! - [`records`]: matches as keys and values. [`ack_log`]: what was acknowledged.
-//! - [`workers`]: something done with every record, over several connections, again and again.
+//! - [`records`]: converts matches to keys and values. [`ack_log`]: logs acknowledged keys.
+//! - [`workers`]: writes or verifies the records over several connections, with retries.
 
 mod ack_log;
 mod records;
@@ -19,41 +17,41 @@ use crate::cli::connect::{ConnectArgs, REPLY_TIMEOUT};
 use crate::cli::demo;
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
-use ack_log::Receipts;
-use workers::{Done, Each, Work};
+use ack_log::AckLog;
+use workers::{Stats, Workload, Work};
 
-/// What loading has done.
+/// The statistics of a load.
 #[derive(Debug, Serialize)]
 struct Summary {
     /// Records to load.
     found: usize,
     /// Records that were acknowledged.
     loaded: usize,
-    /// Attempts beyond the first.
+    /// Retries.
     retried: usize,
-    /// Records that were not acknowledged, tried or not.
+    /// Records that were not acknowledged, including those never attempted.
     failed: usize,
-    /// How long it took, without reading back.
+    /// The duration of the load, excluding verification.
     seconds: f64,
-    /// How long the slowest of them took, retries included.
+    /// The latency of the slowest record, including its retries.
     slowest_seconds: f64,
-    /// Records that were read back as they should be, if that was asked for.
+    /// Records that were read back with the right value, if `--verify` was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     verified: Option<usize>,
-    /// What the file left open, and how it was taken.
+    /// Notes for the user on how ambiguous input was interpreted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
 }
 
-/// Loads, and reads back if that is asked for.
+/// Loads the matches, and verifies them if `--verify` was given.
 pub(crate) async fn run(args: &LoadArgs, connect: &ConnectArgs, out: &mut Output) -> Result {
     let file = demo::matches(args.file.as_deref())?;
     let records = records::of(&file.matches)?;
     let (addresses, password) = (connect.addresses()?, connect.password()?);
-    // What is wrong from the start is told at once, not after the patience.
+    // Fail fast on a wrong address or password, instead of retrying until `--patience` runs out.
     connect.open_one(REPLY_TIMEOUT).await?;
-    let receipts = Receipts::create(args.acknowledged.as_deref())?;
-    let each = Each {
+    let ack_log = AckLog::create(args.acknowledged.as_deref())?;
+    let workload = Workload {
         records: &records,
         addresses: &addresses,
         password: password.as_deref(),
@@ -61,7 +59,7 @@ pub(crate) async fn run(args: &LoadArgs, connect: &ConnectArgs, out: &mut Output
         patience: args.patience.0,
         hidden: out.is_json(),
     };
-    let put = each.run("loading", &Work::Put(&receipts)).await;
+    let put = workload.run("loading", &Work::Put(&ack_log)).await;
     let mut summary = Summary {
         found: records.len(),
         loaded: put.done,
@@ -73,24 +71,24 @@ pub(crate) async fn run(args: &LoadArgs, connect: &ConnectArgs, out: &mut Output
         notes: file.notes,
     };
     if put.stopped_by.is_some() || !args.verify {
-        show(&summary, out)?;
-        receipts.check()?;
-        return complete(put, &records, "loaded");
+        print(&summary, out)?;
+        ack_log.check()?;
+        return check_complete(put, &records, "loaded");
     }
-    let read = each.run("verifying", &Work::Compare).await;
+    let read = workload.run("verifying", &Work::Compare).await;
     summary.verified = Some(read.done);
-    show(&summary, out)?;
-    receipts.check()?;
-    complete(read, &records, "read back as loaded")
+    print(&summary, out)?;
+    ack_log.check()?;
+    check_complete(read, &records, "verified")
 }
 
-fn show(summary: &Summary, out: &mut Output) -> Result {
+fn print(summary: &Summary, out: &mut Output) -> Result {
     let Summary { loaded, retried, seconds, slowest_seconds: slowest, .. } = summary;
     let mut plain = format!(
         "loaded {loaded} records in {seconds:.1} s, the slowest in {slowest:.2} s, {retried} retries"
     );
     if let Some(verified) = summary.verified {
-        plain += &format!("; {verified} read back as loaded");
+        plain += &format!("; {verified} verified");
     }
     for note in &summary.notes {
         plain += &format!("\n{note}");
@@ -98,16 +96,16 @@ fn show(summary: &Summary, out: &mut Output) -> Result {
     out.line(plain, summary)
 }
 
-/// An error unless all is done.
-fn complete(done: Done, records: &[records::Record], how: &str) -> Result {
+/// Returns an error unless every record succeeded.
+fn check_complete(stats: Stats, records: &[records::Record], how: &str) -> Result {
     let total = records.len();
-    if done.done == total {
+    if stats.done == total {
         return Ok(());
     }
-    let missing = total - done.done;
-    let mut what = format!("{missing} of {total} records are not {how}");
-    if let Some(key) = done.different {
-        what += &format!("; {key:?} is missing or has another value");
+    let missing = total - stats.done;
+    let mut what = format!("{missing} of {total} records were not {how}");
+    if let Some(key) = stats.different {
+        what += &format!("; {key:?} is missing or has a different value");
     }
-    Err(Failure::Incomplete { what, source: done.stopped_by.map(kvs::Error::from) })
+    Err(Failure::Incomplete { what, source: stats.stopped_by.map(kvs::Error::from) })
 }

@@ -1,4 +1,4 @@
-//! Matches as records: a key and a value each.
+//! Converts matches to key-value records.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(super) struct Record {
     pub(super) value: Vec<u8>,
 }
 
-/// What a record says. The season is in its key.
+/// The JSON value of a record. The season is part of the key.
 #[derive(Serialize)]
 struct Content<'a> {
     date: Date,
@@ -26,19 +26,19 @@ struct Content<'a> {
     score: Option<Score>,
 }
 
-/// The records of matches.
+/// Converts `matches` to records.
 ///
 /// # Errors
-/// Two matches with one key, as of the teams `A-B` and `C`, and `A` and `B-C`.
+/// Fails if two matches get the same key, such as `A-B` against `C` and `A` against `B-C`.
 pub(super) fn of(matches: &[Match]) -> Result<Vec<Record>> {
     let season = Seasons::of_all(matches);
     let mut keys = BTreeSet::new();
-    let record = |one: &Match| {
-        let key = key(one, season(one));
+    let record = |game: &Match| {
+        let key = key(game, season(game));
         if !keys.insert(key.clone()) {
             return Err(Failure::Refused(format!("two matches have the key {key:?}")));
         }
-        let Match { date, division, home_team, away_team, score, season: _ } = one;
+        let Match { date, division, home_team, away_team, score, season: _ } = game;
         let (date, score) = (*date, *score);
         let value = serde_json::to_vec(&Content { date, division, home_team, away_team, score })
             .map_err(|error| Failure::input(format!("{key:?} as JSON"), error.into()))?;
@@ -47,10 +47,10 @@ pub(super) fn of(matches: &[Match]) -> Result<Vec<Record>> {
     matches.iter().map(record).collect()
 }
 
-/// `match/<division>/<season>/<date>/<home team>-<away team>`, the season as in 2015-16.
-fn key(one: &Match, season: Season) -> String {
+/// Returns `match/<division>/<season>/<date>/<home team>-<away team>`, with the season written as 2015-16.
+fn key(game: &Match, season: Season) -> String {
     let season = season.to_string().replace('/', "-");
-    let Match { date, division, home_team, away_team, .. } = one;
+    let Match { date, division, home_team, away_team, .. } = game;
     format!("match/{division}/{season}/{date}/{home_team}-{away_team}")
 }
 
@@ -58,7 +58,7 @@ fn key(one: &Match, season: Season) -> String {
 mod tests {
     use super::*;
 
-    fn one(home: &str, away: &str) -> Match {
+    fn game(home: &str, away: &str) -> Match {
         Match {
             date: "2016-05-02".parse().unwrap(),
             division: "English Premier League".into(),
@@ -70,12 +70,12 @@ mod tests {
     }
 
     #[test]
-    fn each_match_has_a_key_of_its_own() {
-        let records = of(&[one("Chelsea", "Tottenham Hotspur")]).unwrap();
+    fn keys_are_unique() {
+        let records = of(&[game("Chelsea", "Tottenham Hotspur")]).unwrap();
         let key = "match/English Premier League/2015-16/2016-05-02/Chelsea-Tottenham Hotspur";
         assert_eq!(records[0].key, key);
         let json: serde_json::Value = serde_json::from_slice(&records[0].value).unwrap();
         assert_eq!(json["home_team"], "Chelsea");
-        assert!(of(&[one("A-B", "C"), one("A", "B-C")]).is_err());
+        assert!(of(&[game("A-B", "C"), game("A", "B-C")]).is_err());
     }
 }

@@ -1,9 +1,7 @@
-//! Something done with every record, over several connections, in spite of servers that fail.
+//! Writes or verifies records over several connections, with retries and failover.
 //!
-//! Each connection takes some records at a time and sends them together. Those that fail, but may be
-//! tried again, go to the next server after a pause that doubles each time. The first record that is
-//! refused, or that isn't done when its time is over, ends the work of all connections: then more
-//! is wrong than trying mends.
+//! Each worker takes a batch of records and pipelines it. Records that fail with a retryable error are sent to the next
+//! server, with exponential backoff. The first record that fails permanently or runs out of time stops all workers.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -14,132 +12,131 @@ use kvs::Key;
 use kvs::client::{Address, ClientError, Connection, Link};
 use tokio::time::{Instant, sleep};
 
-use super::ack_log::Receipts;
+use super::ack_log::AckLog;
 use super::records::Record;
 
 use crate::cli::progress::{self, Unit};
 
-/// How many records go out together on a connection.
+/// The number of records that a connection pipelines.
 const BATCH: usize = 8;
-/// The first pause before trying again.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// The longest one.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The initial retry delay.
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+/// The maximum retry delay.
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// Records, and the servers to do something with them.
-pub(super) struct Each<'a> {
+/// The records to process and the servers to use.
+pub(super) struct Workload<'a> {
     pub(super) records: &'a [Record],
     pub(super) addresses: &'a [Address],
     pub(super) password: Option<&'a str>,
-    /// How many connections.
+    /// The number of connections.
     pub(super) clients: usize,
-    /// How long to try for each record.
+    /// How long to retry each record.
     pub(super) patience: Duration,
-    /// Whether no progress is shown.
+    /// Whether the progress bar is hidden.
     pub(super) hidden: bool,
 }
 
-/// What is done with a record.
+/// The operation to run on each record.
 pub(super) enum Work<'a> {
-    /// It is put, and its key noted once that is acknowledged.
-    Put(&'a Receipts),
-    /// It is read and compared.
+    /// Writes the record, and logs its key once it is acknowledged.
+    Put(&'a AckLog),
+    /// Reads the record and compares it with the expected value.
     Compare,
 }
 
-/// What has been done.
+/// The result of a run.
 #[derive(Debug, Default)]
-pub(super) struct Done {
-    /// Records that are put, or were read as they should be.
+pub(super) struct Stats {
+    /// Records that were written, or read back with the right value.
     pub(super) done: usize,
-    /// Attempts beyond the first.
+    /// Retries.
     pub(super) retried: usize,
-    /// The key of a record that reads as something else.
+    /// The first key that was missing or had a different value.
     pub(super) different: Option<String>,
-    /// Why not all were tried.
+    /// The error that stopped the run early.
     pub(super) stopped_by: Option<ClientError>,
-    /// How long it took.
+    /// The duration of the run.
     pub(super) seconds: f64,
-    /// How long the slowest record took, all its attempts and the pauses between them.
+    /// The latency of the slowest record, including retries and backoff.
     pub(super) slowest: Duration,
 }
 
-impl Each<'_> {
-    /// Does it with every record.
-    pub(super) async fn run(&self, what: &'static str, work: &Work<'_>) -> Done {
+impl Workload<'_> {
+    /// Runs `work` on every record.
+    pub(super) async fn run(&self, what: &'static str, work: &Work<'_>) -> Stats {
         let total = self.records.len() as u64;
-        let crew = Crew {
-            each: self,
+        let workers = Workers {
+            workload: self,
             work,
             batches: RefCell::new(self.records.chunks(BATCH)),
             stopping: Cell::new(false),
             bar: progress::bar(self.hidden, what, Unit::Records, Some(total)),
-            done: RefCell::default(),
+            stats: RefCell::default(),
         };
-        join_all((0..self.clients).map(|number| crew.work_from(number))).await;
-        Done { seconds: crew.bar.elapsed().as_secs_f64(), ..crew.done.into_inner() }
+        join_all((0..self.clients).map(|number| workers.run_worker(number))).await;
+        Stats { seconds: workers.bar.elapsed().as_secs_f64(), ..workers.stats.into_inner() }
     }
 }
 
-/// What the connections share. They run in one task, so cells do.
-struct Crew<'a> {
-    each: &'a Each<'a>,
+/// The state that the workers share. They all run in one task, so it needs no locks.
+struct Workers<'a> {
+    workload: &'a Workload<'a>,
     work: &'a Work<'a>,
     batches: RefCell<std::slice::Chunks<'a, Record>>,
     stopping: Cell<bool>,
     bar: ProgressBar,
-    done: RefCell<Done>,
+    stats: RefCell<Stats>,
 }
 
-impl Crew<'_> {
-    /// Works off batches until there are no more, or something can't be done. The first server is
-    /// the one with this number.
-    async fn work_from(&self, number: usize) {
-        let mut link = Link::new(self.each.addresses, self.each.password, number);
+impl Workers<'_> {
+    /// Processes batches until none are left or one fails. `number` selects the first server.
+    async fn run_worker(&self, number: usize) {
+        let mut link = Link::new(self.workload.addresses, self.workload.password, number);
         while !self.stopping.get() {
             let batch = self.batches.borrow_mut().next();
             let Some(batch) = batch else { return };
-            if let Err(error) = self.insist(&mut link, batch.iter().collect()).await {
+            if let Err(error) = self.run_batch(&mut link, batch.iter().collect()).await {
                 self.stopping.set(true);
-                self.done.borrow_mut().stopped_by.get_or_insert(error);
+                self.stats.borrow_mut().stopped_by.get_or_insert(error);
             }
         }
     }
 
-    /// Tries until all of these are done.
-    async fn insist(&self, link: &mut Link, mut waiting: Vec<&Record>) -> Result<(), ClientError> {
+    /// Retries a batch until it succeeds, fails permanently or runs out of time.
+    async fn run_batch(&self, link: &mut Link, mut waiting: Vec<&Record>) -> Result<(), ClientError> {
         let start = Instant::now();
-        // None is beyond what a clock can tell.
-        let deadline = start.checked_add(self.each.patience);
-        let mut pause = PAUSE_MIN;
+        // `None` if the deadline overflows, which means no deadline.
+        let deadline = start.checked_add(self.workload.patience);
+        let mut backoff = BACKOFF_MIN;
         while let Err(error) = self.attempt(link, &mut waiting).await {
             let is_over = deadline.is_some_and(|deadline| Instant::now() >= deadline);
             if is_over || self.stopping.get() || !error.is_retryable() {
                 return Err(error);
             }
             link.move_on();
-            sleep(pause).await;
-            pause = (2 * pause).min(PAUSE_MAX);
-            self.done.borrow_mut().retried += waiting.len();
+            sleep(backoff).await;
+            backoff = (2 * backoff).min(BACKOFF_MAX);
+            self.stats.borrow_mut().retried += waiting.len();
         }
-        let mut done = self.done.borrow_mut();
-        done.slowest = done.slowest.max(start.elapsed());
+        let mut stats = self.stats.borrow_mut();
+        stats.slowest = stats.slowest.max(start.elapsed());
         Ok(())
     }
 
-    /// Tries all of these once, and leaves those that aren't done.
+    /// Attempts each record once, and keeps the failed ones in `waiting`.
     async fn attempt(
         &self,
         link: &mut Link,
         waiting: &mut Vec<&Record>,
     ) -> Result<(), ClientError> {
         let connection = link.connection().await?;
-        let outcomes = join_all(waiting.iter().map(|record| self.one(&connection, record))).await;
+        let outcomes = join_all(waiting.iter().map(|record| self.process(&connection, record))).await;
         let mut failed: Option<ClientError> = None;
         let mut outcomes = outcomes.into_iter();
         waiting.retain(|_| match outcomes.next() {
             Some(Err(error)) => {
-                // One that is final counts more than those that may pass.
+                // A permanent error takes precedence over retryable ones.
                 if failed.as_ref().is_none_or(ClientError::is_retryable) {
                     failed = Some(error);
                 }
@@ -150,23 +147,23 @@ impl Crew<'_> {
         failed.map_or(Ok(()), Err)
     }
 
-    async fn one(&self, connection: &Connection, record: &Record) -> Result<(), ClientError> {
+    async fn process(&self, connection: &Connection, record: &Record) -> Result<(), ClientError> {
         let Record { key, value } = record;
         let row = Key::from(key.as_str());
         let is_right = match self.work {
-            Work::Put(receipts) => {
+            Work::Put(ack_log) => {
                 connection.put(&row, value).await?;
-                receipts.note(key);
+                ack_log.append(key);
                 true
             }
             Work::Compare => connection.get(&row).await?.as_ref() == Some(value),
         };
         self.bar.inc(1);
-        let mut done = self.done.borrow_mut();
+        let mut stats = self.stats.borrow_mut();
         if is_right {
-            done.done += 1;
+            stats.done += 1;
         } else {
-            done.different.get_or_insert_with(|| key.clone());
+            stats.different.get_or_insert_with(|| key.clone());
         }
         Ok(())
     }

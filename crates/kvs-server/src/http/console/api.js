@@ -1,79 +1,79 @@
-// Asking the node.
+// The client for the node's HTTP API.
 
-/** How long an answer may take, in ms. A node that hangs takes connections, and never answers. */
-const PATIENCE = 30_000;
+/** The request timeout in ms. A hung node still accepts connections but never responds. */
+const TIMEOUT = 30_000;
 
-/** Why something was not done. Status 0: there was no answer. */
-export class Refused extends Error {
+/** A failed request. Status 0 means that there was no response. */
+export class ApiError extends Error {
   constructor(status, message, { changed, retry = false } = {}) {
     super(message);
     this.status = status;
-    /** "unknown" if it may have been done all the same. */
+    /** "unknown" if the request may have been applied despite the error. */
     this.changed = changed;
-    /** Whether the same may work later. */
-    this.is_passing = retry || status === 0 || status === 503;
+    /** Whether a retry may succeed. */
+    this.is_transient = retry || status === 0 || status === 503;
   }
 }
 
-function refusal(status, text) {
-  let said = null;
-  try { said = JSON.parse(text); } catch { /* It is no JSON. */ }
-  return new Refused(status, said?.error ?? (text || `The node refuses this (${status}).`), said ?? {});
+function responseError(status, text) {
+  let body = null;
+  try { body = JSON.parse(text); } catch { /* The body is not JSON. */ }
+  return new ApiError(status, body?.error ?? (text || `The request failed with status ${status}.`), body ?? {});
 }
 
-const silence = (method, why = "The node does not answer.") =>
-  new Refused(0, why, { changed: method === "GET" ? "no" : "unknown" });
+const networkError = (method, why = "The node is not responding.") =>
+  new ApiError(0, why, { changed: method === "GET" ? "no" : "unknown" });
 
-/** A browser takes such steps out of a path, and would ask for something else. */
+/** Rejects empty, "." and ".." path segments, which the browser would normalize into a different URL. */
 function check(path) {
   if (/\/(\.\.?)?(\/|$)/.test(path.split("?")[0])) {
-    throw new Error("A browser can't ask for something that is named “.” or “..”, or has no name. The command line can.");
+    throw new Error("A browser cannot request a name that is empty, “.” or “..”. Use the command line instead.");
   }
 }
 
-async function ask(method, path, read, { body, patience = PATIENCE } = {}) {
+async function send(method, path, read, { body, timeout = TIMEOUT } = {}) {
   check(path);
   let response, text;
   try {
-    response = await fetch(path, { method, body, signal: AbortSignal.timeout(patience) });
+    response = await fetch(path, { method, body, signal: AbortSignal.timeout(timeout) });
     if (response.ok) return await read(response);
     text = await response.text();
   } catch (error) {
-    throw silence(method, error.name === "TimeoutError" ? `The node has not answered for ${patience / 1000} s.` : undefined);
+    throw networkError(method, error.name === "TimeoutError" ? `The node did not respond within ${timeout / 1000} s.` : undefined);
   }
-  throw refusal(response.status, text);
+  throw responseError(response.status, text);
 }
 
 const json = (response) => response.json();
 const nothing = () => {};
 
-export const get = (path, options) => ask("GET", path, json, options);
-export const getText = (path, options) => ask("GET", path, (response) => response.text(), options);
-export const put = (path, body = "") => ask("PUT", path, nothing, { body });
-export const post = (path, body) => ask("POST", path, json, { body });
-export const remove = (path) => ask("DELETE", path, nothing);
+export const get = (path, options) => send("GET", path, json, options);
+export const getText = (path, options) => send("GET", path, (response) => response.text(), options);
+export const put = (path, body = "") => send("PUT", path, nothing, { body });
+export const post = (path, body) => send("POST", path, json, { body });
+export const remove = (path) => send("DELETE", path, nothing);
 
-/** A value as it is, and in how many seconds it ends, if it does. */
-export const getValue = (path) => ask("GET", path, async (response) => {
+/** Returns a value's bytes and its TTL in seconds, or null if it has no TTL. */
+export const getValue = (path) => send("GET", path, async (response) => {
   const seconds = response.headers.get("kvs-expires-in");
   return { bytes: new Uint8Array(await response.arrayBuffer()), seconds: seconds === null ? null : Number(seconds) };
-  // It may have some MiB.
-}, { patience: 4 * PATIENCE });
+  // The value may be several MiB, so allow more time.
+}, { timeout: 4 * TIMEOUT });
 
-/** Sends a file, however long it takes, and tells how many bytes have gone. */
-export function upload(path, file, tell) {
+/** Uploads a file without a timeout, reporting the bytes sent to `onProgress`. */
+export function upload(path, file, onProgress) {
   check(path);
   return new Promise((done, fail) => {
     const request = new XMLHttpRequest();
     request.open("PUT", path);
-    request.upload.onprogress = ({ loaded }) => tell(loaded);
-    request.onload = () => request.status < 300 ? done() : fail(refusal(request.status, request.responseText));
-    request.onerror = () => fail(silence("PUT"));
+    request.upload.onprogress = ({ loaded }) => onProgress(loaded);
+    request.onload = () => request.status < 300 ? done() : fail(responseError(request.status, request.responseText));
+    request.onerror = () => fail(networkError("PUT"));
     request.send(file);
   });
 }
 
-/** What `work` gives, or null where there is nothing. */
+/** Returns the result of `work`, or null if it fails with 404. */
 export async function orNull(work) {
   try {
     return await work;
@@ -83,16 +83,16 @@ export async function orNull(work) {
   }
 }
 
-/** A path of names, each as one step. */
+/** Builds a `/v1` URL with each name encoded as one path segment. */
 export const path = (...names) => "/v1/" + names.map(encodeURIComponent).join("/");
 
-/** Prometheus' text format as a list of { name, labels, value }. */
+/** Fetches the Prometheus metrics as a list of { name, labels, value }. */
 export async function metrics() {
   const lines = (await getText("/metrics")).split("\n");
   return lines.filter((line) => line && line[0] !== "#").map((line) => {
     const space = line.lastIndexOf(" ");
-    const [, name, said = ""] = /^([^{]+)(?:\{(.*)\})?$/.exec(line.slice(0, space)) ?? [null, line];
-    const labels = Object.fromEntries([...said.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map(([, key, value]) => [key, value]));
+    const [, name, pairs = ""] = /^([^{]+)(?:\{(.*)\})?$/.exec(line.slice(0, space)) ?? [null, line];
+    const labels = Object.fromEntries([...pairs.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)].map(([, key, value]) => [key, value]));
     return { name, labels, value: Number(line.slice(space + 1)) };
   });
 }

@@ -1,44 +1,44 @@
-// How the node and its ring are, in words, with the next step.
+// Describes the health of the node and its ring, with advice for the operator.
 
-const COLOURS = { effective: "good", readonly: "fair", unsatisfied: "bad" };
-const OUT = "take it out under “Change the ring”, and say that it is gone for good";
+const STATES = { effective: ["healthy", "good"], readonly: ["read-only", "fair"], unsatisfied: ["no quorum", "bad"] };
+const REMOVE_ADVICE = "remove it under “Change the ring” and tick “Permanently lost”";
 
-/** The state in a word, and its colour. */
-export function badge(ready, ring) {
+/** Returns the label and colour of the status badge. `not_ready` is the reason from /readyz, if any. */
+export function badge(not_ready, ring) {
   if (!ring) return ["starting", "fair"];
   if (!ring.members.some(({ id }) => id === ring.node)) return ["not in the ring", "fair"];
-  const colour = COLOURS[ring.state] ?? "fair";
-  return [ring.state, ready && colour === "good" ? "fair" : colour];
+  const [label, colour] = STATES[ring.state] ?? [ring.state, "fair"];
+  return [label, not_ready && colour === "good" ? "fair" : colour];
 }
 
-/** What to do about a member that is down. */
+/** Returns advice for a member that is down. */
 function advice({ name, leaving }, { quorum, moving }) {
   if (quorum.n === 1) {
-    return `What it holds is nowhere else, and can't be read until it is back: start it again on its data folder. If that is lost, ${OUT}; its data is lost then.`;
+    return `Its data has no other replica and is unavailable. Restart it with its data directory. If the directory is lost, ${REMOVE_ADVICE}; its data is then lost.`;
   }
   if (moving?.waits_for?.includes(name)) {
-    return `Data that moves waits for it: start it again on its data folder. If it is lost for good, ${OUT}.`;
+    return `The rebalance is waiting for it. Restart it with its data directory. If it cannot be recovered, ${REMOVE_ADVICE}.`;
   }
-  if (leaving) return "It is being taken out of the ring, and needn't be started again as long as its data goes on moving.";
-  return `Start it again on its data folder; the others keep what it misses. If it is lost for good, ${OUT}.`;
+  if (leaving) return "It is being decommissioned, and needs no restart as long as the rebalance makes progress.";
+  return `Restart it with its data directory; it will catch up from the other nodes. If it cannot be recovered, ${REMOVE_ADVICE}.`;
 }
 
-/** What is wrong now. */
-export function problems(ready, ring) {
+/** Returns the current problems as messages. */
+export function problems(not_ready, ring) {
   const down = (ring?.members ?? []).filter(({ state }) => state === "down");
   return [
-    ...(ready ? [`This node is not ready: ${ready}`] : []),
+    ...(not_ready ? [`This node is not ready: ${not_ready}`] : []),
     ...(ring?.warning ? [ring.warning] : []),
     ...down.map((member) => `${member.name} (${member.address}) is down. ${advice(member, ring)}`),
   ];
 }
 
-/** What to do when the node doesn't answer. `ring` is what it said last. */
-export function silence({ ring, at }) {
+/** Returns the messages for an unreachable node. `ring` is the last status that it reported. */
+export function unreachable({ ring, at }) {
   const others = (ring?.members ?? []).filter(({ id, state }) => id !== ring.node && state !== "down");
   const named = others.map(({ name, address }) => `${name} (${address.replace(/:\d+$/, "")})`).join(", ");
   return [
-    `This node does not answer. What is below is as it was at ${new Date(at).toLocaleTimeString()}.`,
-    ...(named ? [`To see the ring, open the console of another node, at its HTTP port (8343 unless set otherwise): ${named}.`] : []),
+    `This node is not responding. The page shows its state as of ${new Date(at).toLocaleTimeString()}.`,
+    ...(named ? [`To see the ring, open the console of another node, on its HTTP port (8343 by default): ${named}.`] : []),
   ];
 }

@@ -1,52 +1,52 @@
-// Jobs: backups, and giving room back.
+// The Jobs view: backup, restore and compaction.
 
 import { get, path, post, remove } from "./api.js";
-import { button, bytes, duration, field, form, gone, make, panel, table, time, update } from "./page.js";
+import { button, bytes, duration, field, form, make, removeButton, panel, table, time, update } from "./dom.js";
 
 const STATES = { running: "fair", done: "good", failed: "bad", stopped: "quiet" };
-/** After how many seconds without a further row the page says so. */
-const STILL = 10;
+/** The number of seconds without progress after which the page shows a notice. */
+const STALL_SECONDS = 10;
 
-const today = () => `backup-${new Date().toISOString().slice(0, 16).replace(/[:T]/g, "-")}.zip`;
+const defaultName = () => `backup-${new Date().toISOString().slice(0, 16).replace(/[:T]/g, "-")}.zip`;
 
-/** The job that runs, and since when it has had so many rows. */
+/** The running job, its row count, and when that count last changed. */
 let running = {};
 
 function progress({ id, state, rows, total }) {
   if (state !== "running") return rows ? `${rows.toLocaleString()} rows` : "";
   const now = performance.now();
   if (running.id !== id || running.rows !== rows) running = { id, rows, since: now };
-  const still = Math.floor((now - running.since) / 1000);
+  const stalled = Math.floor((now - running.since) / 1000);
   return [
-    make("progress", total ? { max: total, value: rows } : { "aria-label": "Under way" }),
+    make("progress", total ? { max: total, value: rows } : { "aria-label": "In progress" }),
     rows ? `${rows.toLocaleString()}${total ? ` of ${total.toLocaleString()}` : ""} rows` : "",
-    still < STILL ? null : make("p", { class: "quiet" }, `It has been at the same place for ${duration(still)}, as with a large file.`),
+    stalled < STALL_SECONDS ? null : make("p", { class: "quiet" }, `No progress for ${duration(stalled)}. A large file can cause this.`),
   ];
 }
 
 export function show(view) {
   const jobs = make("div", {});
   const archives = make("div", {});
-  const name = make("input", { name: "archive", required: true, pattern: "[A-Za-z0-9_\\-][A-Za-z0-9._\\-]*", value: today() });
+  const name = make("input", { name: "archive", required: true, pattern: "[A-Za-z0-9_\\-][A-Za-z0-9._\\-]*", value: defaultName() });
   const online = make("input", { type: "checkbox" });
   const start = (job, archive, more) => post("/v1/jobs", JSON.stringify({ job, archive, ...more }));
 
   const refresh = async () => {
     const [{ jobs: all }, { archives: files }] = await Promise.all([get("/v1/jobs"), get("/v1/archives")]);
-    update(jobs, make("div", {}, all.length ? table(["#Number", "Job", "State", "Progress", "#Began", ""], all.map((job) => [
+    update(jobs, make("div", {}, all.length ? table(["#ID", "Job", "State", "Progress", "#Started", ""], all.map((job) => [
       String(job.id), job.archive ? `${job.job} ${job.archive}` : job.job,
       make("span", { class: `badge ${STATES[job.state]}` }, job.state),
       make("div", {}, progress(job), job.error ? make("p", { class: "bad" }, job.error) : null), time(job.started_ms),
       job.state === "running"
         ? button("Stop", async () => { await remove(path("jobs", job.id)); await refresh(); }, { "aria-label": `Stop job ${job.id}` }) : "",
-    ])) : make("p", { class: "quiet" }, "Nothing was begun since the node started.")));
+    ])) : make("p", { class: "quiet" }, "No jobs have run since the node started.")));
     update(archives, make("div", {}, files.length ? table(["Archive", "#Size", "#Saved", ""], files.map((file) => [
       make("a", { href: path("archives", file.name), download: file.name }, file.name), bytes(file.size), time(file.modified_ms),
       make("div", { class: "row" }, button("Load", async () => {
-        if (!confirm(`Load ${file.name} into the cluster? It takes the place of what has the same names.`)) return;
+        if (!confirm(`Load ${file.name} into the cluster? Existing data with the same names will be overwritten.`)) return;
         await start("load", file.name);
         await refresh();
-      }, { "aria-label": `Load ${file.name}` }), gone(file.name, () => remove(path("archives", file.name)), refresh)),
+      }, { "aria-label": `Load ${file.name}` }), removeButton(file.name, () => remove(path("archives", file.name)), refresh)),
     ])) : make("p", { class: "quiet" }, "There are no archives on this node.")));
   };
 
@@ -55,7 +55,7 @@ export function show(view) {
       field("Archive", name), field("Never block writes", online), make("button", { class: "main" }, "Save")),
     make("p", { class: "quiet" }, "The backup continues when this page is closed, and is stored on this node. Writes continue too. Only a cluster that can't take snapshots blocks them; if you forbid that, its backup is not point-in-time.")),
     panel("Jobs", jobs, make("div", { class: "row" },
-      button("Give back the room of what was removed", async () => { await start("compact"); await refresh(); }))),
+      button("Compact (reclaim disk space)", async () => { await start("compact"); await refresh(); }))),
     panel("Archives", archives));
   return { refresh };
 }

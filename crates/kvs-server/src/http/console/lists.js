@@ -1,41 +1,41 @@
-// Things that have many items, read page by page.
+// Paginated views of feeds, leaderboards, sorted sets, hashes, tables and directories.
 
 import { get, path, post, put, remove, upload } from "./api.js";
-import { button, bytes, field, form, gone, make, short, table, time } from "./page.js";
+import { button, bytes, field, form, make, removeButton, short, table, time } from "./dom.js";
 
 const PAGE = 50;
 
-/** `read` gives the items of a page, and `next`: what to ask for after them, or nothing. */
+/** Creates a paginated table. `read` returns a page's `items`, and the query string of the `next` page if there is one. */
 function pages(columns, read, row) {
-  const place = make("div", { tabindex: -1 });
+  const element = make("div", { tabindex: -1 });
   const load = async (query = "") => {
     const { items, next } = await read(`?limit=${PAGE}${query}`);
-    const turn = (label, query) => button(label, async () => {
+    const pageButton = (label, query) => button(label, async () => {
       await load(query);
-      place.focus({ preventScroll: true });
-      place.scrollIntoView();
+      element.focus({ preventScroll: true });
+      element.scrollIntoView();
     });
-    place.replaceChildren(
-      items.length ? table(columns, items.map(row)) : make("p", { class: "quiet" }, "There is nothing here."),
-      make("div", { class: "row" }, query ? turn("First page") : null, next ? turn("Next page", next) : null));
+    element.replaceChildren(
+      items.length ? table(columns, items.map(row)) : make("p", { class: "quiet" }, "No items."),
+      make("div", { class: "row" }, query ? pageButton("First page") : null, next ? pageButton("Next page", next) : null));
   };
-  return { place, load };
+  return { element, load };
 }
 
-const no_text = (readable) => make("span", { class: "quiet", title: "What can be read of something that is no text" }, short(readable || "no text"));
+const binaryPreview = (readable) => make("span", { class: "quiet", title: "The printable parts of a binary value" }, short(readable || "binary"));
 const from = (next) => next && `&from=${encodeURIComponent(next)}`;
 
 async function feed(name) {
-  const list = pages(["#Number", "Entry", ""], async (query) => {
+  const list = pages(["#ID", "Entry", ""], async (query) => {
     const { entries, next } = await get(path("feeds", name) + query);
     return { items: entries, next: from(next) };
-  }, ({ eid, value, readable }) => [String(eid), value === null ? no_text(readable) : short(value, path("feeds", name, eid)),
-    gone(`entry ${eid}`, () => remove(path("feeds", name, eid)), () => list.load())]);
+  }, ({ eid, value, readable }) => [String(eid), value === null ? binaryPreview(readable) : short(value, path("feeds", name, eid)),
+    removeButton(`entry ${eid}`, () => remove(path("feeds", name, eid)), () => list.load())]);
   const entry = make("input", { name: "entry", required: true });
   const add = form(async () => { await post(path("feeds", name), entry.value); entry.value = ""; await list.load(); },
     field("New entry", entry), make("button", { class: "main" }, "Add"));
   await list.load();
-  return [add, list.place, make("p", {}, make("a", { href: path("feeds", name, "text"), target: "_blank" }, "All as text"))];
+  return [add, list.element, make("p", {}, make("a", { href: path("feeds", name, "text"), target: "_blank" }, "Show all as text"))];
 }
 
 async function leaderboard(name) {
@@ -43,7 +43,7 @@ async function leaderboard(name) {
     const { standings, next } = await get(path("leaderboards", name) + query);
     return { items: standings, next: from(next) };
   }, ({ rank, member, score }) => [String(rank), short(member), String(score),
-    gone(member, () => remove(path("leaderboards", name, member)), () => list.load())]);
+    removeButton(member, () => remove(path("leaderboards", name, member)), () => list.load())]);
   const member = make("input", { name: "member", required: true });
   const score = make("input", { name: "score", type: "number", step: "any", required: true });
   const set = form(async () => {
@@ -51,75 +51,75 @@ async function leaderboard(name) {
     await list.load();
   }, field("Member", member), field("Score", score, false), make("button", { class: "main" }, "Set"));
   await list.load();
-  return [set, list.place];
+  return [set, list.element];
 }
 
 async function sorted(name) {
   const list = pages(["Element", ""], async (query) => {
     const { elements, more } = await get(path("sorted", name) + query);
     return { items: elements, next: more && `&after=${encodeURIComponent(elements.at(-1))}` };
-  }, (element) => [short(element), gone(element, () => remove(path("sorted", name, element)), () => list.load())]);
+  }, (element) => [short(element), removeButton(element, () => remove(path("sorted", name, element)), () => list.load())]);
   const element = make("input", { name: "element", required: true });
   const add = form(async () => { await put(path("sorted", name, element.value)); element.value = ""; await list.load(); },
     field("New element", element), make("button", { class: "main" }, "Add"));
   await list.load();
-  return [add, list.place];
+  return [add, list.element];
 }
 
 async function hash(name) {
   const list = pages(["Field", "Value", ""], async (query) => {
     const { fields, next } = await get(path("hashes", name) + query);
     return { items: fields, next: from(next) };
-  }, (item) => [short(item.field), item.value === null ? no_text() : short(item.value, path("hashes", name, item.field)),
-    gone(item.field, () => remove(path("hashes", name, item.field)), () => list.load())]);
-  const name_of = make("input", { name: "field", required: true });
-  const value_of = make("input", { name: "value" });
-  const set = form(async () => { await put(path("hashes", name, name_of.value), value_of.value); await list.load(); },
-    field("Field", name_of), field("Value", value_of), make("button", { class: "main" }, "Set"));
+  }, (item) => [short(item.field), item.value === null ? binaryPreview() : short(item.value, path("hashes", name, item.field)),
+    removeButton(item.field, () => remove(path("hashes", name, item.field)), () => list.load())]);
+  const field_input = make("input", { name: "field", required: true });
+  const value_input = make("input", { name: "value" });
+  const set = form(async () => { await put(path("hashes", name, field_input.value), value_input.value); await list.load(); },
+    field("Field", field_input), field("Value", value_input), make("button", { class: "main" }, "Set"));
   await list.load();
-  return [set, list.place];
+  return [set, list.element];
 }
 
 async function records(name) {
   const list = pages(["Key", "Record"], async (query) => {
     const { records, more } = await get(`${path("tables", name)}/records${query}`);
-    // A page begins with the key that is asked for: the last one here is the first one there.
+    // `from` is inclusive, so this page's last record is held back to start the next page.
     const next = more && records.length > 1 ? records.pop().key : undefined;
     return { items: records, next: next !== undefined && from(JSON.stringify(next)) };
   }, ({ key, record }) => [typeof key === "string" ? key : JSON.stringify(key),
     make("pre", {}, short(JSON.stringify(record, null, 1), path("tables", name, "records", JSON.stringify(key))))]);
   await list.load();
-  return [list.place];
+  return [list.element];
 }
 
 async function directory(name) {
-  const list = pages(["File", "#Size", "#Changed", ""], async (query) => {
+  const list = pages(["File", "#Size", "#Modified", ""], async (query) => {
     const { files, more } = await get(path("files", name) + query);
     return { items: files, next: more && `&after=${encodeURIComponent(files.at(-1).name)}` };
   }, (file) => [make("a", { href: path("files", name, file.name), download: file.name }, file.name), bytes(file.size), time(file.modified_ms),
-    gone(file.name, () => remove(path("files", name, file.name)), () => list.load())]);
+    removeButton(file.name, () => remove(path("files", name, file.name)), () => list.load())]);
   const file = make("input", { type: "file", name: "file", required: true });
   const sent = make("p", { role: "status" });
   const add = form(async () => {
     const [chosen] = file.files;
-    const bar = make("progress", { max: Math.max(chosen.size, 1), value: 0, "aria-label": "Sent" });
-    const text = make("span", {}, "Begins");
+    const bar = make("progress", { max: Math.max(chosen.size, 1), value: 0, "aria-label": "Upload progress" });
+    const text = make("span", {}, "Starting");
     sent.replaceChildren(bar, text);
     try {
       await upload(path("files", name, chosen.name), chosen, (count) => {
         bar.value = count;
-        text.textContent = count < chosen.size ? `${bytes(count)} of ${bytes(chosen.size)} sent` : "All is sent, and being stored";
+        text.textContent = count < chosen.size ? `${bytes(count)} of ${bytes(chosen.size)} sent` : "Upload complete; saving";
       });
     } finally {
       sent.replaceChildren();
     }
     await list.load();
-  }, field("File to store", file), make("button", { class: "main" }, "Store"));
+  }, field("File to upload", file), make("button", { class: "main" }, "Upload"));
   await list.load();
-  return [add, sent, list.place];
+  return [add, sent, list.element];
 }
 
-/** What has items, by type: its name for people, and what draws it. */
+/** The label and the render function of each collection type. */
 export const LISTS = {
   feed: ["a feed", feed],
   hash: ["a hash", hash],

@@ -1,8 +1,8 @@
-// Which view is shown, and keeping it up to date.
+// The entry point: selects the view from the URL and refreshes it periodically.
 
 import { get, getText } from "./api.js";
 import * as health from "./health.js";
-import { make } from "./page.js";
+import { make } from "./dom.js";
 import * as data from "./data.js";
 import * as jobs from "./jobs.js";
 import * as ring from "./ring.js";
@@ -10,75 +10,75 @@ import * as search from "./search.js";
 
 const VIEWS = { ring, data, search, jobs };
 const PERIOD = 2000;
-/** How long the node may take to tell how it is, in ms. */
-const PATIENCE = 5000;
+/** The timeout of health checks, in ms. */
+const TIMEOUT = 5000;
 const [view, state, problems] = ["view", "state", "problems"].map((id) => document.getElementById(id));
 
-/** The view that is shown: its name, `refresh`, and `open` if it can show one thing of several. */
-let shown = null;
-/** Why the view is not up to date. */
-let obstacle = null;
-/** What the node said last, and when. */
+/** The current view: its `name`, its `refresh` function, and `open` if it can select an item. */
+let current = null;
+/** The error from the view's last refresh, if any. */
+let refresh_error = null;
+/** The last ring status received, and its time. */
 let last = { ring: null, at: Date.now() };
-let was_well = true;
+let was_healthy = true;
 
 function decoded(text) {
   try { return decodeURIComponent(text); } catch { return text; }
 }
 
 function open() {
-  const [, name, asked] = /^#?([^/]*)\/?(.*)$/.exec(location.hash);
+  const [, name, item] = /^#?([^/]*)\/?(.*)$/.exec(location.hash);
   const chosen = Object.hasOwn(VIEWS, name) ? name : "ring";
   for (const link of document.querySelectorAll("nav a")) {
     if (link.hash === `#${chosen}`) link.setAttribute("aria-current", "page"); else link.removeAttribute("aria-current");
   }
-  if (shown?.name !== chosen) {
-    obstacle = null;
-    shown = { name: chosen, ...VIEWS[chosen].show(view) };
+  if (current?.name !== chosen) {
+    refresh_error = null;
+    current = { name: chosen, ...VIEWS[chosen].show(view) };
   }
-  shown.open?.(decoded(asked));
+  current.open?.(decoded(item));
   refresh();
 }
 
 async function refresh() {
-  const refreshed = shown;
+  const refreshed = current;
   const why = await refreshed.refresh().then(() => null, (error) => error);
-  // Silence is told anyway.
-  if (refreshed === shown) obstacle = why?.status === 0 ? null : why;
+  // The health check already reports an unresponsive node.
+  if (refreshed === current) refresh_error = why?.status === 0 ? null : why;
 }
 
-/** How the node is, above every view. */
-async function look() {
+/** Updates the status badge and the list of problems above the view. */
+async function checkHealth() {
   let badge, found;
   try {
-    const ready = await getText("/readyz", { patience: PATIENCE })
+    const ready = await getText("/readyz", { timeout: TIMEOUT })
       .then(() => null, (error) => error.status ? error.message : Promise.reject(error));
-    const ring = await get("/v1/ring", { patience: PATIENCE });
+    const ring = await get("/v1/ring", { timeout: TIMEOUT });
     last = { ring, at: Date.now() };
     document.getElementById("cluster").textContent = ring?.cluster_name ?? "";
     badge = health.badge(ready, ring);
-    found = [...health.problems(ready, ring), ...(obstacle ? [`This view is not up to date: ${obstacle.message}`] : [])];
+    found = [...health.problems(ready, ring), ...(refresh_error ? [`This view is not up to date: ${refresh_error.message}`] : [])];
   } catch (error) {
-    badge = error.status ? ["refuses", "bad"] : ["no answer", "bad"];
-    found = error.status ? [error.message] : health.silence(last);
+    badge = error.status ? ["error", "bad"] : ["unreachable", "bad"];
+    found = error.status ? [error.message] : health.unreachable(last);
   }
-  const is_silent = badge[0] === "no answer";
-  view.classList.toggle("old", is_silent);
+  const is_unreachable = badge[0] === "unreachable";
+  view.classList.toggle("stale", is_unreachable);
   [state.textContent, state.className] = [badge[0], `badge ${badge[1]}`];
-  // What failed for a reason that is over is no news any more.
-  const is_well = badge[1] === "good";
-  if (is_well && !was_well) for (const problem of view.querySelectorAll(".problem.passing")) problem.remove();
-  was_well = is_well;
+  // Once the node is healthy again, clear the errors that were transient.
+  const is_healthy = badge[1] === "good";
+  if (is_healthy && !was_healthy) for (const problem of view.querySelectorAll(".problem.transient")) problem.remove();
+  was_healthy = is_healthy;
   const text = found.join("\n");
   if (problems.dataset.text !== text) {
     problems.dataset.text = text;
     problems.replaceChildren(make("ul", {}, found.map((problem) => make("li", {}, problem))));
     problems.hidden = !found.length;
   }
-  return !is_silent;
+  return !is_unreachable;
 }
 
-/** Does `work` again and again, as long as somebody sees the page. */
+/** Runs `work` periodically while the page is visible. */
 async function repeat(work) {
   if (!document.hidden) await work();
   setTimeout(repeat, PERIOD, work);
@@ -91,5 +91,5 @@ document.querySelector(".skip").onclick = (event) => {
 };
 addEventListener("hashchange", open);
 open();
-repeat(look);
-repeat(async () => { if (!view.classList.contains("old")) await refresh(); });
+repeat(checkHealth);
+repeat(async () => { if (!view.classList.contains("stale")) await refresh(); });

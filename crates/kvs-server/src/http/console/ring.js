@@ -1,26 +1,26 @@
-// The ring: who is in it, how much each holds, how it does.
+// The Ring view: the members, their shares of the data and their health.
 
 import { get, metrics } from "./api.js";
 import { changes } from "./changes.js";
-import { bytes, curve, draw, duration, make, table, update } from "./page.js";
+import { bytes, sparkline, draw, duration, make, table, update } from "./dom.js";
 
 const COLOURS = ["#3f7fd9", "#d9822b", "#3a9d6a", "#b0539f", "#8a7a2c", "#2a9aa8", "#c4504a", "#7561c9"];
 const STATES = { up: "good", suspect: "fair", recovering: "fair", down: "bad" };
 const colour = (at) => COLOURS[at % COLOURS.length];
-/** How many looks a curve has. */
-const LOOKS = 40;
+/** The number of samples in a sparkline. */
+const SAMPLES = 40;
 
 const load = new Map();
 const latency = new Map();
 let before = null;
 
-function note(curves, id, value) {
-  const values = [...(curves.get(id) ?? []), value].slice(-LOOKS);
-  curves.set(id, values);
+function record(series, id, value) {
+  const values = [...(series.get(id) ?? []), value].slice(-SAMPLES);
+  series.set(id, values);
 }
 
-/** Notes how many bytes went to and from each member since the last look, and how long it took to answer. */
-async function look(ring) {
+/** Samples each member's traffic and latency since the previous call. Returns all metrics. */
+async function sample(ring) {
   const sums = new Map();
   const add = (key, value) => sums.set(key, (sums.get(key) ?? 0) + value);
   const all = await metrics();
@@ -33,18 +33,18 @@ async function look(ring) {
   }
   const now = performance.now() / 1000;
   if (before) {
-    const grown = (key) => Math.max((sums.get(key) ?? 0) - (before.sums.get(key) ?? 0), 0);
+    const delta = (key) => Math.max((sums.get(key) ?? 0) - (before.sums.get(key) ?? 0), 0);
     for (const { id } of ring.members) {
-      const count = grown(`count ${id}`);
-      note(load, id, (id === ring.node ? count : grown(`bytes ${id}`)) / (now - before.at));
-      note(latency, id, count ? (grown(`time ${id}`) / count) * 1000 : 0);
+      const count = delta(`count ${id}`);
+      record(load, id, (id === ring.node ? count : delta(`bytes ${id}`)) / (now - before.at));
+      record(latency, id, count ? (delta(`time ${id}`) / count) * 1000 : 0);
     }
   }
   before = { sums, at: now };
   return all;
 }
 
-/** What has arrived of the data that moves, as a thin ring within the other. */
+/** Draws the rebalance progress as a thin inner ring. */
 function transfers(moving) {
   if (!moving) return null;
   const round = 2 * Math.PI * 28;
@@ -74,51 +74,51 @@ function circle(ring) {
     arcs, transfers(ring.moving), draw("text", { x: 50, y: 51 }, `${up} / ${ring.members.length}`), draw("text", { x: 50, y: 60, class: "quiet" }, "members up"));
 }
 
-/** How far the data is that moves. */
+/** Shows the rebalance progress as a bar. */
 function progress({ buckets, arrived, seconds_left, waits_for = [] }) {
   const left = seconds_left === undefined ? "" : `, about ${duration(seconds_left)} left`;
   return make("div", {}, make("progress", { max: buckets, value: arrived }),
-    `${arrived} of ${buckets} buckets have arrived${waits_for.length ? `. The rest waits for ${waits_for.join(", ")} to come back` : left}`);
+    `${arrived} of ${buckets} buckets moved${waits_for.length ? `. Waiting for ${waits_for.join(", ")} to come back` : left}`);
 }
 
 export function show(view) {
-  const place = make("div", { class: "panel" }, "…");
+  const element = make("div", { class: "panel" }, "…");
   const members = make("div", { class: "panel", hidden: true });
   const changing = changes();
-  view.replaceChildren(place, members, changing.place);
+  view.replaceChildren(element, members, changing.element);
   const refresh = async () => {
     const ring = await get("/v1/ring");
     changing.update(ring);
     members.hidden = !ring;
     if (!ring) {
-      place.replaceChildren("The node is no member of a ring yet.");
+      element.replaceChildren("The node has not joined a ring yet.");
       return;
     }
     ring.members.sort((a, b) => a.name.localeCompare(b.name));
-    const all = await look(ring);
-    const figure = (name) => all.find((metric) => metric.name === name)?.value;
+    const all = await sample(ring);
+    const gauge = (name) => all.find((metric) => metric.name === name)?.value;
     const { moving } = ring;
     const about = [
-      ...(ring.saved_by ? [["Writes", make("span", { class: "badge bad" }, `refused while ${ring.saved_by} takes a backup`)]] : []),
-      ...(moving ? [["Moving", progress(moving)]] : []),
+      ...(ring.saved_by ? [["Writes", make("span", { class: "badge bad" }, `blocked while ${ring.saved_by} takes a backup`)]] : []),
+      ...(moving ? [["Rebalance", progress(moving)]] : []),
       ["Quorum", `${ring.quorum.n},${ring.quorum.w},${ring.quorum.r}`],
       ["Layout", `version ${ring.layout_version}, ${ring.buckets} buckets`],
       ["Feature level", ring.members.every((member) => member.level > ring.level) ? `${ring.level}; kvs ring upgrade raises it` : String(ring.level)],
-      ["Disk here", `${bytes(figure("kvs_disk_free_bytes") ?? 0)} of ${bytes(figure("kvs_disk_size_bytes") ?? 0)} free`],
-      ["Memory here", bytes(figure("kvs_process_resident_memory_bytes") ?? 0)],
+      ["Disk (this node)", `${bytes(gauge("kvs_disk_free_bytes") ?? 0)} of ${bytes(gauge("kvs_disk_size_bytes") ?? 0)} free`],
+      ["Memory (this node)", bytes(gauge("kvs_process_resident_memory_bytes") ?? 0)],
     ];
-    update(place, make("div", { class: "panel" }, make("h2", {}, "Ring"), make("div", { class: "ring" }, circle(ring),
+    update(element, make("div", { class: "panel" }, make("h2", {}, "Ring"), make("div", { class: "ring" }, circle(ring),
       make("dl", {}, about.map(([name, value]) => [make("dt", {}, name), make("dd", {}, value)])))));
     const rows = ring.members.map((member, at) => {
       const [loads, latencies] = [load.get(member.id) ?? [], latency.get(member.id) ?? []];
-      const is_here = member.id === ring.node;
+      const is_local = member.id === ring.node;
       const last = (values) => values.at(-1) ?? 0;
       return [
-        make("span", {}, swatch(at), member.name, is_here ? " (this node)" : ""),
+        make("span", {}, swatch(at), member.name, is_local ? " (this node)" : ""),
         make("span", { class: `badge ${member.leaving ? "fair" : STATES[member.state] ?? ""}` }, member.leaving ? "leaving" : member.state ?? "?"),
         member.role ?? "", `${((member.share ?? 0) * 100).toFixed(1)} %`, String(member.hints ?? 0),
-        curve(loads, is_here ? `${last(loads).toFixed(0)} commands/s` : `${bytes(last(loads))}/s`),
-        curve(latencies, `${last(latencies).toFixed(2)} ms`), member.address ?? "",
+        sparkline(loads, is_local ? `${last(loads).toFixed(0)} commands/s` : `${bytes(last(loads))}/s`),
+        sparkline(latencies, `${last(latencies).toFixed(2)} ms`), member.address ?? "",
         member.version ? `${member.version} (level ${member.level})` : "",
       ];
     });

@@ -1,10 +1,10 @@
-// Full-text search.
+// The Search view: full-text queries.
 
 import { get, orNull, path } from "./api.js";
-import { field, form, make, panel, short, table } from "./page.js";
-import { reading } from "./reading.js";
+import { field, form, make, panel, short, table } from "./dom.js";
+import { loader } from "./loader.js";
 
-/** Parts of text that were found, which the node marks with <b>, as marked text. */
+/** Converts a snippet, in which the node wraps matches in <b>, to text nodes and <mark> elements. */
 function marked(html) {
   const parsed = new DOMParser().parseFromString(html, "text/html").body;
   return make("span", {}, [...parsed.childNodes].map((node) =>
@@ -15,27 +15,27 @@ export function show(view) {
   const index = make("select", { name: "index" });
   const query = make("input", { name: "query", type: "search", placeholder: "salzburg AND home_score:[5 TO *]" });
 
-  const results = reading("What is found", async (name, asked) => {
-    const { total, hits } = await get(`${path("indexes", name, "documents")}?highlight&limit=20&query=${encodeURIComponent(asked || "*")}`);
+  const results = loader("The search results", async (name, text) => {
+    const { total, hits } = await get(`${path("indexes", name, "documents")}?highlight&limit=20&query=${encodeURIComponent(text || "*")}`);
     return [make("p", {}, `${total.toLocaleString()} found`), hits.length ? table(["Key", "Document"], hits.map((hit) => [
       hit.key,
       make("div", {}, Object.entries(hit.highlights).map(([name, part]) => make("p", {}, `${name}: `, marked(part))),
         make("pre", {}, short(JSON.stringify(hit.document, null, 1)))),
     ])) : null];
   });
-  results.place.setAttribute("aria-live", "polite");
-  // Nobody waits for an answer before asking for something else.
+  results.element.setAttribute("aria-live", "polite");
+  // Not awaited, so that a new query can start before the previous one finishes.
   const find = () => { results.load(index.value, query.value); };
 
-  const indexes = reading("The list of indexes", async () => {
+  const indexes = loader("The list of indexes", async () => {
     const found = await orNull(get("/v1/indexes"));
     if (!found) return make("p", {}, "This server was built without search.");
-    if (!found.indexes.length) return make("p", {}, "There is no index yet. ", make("code", {}, "kvs index create"), " makes one, of documents or of a table.");
+    if (!found.indexes.length) return make("p", {}, "There are no indexes yet. ", make("code", {}, "kvs index create"), " creates one for documents or for a table.");
     index.replaceChildren(...found.indexes.map((name) => make("option", {}, name)));
     return form(find, field("Index", index, false), field("Query", query), make("button", { class: "main" }, "Search"));
   });
 
-  view.replaceChildren(panel("Search", indexes.place, results.place));
+  view.replaceChildren(panel("Search", indexes.element, results.element));
   indexes.load();
   return { refresh: () => Promise.all([indexes.refresh(), results.refresh()]) };
 }

@@ -1,15 +1,15 @@
-// A single value, to be read and changed: a register or a record. What is no text is shown, and stays as it is.
+// The editor for a register or a record. Binary values are shown read-only.
 
 import { getValue, orNull, path, put, remove } from "./api.js";
-import { button, field, gone, make, panel, time } from "./page.js";
+import { button, field, make, removeButton, panel, time } from "./dom.js";
 
-/** Longest text that is edited here, in bytes: browsers take seconds to lay out a longer one. */
-const EDITED_MAX = 1 << 17;
-/** How much is shown of what isn't, in bytes. */
-const SHOWN = 512;
+/** The size limit for editing, in bytes. Browsers take seconds to lay out a longer string. */
+const EDIT_BYTES_MAX = 1 << 17;
+/** The size of a read-only preview, in bytes. */
+const PREVIEW_BYTES = 512;
 
-/** Bytes as text, or null if they are none. */
-function text_of(all) {
+/** Decodes bytes as text, or returns null if they are binary. */
+function decodeText(all) {
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(all);
     return /[\0-\x08\x0e-\x1f]/.test(text) ? null : text;
@@ -18,52 +18,52 @@ function text_of(all) {
   }
 }
 
-/** The beginning of a value that isn't edited here, and why. */
-function beginning(all, text) {
-  const start = all.slice(0, SHOWN);
-  const why = text === null ? "they are no text" : all.length > EDITED_MAX ? "the text is too long" : "the lines end in different ways, which a browser would change";
-  const shown = text === null ? [...start].map((byte) => byte.toString(16).padStart(2, "0")).join(" ") : text.slice(0, SHOWN);
-  return [make("p", {}, `${all.length.toLocaleString()} bytes, which can't be changed here: ${why}.`),
-    make("pre", {}, shown, all.length > SHOWN ? " …" : "")];
+/** Shows the start of a value that cannot be edited, and the reason. */
+function preview(all, text) {
+  const start = all.slice(0, PREVIEW_BYTES);
+  const why = text === null ? "the value is binary" : all.length > EDIT_BYTES_MAX ? "the value is too large" : "the value has mixed line endings, which the browser would alter";
+  const shown = text === null ? [...start].map((byte) => byte.toString(16).padStart(2, "0")).join(" ") : text.slice(0, PREVIEW_BYTES);
+  return [make("p", {}, `${all.length.toLocaleString()} bytes. Read-only, because ${why}.`),
+    make("pre", {}, shown, all.length > PREVIEW_BYTES ? " …" : "")];
 }
 
-/** What changes a value, or makes one if `found` is null. `kind` is register or record. */
+/** Creates an editor for a value, or for a new value if `found` is null. `kind` is "register" or "record". */
 export function editor(kind, name, found, then) {
   const at = path(`${kind}s`, name);
-  const ends_at = found?.seconds == null ? null : Date.now() + found.seconds * 1000;
+  const expires_at = found?.seconds == null ? null : Date.now() + found.seconds * 1000;
   const typed = found?.is_typed ? ["typed"] : [];
   const all = found?.bytes ?? new Uint8Array();
-  const text = text_of(all);
+  const text = decodeText(all);
   const input = make("textarea", { name: "value", spellcheck: "false" });
   input.value = text ?? "";
-  // A browser has only one kind of line end.
+  // A textarea normalizes line endings to LF, so restore them on save.
   const end = text?.includes("\r\n") ? "\r\n" : "\n";
   const value = () => input.value.replaceAll("\n", end);
-  const is_edited = text !== null && all.length <= EDITED_MAX && value() === text;
+  const is_editable = text !== null && all.length <= EDIT_BYTES_MAX && value() === text;
 
   const save = button("Save", async () => {
-    const left = ends_at && Math.round((ends_at - Date.now()) / 1000);
-    if (left !== null && left < 1) throw new Error("The value has ended meanwhile. Find the key again to make a new one.");
-    const keeping = kind === "register" ? ["keep_expiry"] : left ? [`for=${left}s`] : [];
-    await put(`${at}?${[...typed, ...keeping].join("&")}`, value());
+    const left = expires_at && Math.round((expires_at - Date.now()) / 1000);
+    if (left !== null && left < 1) throw new Error("The value has expired. Look up the key again to create a new one.");
+    const ttl = kind === "register" ? ["keep_expiry"] : left ? [`for=${left}s`] : [];
+    await put(`${at}?${[...typed, ...ttl].join("&")}`, value());
     await then();
   }, { class: "main", disabled: found !== null });
   input.oninput = () => { save.disabled = found !== null && value() === text; };
 
   return [
-    ends_at ? make("p", {}, `It ends at ${time(ends_at, "medium")}, also if it is changed here.`) : null,
-    is_edited ? field(`Value of the ${kind}`, input) : beginning(all, text),
-    make("div", { class: "row" }, is_edited ? save : make("a", { href: `${at}?${typed}`, download: name }, "Download"),
-      found && gone(`the ${kind}`, () => remove(at), then)),
+    expires_at ? make("p", {}, `Expires at ${time(expires_at, "medium")}. Editing keeps the TTL.`) : null,
+    is_editable ? field(`Value of the ${kind}`, input) : preview(all, text),
+    make("div", { class: "row" }, is_editable ? save : make("a", { href: `${at}?${typed}`, download: name }, "Download"),
+      found && removeButton(`the ${kind}`, () => remove(at), then)),
   ];
 }
 
-/** The panel of a register or record that is there, or null. */
+/** Returns the panel for a register or record, or null if it does not exist. */
 export async function value(kind, name, then) {
   const at = path(`${kind}s`, name);
   let found;
   if (kind === "record") {
-    // Texts of applications are stored with their type; whatever else there is comes as it is.
+    // Try the typed string encoding that applications use, then fall back to raw bytes.
     found = await orNull(getValue(`${at}?typed`)).catch((error) => error.status === 400 ? undefined : Promise.reject(error));
     if (found) found.is_typed = true;
   }

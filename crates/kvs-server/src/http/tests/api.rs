@@ -1,4 +1,4 @@
-//! `/v1` on a node that is a cluster by itself.
+//! Tests `/v1` on a single-node cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,9 +9,9 @@ use tempfile::TempDir;
 use super::*;
 use crate::http::{openapi, route_table};
 
-struct Lonely(Kvs);
+struct SingleNode(Kvs);
 
-impl Node for Lonely {
+impl Node for SingleNode {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         async { Ok(()) }.boxed()
     }
@@ -28,7 +28,7 @@ impl Node for Lonely {
 async fn serve(dir: &Path, passwords: Passwords) -> Listening {
     let config = ClusterConfig::new(dir.join("data"), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
-    listening(Arc::new(Lonely(kvs)), dir.join("archives"), passwords).await
+    listening(Arc::new(SingleNode(kvs)), dir.join("archives"), passwords).await
 }
 
 pub(super) async fn node() -> (TempDir, Listening) {
@@ -37,7 +37,7 @@ pub(super) async fn node() -> (TempDir, Listening) {
     (dir, listening)
 }
 
-/// Status, head and body of the answer to a request.
+/// Sends a request and returns the response's status, head and body.
 pub(super) async fn ask(
     at: &Listening,
     method: &str,
@@ -68,27 +68,27 @@ fn unchunked(mut body: &str) -> String {
     whole
 }
 
-/// JSON without what is another time each time.
-fn timeless(text: &str) -> Value {
-    fn forget(value: &mut Value) {
+/// Parses JSON and masks its timestamps.
+fn without_timestamps(text: &str) -> Value {
+    fn mask(value: &mut Value) {
         match value {
             Value::Object(members) => members.iter_mut().for_each(|(name, value)| {
                 if name.ends_with("_ms") && value.is_number() {
                     *value = json!(0)
                 } else {
-                    forget(value)
+                    mask(value)
                 }
             }),
-            Value::Array(items) => items.iter_mut().for_each(forget),
+            Value::Array(items) => items.iter_mut().for_each(mask),
             _ => {}
         }
     }
     let mut value = serde_json::from_str(text).unwrap_or_else(|_| json!(text));
-    forget(&mut value);
+    mask(&mut value);
     value
 }
 
-/// Waits until the newest job has ended, and gives its state.
+/// Waits for the newest job to finish and returns its state.
 pub(super) async fn job_ended(at: &Listening) -> Value {
     loop {
         let (_, _, jobs) = ask(at, "get", "/v1/jobs", "", "").await;
@@ -101,10 +101,10 @@ pub(super) async fn job_ended(at: &Listening) -> Value {
 }
 
 #[tokio::test]
-async fn each_route_does_what_its_description_shows() {
+async fn each_route_matches_its_example() {
     let (_folder, at) = node().await;
     let routes = route_table::routes();
-    // Others test these: a ring of one node has one replica, and a job may be over before it is stopped.
+    // Covered by other tests: a single-node ring has one replica, and a job may finish before it is stopped.
     let apart = [
         ("put", "/v1/ring/quorum"),
         ("get", "/v1/ring/plan"),
@@ -118,7 +118,7 @@ async fn each_route_does_what_its_description_shows() {
         let (status, _, body) = ask(&at, method, example.url, "", example.body).await;
         assert_eq!(status, example.status, "{method} {}: {body}", example.url);
         if !example.response.is_empty() {
-            assert_eq!(timeless(&body), timeless(example.response), "{method} {}", example.url);
+            assert_eq!(without_timestamps(&body), without_timestamps(example.response), "{method} {}", example.url);
         }
     }
     let (_, _, served) = ask(&at, "get", "/v1/openapi.json", "", "").await;
@@ -128,7 +128,7 @@ async fn each_route_does_what_its_description_shows() {
 }
 
 #[tokio::test]
-async fn a_backup_goes_on_by_itself_and_comes_back() {
+async fn a_backup_job_round_trips() {
     let (_folder, at) = node().await;
     assert_eq!(ask(&at, "put", "/v1/records/greeting", "", "hello").await.0, 204);
     let save = r#"{"job":"save","archive":"a.zip"}"#;
@@ -165,7 +165,7 @@ async fn a_backup_goes_on_by_itself_and_comes_back() {
 }
 
 #[tokio::test]
-async fn parts_of_files_are_given() {
+async fn range_requests_return_part_of_a_file() {
     let (_folder, at) = node().await;
     let url = "/v1/files/photos/cat.jpg";
     assert_eq!(ask(&at, "put", url, "", "0123456789").await.0, 201);
@@ -194,7 +194,7 @@ async fn parts_of_files_are_given() {
 }
 
 #[tokio::test]
-async fn an_upload_that_breaks_off_leaves_what_was_there() {
+async fn an_aborted_upload_keeps_the_old_file() {
     let (_folder, at) = node().await;
     let url = "/v1/files/photos/cat.jpg";
     assert_eq!(ask(&at, "put", url, "", "all of the cat").await.0, 201);
@@ -240,7 +240,7 @@ async fn bad_requests_change_nothing() {
         r#"{"more":false,"names":[],"next":null}"#
     );
     assert_eq!(ask(&at, "get", "/v1/records/a", "", "").await.0, 404);
-    // A name of another type.
+    // The name belongs to an entity of another type.
     assert_eq!(ask(&at, "post", "/v1/feeds/a", "", "goal").await.0, 201);
     assert_eq!(ask(&at, "put", "/v1/sorted/a/b", "", "").await.0, 409);
     let score = r#"{"score":1}"#;
@@ -249,7 +249,7 @@ async fn bad_requests_change_nothing() {
 }
 
 #[tokio::test]
-async fn lists_go_on_where_a_page_has_ended() {
+async fn cursors_resume_lists() {
     let (_folder, at) = node().await;
     let players = "/v1/tables/players";
     assert_eq!(ask(&at, "put", players, "", r#"{"indexes":[["team"]]}"#).await.0, 204);
@@ -276,7 +276,7 @@ async fn lists_go_on_where_a_page_has_ended() {
             after = format!("&after={next}");
         }
         assert_eq!(found.len(), 7, "{url}: {found:?}");
-        // What no page has said is refused, or nothing comes after it.
+        // A made-up cursor is either rejected or yields an empty page.
         assert_eq!(ask(&at, "get", &format!("{url}&after=match/0"), "", "").await.0, 400);
         for after in ["____", "AAAA"] {
             assert!(
@@ -288,7 +288,7 @@ async fn lists_go_on_where_a_page_has_ended() {
 }
 
 #[tokio::test]
-async fn with_the_second_password_one_may_read() {
+async fn the_read_only_password_cannot_write() {
     let dir = tempfile::tempdir().unwrap();
     let passwords = Passwords { full: Some("all".into()), reading: Some("some".into()) };
     let at = serve(dir.path(), passwords).await;
@@ -320,7 +320,7 @@ async fn a_ring_of_one_node_has_nothing_to_move() {
 }
 
 #[tokio::test]
-async fn values_say_how_long_they_last() {
+async fn responses_include_the_ttl() {
     let (_folder, at) = node().await;
     for (put, lasts) in [
         ("/v1/registers/session?for=500s", true),
@@ -336,6 +336,6 @@ async fn values_say_how_long_they_last() {
     }
     let both = ask(&at, "put", "/v1/registers/session?for=5s&keep_expiry", "", "a").await;
     assert_eq!(both.0, 400);
-    // What is being written is no archive yet.
+    // A partial file is not an archive yet.
     assert_eq!(ask(&at, "delete", "/v1/archives/monday.zip.partial", "", "").await.0, 400);
 }

@@ -1,4 +1,4 @@
-//! The admin port over real sockets.
+//! Tests the HTTP port over real sockets.
 
 mod api;
 mod connections;
@@ -48,17 +48,17 @@ async fn start(password: Option<&str>) -> (Arc<Fake>, Listening) {
     (node, listening)
 }
 
-/// Sends bytes, and gives all that comes back.
+/// Sends bytes and returns the whole response.
 async fn exchange(listening: &Listening, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(listening.address()).await.unwrap();
-    // What was answered counts, even if the connection is reset as the rest wasn't read.
+    // Keep what was received even if the server resets the connection because of unread input.
     let _ = stream.write_all(bytes).await;
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer).await;
     String::from_utf8(answer).unwrap()
 }
 
-/// The status and body of what is at `path`.
+/// Returns the status and body of a GET request for `path`.
 async fn get(listening: &Listening, path: &str, header: &str) -> (u16, String) {
     let request = format!("GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n{header}\r\n");
     let answer = exchange(listening, request.as_bytes()).await;
@@ -68,7 +68,7 @@ async fn get(listening: &Listening, path: &str, header: &str) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn a_node_tells_how_it_is() {
+async fn health_checks_report_readiness() {
     let (node, listening) = start(None).await;
     assert_eq!(get(&listening, "/healthz", "").await, (200, "ok\n".into()));
     assert_eq!(get(&listening, "/readyz", "").await, (200, "ready\n".into()));
@@ -82,7 +82,7 @@ async fn a_node_tells_how_it_is() {
 }
 
 #[tokio::test]
-async fn the_ring_is_shown_to_those_with_the_password() {
+async fn the_ring_status_requires_the_password() {
     let (_node, listening) = start(Some("secret")).await;
     for (header, status) in [
         ("", 401),

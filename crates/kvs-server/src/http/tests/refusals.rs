@@ -8,7 +8,7 @@ use super::*;
 const FILE: &str = "/v1/files/replays/final";
 const ARCHIVE: &str = "/v1/archives/a.zip";
 
-/// The header line `name: <the current ETag of url>`.
+/// Returns the header line `name: <the current ETag of url>`.
 async fn with_etag(at: &Listening, url: &str, name: &str) -> String {
     let (_, head, _) = ask(at, "head", url, "", "").await;
     let tag = head.lines().find_map(|line| line.strip_prefix("etag: ")).unwrap();

@@ -1,8 +1,8 @@
-//! Files of other matches.
+//! The demo with user-supplied files.
 
 use serde_json::{Value, json};
 
-use super::{Shown, record};
+use super::{DemoOutput, record};
 use crate::store::Store;
 
 const CUP: &str = "Cup";
@@ -20,21 +20,21 @@ fn defaults_fit_another_file() {
         record("2023-02-02", "Liga A", ["Ant", "Bee"], Some([5, 6])),
         record("2021-09-01", "Liga A", ["Ant", "Bee"], Some([1, 0])),
     ];
-    let shown = Shown::run(&store, &records, &[]);
+    let shown = DemoOutput::run(&store, &records, &[]);
     assert_eq!(shown.loaded(), [4, 4, 12]);
     let rank = shown.one("rank");
     assert_eq!((&rank["division"], &rank["season"]), (&json!("Liga A"), &json!("2022/23")));
     assert_eq!(shown.table(), ["1 Bee 3", "2 Ant 0"]);
     assert_eq!(shown.matches(), matches(&[("2023-02-02", "5:6"), ("2021-09-01", "1:0")]));
 
-    // The next file in the same folder: its own matches are shown, the others are still there.
+    // A second file in the same store: its matches are shown, and the earlier ones are kept.
     let records = [record("2024-08-01", "Liga C", ["Fox", "Gnu"], Some([2, 0]))];
-    let shown = Shown::run(&store, &records, &[]);
+    let shown = DemoOutput::run(&store, &records, &[]);
     assert_eq!(
         (shown.loaded(), shown.table()),
         ([1, 1, 3], vec!["1 Fox 3".into(), "2 Gnu 0".into()])
     );
-    let shown = Shown::run(&store, &records, &["--team", "Dia"]);
+    let shown = DemoOutput::run(&store, &records, &["--team", "Dia"]);
     assert_eq!(
         (shown.loaded(), shown.table()),
         ([1, 0, 0], vec!["1 Eos 4".into(), "2 Dia 1".into()])
@@ -50,7 +50,7 @@ fn ties_are_broken_by_goal_difference_and_goals() {
         record("2022-09-03", CUP, ["Cat", "Zoo"], Some([2, 0])),
         record("2022-09-04", CUP, ["Dog", "Zoo"], Some([2, 0])),
     ];
-    let shown = Shown::run(&store, &records, &["--team", "Bee"]);
+    let shown = DemoOutput::run(&store, &records, &["--team", "Bee"]);
     assert_eq!(shown.table(), ["1 Cat 3", "2 Dog 3", "3 Bee 3", "4 Ant 3", "5 Zoo 0"]);
     assert_eq!(shown.one("rank")["rank"], 3);
     let neighbours: Vec<_> = shown.all("neighbour").map(|line| &line["team"]).collect();
@@ -67,7 +67,7 @@ fn matches_that_were_not_played_count_for_nothing() {
         record("2022-09-02", CUP, ["Bee", "Ant"], Some([0, 2])),
         without_scores,
     ];
-    let shown = Shown::run(&store, &records, &["--team", "Ant"]);
+    let shown = DemoOutput::run(&store, &records, &["--team", "Ant"]);
     assert_eq!(shown.one("load")["not_played"], 2);
     assert_eq!(shown.table(), ["1 Ant 3", "2 Cat 0", "3 Bee 0"]);
     let played: Vec<_> = shown.all("table").map(|line| &line["played"]).collect();
@@ -80,19 +80,19 @@ fn matches_that_were_not_played_count_for_nothing() {
 }
 
 #[test]
-fn scores_that_come_later_take_the_place_of_none() {
+fn a_later_score_updates_an_unplayed_match() {
     let store = Store::new();
     let fixture = |score| record("2022-09-01", CUP, ["Ant", "Bee"], score);
     let later = record("2022-09-08", CUP, ["Ant", "Bee"], Some([1, 1]));
-    let show = |records: &[Value]| Shown::run(&store, records, &["--team", "Ant"]);
+    let show = |records: &[Value]| DemoOutput::run(&store, records, &["--team", "Ant"]);
 
     assert_eq!(show(&[fixture(None), later.clone()]).loaded(), [2, 2, 6]);
     for (score, expected, loaded) in [
         (Some([2, 0]), "2:0", 1),
-        // The same again, and then a file that doesn't know of it.
+        // The same file again, and then one without the score.
         (Some([2, 0]), "2:0", 0),
         (None, "2:0", 0),
-        // A score that was put right.
+        // A corrected score.
         (Some([2, 1]), "2:1", 1),
     ] {
         let shown = show(&[fixture(score), later.clone()]);
@@ -103,16 +103,16 @@ fn scores_that_come_later_take_the_place_of_none() {
 }
 
 #[test]
-fn records_that_are_there_twice_count_once() {
+fn duplicate_records_count_once() {
     let store = Store::new();
     let one = record("2022-09-01", CUP, ["Ant", "Bee"], Some([1, 0]));
-    // The return match and a second round are matches of their own.
+    // The return match and a second round are separate matches.
     let others = [
         record("2022-09-01", CUP, ["Bee", "Ant"], Some([1, 0])),
         record("2023-03-01", CUP, ["Ant", "Bee"], Some([1, 0])),
     ];
     let records = [&[one.clone(), one.clone()], &others[..], &[one]].concat();
-    let shown = Shown::run(&store, &records, &[]);
+    let shown = DemoOutput::run(&store, &records, &[]);
     assert_eq!((shown.loaded(), &shown.one("load")["repeated"]), ([3, 3, 9], &json!(2)));
     assert_eq!(shown.table(), ["1 Ant 6", "2 Bee 3"]);
     let plain = store.run(["demo", "--file", "matches.json"]).done();
@@ -124,8 +124,8 @@ fn an_older_file_that_comes_later_is_shown_by_date() {
     let store = Store::new();
     let new = record("2022-09-01", CUP, ["Ant", "Bee"], Some([1, 0]));
     let old = record("2012-09-01", CUP, ["Ant", "Bee"], Some([0, 1]));
-    Shown::run(&store, &[new], &[]);
-    let shown = Shown::run(&store, &[old], &["--team", "Ant"]);
+    DemoOutput::run(&store, &[new], &[]);
+    let shown = DemoOutput::run(&store, &[old], &["--team", "Ant"]);
     assert_eq!(shown.matches(), matches(&[("2022-09-01", "1:0"), ("2012-09-01", "0:1")]));
     assert_eq!(shown.one("rank")["season"], "2022/23");
 }
@@ -168,12 +168,12 @@ fn names_may_be_of_any_script() {
     let store = Store::new();
     let teams = ["Реал/Мадрид", "東京 \"FC\""];
     let shown =
-        Shown::run(&store, &[record("2022-09-01", "Österreich/1", teams, Some([0, 4]))], &[]);
+        DemoOutput::run(&store, &[record("2022-09-01", "Österreich/1", teams, Some([0, 4]))], &[]);
     assert_eq!(shown.table(), ["1 東京 \"FC\" 3", "2 Реал/Мадрид 0"]);
 }
 
 #[test]
-fn names_that_are_taken_are_told() {
+fn a_name_used_by_another_type_is_reported() {
     let store = Store::new();
     let records = [record("2022-09-01", CUP, ["Ant", "Bee"], Some([1, 0]))];
     store.write("matches.json", serde_json::to_vec(&records).unwrap());
@@ -187,7 +187,7 @@ fn names_that_are_taken_are_told() {
 }
 
 #[test]
-fn entries_that_are_no_matches_are_left_alone() {
+fn foreign_entries_are_left_alone() {
     let store = Store::new();
     let data = ["--data-dir", "data"];
     for feed in ["team/Ant", "division/Cup"] {
@@ -196,7 +196,7 @@ fn entries_that_are_no_matches_are_left_alone() {
     store.run(["sorted", "insert", "tables", "a text"]).done();
     let records = [record("2022-09-01", CUP, ["Ant", "Bee"], Some([1, 0]))];
     for loaded in [1, 0] {
-        let shown = Shown::run(&store, &records, &["--team", "Ant", "--data-dir", "data"]);
+        let shown = DemoOutput::run(&store, &records, &["--team", "Ant", "--data-dir", "data"]);
         assert_eq!(shown.loaded(), [1, loaded, 3 * loaded]);
         assert_eq!(shown.table(), ["1 Ant 3", "2 Bee 0"]);
     }
@@ -204,11 +204,11 @@ fn entries_that_are_no_matches_are_left_alone() {
 }
 
 #[test]
-fn a_match_with_another_day_is_the_same() {
+fn a_rescheduled_match_is_not_duplicated() {
     let store = Store::new();
     let on = |date, score| record(date, CUP, ["Ant", "Bee"], score);
     let back = |date, score| record(date, CUP, ["Bee", "Ant"], score);
-    let show = |records: &[Value]| Shown::run(&store, records, &["--team", "Ant"]);
+    let show = |records: &[Value]| DemoOutput::run(&store, records, &["--team", "Ant"]);
     let before = [on("2025-11-01", Some([1, 0])), back("2025-12-01", None)];
     let after = [on("2025-11-02", Some([1, 0])), back("2026-03-15", Some([0, 0]))];
     assert_eq!(show(&before).table(), ["1 Ant 3", "2 Bee 0"]);
@@ -218,20 +218,20 @@ fn a_match_with_another_day_is_the_same() {
     let note =
         "moved to another day: Ant - Bee, from 2025-11-01 to 2025-11-02 (and 1 more like this)";
     assert_eq!(shown.one("load")["notes"], json!([note]));
-    // The older file again knows less of one of them.
+    // Reload the older file, which lacks one of the scores.
     assert_eq!(show(&before).table(), ["1 Ant 4", "2 Bee 1"]);
 }
 
 #[test]
-fn a_match_whose_day_is_known_has_not_moved() {
+fn a_known_date_is_not_a_reschedule() {
     let store = Store::new();
     let on = |date, score| record(date, CUP, ["Ant", "Bee"], Some(score));
-    let show = |records: &[Value]| Shown::run(&store, records, &["--team", "Ant"]);
+    let show = |records: &[Value]| DemoOutput::run(&store, records, &["--team", "Ant"]);
     show(&[on("2021-05-01", [1, 0]), on("2021-05-08", [2, 0])]);
     let shown = show(&[on("2021-05-08", [3, 0])]);
     assert_eq!(shown.matches(), matches(&[("2021-05-08", "3:0"), ("2021-05-01", "1:0")]));
     assert_eq!(shown.one("load")["notes"], json!([]));
-    // Of two that may have moved it is the nearer one.
+    // Of two candidates for a rescheduled match, the closer date wins.
     let shown = show(&[on("2021-05-09", [3, 0])]);
     assert_eq!(shown.matches(), matches(&[("2021-05-09", "3:0"), ("2021-05-01", "1:0")]));
 }
@@ -240,8 +240,8 @@ fn a_match_whose_day_is_known_has_not_moved() {
 fn a_league_of_four_rounds_may_come_in_parts() {
     let store = Store::new();
     let on = |date, score| record(date, CUP, ["Ant", "Bee"], Some(score));
-    Shown::run(&store, &[on("2022-09-01", [1, 0])], &[]);
-    let shown = Shown::run(&store, &[on("2023-03-01", [1, 0])], &[]);
+    DemoOutput::run(&store, &[on("2022-09-01", [1, 0])], &[]);
+    let shown = DemoOutput::run(&store, &[on("2023-03-01", [1, 0])], &[]);
     assert_eq!(shown.table(), ["1 Ant 6", "2 Bee 0"]);
     let notes = shown.one("load")["notes"].to_string();
     assert!(
@@ -256,24 +256,24 @@ fn seasons_are_those_of_the_league() {
     let one = |date, home: &str, away: &str| record(date, CUP, [home, away], Some([1, 0]));
     let late = [one("2020-06-20", "Ant", "Bee"), one("2020-07-19", "Ant", "Cat")];
     let next = [one("2020-09-20", "Dog", "Ant"), one("2021-05-10", "Dog", "Bee")];
-    assert_eq!(Shown::run(&store, &late, &[]).table(), ["1 Ant 6", "2 Bee 0", "3 Cat 0"]);
-    let shown = Shown::run(&store, &next, &[]);
+    assert_eq!(DemoOutput::run(&store, &late, &[]).table(), ["1 Ant 6", "2 Bee 0", "3 Cat 0"]);
+    let shown = DemoOutput::run(&store, &next, &[]);
     assert_eq!(
         (&shown.one("rank")["season"], shown.table()[0].as_str()),
         (&json!("2020/21"), "1 Dog 6")
     );
-    let shown = Shown::run(&store, &next, &["--season", "2019", "--division", CUP]);
+    let shown = DemoOutput::run(&store, &next, &["--season", "2019", "--division", CUP]);
     assert_eq!(shown.table()[0], "1 Ant 6");
 
-    // Two matches could be of one year or of two seasons. That is told, and then a field tells.
+    // Two matches fit one calendar year or two seasons. The demo warns, and a season field resolves it.
     let store = Store::new();
     let mut year = [one("2025-03-01", "Ant", "Bee"), one("2025-10-01", "Bee", "Cat")];
-    let shown = Shown::run(&store, &year, &[]);
+    let shown = DemoOutput::run(&store, &year, &[]);
     let notes = shown.one("load")["notes"].to_string();
     assert!(notes.contains("Cup: no record names its season"), "{notes}");
     assert_eq!((&shown.one("rank")["season"], shown.table().len()), (&json!("2025"), 3));
     year.iter_mut().for_each(|one| one["season"] = json!("2025"));
-    let shown = Shown::run(&store, &year, &[]);
+    let shown = DemoOutput::run(&store, &year, &[]);
     assert_eq!(shown.one("load")["notes"], json!([]));
     assert_eq!((&shown.one("rank")["season"], shown.table().len()), (&json!("2025"), 3));
     let seasons = store.run(["demo", "--file", "matches.json", "--season", "2024/25"]);
@@ -281,14 +281,14 @@ fn seasons_are_those_of_the_league() {
 }
 
 #[test]
-fn a_name_in_several_spellings_is_one() {
+fn spellings_of_a_name_are_merged() {
     let store = Store::new();
     let names = ["Café FC", "Cafe\u{301} FC", "Café\u{a0}FC", "Café  FC", "Café FC\u{200b}"];
     let records: Vec<_> = (1..)
         .zip(names)
         .map(|(day, name)| record(&format!("2020-09-0{day}"), CUP, [name, "Bee"], Some([1, 0])))
         .collect();
-    let shown = Shown::run(&store, &records, &["--team", names[1]]);
+    let shown = DemoOutput::run(&store, &records, &["--team", names[1]]);
     assert_eq!(shown.table(), ["1 Café FC 15", "2 Bee 0"]);
     assert_eq!(shown.matches().len(), 5);
 }

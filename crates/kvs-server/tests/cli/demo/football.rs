@@ -1,14 +1,14 @@
-//! The matches that the program carries.
+//! The demo with its built-in data.
 
 use serde_json::json;
 
-use super::Shown;
+use super::DemoOutput;
 use crate::store::Store;
 
 #[test]
 fn the_demo_loads_once_and_shows_what_is_asked_for() {
     let store = Store::new();
-    let shown = Shown::of(store.run(["demo", "--json"]));
+    let shown = DemoOutput::of(store.run(["demo", "--json"]));
     assert_eq!(shown.loaded(), [6_508, 6_508, 3 * 6_508]);
     let load = shown.one("load");
     assert_eq!((&load["not_played"], &load["repeated"]), (&json!(4), &json!(0)));
@@ -54,7 +54,7 @@ fn the_demo_loads_once_and_shows_what_is_asked_for() {
 }
 
 fn again(store: &Store) {
-    let shown = Shown::of(store.run(["demo", "--json"]));
+    let shown = DemoOutput::of(store.run(["demo", "--json"]));
     assert_eq!(shown.loaded(), [6_508, 0, 0]);
     assert_eq!(shown.table()[0], "1 Leicester City 81");
     let plain = store.run(["demo"]).done();
@@ -113,15 +113,15 @@ fn choices(store: &Store) {
             "1 Manchester City 86",
         ),
     ] {
-        let shown = Shown::of(store.run(["demo", "--json"].iter().chain(asked)));
+        let shown = DemoOutput::of(store.run(["demo", "--json"].iter().chain(asked)));
         let place = shown.one("rank");
         let found = ["division", "season", "team"].map(|field| place[field].as_str().unwrap());
         assert_eq!(found, [division, season, team], "{asked:?}");
         assert_eq!((shown.table()[0].as_str(), &place["rank"]), (first, &json!(rank)), "{asked:?}");
     }
 
-    // Both the match that was not played and the one that was.
-    let villa = Shown::of(store.run(["demo", "--json", "--team", "Aston Villa"]));
+    // Both the unplayed match and its replay are listed.
+    let villa = DemoOutput::of(store.run(["demo", "--json", "--team", "Aston Villa"]));
     let matches = villa.matches();
     for (date, score) in [("2016-04-30", "not played"), ("2016-05-07", "0:0")] {
         assert!(matches.contains(&(date.to_owned(), score.to_owned())), "{matches:?}");
@@ -163,9 +163,9 @@ fn feeds_and_leaderboards(store: &Store) {
     assert_eq!(kvs(&["sorted", "len", "teams"]).done().text(), "116\n");
     let top = kvs(&["leaderboard", "top", "table/English Premier League/2015/16", "-n", "1"]);
     assert_eq!(top.done().text(), "1  Leicester City  81.50320068\n");
-    // Other commands have a folder of their own.
+    // Other commands use a different default data directory.
     store.run(["put", "key", "value"]).done();
-    // The entries are matches, not texts.
+    // The entries are matches, not strings.
     let all = kvs(&["feed", "all", "team/Leicester City"]);
     all.failed(1, "kvs: feed \"team/Leicester City\" holds something else than text: ");
 }

@@ -1,4 +1,4 @@
-//! Killed in the middle of loading.
+//! The demo survives being killed in the middle of loading.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -6,13 +6,13 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{Shown, record};
-use crate::store::{Store, backends, ended, files_below};
+use super::{DemoOutput, record};
+use crate::store::{Store, backends, finished, files_below};
 
 const DIVISIONS: usize = 3;
 const TEAMS: usize = 20;
 
-/// Matches of three divisions over many seasons.
+/// Generates matches of three divisions over many seasons.
 fn records(count: usize) -> Vec<Value> {
     (0..count)
         .map(|n| {
@@ -28,17 +28,17 @@ fn records(count: usize) -> Vec<Value> {
         .collect()
 }
 
-/// Bytes on disk below a folder. What is set aside for a file but not written doesn't count.
-fn bytes_below(folder: &Path) -> u64 {
-    let metadata = files_below(folder).into_iter().filter_map(|file| file.metadata().ok());
+/// Returns the bytes on disk under `dir`, excluding space that is preallocated but not written.
+fn bytes_below(dir: &Path) -> u64 {
+    let metadata = files_below(dir).into_iter().filter_map(|file| file.metadata().ok());
     metadata.map(|metadata| metadata.len().min(512 * metadata.blocks())).sum()
 }
 
-/// Starts to load, and kills that once the folder has grown by so many bytes.
-fn load_and_kill(load: &mut Command, folder: &Path, growth: u64) {
-    let until = bytes_below(folder) + growth;
+/// Starts a load, and kills it once the directory has grown by `growth` bytes.
+fn load_and_kill(load: &mut Command, dir: &Path, growth: u64) {
+    let until = bytes_below(dir) + growth;
     let mut child = load.spawn().unwrap();
-    while bytes_below(folder) < until {
+    while bytes_below(dir) < until {
         assert_eq!(child.try_wait().unwrap(), None, "all was loaded in less than {until} bytes");
     }
     child.kill().unwrap();
@@ -46,20 +46,20 @@ fn load_and_kill(load: &mut Command, folder: &Path, growth: u64) {
 }
 
 #[test]
-fn a_load_that_was_killed_goes_on_and_doubles_nothing() {
+fn a_killed_load_resumes_without_duplicates() {
     let store = Store::new();
     for backend in backends() {
-        // A file for each row is slow.
+        // The `fs` backend, with one file per row, is slow.
         let count = if backend == "fs" { 300 } else { 5_000 };
         let file = store.write("matches.json", serde_json::to_vec(&records(count)).unwrap());
         let count = count as u64;
-        let demo = |folder, args: &[&str]| {
+        let demo = |dir, args: &[&str]| {
             let demo =
-                ["--json", "--backend", backend, "--data-dir", folder, "demo", "--file", &file];
+                ["--json", "--backend", backend, "--data-dir", dir, "demo", "--file", &file];
             store.command(demo.into_iter().chain(args.iter().copied()))
         };
         let (clean, killed) = (format!("{backend}-clean"), format!("{backend}-killed"));
-        let shown = Shown::of(ended(demo(&clean, &[]).spawn().unwrap()));
+        let shown = DemoOutput::of(finished(demo(&clean, &[]).spawn().unwrap()));
         assert_eq!(shown.loaded(), [count, count, 3 * count], "{backend}");
 
         let bytes = bytes_below(&store.path(&clean));
@@ -67,15 +67,15 @@ fn a_load_that_was_killed_goes_on_and_doubles_nothing() {
             load_and_kill(&mut demo(&killed, &[]), &store.path(&killed), bytes / 8);
         }
         let [found, loaded, entries] =
-            Shown::of(ended(demo(&killed, &[]).spawn().unwrap())).loaded();
+            DemoOutput::of(finished(demo(&killed, &[]).spawn().unwrap())).loaded();
         assert!(
             found == count && 0 < loaded && entries < 3 * count,
             "{backend}: {loaded} {entries}"
         );
 
         for team in ["Team 0-0", "Team 1-7", "Team 2-19"] {
-            let [clean, killed] = [&clean, &killed].map(|folder| {
-                let shown = Shown::of(ended(demo(folder, &["--team", team]).spawn().unwrap()));
+            let [clean, killed] = [&clean, &killed].map(|dir| {
+                let shown = DemoOutput::of(finished(demo(dir, &["--team", team]).spawn().unwrap()));
                 assert_eq!(shown.loaded(), [count, 0, 0], "{backend}");
                 shown.0[1..].to_vec()
             });
@@ -84,7 +84,7 @@ fn a_load_that_was_killed_goes_on_and_doubles_nothing() {
         for feed in ["division/Division 0", "division/Division 2", "team/Team 0-0", "team/Team 1-7"]
         {
             let [clean, killed] = [&clean, &killed]
-                .map(|folder| store.run(["feed", "len", feed, "--data-dir", folder]).done().out);
+                .map(|dir| store.run(["feed", "len", feed, "--data-dir", dir]).done().out);
             assert_eq!(clean, killed, "{backend} {feed}");
         }
     }

@@ -6,9 +6,9 @@ mod killed;
 
 use serde_json::{Value, json};
 
-use crate::store::{Ended, Store};
+use crate::store::{Finished, Store};
 
-/// A record of a match.
+/// Returns a match as a JSON record.
 pub(crate) fn record(
     date: &str,
     division: &str,
@@ -25,15 +25,15 @@ pub(crate) fn record(
     })
 }
 
-/// The lines of a demo with `--json`, by their type.
-struct Shown(Vec<Value>);
+/// The lines of the demo's `--json` output.
+struct DemoOutput(Vec<Value>);
 
-impl Shown {
-    fn of(ended: Ended) -> Self {
-        Self(ended.done().json())
+impl DemoOutput {
+    fn of(finished: Finished) -> Self {
+        Self(finished.done().json())
     }
 
-    /// A demo of a file of these records.
+    /// Runs the demo on a file with these records.
     fn run(store: &Store, records: &[Value], args: &[&str]) -> Self {
         store.write("matches.json", serde_json::to_vec(records).unwrap());
         let demo = ["--json", "demo", "--file", "matches.json"];
@@ -50,12 +50,12 @@ impl Shown {
         line
     }
 
-    /// Matches that were found, matches that were loaded, entries that were added.
+    /// Returns the numbers of matches found, matches loaded and entries added.
     fn loaded(&self) -> [u64; 3] {
         ["found", "loaded", "entries"].map(|field| self.one("load")[field].as_u64().unwrap())
     }
 
-    /// The matches as date and score.
+    /// Returns the date and score of each listed match.
     fn matches(&self) -> Vec<(String, String)> {
         self.all("match")
             .map(|line| {
@@ -68,7 +68,7 @@ impl Shown {
             .collect()
     }
 
-    /// The table as `rank team points`.
+    /// Returns the table's rows as `rank team points`.
     fn table(&self) -> Vec<String> {
         let words = |line: &Value| {
             let team = line["team"].as_str().unwrap();

@@ -197,7 +197,7 @@ fn check_unique(documents: &Documents, info: &TableInfo) -> Result {
             let values =
                 index.fields.iter().map(|field| field_value(&document.value, field).cloned());
             let Some(values) = values.collect::<Option<Vec<_>>>() else { continue };
-            if let Some(first) = seen.insert(name(&values), document.place) {
+            if let Some(first) = seen.insert(name(&values), document.position) {
                 let fields = index.fields.join(",");
                 let problem =
                     format!("{first} has the same {fields}, which violates a unique index");

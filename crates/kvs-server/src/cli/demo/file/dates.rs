@@ -1,18 +1,18 @@
-//! Dates as files have them.
+//! Parses the date formats found in data files.
 
 use crate::cli::demo::season::{Date, with_century};
 
-/// What comes first in dates like 01/02/2020.
+/// Whether the day or the month comes first in dates such as 01/02/2020.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
     Day,
     Month,
-    /// No date of the file tells.
+    /// Every date in the file fits both orders.
     Unknown,
 }
 
 impl Order {
-    /// What the dates of a file tell.
+    /// Infers the order from all dates of a file.
     pub(super) fn of<'a>(dates: impl Iterator<Item = &'a str>) -> Self {
         let mut order = Self::Unknown;
         for date in dates {
@@ -26,12 +26,12 @@ impl Order {
     }
 }
 
-/// Whether a text looks like a date.
+/// Returns whether `text` looks like a date.
 pub(super) fn is_like(text: &str) -> bool {
     parts(text).is_some()
 }
 
-/// The separator and the numbers of a date, without the time after it.
+/// Splits a date into its separator and three numbers, ignoring a trailing time.
 fn parts(text: &str) -> Option<(char, [u16; 3])> {
     let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "0:00"));
     if !time.starts_with(|letter: char| letter.is_ascii_digit()) {
@@ -47,10 +47,9 @@ fn parts(text: &str) -> Option<(char, [u16; 3])> {
     is_date.then_some((separator, numbers))
 }
 
-/// Reads 2016-05-02, also with a time after it, 2016/05/02, 02.05.2016, and 02/05/2016 if it is known
-/// what comes first.
+/// Parses 2016-05-02 (optionally with a time), 2016/05/02, 02.05.2016, and 02/05/2016 if the order is known.
 pub(super) fn read(text: &str, order: Order) -> Result<Date, String> {
-    let wrong = || format!("{text:?} is no date, as in 2016-05-02");
+    let wrong = || format!("{text:?} is not a date such as 2016-05-02");
     let (separator, [first, second, third]) = parts(text).ok_or_else(wrong)?;
     let date = |year, month: u16, day: u16| {
         Date::new(year, u8::try_from(month).ok()?, u8::try_from(day).ok()?)
@@ -70,7 +69,7 @@ pub(super) fn read(text: &str, order: Order) -> Result<Date, String> {
         Order::Unknown if day_first == month_first => day_first,
         Order::Unknown => {
             let days = day_first.zip(month_first).ok_or_else(wrong)?;
-            return Err(format!("{text:?} may be {} or {}: write it like that", days.0, days.1));
+            return Err(format!("{text:?} may be {} or {}; write it as YYYY-MM-DD", days.0, days.1));
         }
     };
     found.ok_or_else(wrong)
@@ -81,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_read_as_files_have_them() {
+    fn common_date_formats_parse() {
         for text in [
             "2016-05-02",
             "2016-05-02T18:30:00.000Z",
@@ -118,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_tells_whether_the_day_comes_first() {
+    fn day_month_order_is_inferred() {
         for (dates, order) in [
             (&["01/02/2020", "13/08/2020"][..], Order::Day),
             (&["01/02/2020", "08/13/2020"], Order::Month),
@@ -127,6 +126,6 @@ mod tests {
             assert_eq!(Order::of(dates.iter().copied()), order, "{dates:?}");
         }
         let open = read("01/02/2020", Order::Unknown).unwrap_err();
-        assert_eq!(open, "\"01/02/2020\" may be 2020-02-01 or 2020-01-02: write it like that");
+        assert_eq!(open, "\"01/02/2020\" may be 2020-02-01 or 2020-01-02; write it as YYYY-MM-DD");
     }
 }

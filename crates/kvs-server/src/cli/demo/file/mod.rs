@@ -1,15 +1,14 @@
-//! A file of matches, read and checked.
+//! Parses and validates a file of matches.
 //!
 //! ```json
 //! [{"date": "2016-05-02", "division": "English Premier League", "home_team": "Chelsea",
 //!   "away_team": "Tottenham Hotspur", "home_score": 2, "away_score": 2}]
 //! ```
 //!
-//! What a reader of the sports pages would understand is taken: matches in any order, without a score
-//! (not played, or not yet) or told twice, and the shapes that public data comes in. What could mean two
-//! things, or nothing, is refused with the record and the field: then nothing is loaded.
+//! The parser accepts matches in any order, matches without a score, duplicates, and the layouts of common public data
+//! sets. Ambiguous or invalid input is rejected with its record and field, and then nothing is loaded.
 //!
-//! - [`documents`]: bytes to records. [`fields`]: a record to a match, with [`dates`] and [`names`].
+//! [`documents`] parses the file into records. [`fields`] converts a record to a match, using [`dates`] and [`names`].
 
 mod dates;
 mod fields;
@@ -24,34 +23,34 @@ use csv::StringRecord;
 
 use super::model::Match;
 use super::warnings;
-use crate::cli::documents::{self, Found, Record, Sought};
+use crate::cli::documents::{self, Parsed, Record, RecordSpec};
 use crate::common::encoding;
 use crate::common::error::{Failure, Result};
 use dates::Order;
 
-pub(super) use names::{letters, tidy};
+pub(super) use names::{letters, normalize};
 
-/// The largest file: room for some 300,000 matches.
+/// The maximum file size, enough for about 300,000 matches.
 pub(super) const BYTES_MAX: u64 = 64 << 20;
 
 /// The matches of a file.
 #[derive(Debug)]
 pub(crate) struct Matches {
-    /// The oldest first; those of a day as they are in the file.
+    /// Oldest first. Matches on the same date keep their file order.
     pub(crate) matches: Vec<Match>,
-    /// How many records told again what another one had told.
+    /// The number of duplicate records.
     pub(crate) repeated: usize,
-    /// What the file left open, and how it was taken.
+    /// Notes for the user on how ambiguous input was interpreted.
     pub(crate) notes: Vec<String>,
 }
 
-/// Reads the matches of the file `name`.
+/// Parses the contents of a file. `name` is used in error messages.
 pub(crate) fn read(bytes: &[u8], name: &str) -> Result<Matches> {
     let read = || {
         let (text, note) = encoding::decode(bytes)?;
-        let Found { mut records, name, .. } = documents::records(&text, &MatchRecords)?;
+        let Parsed { mut records, name, .. } = documents::records(&text, &MatchRecords)?;
         if records.is_empty() {
-            return Err("it has no matches".to_owned());
+            return Err("the file has no matches".to_owned());
         }
         if let Some(name) = name {
             records.iter_mut().for_each(|record| fields::complete(&mut record.fields, &name));
@@ -63,10 +62,10 @@ pub(crate) fn read(bytes: &[u8], name: &str) -> Result<Matches> {
     read().map_err(|problem| Failure::Refused(format!("{name}: {problem}")))
 }
 
-/// What tells matches from whatever else a file has.
+/// Expects records that describe matches.
 struct MatchRecords;
 
-impl Sought for MatchRecords {
+impl RecordSpec for MatchRecords {
     fn what(&self) -> String {
         "matches".to_owned()
     }
@@ -76,14 +75,14 @@ impl Sought for MatchRecords {
     }
 
     fn has(&self, names: &[&str]) -> bool {
-        fields::are_of_a_match(names)
+        fields::describe_a_match(names)
     }
 
     fn uses(&self, column: &str) -> bool {
         fields::is_column(column)
     }
 
-    /// Refuses one of which a cell goes on with a whole row, as after a quotation mark that stands for inches.
+    /// Rejects a row in which an unclosed quotation mark has swallowed the following row.
     fn check(
         &self,
         columns: &StringRecord,
@@ -95,21 +94,21 @@ impl Sought for MatchRecords {
             cells().count() >= columns.len() && cells().any(dates::is_like)
         };
         match row.iter().any(|cell| cell.lines().skip(1).any(is_row)) {
-            true => Err("a quotation mark isn't closed".to_owned()),
+            true => Err("unclosed quotation mark".to_owned()),
             false => Ok(()),
         }
     }
 }
 
-/// The matches of records, each once, in the order of their dates.
+/// Converts records to matches, merges duplicates and sorts by date.
 fn collect(records: &[Record]) -> Result<Matches, String> {
     let order = Order::of(records.iter().filter_map(|record| fields::date(&record.fields)));
     let mut matches: Vec<(&Record, Match)> = Vec::new();
     let mut places = HashMap::new();
     let mut repeated = 0;
     for record in records {
-        let place = record.place;
-        let new = fields::read(&record.fields, order).map_err(|it| format!("{place}: {it}"))?;
+        let position = record.position;
+        let new = fields::read(&record.fields, order).map_err(|it| format!("{position}: {it}"))?;
         let index = match places.entry(new.id()) {
             Entry::Vacant(entry) => {
                 entry.insert(matches.len());
@@ -124,8 +123,8 @@ fn collect(records: &[Record]) -> Result<Matches, String> {
             && old != new
         {
             return Err(format!(
-                "{place}: its score is {new}, but {}, of the same match, says {old}",
-                first.place
+                "{position}: the score is {new}, but {} gives {old} for the same match",
+                first.position
             ));
         }
         old.score = old.score.or(new.score);

@@ -1,19 +1,18 @@
-//! Names of teams and divisions.
+//! Normalizes the names of teams and divisions.
 
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
 
-/// The one spelling of a name: its letters composed, one space between words, and plain apostrophes and
-/// hyphens.
+/// Returns the canonical spelling of a name: Unicode NFC, single spaces, and ASCII apostrophes and hyphens.
 ///
-/// What can't be seen, as a zero-width space, is left out.
-pub(in crate::cli::demo) fn tidy(name: &str) -> String {
+/// Invisible characters, such as a zero-width space, are removed.
+pub(in crate::cli::demo) fn normalize(name: &str) -> String {
     const NFC: ComposingNormalizerBorrowed<'static> = ComposingNormalizerBorrowed::new_nfc();
-    let seen: String = name.chars().filter(|letter| !is_unseen(*letter)).map(plain).collect();
+    let seen: String = name.chars().filter(|letter| !is_invisible(*letter)).map(plain).collect();
     let words: Vec<_> = seen.split_whitespace().collect();
     NFC.normalize(&words.join(" ")).into_owned()
 }
 
-/// What word processors put in place of an apostrophe and a hyphen.
+/// Replaces typographic apostrophes and hyphens with their ASCII forms.
 fn plain(letter: char) -> char {
     match letter {
         '’' | 'ʼ' => '\'',
@@ -22,15 +21,16 @@ fn plain(letter: char) -> char {
     }
 }
 
-/// The letters and digits of a name, in lower case and without accents: names that have the same may be one.
+/// Returns the letters and digits of a name in lower case without accents, for detecting near-duplicates.
 pub(in crate::cli::demo) fn letters(name: &str) -> String {
     const NFKD: DecomposingNormalizerBorrowed<'static> = DecomposingNormalizerBorrowed::new_nfkd();
     let letters = NFKD.normalize(name);
     letters.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
-/// Soft hyphens, zero-width spaces, and marks of direction. Joiners stay: they change how letters look.
-fn is_unseen(letter: char) -> bool {
+/// Returns true for soft hyphens, zero-width spaces and direction marks. Joiners are kept because they change how
+/// letters look.
+fn is_invisible(letter: char) -> bool {
     matches!(
         letter,
         '\u{ad}'
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn one_name_has_one_spelling() {
-        assert_eq!(tidy("Nott’m\u{2011}Forest"), "Nott'm-Forest");
+        assert_eq!(normalize("Nott’m\u{2011}Forest"), "Nott'm-Forest");
         for name in [
             "Café FC",
             "Cafe\u{301} FC",
@@ -66,10 +66,10 @@ mod tests {
             "\u{feff}Café \u{2009}FC\u{200b}\n",
             "\u{202a}Café\u{ad} FC\u{202c}",
         ] {
-            assert_eq!(tidy(name), "Café FC", "{name:?}");
+            assert_eq!(normalize(name), "Café FC", "{name:?}");
         }
         for name in ["Cafe FC", "CAFÉ FC", "東京 \"FC\"", "می\u{200c}خواهم", "a\u{7}b"] {
-            assert_eq!(tidy(name), name);
+            assert_eq!(normalize(name), name);
         }
     }
 }

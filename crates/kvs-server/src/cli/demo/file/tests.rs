@@ -4,7 +4,7 @@ use crate::cli::demo::season_inference::Seasons;
 const MATCH: &str = r#"{"date": "2016-05-02", "division": "Premier League", "home_team": "Chelsea",
     "away_team": "Spurs", "home_score": 2, "away_score": 2}"#;
 
-/// [`MATCH`], with a part replaced.
+/// Returns [`MATCH`] with `part` replaced.
 fn with(part: &str, by: &str) -> String {
     assert!(MATCH.contains(part), "{part}");
     MATCH.replace(part, by)
@@ -23,12 +23,12 @@ fn read_records(records: &[&str]) -> Result<Matches, String> {
 }
 
 fn scores(matches: &Matches) -> Vec<String> {
-    let score = |one: &Match| one.score.map_or("none".to_owned(), |score| score.to_string());
+    let score = |game: &Match| game.score.map_or("none".to_owned(), |score| score.to_string());
     matches.matches.iter().map(score).collect()
 }
 
 #[test]
-fn what_a_reader_would_understand_is_taken() {
+fn unambiguous_input_is_accepted() {
     let not_played = with("2, \"away_score\": 2", "null, \"away_score\": null");
     let without = with(", \"home_score\": 2, \"away_score\": 2", "");
     let later = with("05-02", "08-02");
@@ -71,24 +71,24 @@ fn what_a_reader_would_understand_is_taken() {
 }
 
 #[test]
-fn what_could_mean_two_things_is_refused() {
+fn ambiguous_or_invalid_input_is_rejected() {
     let cases: &[(&str, &str)] = &[
-        (" \n", "m.json: it is empty"),
-        ("{\"a\": [], \"b\": []}", "m.json: it is an object, not an array of matches"),
-        ("Chelsea 2:2 Spurs", "m.json: it is no JSON: "),
-        ("Chelsea 2:2 Spurs", "nor a table: no line has the columns date, "),
-        ("{}", "m.json: it is an object, not an array of matches"),
-        ("{\"matches\": []}", "m.json: it has no matches"),
-        (&format!("{MATCH}\n{{"), "it is no JSON: EOF while parsing an object at line 3"),
+        (" \n", "m.json: the file is empty"),
+        ("{\"a\": [], \"b\": []}", "m.json: the file contains an object, not an array of matches"),
+        ("Chelsea 2:2 Spurs", "m.json: invalid JSON: "),
+        ("Chelsea 2:2 Spurs", "not CSV either: no line has the columns date, "),
+        ("{}", "m.json: the file contains an object, not an array of matches"),
+        ("{\"matches\": []}", "m.json: the file has no matches"),
+        (&format!("{MATCH}\n{{"), "invalid JSON: EOF while parsing an object at line 3"),
         ("date,home_team,away_team\n2016-05-02,A,B", "line 2: division is missing"),
         (
             "note,date,home,away,div\n5\" TV,2016-05-02,A,B,C\n\"no,2016-05-03,A,B,C\n,2016-05-04,A,B,C\n",
-            "line 3: a quotation mark isn't closed",
+            "line 3: unclosed quotation mark",
         ),
-        ("12", "m.json: it is a number, not"),
-        ("[]", "m.json: it has no matches"),
-        ("[[]]", "record 1: it is an array, not an object"),
-        (&format!("[{MATCH}, null]"), "record 2: it is null, not an object"),
+        ("12", "m.json: the file contains a number, not"),
+        ("[]", "m.json: the file has no matches"),
+        ("[[]]", "record 1: expected an object, found an array"),
+        (&format!("[{MATCH}, null]"), "record 2: expected an object, found null"),
     ];
     for (text, problem) in cases {
         let found = read_text(text).unwrap_err();
@@ -97,15 +97,15 @@ fn what_could_mean_two_things_is_refused() {
 
     let long = "x".repeat(201);
     let cases = [
-        ("2016-05-02", "2016-02-30", "date: \"2016-02-30\" is no date"),
+        ("2016-05-02", "2016-02-30", "date: \"2016-02-30\" is not a date"),
         ("2016-05-02", "02/05/2016", "date: \"02/05/2016\" may be 2016-05-02 or 2016-02-05"),
-        ("\"2016-05-02\"", "20160502", "date is a number, not a text"),
+        ("\"2016-05-02\"", "20160502", "date is a number, not a string"),
         ("\"2016-05-02\"", "null", "date is missing"),
         ("\"date\"", "\"day\"", "date is missing"),
         ("Premier League", "", "division is empty"),
         ("Premier League", " ", "division is empty"),
         ("Premier League", &long, "division has 201 bytes, the limit is 200"),
-        ("\"Chelsea\"", "[\"Chelsea\"]", "home_team is an array, not a text"),
+        ("\"Chelsea\"", "[\"Chelsea\"]", "home_team is an array, not a string"),
         ("Chelsea", "Chel\\u0007sea", "home_team is \"Chel\\u{7}sea\", which has a control"),
         ("\"away_team\"", "\"guest\"", "away_team is missing"),
         ("Spurs", "Chelsea", "home_team and away_team are both \"Chelsea\""),
@@ -115,15 +115,15 @@ fn what_could_mean_two_things_is_refused() {
         ("2,", "-1,", "home_score is -1, not a whole number from 0 to 999"),
         ("2,", "1.5,", "home_score is 1.5, not a whole number"),
         ("2}", "1000}", "away_score is 1000, not a whole number from 0 to 999"),
-        ("2}", "1e400}", "it is no JSON: number out of range"),
+        ("2}", "1e400}", "invalid JSON: number out of range"),
         ("2,", "\"two\",", "home_score is \"two\", not a whole number"),
         (
             "home_score",
             "home_scroe",
             "home_score is missing, but away_score is 2; is home_scroe meant",
         ),
-        ("home_score\": 2, \"away", "gaols\": [], \"score_by", "score_by_score is no known field"),
-        ("2}", "2, \"season\": \"2015/17\"}", "season: \"2015/17\" is no season"),
+        ("home_score\": 2, \"away", "gaols\": [], \"score_by", "score_by_score is not a known field"),
+        ("2}", "2, \"season\": \"2015/17\"}", "season: \"2015/17\" is not a season"),
         ("2,", "true,", "home_score is true, not a whole number"),
         (
             "home_score\": 2, \"away_score\": 2",
@@ -138,19 +138,19 @@ fn what_could_mean_two_things_is_refused() {
     }
 }
 
-/// What a file says, as one text for each match.
-fn told(bytes: &[u8]) -> Vec<String> {
-    let line = |one: &Match| {
-        let score = one.score.map_or("none".to_owned(), |score| score.to_string());
-        let season = one.season.map_or(String::new(), |season| season.to_string());
-        let Match { date, division, home_team, away_team, .. } = one;
+/// Parses a file and formats each match as one line.
+fn parsed_lines(bytes: &[u8]) -> Vec<String> {
+    let line = |game: &Match| {
+        let score = game.score.map_or("none".to_owned(), |score| score.to_string());
+        let season = game.season.map_or(String::new(), |season| season.to_string());
+        let Match { date, division, home_team, away_team, .. } = game;
         format!("{date} {division} {season} {home_team} {score} {away_team}")
     };
     read_bytes(bytes).unwrap().matches.iter().map(line).collect()
 }
 
 #[test]
-fn public_data_is_read_in_its_shapes() {
+fn public_data_formats_parse() {
     let openfootball = r#"{"name": "Liga A 2020/21", "matches": [
         {"round": "Matchday 1", "date": "2020-09-01", "time": "20:30", "team1": "Reds", "team2": "Blues",
          "score": {"ht": [1, 0], "ft": [2, 0]}},
@@ -192,12 +192,12 @@ fn public_data_is_read_in_its_shapes() {
         (tabs, &["2020-08-01 A  Reds 2:0 Blues"]),
         (lines, &["2020-09-01 A  B 1:0 C", "2020-09-02 A  C 1:0 B"]),
     ] {
-        assert_eq!(told(text.as_bytes()), expected, "{text}");
+        assert_eq!(parsed_lines(text.as_bytes()), expected, "{text}");
     }
 }
 
 #[test]
-fn texts_are_read_in_the_encodings_that_they_come_in() {
+fn common_encodings_are_decoded() {
     let text = format!("[{}]", with("Chelsea", "Café"));
     let utf_16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let marked = [b"\xFF\xFE", &utf_16[..]].concat();
@@ -210,14 +210,14 @@ fn texts_are_read_in_the_encodings_that_they_come_in() {
     for (bytes, problem) in [
         (
             &b"PK\x03\x04\xFF"[..],
-            "m.json: it is a zip archive, as spreadsheets are: save it as CSV",
+            "m.json: the file is a zip archive, possibly a spreadsheet; export it as CSV",
         ),
-        (b"\x1F\x8B\x08\xFF", "m.json: it is compressed: unpack it first"),
+        (b"\x1F\x8B\x08\xFF", "m.json: the file is compressed; decompress it first"),
         (
             b"Caf\xC3\xA9 Caf\xE9",
-            "m.json: it is no UTF-8: byte 9 begins no letter; save it as UTF-8",
+            "m.json: the file is not valid UTF-8 (at byte 9); save it as UTF-8",
         ),
-        (b"\x00\xFF\x81", "m.json: it is no text in UTF-8, UTF-16 or Windows-1252"),
+        (b"\x00\xFF\x81", "m.json: the file is not text in UTF-8, UTF-16 or Windows-1252"),
     ] {
         assert_eq!(read_bytes(bytes).unwrap_err(), problem);
     }
@@ -237,44 +237,44 @@ fn a_season_may_be_named_by_one_of_its_years() {
     ] {
         let matches = read_records(&records.each_ref().map(String::as_str)).unwrap().matches;
         let season = Seasons::of_all(&matches);
-        let seasons: Vec<_> = matches.iter().map(|one| season(one).to_string()).collect();
+        let seasons: Vec<_> = matches.iter().map(|game| season(game).to_string()).collect();
         assert_eq!(seasons, [expected; 2], "{records:?}");
     }
 }
 
 #[test]
-fn one_match_on_two_days_is_told() {
+fn a_match_with_two_dates_is_reported() {
     let matches = read_records(&[MATCH, &with("05-02", "05-03")]).unwrap();
-    let note = "Chelsea - Spurs is there on 2016-05-02 and on 2016-05-03: both days count";
+    let note = "Chelsea - Spurs appears on both 2016-05-02 and 2016-05-03; counting both matches";
     assert_eq!((matches.matches.len(), matches.notes), (2, vec![note.to_owned()]));
 }
 
 #[test]
-fn scores_by_another_name_are_missed() {
+fn unrecognized_score_fields_are_reported() {
     let table = "date;division;home_team;away_team;hs;as;place\n2016-05-02;A;B;C;2;0;X\n";
     let notes = read_text(table).unwrap().notes;
-    assert_eq!(notes, ["no match has a score; fields with numbers that aren't read: as, hs"]);
+    assert_eq!(notes, ["no match has a score; unrecognized numeric fields: as, hs"]);
     assert!(read_records(&[&with("2}", "2, \"round\": 3}")]).unwrap().notes.is_empty());
 }
 
 #[test]
 fn two_scores_of_a_match_are_refused() {
     let found = read_records(&[&with("Chelsea", "Leeds"), MATCH, MATCH, &with("2,", "3,")]);
-    let problem = "record 4: its score is 3:2, but record 2, of the same match, says 2:2";
+    let problem = "record 4: the score is 3:2, but record 2 gives 2:2 for the same match";
     assert_eq!(found.unwrap_err(), format!("m.json: {problem}"));
 }
 
 #[test]
-fn matches_come_in_the_order_of_their_dates_and_those_of_a_day_as_they_were() {
+fn matches_are_stably_sorted_by_date() {
     let records = [("05-09", "A"), ("05-02", "B"), ("05-09", "C"), ("05-02", "D")];
     let records = records.map(|(date, team)| with("05-02", date).replace("Chelsea", team));
     let matches = read_records(&records.each_ref().map(String::as_str)).unwrap();
-    let teams: Vec<_> = matches.matches.iter().map(|one| one.home_team.as_str()).collect();
+    let teams: Vec<_> = matches.matches.iter().map(|game| game.home_team.as_str()).collect();
     assert_eq!(teams, ["B", "D", "A", "C"]);
 }
 
 #[test]
-fn the_matches_in_the_program_are_as_they_are_described() {
+fn the_built_in_data_matches_its_description() {
     let football = read(crate::cli::demo::FOOTBALL, "football.json").unwrap();
     let matches = &football.matches;
     assert_eq!((matches.len(), football.repeated), (6_508, 0));
@@ -282,12 +282,12 @@ fn the_matches_in_the_program_are_as_they_are_described() {
     assert_eq!(matches.last().unwrap().date.to_string(), "2017-05-28");
     assert!(football.notes.is_empty(), "{:?}", football.notes);
     let season = Seasons::of_all(matches);
-    let not_played: Vec<_> = matches.iter().filter(|one| one.score.is_none()).collect();
+    let not_played: Vec<_> = matches.iter().filter(|game| game.score.is_none()).collect();
     assert_eq!(not_played.len(), 4);
-    for one in not_played {
+    for game in not_played {
         let is_same = |other: &&Match| {
-            other.teams() == one.teams() && season(other) == season(one) && other.score.is_some()
+            other.teams() == game.teams() && season(other) == season(game) && other.score.is_some()
         };
-        assert_eq!(matches.iter().filter(is_same).count(), 1, "{one:?}");
+        assert_eq!(matches.iter().filter(is_same).count(), 1, "{game:?}");
     }
 }

@@ -1,0 +1,143 @@
+// DOM helpers. Strings are always inserted as text, so stored values can never become markup.
+
+const SVG = "http://www.w3.org/2000/svg";
+
+/** Creates an element. Properties named `on…` are event listeners, and the others are attributes. */
+export function make(tag, properties = {}, ...children) {
+  return fill(document.createElement(tag), properties, children);
+}
+
+export function draw(tag, properties = {}, ...children) {
+  return fill(document.createElementNS(SVG, tag), properties, children);
+}
+
+function fill(element, properties, children) {
+  for (const [name, value] of Object.entries(properties)) {
+    if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
+    else if (value !== false && value !== undefined) element.setAttribute(name, value === true ? "" : value);
+  }
+  element.append(...children.flat(Infinity).filter((child) => child !== null && child !== undefined));
+  return element;
+}
+
+/**
+ * Patches `current` to match `next`, changing only what differs, so that focus, selection and scroll positions are
+ * kept. Buttons with identical markup keep their old listeners, so they must behave identically.
+ */
+export function update(current, next) {
+  if (current.isEqualNode(next)) return;
+  if (current.nodeName !== next.nodeName || current.nodeName === "BUTTON") {
+    current.replaceWith(next);
+  } else if (current.nodeType === Node.TEXT_NODE) {
+    current.data = next.data;
+  } else {
+    for (const { name } of [...current.attributes]) if (!next.hasAttribute(name)) current.removeAttribute(name);
+    for (const { name, value } of next.attributes) if (current.getAttribute(name) !== value) current.setAttribute(name, value);
+    const [before, now] = [[...current.childNodes], [...next.childNodes]];
+    before.slice(now.length).forEach((child) => child.remove());
+    now.forEach((child, at) => before[at] ? update(before[at], child) : current.append(child));
+  }
+}
+
+export const panel = (title, ...children) =>
+  make("section", { class: "panel" }, make("h2", {}, title), children);
+
+/** Creates a table. A column whose title starts with # is numeric. */
+export function table(columns, rows) {
+  const kind = (column) => ({ class: column.startsWith("#") ? "number" : "text" });
+  return make("div", { class: "scroll" }, make("table", {},
+    make("thead", {}, make("tr", {}, columns.map((column) =>
+      make("th", { scope: "col", ...kind(column) }, column.replace("#", ""))))),
+    make("tbody", {}, rows.map((row) => make("tr", {}, row.map((cell, at) =>
+      make("td", kind(columns[at]), cell)))))));
+}
+
+export const field = (label, input, wide = true) => make("label", { class: wide ? "wide" : undefined }, label, input);
+
+/** Creates a button that is disabled while `work` runs, and shows its error if it fails. */
+export function button(label, work, properties = {}) {
+  const trigger = make("button", { type: "button", ...properties, onclick: () => guarded(trigger, work) }, label);
+  return trigger;
+}
+
+/** Creates a button that removes an item after confirmation. */
+export function removeButton(what, work, then) {
+  return button("Remove", async () => {
+    if (!confirm(`Remove ${what}? This can't be undone.`)) return;
+    await work();
+    await then();
+  }, { "aria-label": `Remove ${what}` });
+}
+
+/** Creates a form that runs `work` on submit. */
+export function form(work, ...children) {
+  const element = make("form", { class: "row", onsubmit: (event) => {
+    event.preventDefault();
+    guarded(element.querySelector("button"), work);
+  } }, children);
+  return element;
+}
+
+async function guarded(trigger, work) {
+  const container = trigger.closest(".panel") ?? trigger.parentElement;
+  for (const problem of container.querySelectorAll(".problem")) problem.remove();
+  trigger.disabled = true;
+  try {
+    await work();
+  } catch (error) {
+    const problem = errorBox(error);
+    if (trigger.closest("td")) {
+      problem.classList.add("sticky");
+      container.append(problem);
+    } else {
+      (trigger.closest("form, .row") ?? trigger).after(problem);
+      problem.scrollIntoView({ block: "nearest" });
+    }
+  } finally {
+    trigger.disabled = false;
+  }
+}
+
+/** Creates an error message. `what` names the content that failed to load, if any. */
+export function errorBox(error, what) {
+  const box = (...parts) => make("div", { class: `problem bad${error.is_transient ? " transient" : ""}`, role: "alert" }, parts);
+  if (what && error.is_transient) {
+    return box(`${what} could not be loaded. Retrying automatically.`,
+      make("details", {}, make("summary", {}, "Details"), error.message));
+  }
+  if (error.changed === "unknown") return box(`${error.message} The change may or may not have been applied. Check before you retry.`);
+  return box(error.message);
+}
+
+const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
+
+export function bytes(count) {
+  const step = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(count, 1)) / 10));
+  const value = count / 1024 ** step;
+  return `${value.toFixed(step && value < 10 ? 1 : 0)} ${UNITS[step]}`;
+}
+
+export function duration(seconds) {
+  if (seconds < 120) return `${seconds} s`;
+  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
+}
+
+export const time = (ms, timeStyle = "short") => new Date(ms).toLocaleString(undefined, { dateStyle: "short", timeStyle });
+
+/** The maximum number of characters current for a value in a list. */
+const SHORT = 2000;
+
+/** Truncates a long string, linking to the full value if `url` is given. */
+export function short(text, url) {
+  if (text.length <= SHORT) return text;
+  return [text.slice(0, SHORT), "… ", make("span", { class: "quiet" }, `${text.length.toLocaleString()} characters `),
+    url ? make("a", { href: url, target: "_blank" }, "Show all") : null];
+}
+
+/** Draws a sparkline. Screen readers get only `last`, the label of the latest value. */
+export function sparkline(values, last) {
+  const max = Math.max(...values, 1e-9);
+  const points = values.map((value, at) => `${at ? "L" : "M"}${at} ${(1 - value / max) * 20 + 1}`);
+  return make("div", {}, draw("svg", { class: "sparkline", viewBox: `0 0 ${Math.max(values.length - 1, 1)} 22`, preserveAspectRatio: "none", "aria-hidden": "true" },
+    draw("path", { d: points.join("") })), make("span", { class: "quiet" }, last));
+}
