@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 
 use crate::demo::record;
 use crate::serve::Node;
-use crate::store::{Finished, Store};
+use crate::store::{Ended, Store};
 
 /// An address at which nobody listens.
-fn unused_address() -> String {
+fn nobody() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
-fn run(store: &Store, node: &Node, args: &[&str]) -> Finished {
+fn run(store: &Store, node: &Node, args: &[&str]) -> Ended {
     store.run([args, &["--connect", &node.resp]].concat())
 }
 
@@ -112,7 +112,7 @@ fn entities_on_a_server() {
 }
 
 #[test]
-fn node_and_embedded_directories_are_not_confused() {
+fn the_folders_of_nodes_and_of_embedded_stores_are_told_apart() {
     let store = Store::new();
     Node::start(&store, &[]).stop("-TERM");
     store.run(["get", "k"]).failed(1, "node");
@@ -126,7 +126,7 @@ fn node_and_embedded_directories_are_not_confused() {
 }
 
 #[test]
-fn the_password_file_authenticates() {
+fn a_password_is_given() {
     let store = Store::new();
     let right = store.write("right", "pass word\n");
     let wrong = store.write("wrong", "password\n");
@@ -149,9 +149,9 @@ fn the_password_file_authenticates() {
 }
 
 #[test]
-fn an_unreachable_server_is_named() {
+fn a_server_that_is_not_there_is_named() {
     let store = Store::new();
-    let unused_address = unused_address();
+    let nobody = nobody();
     for command in [
         &["get", "k"][..],
         &["put", "k", "v"],
@@ -160,18 +160,18 @@ fn an_unreachable_server_is_named() {
         &["leaderboard", "top", "l"],
         &["demo"],
     ] {
-        let problem = format!("kvs: {unused_address} can't be reached");
-        store.run([command, &["--connect", &unused_address]].concat()).failed(1, &problem);
+        let problem = format!("kvs: {nobody} can't be reached");
+        store.run([command, &["--connect", &nobody]].concat()).failed(1, &problem);
     }
-    let failed = store.run(["put", "k", "v", "--json", "--connect", &unused_address]);
+    let failed = store.run(["put", "k", "v", "--json", "--connect", &nobody]);
     let error: Value = serde_json::from_str(&failed.err).unwrap();
     assert_eq!((&error["retryable"], &error["applied"]), (&json!(true), &json!("no")));
 
     let node = Node::start(&store, &[]);
-    let both = ["--connect", &unused_address, "--connect", &node.resp];
+    let both = ["--connect", &nobody, "--connect", &node.resp];
     store.run([&["put", "k", "v"][..], &both].concat()).done();
     assert_eq!(store.run([&["get", "k"][..], &both].concat()).done().text(), "v\n");
-    let both = format!("{unused_address}, {}", node.resp);
+    let both = format!("{nobody}, {}", node.resp);
     assert_eq!(store.run(["get", "k", "--connect", &both]).done().text(), "v\n");
 
     for command in [&["get", "k"][..], &["put", "k", "v"], &["feed", "len", "f"]] {
@@ -186,7 +186,7 @@ fn an_unreachable_server_is_named() {
 }
 
 #[test]
-fn unsupported_targets_are_usage_errors() {
+fn what_does_not_work_on_a_server_is_refused() {
     let store = Store::new();
     let command = ["serve", "--connect", "127.0.0.1:1"];
     store.run(command).failed(2, "doesn't work with --connect");
@@ -219,8 +219,8 @@ fn matches_are_loaded_and_read_back() {
     let file = store.write("matches.json", matches(100));
     let load = ["load", "--file", &file, "--verify", "--acknowledged", "keys", "--json"];
     for clients in ["1", "3", "256"] {
-        let finished = run(&store, &node, &[&load[..], &["--clients", clients]].concat()).done();
-        let summary = &finished.json()[0];
+        let ended = run(&store, &node, &[&load[..], &["--clients", clients]].concat()).done();
+        let summary = &ended.json()[0];
         for (name, expected) in
             [("found", 100), ("loaded", 100), ("failed", 0), ("retried", 0), ("verified", 100)]
         {
@@ -250,8 +250,8 @@ fn only_acknowledged_records_count() {
         std::thread::yield_now();
     }
     drop(node);
-    let finished = crate::store::finished(load).failed(1, "records are not loaded");
-    let summary = &finished.json()[0];
+    let ended = crate::store::ended(load).failed(1, "records are not loaded");
+    let summary = &ended.json()[0];
     let keys = acknowledged();
     assert_eq!(summary["loaded"], keys.lines().count());
     let [loaded, failed] = ["loaded", "failed"].map(|name| summary[name].as_u64().unwrap());
@@ -275,7 +275,7 @@ fn a_load_outlives_its_server() {
         std::thread::yield_now();
     }
     drop(first);
-    let summary = &crate::store::finished(load).done().json()[0];
+    let summary = &crate::store::ended(load).done().json()[0];
     assert_eq!((&summary["loaded"], &summary["failed"]), (&json!(20_000), &json!(0)));
     assert!(summary["retried"].as_u64().unwrap() > 0, "{summary}");
 }
