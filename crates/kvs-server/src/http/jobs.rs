@@ -196,7 +196,7 @@ mod tests {
             while Arc::strong_count(&kept) > 1 {
                 tokio::task::yield_now().await;
             }
-            assert!(jobs.stop(id).is_err(), "{kind:?} has ended");
+            assert!(jobs.stop(id).is_err(), "{kind:?} has finished");
         }
     }
 }

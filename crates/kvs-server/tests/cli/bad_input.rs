@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 
-use crate::store::{Store, backends, finished};
+use crate::store::{Store, backends, ended};
 
 const VALUE_BYTES_MAX: usize = 16 << 20;
 
@@ -80,7 +80,7 @@ fn names_that_are_empty_or_too_long() {
 fn values_over_the_limit() {
     let store = store();
     let over = vec![b'x'; VALUE_BYTES_MAX + 1];
-    let limit = "standard input has more than 16777216 bytes, the limit of a value";
+    let limit = "standard input exceeds the value size limit of 16777216 bytes";
     for command in [&["put", "k", "-"][..], &["feed", "add", "f", "-"]] {
         store.run_with(command, &over).failed(1, limit);
         // A value of exactly the limit is too large once its encoding overhead is added.
@@ -112,7 +112,7 @@ fn strings_that_are_not_utf_8() {
         [&["put", "k", "-"][..], &["feed", "add", "f", "-"], &["sorted", "insert", "s", "-"]]
     {
         let refused = store.run_with(command, b"no\xfftext");
-        refused.failed(1, "kvs: standard input is no text: byte 2 begins no UTF-8 character");
+        refused.failed(1, "kvs: standard input is not valid UTF-8 (at byte 2)");
     }
     // Neither a file's contents nor its local path need to be UTF-8.
     let path = store.path("").join(no_text);
@@ -199,7 +199,7 @@ fn a_store_that_is_open_elsewhere() {
         format!("kvs: data folder data: it is open elsewhere, in process {} (kvs)", child.id());
     store.run(["get", "k"]).failed(1, &whose);
     drop(out);
-    finished(child).done();
+    ended(child).done();
     store.play(UNCHANGED);
 }
 
@@ -208,6 +208,6 @@ fn short_commands_at_the_same_time_wait_for_one_another() {
     let store = store();
     let adds = (0..6).map(|n| store.command(["feed", "add", "together", &n.to_string()]));
     let adds: Vec<_> = adds.map(|mut add| add.spawn().unwrap()).collect();
-    adds.into_iter().for_each(|add| drop(finished(add).done()));
+    adds.into_iter().for_each(|add| drop(ended(add).done()));
     assert_eq!(store.run(["feed", "all", "together"]).done().text().lines().count(), 6);
 }

@@ -65,7 +65,7 @@ fn a_full_disk_is_reported_in_one_line() {
 #[test]
 fn an_archive_is_a_file() {
     for way in ["save", "load"] {
-        filled().run(["dump", way, "-"]).failed(2, "dump works on a file");
+        filled().run(["dump", way, "-"]).failed(2, "dump needs a file");
     }
 }
 

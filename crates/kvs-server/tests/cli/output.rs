@@ -2,7 +2,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use crate::store::{Store, finished};
+use crate::store::{Store, ended};
 
 #[test]
 fn a_broken_pipe_is_not_an_error() {
@@ -19,7 +19,7 @@ fn a_broken_pipe_is_not_an_error() {
         let mut out = BufReader::with_capacity(16, child.stdout.take().unwrap());
         assert!(!out.fill_buf().unwrap().is_empty());
         drop(out);
-        finished(child).done();
+        ended(child).done();
     }
 }
 
@@ -28,9 +28,9 @@ fn unwritable_output_is_an_error() {
     let store = Store::new();
     store.run(["put", "k", "v"]).done();
     let full = || Stdio::from(File::options().write(true).open("/dev/full").unwrap());
-    let plain = finished(store.command(["get", "k"]).stdout(full()).spawn().unwrap());
-    plain.failed(1, "kvs: the answer can't be written: No space left on device");
-    let json = finished(store.command(["get", "k", "--json"]).stdout(full()).spawn().unwrap());
+    let plain = ended(store.command(["get", "k"]).stdout(full()).spawn().unwrap());
+    plain.failed(1, "kvs: cannot write the output: No space left on device");
+    let json = ended(store.command(["get", "k", "--json"]).stdout(full()).spawn().unwrap());
     json.failed(1, r#""applied":"unknown""#);
 }
 
@@ -44,20 +44,26 @@ fn usage_errors_exit_with_code_2() {
         ("feed", "Usage: kvs feed"),
         ("feed get f one", "invalid value 'one' for '<EID>'"),
         ("feed get f -1", "-1"),
-        ("feed add f hello world", "needs quotes, as in 'hello world'"),
-        ("put k --Raw", "there is no flag --Raw, but --raw; if it is a text, put -- before it"),
-        ("put k -raw", "there is no flag -raw, but --raw"),
-        ("put k —raw", "there is no flag —raw, but --raw"),
+        ("feed add f hello world", "contains spaces, e.g. 'hello world'"),
+        (
+            "put k --Raw",
+            "unknown flag --Raw; did you mean --raw? To pass it as a value, put -- before it",
+        ),
+        ("put k -raw", "unknown flag -raw; did you mean --raw"),
+        ("put k —raw", "unknown flag —raw; did you mean --raw"),
         (
             "feed add f --limit",
-            "--limit is a flag of all, not of add; if it is a text, put -- before it",
+            "--limit is a flag of all, not of add. To pass it as a value, put -- before it",
         ),
-        ("leaderboard set l a 1,5", "decimals follow a point, as in 1.5"),
-        ("leaderboard set l a 1234567890123456789", "it would be rounded to 1234567890123456800"),
+        ("leaderboard set l a 1,5", "use a decimal point, as in 1.5"),
+        (
+            "leaderboard set l a 1234567890123456789",
+            "the score would be rounded to 1234567890123456800",
+        ),
         ("feed all f --limit many", "invalid value 'many' for '--limit <N>'"),
         ("get k --backend sled", "there are rocksdb, fjall, leveldb, fs"),
         ("get k --durability never", "invalid value 'never'"),
-        ("demo --season 15/17", "\"15/17\" is no season, as in 2015/16"),
+        ("demo --season 15/17", "\"15/17\" is not a season such as 2015/16"),
     ] {
         store.run(command.split_whitespace()).failed(2, error);
         let json = store.run(command.split_whitespace().chain(["--json"]));
@@ -72,14 +78,14 @@ fn usage_errors_exit_with_code_2() {
 fn help_and_version_succeed() {
     let store = Store::new();
     for (command, answer) in [
-        ("--help", "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 not found."),
-        ("help feed", "Numbered entries, newest first"),
+        ("--help", "Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."),
+        ("help feed", "numbered entries, read newest first"),
         ("demo --help", "81.50320068 is 81 points"),
         ("--version", concat!("kvs ", env!("CARGO_PKG_VERSION"))),
         ("--version --json", "kvs "),
     ] {
-        let finished = store.run(command.split_whitespace()).done();
-        assert!(finished.text().contains(answer), "{command}: {}", finished.text());
+        let ended = store.run(command.split_whitespace()).done();
+        assert!(ended.text().contains(answer), "{command}: {}", ended.text());
     }
 }
 

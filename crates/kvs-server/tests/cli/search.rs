@@ -12,7 +12,7 @@ use crate::serve::Node;
 use crate::store::{Store, files_below};
 
 /// Checks that searches return the demo's matches with their records.
-fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Finished) {
+fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Ended) {
     run(&["demo", "--json"]).done();
     let found =
         run(&["search", "matches", "salzburg AND home_score:[5 TO *]", "--limit", "20", "--json"]);
@@ -46,7 +46,7 @@ fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Finished) {
 }
 
 /// Creates an index and fills it from a file.
-fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Finished, path: &str) {
+fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
     run(&[
         "index",
         "create",
@@ -60,7 +60,7 @@ fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Finished, path: &str) {
     ])
     .done();
     run(&["index", "create", "both", "--text", "name", "--integer", "name"])
-        .failed(1, "a field is one of text, keyword, integer and number");
+        .failed(1, "a field must be exactly one of text, keyword, integer and number");
     run(&["index", "put", "players", path, "--key", "team"]).failed(1, r#"no field "team""#);
     // Two documents with the same key, one of which would be lost.
     let alike = std::path::Path::new(path).with_file_name("alike.json");
@@ -86,7 +86,7 @@ fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Finished, path: &str) {
 }
 
 /// Indexes a table in which one of two records does not fit the index's fields.
-fn counts_what_does_not_fit(run: impl Fn(&[&str]) -> crate::store::Finished, path: &str) {
+fn counts_what_does_not_fit(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
     run(&["table", "create", "transfers", "--key", "name"]).done();
     run(&["table", "put", "transfers", path]).done();
     let create = ["index", "create", "found", "--table", "transfers", "--text", "name"];

@@ -114,8 +114,8 @@ fn a_node_that_cannot_start_says_why() {
     for (args, problem) in [
         (["--resp-addr", "0.0.0.0:0"], "--password-file"),
         (["--password-file", &empty], "empty is empty"),
-        (["--password-file", "none"], "none can't be read"),
-        (["--password-file", &windows], "windows isn't UTF-8: save it as that"),
+        (["--password-file", "none"], "cannot read none"),
+        (["--password-file", &windows], "windows is not valid UTF-8; save it as UTF-8"),
         (["--config", &file], "'--resp-adr'"),
         (["--http-addr", "192.0.2.1:0"], "--password-file"),
     ] {
@@ -127,7 +127,7 @@ fn a_node_that_cannot_start_says_why() {
     let any = "127.0.0.1:0";
     let other = ["serve", "--data-dir", "other", "--rpc-addr", any, "--http-addr", any];
     let failed = store.run(other.into_iter().chain(["--resp-addr", taken]));
-    assert!(failed.code == 1 && failed.err.contains("can't be listened at"), "{failed:?}");
+    assert!(failed.code == 1 && failed.err.contains("cannot listen on"), "{failed:?}");
     let failed = store.run(["serve", "--http-addr", any]);
     assert!(failed.code == 1 && failed.err.contains("data folder"), "{failed:?}");
     let join = ["serve", "--data-dir", "joining", "--rpc-addr", any, "--http-addr", any];
@@ -147,7 +147,7 @@ fn environment_variables_replace_flags() {
     assert!(error.contains("--quorum: quorum 3,1,1"), "{error}");
     let output = store.command(["serve"]).env("KVS_LOG", "DEBG").output().unwrap();
     let error = String::from_utf8(output.stderr).unwrap();
-    assert!(error.contains("KVS_LOG: \"DEBG\" is no level; there are off, error"), "{error}");
+    assert!(error.contains("KVS_LOG: \"DEBG\" is not a log level; use off, error"), "{error}");
     let mut command = store.command(["serve", "--quorum", "4,1,1"]);
     let output = command.env("KVS_QUORUM", "3,1,1").output().unwrap();
     let error = String::from_utf8(output.stderr).unwrap();

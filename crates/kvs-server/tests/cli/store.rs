@@ -14,13 +14,13 @@ pub(crate) struct Store {
 
 /// The exit code and output of one run.
 #[derive(Debug)]
-pub(crate) struct Finished {
+pub(crate) struct Ended {
     pub(crate) code: i32,
     pub(crate) out: Vec<u8>,
     pub(crate) err: String,
 }
 
-impl Finished {
+impl Ended {
     pub(crate) fn text(&self) -> &str {
         std::str::from_utf8(&self.out).unwrap()
     }
@@ -88,17 +88,17 @@ impl Store {
         command
     }
 
-    pub(crate) fn run<A: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = A>) -> Finished {
-        finished(self.command(args).spawn().unwrap())
+    pub(crate) fn run<A: AsRef<OsStr>>(&self, args: impl IntoIterator<Item = A>) -> Ended {
+        ended(self.command(args).spawn().unwrap())
     }
 
     /// Runs the binary with a file size limit of `kilobytes`, which simulates a full disk.
-    pub(crate) fn run_within(&self, kilobytes: u32, args: &[&str]) -> Finished {
+    pub(crate) fn run_within(&self, kilobytes: u32, args: &[&str]) -> Ended {
         // The shell counts in blocks of 512 bytes.
         let limited = format!("trap '' XFSZ; ulimit -f {}; exec \"$0\" \"$@\"", 2 * kilobytes);
         let mut shell = Command::new("sh");
         shell.args(["-c", &limited, env!("CARGO_BIN_EXE_kvs")]);
-        finished(self.prepared(shell, args).spawn().unwrap())
+        ended(self.prepared(shell, args).spawn().unwrap())
     }
 
     /// Runs a command on a terminal that is `columns` wide, asserts success, and returns its output. The terminal is
@@ -114,13 +114,13 @@ impl Store {
     }
 
     /// Runs the binary with `input` as stdin.
-    pub(crate) fn run_with(&self, args: &[&str], input: &[u8]) -> Finished {
+    pub(crate) fn run_with(&self, args: &[&str], input: &[u8]) -> Ended {
         let mut child = self.command(args).stdin(Stdio::piped()).spawn().unwrap();
         let mut stdin = child.stdin.take().unwrap();
         std::thread::scope(|scope| {
             // The binary may exit without reading all of it.
             scope.spawn(move || stdin.write_all(input));
-            finished(child)
+            ended(child)
         })
     }
 
@@ -134,11 +134,11 @@ impl Store {
         let dir = self.dir.path().to_str().unwrap();
         let mut played = String::new();
         for command in script.lines().filter_map(|line| line.strip_prefix("> ")) {
-            let finished = self.run(words(&command.replace("$DIR", dir)));
-            played += &format!("> {command}\n{}", finished.text().replace(dir, "$DIR"));
-            match finished.code {
-                0 => assert_eq!(finished.err, "", "{command}"),
-                code => played += &format!("! {code} {}", finished.err.replace(dir, "$DIR")),
+            let ended = self.run(words(&command.replace("$DIR", dir)));
+            played += &format!("> {command}\n{}", ended.text().replace(dir, "$DIR"));
+            match ended.code {
+                0 => assert_eq!(ended.err, "", "{command}"),
+                code => played += &format!("! {code} {}", ended.err.replace(dir, "$DIR")),
             }
         }
         assert!(played == script, "played:\n{played}\nexpected:\n{script}");
@@ -146,9 +146,9 @@ impl Store {
 }
 
 /// Waits for a run to exit.
-pub(crate) fn finished(child: Child) -> Finished {
+pub(crate) fn ended(child: Child) -> Ended {
     let output = child.wait_with_output().unwrap();
-    Finished {
+    Ended {
         code: output.status.code().expect("it ends by itself"),
         out: output.stdout,
         err: String::from_utf8(output.stderr).unwrap(),

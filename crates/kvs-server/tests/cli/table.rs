@@ -1,12 +1,12 @@
 //! Tables, on an embedded store and on a server.
 
 use crate::serve::Node;
-use crate::store::{Finished, Store};
+use crate::store::{Ended, Store};
 
 const PLAYERS: &str = "id,name,team,rating\n7,Saka,Arsenal,87\n41,Rice,Arsenal,88\n20,Palmer,Chelsea,86\n9,Jesus,Arsenal,\n";
 
 /// Checks each command's output, or its exit code and error.
-fn play(run: impl Fn(&[&str]) -> Finished) {
+fn play(run: impl Fn(&[&str]) -> Ended) {
     let script = [
         ("table create players --key id --index team,rating --unique name", ""),
         ("table create players --key id --index team,rating --unique name", ""),
@@ -26,11 +26,14 @@ fn play(run: impl Fn(&[&str]) -> Finished) {
         ),
         (
             "table query players rating=80..86",
-            "! 1 no index serves this: `kvs table index players rating` adds one; indexes of the table: team,rating; name",
+            "! 1 no index can answer this query: `kvs table index players rating` adds one; existing indexes: team,rating; name",
         ),
-        ("table query players id=7", "! 1 `kvs table get players` prints the record with a key"),
-        ("table query players rating>=80", "! 2 is no condition, as team=Arsenal, rating=80..90"),
-        ("table query players team==A", "! 2 needs quotation marks, as in 'team=\"=A\"'"),
+        ("table query players id=7", "! 1 use `kvs table get players` to look up a key"),
+        (
+            "table query players rating>=80",
+            "! 2 is not a valid condition; write team=Arsenal, rating=80..90",
+        ),
+        ("table query players team==A", "! 2 contains operators, e.g. 'team=\"=A\"'"),
         ("table query players team=\"=A\"", ""),
         ("table index players rating", ""),
         (
@@ -72,7 +75,7 @@ fn play(run: impl Fn(&[&str]) -> Finished) {
 }
 
 /// An invalid file imports nothing, or the error says how much was imported.
-fn check_first(store: &Store, run: impl Fn(&[&str]) -> Finished) {
+fn check_first(store: &Store, run: impl Fn(&[&str]) -> Ended) {
     let rows = |odd: &str| {
         let row = |n| if n == 501 { odd.to_owned() } else { format!("{n},Player {n}") };
         format!("id,name\n{}\n", (1..=600).map(row).collect::<Vec<_>>().join("\n"))
@@ -92,8 +95,7 @@ fn check_first(store: &Store, run: impl Fn(&[&str]) -> Finished) {
     store.write("ann.json", r#"{"id": 0, "name": "Ann"}"#);
     run(&["table", "put", "t", "ann.json"]).done();
     store.write("odd.csv", rows("501,Ann"));
-    let part =
-        "500 of 600 records are stored, the others are not; putting all of them again is harmless";
+    let part = "500 of 600 records were stored; it is safe to run the command again";
     run(&["table", "put", "t", "odd.csv"]).failed(1, part);
     let again = run(&["table", "put", "t", "odd.csv", "--json"]);
     again.failed(1, r#""applied":"unknown""#);
@@ -101,7 +103,7 @@ fn check_first(store: &Store, run: impl Fn(&[&str]) -> Finished) {
 }
 
 /// Two records can swap unique values, however far apart they are in the file.
-fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Finished) {
+fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Ended) {
     let put = |ranks: [usize; 2]| {
         let rank = |id: usize| match id {
             499 => ranks[0],
@@ -120,12 +122,15 @@ fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Finished) {
 }
 
 /// Numeric cells are imported as numbers, whatever else the file contains.
-fn read_numbers(store: &Store, run: impl Fn(&[&str]) -> Finished) {
+fn read_numbers(store: &Store, run: impl Fn(&[&str]) -> Ended) {
     run(&["table", "create", "ratings", "--key", "name", "--index", "rating"]).done();
     store.write("ratings.csv", "name, rating\nSaka,87\nRice,n/a\nKai,100\nAnn,ill\n");
     let put = run(&["table", "put", "ratings", "ratings.csv"]);
     assert_eq!((put.code, put.text()), (0, "4\n"));
-    assert_eq!(put.err, "kvs: line 5: \"ill\" stays a text, though rating has numbers\n");
+    assert_eq!(
+        put.err,
+        "kvs: line 5: \"ill\" is kept as a string, although rating is mostly numeric\n"
+    );
     let best = run(&["table", "query", "ratings", "rating=80.."]).done();
     assert_eq!(best.text(), "name  rating\nSaka      87\nKai      100\n");
 

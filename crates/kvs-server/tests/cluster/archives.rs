@@ -200,7 +200,7 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_broken_off() {
     );
     let shown = cluster.command_line(&["ring", "status"]).output().unwrap();
     let shown = String::from_utf8_lossy(&shown.stdout);
-    assert!(shown.contains("refused while somebody, through n2, saves the ring"), "{shown}");
+    assert!(shown.contains("blocked while somebody, through n2, backs up the cluster"), "{shown}");
     assert!(shown.contains("readonly"), "{shown}");
     let file = cluster.folder().join("all.zip").display().to_string();
     let refused = cluster.command_line(&["dump", "save", &file]).output().unwrap();

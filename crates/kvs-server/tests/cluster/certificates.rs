@@ -95,7 +95,7 @@ fn the_certificate_for_clients_is_renewed() {
     write(folder.path(), "cert.pem", "not a certificate");
     node.hang_up();
     node.wait_for_log("SIGHUP");
-    node.wait_for_log("no certificate in the PEM");
+    node.wait_for_log("the PEM file contains no certificate");
     assert!(connects("127.0.0.1", &renewed));
     assert_eq!(node.terminate(), Some(0));
 }

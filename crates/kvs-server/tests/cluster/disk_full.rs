@@ -135,7 +135,7 @@ fn a_node_starts_once_there_is_room() {
 
     let ballast = disk.fill();
     node.spawn();
-    let told = || node.log().matches("not ready: the node can't start: the disk of").count();
+    let told = || node.log().matches("not ready: the node cannot start: the disk of").count();
     until(|| node.log(), || (told() == 1).then_some(()));
     let answer = get(node.addresses().http, "/readyz");
     assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("make room there"), "{answer}");

@@ -33,7 +33,7 @@ fn a_node_is_removed_and_one_that_is_killed_leaves_after_a_change_of_mind() {
         let remove = || {
             let ended = cluster.command_line(&["ring", "remove", "n4"]).output().unwrap();
             let said = String::from_utf8_lossy(&ended.stdout);
-            said.contains("n4 is no member any more").then_some(())
+            said.contains("n4 was removed").then_some(())
         };
         until(|| "n4 is not removed".to_owned(), remove);
         has_settled(&cluster);
@@ -42,7 +42,7 @@ fn a_node_is_removed_and_one_that_is_killed_leaves_after_a_change_of_mind() {
         // Some buckets are to go to a node that is down: until it is back, the change is halfway.
         cluster[2].kill();
         assert!(ring(&cluster, &["leave", "n1"]).contains("n1 is leaving"));
-        assert!(ring(&cluster, &["cancel"]).contains("no data moves any more"));
+        assert!(ring(&cluster, &["cancel"]).contains("the rebalance is cancelled"));
         let mut client = Client::new(cluster[0].addresses().resp);
         until(
             || "n1 is still leaving".to_owned(),

@@ -95,7 +95,7 @@ fn a_ring_without_second_copies_is_warned_of_until_it_has_them() {
     let changed = ring(door, &["quorum", "2,2,1"]);
     assert!(changed.status.success(), "{changed:?}");
     let said = String::from_utf8(changed.stdout).unwrap();
-    assert!(said.starts_with("the quorum becomes 2,2,1; "), "{said}");
+    assert!(said.starts_with("the quorum is changing to 2,2,1; "), "{said}");
     let is_changed = || (status().contains("2,2,1") && !status().contains(warning)).then_some(());
     until(status, is_changed);
 

@@ -116,7 +116,7 @@ fn duplicate_records_count_once() {
     assert_eq!((shown.loaded(), &shown.one("load")["repeated"]), ([3, 3, 9], &json!(2)));
     assert_eq!(shown.table(), ["1 Ant 6", "2 Bee 3"]);
     let plain = store.run(["demo", "--file", "matches.json"]).done();
-    assert!(plain.text().contains("2 records tell what another one tells"), "{}", plain.text());
+    assert!(plain.text().contains("duplicate records: 2"), "{}", plain.text());
 }
 
 #[test]
@@ -140,11 +140,14 @@ fn a_file_with_a_mistake_is_refused_and_nothing_is_loaded() {
         json!([good, record]).to_string()
     };
     for (text, error) in [
-        (String::new(), "kvs: matches.json: it is empty"),
-        ("Ant 1:0 Bee".to_owned(), "kvs: matches.json: it is no JSON: "),
-        ("[]".to_owned(), "kvs: matches.json: it has no matches"),
+        (String::new(), "kvs: matches.json: the file is empty"),
+        ("Ant 1:0 Bee".to_owned(), "kvs: matches.json: invalid JSON: "),
+        ("[]".to_owned(), "kvs: matches.json: the file has no matches"),
         ("{}".to_owned(), "kvs: matches.json: it is an object, not an array of matches"),
-        (with("date", json!("Sept 1")), "kvs: matches.json: record 2: date: \"Sept 1\" is no date"),
+        (
+            with("date", json!("Sept 1")),
+            "kvs: matches.json: record 2: date: \"Sept 1\" is not a date",
+        ),
         (with("date", Value::Null), "record 2: date is missing"),
         (with("home_team", json!("Bee")), "record 2: home_team and away_team are both \"Bee\""),
         (with("home_score", Value::Null), "record 2: home_score is missing, but away_score is 0"),
@@ -181,7 +184,7 @@ fn a_name_used_by_another_type_is_reported() {
     store.run(["sorted", "insert", "team/Ant", "x"]).done();
     store
         .run(demo)
-        .failed(1, "kvs: loading \"Ant\" stopped halfway: \"team/Ant\" is of type sorted");
+        .failed(1, "kvs: loading \"Ant\" was interrupted: \"team/Ant\" is of type sorted");
     let refused = store.run(demo.iter().chain(&["--json"]));
     refused.failed(1, r#""retryable":false,"applied":"unknown"}"#);
 }
@@ -215,8 +218,7 @@ fn a_rescheduled_match_is_not_duplicated() {
     let shown = show(&after);
     assert_eq!(shown.table(), ["1 Ant 4", "2 Bee 1"]);
     assert_eq!(shown.matches(), matches(&[("2026-03-15", "0:0"), ("2025-11-02", "1:0")]));
-    let note =
-        "moved to another day: Ant - Bee, from 2025-11-01 to 2025-11-02 (and 1 more like this)";
+    let note = "rescheduled: Ant - Bee, from 2025-11-01 to 2025-11-02 (and 1 more like this)";
     assert_eq!(shown.one("load")["notes"], json!([note]));
     // Reload the older file, which lacks one of the scores.
     assert_eq!(show(&before).table(), ["1 Ant 4", "2 Bee 1"]);
@@ -245,7 +247,9 @@ fn a_league_of_four_rounds_may_come_in_parts() {
     assert_eq!(shown.table(), ["1 Ant 6", "2 Bee 0"]);
     let notes = shown.one("load")["notes"].to_string();
     assert!(
-        notes.contains("Ant - Bee counts on 2023-03-01 and, as loaded before, on 2022-09-01"),
+        notes.contains(
+            "Ant - Bee is counted on 2023-03-01 and, from an earlier load, on 2022-09-01"
+        ),
         "{notes}"
     );
 }

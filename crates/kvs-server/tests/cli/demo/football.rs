@@ -60,12 +60,12 @@ fn again(store: &Store) {
     let plain = store.run(["demo"]).done();
     let mut lines = plain.text().lines();
     assert_eq!(lines.next(), Some("found 6,508 matches, nothing to load"));
-    assert_eq!(lines.next(), Some("without a score, as not played: 4"));
+    assert_eq!(lines.next(), Some("unplayed matches (no score): 4"));
     for text in [
         "Leicester City: the newest 10 of 114 matches",
         "2017-05-21",
         "English Premier League 2015/16",
-        "Leicester City: number 1 of 20 in English Premier League 2015/16",
+        "Leicester City: rank 1 of 20 in English Premier League 2015/16",
         "81 points",
     ] {
         assert!(plain.text().contains(text), "{text}: {}", plain.text());
@@ -130,9 +130,9 @@ fn choices(store: &Store) {
     for (asked, error) in [
         (
             &["--team", "Leicester"][..],
-            "there is no team \"Leicester\"; the nearest: Leicester City, ",
+            "there is no team \"Leicester\"; similar names: Leicester City, ",
         ),
-        (&["--division", "premier league"], "the nearest: English Premier League, "),
+        (&["--division", "premier league"], "similar names: English Premier League, "),
         (&["--season", "1966"], "the file has no season 1966; it has: 2013/14, 2014/15, 2015/16"),
         (
             &["--division", "Serie A", "--season", "2012"],
@@ -140,11 +140,11 @@ fn choices(store: &Store) {
         ),
         (
             &["--team", "Arsenal", "--division", "Serie A"],
-            "\"Arsenal\" has no matches in Serie A, but in: English",
+            "\"Arsenal\" has no matches in Serie A; it has matches in: English",
         ),
         (
             &["--team", "Leicester City", "--season", "2013"],
-            "in 2013, but in: English Premier League 2016/17",
+            "in 2013; it has matches in: English Premier League 2016/17",
         ),
     ] {
         store.run(["demo"].iter().chain(asked)).failed(3, error);
@@ -167,5 +167,8 @@ fn feeds_and_leaderboards(store: &Store) {
     store.run(["put", "key", "value"]).done();
     // The entries are matches, not strings.
     let all = kvs(&["feed", "all", "team/Leicester City"]);
-    all.failed(1, "kvs: feed \"team/Leicester City\" holds something else than text: ");
+    all.failed(
+        1,
+        "kvs: feed \"team/Leicester City\" holds a value of another type, not a string (",
+    );
 }

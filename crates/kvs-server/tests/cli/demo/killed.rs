@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{DemoOutput, record};
-use crate::store::{Store, backends, finished, files_below};
+use crate::store::{Store, backends, ended, files_below};
 
 const DIVISIONS: usize = 3;
 const TEAMS: usize = 20;
@@ -54,12 +54,11 @@ fn a_killed_load_resumes_without_duplicates() {
         let file = store.write("matches.json", serde_json::to_vec(&records(count)).unwrap());
         let count = count as u64;
         let demo = |dir, args: &[&str]| {
-            let demo =
-                ["--json", "--backend", backend, "--data-dir", dir, "demo", "--file", &file];
+            let demo = ["--json", "--backend", backend, "--data-dir", dir, "demo", "--file", &file];
             store.command(demo.into_iter().chain(args.iter().copied()))
         };
         let (clean, killed) = (format!("{backend}-clean"), format!("{backend}-killed"));
-        let shown = DemoOutput::of(finished(demo(&clean, &[]).spawn().unwrap()));
+        let shown = DemoOutput::of(ended(demo(&clean, &[]).spawn().unwrap()));
         assert_eq!(shown.loaded(), [count, count, 3 * count], "{backend}");
 
         let bytes = bytes_below(&store.path(&clean));
@@ -67,7 +66,7 @@ fn a_killed_load_resumes_without_duplicates() {
             load_and_kill(&mut demo(&killed, &[]), &store.path(&killed), bytes / 8);
         }
         let [found, loaded, entries] =
-            DemoOutput::of(finished(demo(&killed, &[]).spawn().unwrap())).loaded();
+            DemoOutput::of(ended(demo(&killed, &[]).spawn().unwrap())).loaded();
         assert!(
             found == count && 0 < loaded && entries < 3 * count,
             "{backend}: {loaded} {entries}"
@@ -75,7 +74,7 @@ fn a_killed_load_resumes_without_duplicates() {
 
         for team in ["Team 0-0", "Team 1-7", "Team 2-19"] {
             let [clean, killed] = [&clean, &killed].map(|dir| {
-                let shown = DemoOutput::of(finished(demo(dir, &["--team", team]).spawn().unwrap()));
+                let shown = DemoOutput::of(ended(demo(dir, &["--team", team]).spawn().unwrap()));
                 assert_eq!(shown.loaded(), [count, 0, 0], "{backend}");
                 shown.0[1..].to_vec()
             });

@@ -6,7 +6,7 @@ mod killed;
 
 use serde_json::{Value, json};
 
-use crate::store::{Finished, Store};
+use crate::store::{Ended, Store};
 
 /// Returns a match as a JSON record.
 pub(crate) fn record(
@@ -29,8 +29,8 @@ pub(crate) fn record(
 struct DemoOutput(Vec<Value>);
 
 impl DemoOutput {
-    fn of(finished: Finished) -> Self {
-        Self(finished.done().json())
+    fn of(ended: Ended) -> Self {
+        Self(ended.done().json())
     }
 
     /// Runs the demo on a file with these records.
