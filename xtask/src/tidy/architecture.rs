@@ -9,7 +9,7 @@ use std::path::Path;
 
 use super::Violation;
 use super::layers::{LAYERS, Layer};
-use super::modules::{COMMANDS, MODULES};
+use super::modules::{COMMANDS, MODULES, SERVER};
 use super::workspace::Workspace;
 use crate::sh::{Error, Result};
 
@@ -24,10 +24,11 @@ struct Table {
     layers: &'static [Layer],
 }
 
-const TABLES: [Table; 3] = [
+const TABLES: [Table; 4] = [
     Table { name: "layers", row: "crate", layers: LAYERS },
     Table { name: "modules", row: "module", layers: MODULES },
     Table { name: "commands", row: "module", layers: COMMANDS },
+    Table { name: "server", row: "module", layers: SERVER },
 ];
 
 /// Compares what is in the document with what would be generated.

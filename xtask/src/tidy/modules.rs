@@ -5,8 +5,11 @@ use super::layers::Layer;
 use super::workspace::{File, Workspace};
 
 /// Where the modules are of which crates.
-const CRATES: &[(&str, &[Layer])] =
-    &[("crates/kvs-rng/src/", MODULES), ("crates/kvs-consistency/src/", COMMANDS)];
+const CRATES: &[(&str, &[Layer])] = &[
+    ("crates/kvs-rng/src/", MODULES),
+    ("crates/kvs-consistency/src/", COMMANDS),
+    ("crates/kvs-server/src/", SERVER),
+];
 /// Where they are written down.
 const PATH: &str = "xtask/src/tidy/modules.rs";
 
@@ -168,6 +171,29 @@ pub(super) const COMMANDS: &[Layer] = &[
     ),
 ];
 
+/// The modules of `kvs-server`, in the same order.
+pub(super) const SERVER: &[Layer] = &[
+    module("common", "errors, output and input parsers, for the command line and the server", &[]),
+    module(
+        "frontend",
+        "what both front ends share: passwords, TLS, the node's status",
+        &["common"],
+    ),
+    module("telemetry", "Prometheus metrics", &["common", "frontend"]),
+    module("resp", "the Redis front end", &["common", "frontend"]),
+    module(
+        "http",
+        "the HTTP front end: `/v1`, health checks, the console",
+        &["common", "frontend", "telemetry"],
+    ),
+    module(
+        "serve",
+        "`kvs serve`: configuration, startup and shutdown of a node",
+        &["common", "frontend", "telemetry", "resp", "http"],
+    ),
+    module("cli", "argument parsing and the subcommands", &["common", "frontend", "serve"]),
+];
+
 const fn module(
     name: &'static str,
     holds: &'static str,
@@ -191,7 +217,7 @@ fn module_of(path: &str) -> Option<(&'static [Layer], &str)> {
         CRATES.iter().find_map(|(root, modules)| Some((path.strip_prefix(root)?, *modules)))?;
     let first = inner.split('/').next()?;
     let name = first.strip_suffix(".rs").unwrap_or(first);
-    (name != "lib").then_some((modules, name))
+    (!["lib", "main"].contains(&name)).then_some((modules, name))
 }
 
 fn check_file(modules: &[Layer], name: &str, file: &File) -> Vec<Violation> {
@@ -287,5 +313,8 @@ mod tests {
         let (path, text) = ("crates/kvs-consistency/src/command/a.rs", "use crate::routing::A;");
         let violations = check(&Workspace::new(serde_json::json!([]), &[(path, text)]));
         assert_eq!(violations[0].what, "the module `command` may not use `routing`");
+        let (path, text) = ("crates/kvs-server/src/http/a.rs", "use crate::resp::Server;");
+        let violations = check(&Workspace::new(serde_json::json!([]), &[(path, text)]));
+        assert_eq!(violations[0].what, "the module `http` may not use `resp`");
     }
 }

@@ -20,19 +20,14 @@ pub(crate) struct Output {
     json: bool,
     /// Whether the output is a terminal, where control characters are escaped.
     on_terminal: bool,
-    out: BufWriter<Box<dyn Write>>,
+    out: BufWriter<io::StdoutLock<'static>>,
 }
 
 impl Output {
     /// Creates an output that writes to stdout.
     pub(crate) fn new(json: bool) -> Self {
-        let on_terminal = io::stdout().is_terminal();
-        Self { on_terminal, ..Self::to(io::stdout().lock(), json) }
-    }
-
-    /// Creates an output that writes to `out`.
-    pub(crate) fn to(out: impl Write + 'static, json: bool) -> Self {
-        Self { json, on_terminal: false, out: BufWriter::new(Box::new(out)) }
+        let stdout = io::stdout();
+        Self { json, on_terminal: stdout.is_terminal(), out: BufWriter::new(stdout.lock()) }
     }
 
     /// Returns whether the output format is JSON.

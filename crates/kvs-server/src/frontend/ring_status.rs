@@ -40,7 +40,7 @@ pub(crate) struct RingStatus {
     /// The progress of the current rebalance, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) moving: Option<MovingStatus>,
-    /// The name of the node whose backup is blocking writes, if any.
+    /// The client whose backup is blocking writes, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) saved_by: Option<String>,
     /// A warning about the ring's configuration, if any.

@@ -35,7 +35,7 @@ use crate::http;
 use crate::resp;
 use crate::telemetry::Telemetry;
 use certificates::Reloader;
-use status::{Startup, Member};
+use status::{Member, Startup};
 
 pub(crate) use options::ServeOptions;
 use settings::Settings;

@@ -173,9 +173,10 @@ impl ServeOptions {
         let bytes = std::fs::read(path)
             .map_err(|source| Failure::input(format!("--config: cannot read {name}"), source))?;
         let refused = |problem: String| Failure::Refused(format!("--config: {name}: {problem}"));
-        let text = encoding::unicode(&bytes).ok_or_else(|| refused("the file is not valid UTF-8".to_owned()))?;
-        let settings: Table =
-            toml::from_str(&text).map_err(|problem| refused(describe_syntax_error(&text, &problem)))?;
+        let text = encoding::unicode(&bytes)
+            .ok_or_else(|| refused("the file is not valid UTF-8".to_owned()))?;
+        let settings: Table = toml::from_str(&text)
+            .map_err(|problem| refused(describe_syntax_error(&text, &problem)))?;
         let flags = settings.iter().map(|(name, value)| flag(name, value));
         let flags = flags.collect::<Result<Vec<_>, _>>().map_err(refused)?;
         let command = Command::new("kvs").no_binary_name(true);

@@ -129,7 +129,9 @@ impl Settings {
         ] {
             if !(min..=max).contains(&name.len()) {
                 let found = name.len();
-                return Err(format!("{flag}: the length must be {min} to {max} bytes, but is {found}"));
+                return Err(format!(
+                    "{flag}: the length must be {min} to {max} bytes, but is {found}"
+                ));
             }
         }
         if let Some(name) = &self.advertise_addr {
@@ -201,7 +203,9 @@ impl Settings {
                 let mut found = name.to_socket_addrs().map_err(|problem| {
                     refused("--advertise-addr", &format!("{name}: {problem}"))
                 })?;
-                let unresolved = || refused("--advertise-addr", &format!("{name} does not resolve to an address"));
+                let unresolved = || {
+                    refused("--advertise-addr", &format!("{name} does not resolve to an address"))
+                };
                 Some(found.next().ok_or_else(unresolved)?)
             }
         };

@@ -43,8 +43,7 @@ impl Node for Startup {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         let Some(member) = self.member.get() else {
             let obstacle = self.obstacle.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let starting =
-                "the node is starting, or waiting to join its cluster; see the log";
+            let starting = "the node is starting, or waiting to join its cluster; see the log";
             return ready(Err(obstacle.unwrap_or_else(|| starting.to_owned()))).boxed();
         };
         member.ready()

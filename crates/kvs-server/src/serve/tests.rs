@@ -17,7 +17,8 @@ fn settings(args: &[&str], file: Option<&str>) -> Result<Settings, String> {
     }
     let cli = Cli::try_parse_from(all).map_err(|error| error.to_string())?;
     let Command::Serve(options) = cli.command else { panic!("{cli:?}") };
-    let with_config_file = options.with_store(cli.store).with_config_file().map_err(|error| error.to_string())?;
+    let with_config_file =
+        options.with_store(cli.store).with_config_file().map_err(|error| error.to_string())?;
     Settings::new(with_config_file).map_err(|error| error.to_string())
 }
 

@@ -252,7 +252,8 @@ mod tests {
         for (name, kind, help) in METRICS {
             let kind = format!("{kind:?}").to_lowercase();
             let (start, end) = (format!("| `{name}` | {kind} | "), format!("| {help} |"));
-            let index = written.iter().position(|row| row.starts_with(&start) && row.ends_with(&end));
+            let index =
+                written.iter().position(|row| row.starts_with(&start) && row.ends_with(&end));
             written.remove(index.unwrap_or_else(|| panic!("no row {start}… {end}")));
         }
         assert!(written.is_empty(), "{written:?}");

@@ -80,7 +80,8 @@ impl Telemetry {
     /// Returns all metrics in the Prometheus text format.
     pub(crate) async fn scrape(&self, local: &dyn Node) -> Bytes {
         let mut last = self.last.lock().await;
-        if let Some((_, metrics)) = last.as_ref().filter(|(at, _)| at.elapsed() < SCRAPE_CACHE_TTL) {
+        if let Some((_, metrics)) = last.as_ref().filter(|(at, _)| at.elapsed() < SCRAPE_CACHE_TTL)
+        {
             return metrics.clone();
         }
         node::update(local).await;

@@ -19,6 +19,7 @@ mod file;
 mod leaderboard;
 mod names;
 mod output;
+mod parity;
 mod record;
 mod search;
 mod serve;

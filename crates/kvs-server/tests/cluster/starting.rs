@@ -37,7 +37,7 @@ fn a_node_that_waits_says_so() {
     let http = until(|| "no HTTP port".to_owned(), || joiner.log().lines().find_map(port_in));
     assert!(get(http, "/healthz").starts_with("HTTP/1.1 200 "));
     let answer = get(http, "/readyz");
-    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("to be taken in"), "{answer}");
+    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("waiting to join"), "{answer}");
     let metrics = || get(http, "/metrics");
     assert!(metrics().contains("\nkvs_ready 0\n"), "{}", metrics());
 
@@ -106,7 +106,7 @@ fn a_ring_without_second_copies_is_warned_of_until_it_has_them() {
     let changed = ring(door, &["quorum", "2,2,2"]);
     assert!(changed.status.success(), "{changed:?}");
     until(status, || {
-        (status().contains("2,2,2") && !status().contains("have arrived")).then_some(())
+        (status().contains("2,2,2") && !status().contains("buckets moved")).then_some(())
     });
     assert_eq!(client.get("greeting").unwrap().as_deref(), Some("hello"));
 }

@@ -223,7 +223,7 @@ fn summary(status: &RingStatus) -> Vec<[String; 2]> {
             status
                 .saved_by
                 .as_ref()
-                .map(|node| format!("blocked while {node} backs up the cluster")),
+                .map(|saver| format!("blocked while {saver} backs up the cluster")),
         ),
         ("WARNING", status.warning.clone()),
     ];

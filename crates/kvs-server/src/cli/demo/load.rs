@@ -129,9 +129,9 @@ impl Loader<'_> {
             outcome.of_file.extend(more.of_file);
             outcome.notes.extend(more.notes);
         }
-        let filling = teams
-            .iter()
-            .map(|(name, incoming)| self.team(name, incoming).map_err(|error| interrupted(name, error)));
+        let filling = teams.iter().map(|(name, incoming)| {
+            self.team(name, incoming).map_err(|error| interrupted(name, error))
+        });
         let mut filling = stream::iter(filling).buffer_unordered(FEEDS_AT_ONCE);
         while let Some(added) = filling.try_next().await? {
             outcome.added.extend(added);

@@ -170,7 +170,7 @@ impl FromStr for Season {
             let Some((first, second)) = text.split_once(['/', '-', '–']) else {
                 return digits(text, 4).map(Self::within_year);
             };
-            let first = digits(first, 4).alternative(|| digits(first, 2).map(with_century))?;
+            let first = digits(first, 4).or_else(|| digits(first, 2).map(with_century))?;
             let next = first + 1;
             let fits = digits(second, 2) == Some(next % 100) || digits(second, 4) == Some(next);
             fits.then(|| Self::from_year(first))

@@ -34,7 +34,8 @@ impl Selection {
         of_file: &BTreeSet<(Season, String)>,
         entities: &Executor,
     ) -> Result<Self> {
-        let (team, division) = (args.team.as_deref().map(normalize), args.division.as_deref().map(normalize));
+        let (team, division) =
+            (args.team.as_deref().map(normalize), args.division.as_deref().map(normalize));
         let args = DemoArgs { team, division, season: args.season, file: None };
         let catalog = Catalog::of(entities);
         let divisions = catalog.divisions().await?;
@@ -89,7 +90,9 @@ async fn of_team(team: &str, args: &DemoArgs, entities: &Executor) -> Result<(St
     let asked: Vec<_> = asked.into_iter().flatten().collect();
     let tables = tables.iter().map(|(division, season)| format!("{division} {season}"));
     let (asked, tables) = (asked.join(" "), tables.collect::<Vec<_>>().join(", "));
-    Err(Failure::not_found(format!("{team:?} has no matches in {asked}; it has matches in: {tables}")))
+    Err(Failure::not_found(format!(
+        "{team:?} has no matches in {asked}; it has matches in: {tables}"
+    )))
 }
 
 /// Returns the table of `--division` in the requested or latest season. Without that flag, picks a table from the file.

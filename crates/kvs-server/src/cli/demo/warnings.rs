@@ -16,7 +16,10 @@ pub(super) fn close(matches: &[Match]) -> Option<String> {
     });
     let (before, game) = pairs.next()?;
     let (before, date, more) = (before.date, game.date, and_more(pairs.count()));
-    Some(format!("{} appears on both {before} and {date}{more}; counting both matches", teams(game)))
+    Some(format!(
+        "{} appears on both {before} and {date}{more}; counting both matches",
+        teams(game)
+    ))
 }
 
 /// Warns if no match has a score, because the scores may be in unrecognized fields.
@@ -100,7 +103,10 @@ mod tests {
     #[test]
     fn similar_names_are_reported() {
         let note = alike("Cup", ["Reds", "Blues", "REDS", "Café", "Cafe"]).unwrap();
-        assert_eq!(note, "Cup: \"Cafe\" and \"Café\" look alike but are kept separate (and 1 more like this)");
+        assert_eq!(
+            note,
+            "Cup: \"Cafe\" and \"Café\" look alike but are kept separate (and 1 more like this)"
+        );
         assert_eq!(alike("Cup", ["Reds", "Blues", "Reds"]), None);
     }
 }

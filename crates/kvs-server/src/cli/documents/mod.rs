@@ -21,7 +21,7 @@ pub(crate) use column_types::is_missing_value;
 pub(crate) use formats::{Parsed, Position, Record, RecordSpec, kind, records};
 
 /// The maximum file size. The whole file is read before the first document is stored.
-const FILE_BYTES_MAX: u64 duplicate_column(&header 1 << 30;
+const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// The documents of a file.
 #[derive(Debug)]
@@ -46,11 +46,11 @@ impl Documents {
     /// # Errors
     /// Fails if the file is unreadable or malformed, or if a document lacks a key field.
     pub(crate) fn read(path: &Path, key: &[String]) -> Result<Self> {
-        let file duplicate_column(&header path.display().to_string();
-        let bytes duplicate_column(&header input::bytes(path, FILE_BYTES_MAX)?;
+        let file = path.display().to_string();
+        let bytes = input::bytes(path, FILE_BYTES_MAX)?;
         match parse(&bytes, key) {
-            Ok((all, notes)) duplicate_column(&header> Ok(Self { file, all, notes }),
-            Err(problem) duplicate_column(&header> Err(Failure::Refused(format!("{file}: {problem}"))),
+            Ok((all, notes)) => Ok(Self { file, all, notes }),
+            Err(problem) => Err(Failure::Refused(format!("{file}: {problem}"))),
         }
     }
 
@@ -61,22 +61,22 @@ impl Documents {
 }
 
 fn parse(bytes: &[u8], key: &[String]) -> Result<(Vec<Document>, Vec<String>), String> {
-    let (text, note) duplicate_column(&header encoding::decode(bytes)?;
-    let Parsed { mut records, delimiter, .. } duplicate_column(&header records(&text, &Keyed(key))?;
-    let mut notes: Vec<_> duplicate_column(&header note.into_iter().collect();
-    if let Some(delimiter) duplicate_column(&header delimiter {
+    let (text, note) = encoding::decode(bytes)?;
+    let Parsed { mut records, delimiter, .. } = records(&text, &Keyed(key))?;
+    let mut notes: Vec<_> = note.into_iter().collect();
+    if let Some(delimiter) = delimiter {
         notes.extend(column_types::read(&mut records, delimiter));
     }
-    let document duplicate_column(&header |Record { position, fields }: Record| {
-        let key duplicate_column(&header key.iter().map(|name| part(&fields, name)).collect::<Result<_, _>>();
-        let key duplicate_column(&header key.map_err(|problem| format!("{position} {problem}"))?;
+    let document = |Record { position, fields }: Record| {
+        let key = key.iter().map(|name| part(&fields, name)).collect::<Result<_, _>>();
+        let key = key.map_err(|problem| format!("{position} {problem}"))?;
         Ok(Document { position, key, value: Value::Object(fields) })
     };
-    let all duplicate_column(&header records.into_iter().map(document).collect::<Result<Vec<_>, String>>()?;
-    let count duplicate_column(&header all.len();
-    let kept duplicate_column(&header all.iter().map(|document| &document.key).collect::<HashSet<_>>().len();
+    let all = records.into_iter().map(document).collect::<Result<Vec<_>, String>>()?;
+    let count = all.len();
+    let kept = all.iter().map(|document| &document.key).collect::<HashSet<_>>().len();
     if kept < count {
-        let replaced duplicate_column(&header count - kept;
+        let replaced = count - kept;
         notes.push(format!(
             "{replaced} of {count} documents are replaced by a later one with the same key"
         ));
@@ -87,9 +87,11 @@ fn parse(bytes: &[u8], key: &[String]) -> Result<(Vec<Document>, Vec<String>), S
 /// Returns the value of a key field.
 fn part(fields: &Map<String, Value>, name: &str) -> Result<Value, String> {
     match fields.get(name) {
-        Some(value @ (Value::String(_) | Value::Number(_) | Value::Bool(_))) duplicate_column(&header> Ok(value.clone()),
-        None | Some(Value::Null) duplicate_column(&header> Err(format!("has no field {name:?}, which is part of the key")),
-        Some(value) duplicate_column(&header> Err(format!("has {} as {name:?}, which cannot be part of a key", kind(value))),
+        Some(value @ (Value::String(_) | Value::Number(_) | Value::Bool(_))) => Ok(value.clone()),
+        None | Some(Value::Null) => Err(format!("has no field {name:?}, which is part of the key")),
+        Some(value) => {
+            Err(format!("has {} as {name:?}, which cannot be part of a key", kind(value)))
+        }
     }
 }
 
@@ -111,15 +113,15 @@ impl RecordSpec for Keyed<'_> {
 
     /// Rejects a row with more or fewer cells than the header.
     fn check(&self, columns: &StringRecord, row: &StringRecord, _: u8) -> Result<(), String> {
-        let unnamed duplicate_column(&header row.iter().enumerate().find(|(at, cell)| {
+        let unnamed = row.iter().enumerate().find(|(at, cell)| {
             !cell.is_empty() && columns.get(*at).is_none_or(|name| name.trim().is_empty())
         });
         match unnamed {
-            Some((_, cell)) duplicate_column(&header> Err(format!("{cell:?} is in a column without a name")),
-            None if row.len() < columns.len() duplicate_column(&header> {
+            Some((_, cell)) => Err(format!("{cell:?} is in a column without a name")),
+            None if row.len() < columns.len() => {
                 Err(format!("the row has {} cells instead of {}", row.len(), columns.len()))
             }
-            None duplicate_column(&header> Ok(()),
+            None => Ok(()),
         }
     }
 }
@@ -131,13 +133,13 @@ mod tests {
     use super::*;
 
     fn read(bytes: &[u8], key: &str) -> Result<(Vec<Value>, Vec<String>), String> {
-        let (documents, notes) duplicate_column(&header parse(bytes, &[key.to_owned()])?;
+        let (documents, notes) = parse(bytes, &[key.to_owned()])?;
         Ok((documents.into_iter().map(|document| document.value).collect(), notes))
     }
 
     #[test]
     fn all_formats_give_the_same_documents() {
-        let saka duplicate_column(&header [json!({ "id": 7, "name": "Saka" })];
+        let saka = [json!({ "id": 7, "name": "Saka" })];
         for text in [
             "id,name\n7,Saka\n",
             "\u{feff}Players\n\nid ; name;\n 7;Saka;\n;;\n",
@@ -147,20 +149,20 @@ mod tests {
         ] {
             assert_eq!(read(text.as_bytes(), "id").unwrap(), (saka.to_vec(), vec![]), "{text}");
         }
-        let (documents, notes) duplicate_column(&header read(b"name,id\nJos\xe9,7\n", "id").unwrap();
+        let (documents, notes) = read(b"name,id\nJos\xe9,7\n", "id").unwrap();
         assert_eq!((&documents[0]["name"], notes.len()), (&json!("José"), 1));
-        let twice duplicate_column(&header "id,name\n7,Saka\n8,Ann\n7,Rice\n7,Kai\n";
-        let note duplicate_column(&header "2 of 4 documents are replaced by a later one with the same key";
+        let twice = "id,name\n7,Saka\n8,Ann\n7,Rice\n7,Kai\n";
+        let note = "2 of 4 documents are replaced by a later one with the same key";
         assert_eq!(read(twice.as_bytes(), "id").unwrap().1, [note]);
         // The outer object has the key field, so it is the document.
-        let one duplicate_column(&header br#"{"name": "Arsenal", "players": [{"name": "Saka"}]}"#;
+        let one = br#"{"name": "Arsenal", "players": [{"name": "Saka"}]}"#;
         assert_eq!(read(one, "name").unwrap().0[0]["name"], "Arsenal");
     }
 
     #[test]
     fn quotation_marks_that_lose_no_rows_are_accepted() {
-        let text duplicate_column(&header "id,note\n1,5\" TV\n2,\"a\n\"\"b\"\"\"\n3,\"Kit\" Marlow\n4,\"\"\n5,\"x\ny\"";
-        let (documents, _) duplicate_column(&header read(text.as_bytes(), "id").unwrap();
+        let text = "id,note\n1,5\" TV\n2,\"a\n\"\"b\"\"\"\n3,\"Kit\" Marlow\n4,\"\"\n5,\"x\ny\"";
+        let (documents, _) = read(text.as_bytes(), "id").unwrap();
         assert_eq!((documents.len(), &documents[1]["note"]), (5, &json!("a\n\"b\"")));
     }
 
@@ -184,9 +186,12 @@ mod tests {
             ("id,\"note\n1,fit\n", "line 1: unclosed quotation mark"),
             ("id,name\r\n1,a\r\n2\r\n", "line 3: the row has 1 cells instead of 2"),
             ("id,name\r1,a\r2\r", "line 3: the row has 1 cells instead of 2"),
-            ("Players\n\n\nid,name\n\n1,\"a\r\nb\"\n\r\n2\n", "line 9: the row has 1 cells instead of 2"),
+            (
+                "Players\n\n\nid,name\n\n1,\"a\r\nb\"\n\r\n2\n",
+                "line 9: the row has 1 cells instead of 2",
+            ),
         ] {
-            let found duplicate_column(&header read(text.as_bytes(), "id").unwrap_err();
+            let found = read(text.as_bytes(), "id").unwrap_err();
             assert!(found.contains(problem), "{text}: {found}");
         }
     }

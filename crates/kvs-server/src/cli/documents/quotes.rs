@@ -7,27 +7,27 @@
 /// That is the case if the text ends first, or if the next quotation mark is on a later line and doesn't end a cell.
 /// Other stray marks, as in `5" TV` or `"Kit" Marlow`, lose no rows and are accepted.
 pub(super) fn unclosed(text: &[u8], delimiter: u8) -> Option<usize> {
-    let ends_cell duplicate_column(&header |byte: u8| byte duplicate_column(&headerduplicate_column(&header delimiter || matches!(byte, b'\r' | b'\n');
-    let mut bytes duplicate_column(&header text.iter().copied().enumerate().peekable();
-    let mut starts_cell duplicate_column(&header true;
-    while let Some((start, byte)) duplicate_column(&header bytes.next() {
-        if starts_cell && byte duplicate_column(&headerduplicate_column(&header b'"' {
-            let mut is_multiline duplicate_column(&header false;
+    let ends_cell = |byte: u8| byte == delimiter || matches!(byte, b'\r' | b'\n');
+    let mut bytes = text.iter().copied().enumerate().peekable();
+    let mut starts_cell = true;
+    while let Some((start, byte)) = bytes.next() {
+        if starts_cell && byte == b'"' {
+            let mut is_multiline = false;
             loop {
                 match bytes.next() {
-                    None duplicate_column(&header> return Some(start),
-                    Some((_, b'\r' | b'\n')) duplicate_column(&header> is_multiline duplicate_column(&header true,
+                    None => return Some(start),
+                    Some((_, b'\r' | b'\n')) => is_multiline = true,
                     // Two marks in a row are an escaped one.
-                    Some((_, b'"')) if bytes.next_if(|(_, next)| *next duplicate_column(&headerduplicate_column(&header b'"').is_none() duplicate_column(&header> break,
-                    Some(_) duplicate_column(&header> {}
+                    Some((_, b'"')) if bytes.next_if(|(_, next)| *next == b'"').is_none() => break,
+                    Some(_) => {}
                 }
             }
-            while bytes.next_if(|(_, next)| *next duplicate_column(&headerduplicate_column(&header b' ').is_some() {}
+            while bytes.next_if(|(_, next)| *next == b' ').is_some() {}
             if is_multiline && bytes.peek().is_some_and(|(_, next)| !ends_cell(*next)) {
                 return Some(start);
             }
         }
-        starts_cell duplicate_column(&header ends_cell(byte);
+        starts_cell = ends_cell(byte);
     }
     None
 }

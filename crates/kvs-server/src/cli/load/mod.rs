@@ -18,7 +18,7 @@ use crate::cli::demo;
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 use ack_log::AckLog;
-use workers::{Stats, Workload, Work};
+use workers::{Stats, Work, Workload};
 
 /// The statistics of a load.
 #[derive(Debug, Serialize)]

@@ -104,7 +104,11 @@ impl Workers<'_> {
     }
 
     /// Retries a batch until it succeeds, fails permanently or runs out of time.
-    async fn run_batch(&self, link: &mut Link, mut waiting: Vec<&Record>) -> Result<(), ClientError> {
+    async fn run_batch(
+        &self,
+        link: &mut Link,
+        mut waiting: Vec<&Record>,
+    ) -> Result<(), ClientError> {
         let start = Instant::now();
         // `None` if the deadline overflows, which means no deadline.
         let deadline = start.checked_add(self.workload.patience);
@@ -131,7 +135,8 @@ impl Workers<'_> {
         waiting: &mut Vec<&Record>,
     ) -> Result<(), ClientError> {
         let connection = link.connection().await?;
-        let outcomes = join_all(waiting.iter().map(|record| self.process(&connection, record))).await;
+        let outcomes =
+            join_all(waiting.iter().map(|record| self.process(&connection, record))).await;
         let mut failed: Option<ClientError> = None;
         let mut outcomes = outcomes.into_iter();
         waiting.retain(|_| match outcomes.next() {

@@ -118,7 +118,12 @@ async fn each_route_matches_its_example() {
         let (status, _, body) = ask(&at, method, example.url, "", example.body).await;
         assert_eq!(status, example.status, "{method} {}: {body}", example.url);
         if !example.response.is_empty() {
-            assert_eq!(without_timestamps(&body), without_timestamps(example.response), "{method} {}", example.url);
+            assert_eq!(
+                without_timestamps(&body),
+                without_timestamps(example.response),
+                "{method} {}",
+                example.url
+            );
         }
     }
     let (_, _, served) = ask(&at, "get", "/v1/openapi.json", "", "").await;

@@ -368,7 +368,7 @@ async fn leaderboards() {
     assert_eq!(kvs.leaderboard::<String>("l").rank(&"cyd".into()).await.unwrap(), Some(2));
     refused(redis, &["LEADERBOARD.SET l ann x"], "ERR value is not a valid float").await;
     let long = ["LEADERBOARD.SET l ann 9007199254740993", "LEADERBOARD.ADD l ann 9007199254740993"];
-    refused(redis, &long, "ERR it would be rounded to 9007199254740992").await;
+    refused(redis, &long, "ERR the score would be rounded to 9007199254740992").await;
     refused(redis, &["LEADERBOARD.SET l ann inf", "LEADERBOARD.ADD l ann NaN"], "ERR").await;
     refused(redis, &["LEADERBOARD.TOP l 10001"], "exceeds the limit of 10000").await;
     refused(redis, &["LEADERBOARD.TOP l 1 2"], "ERR syntax error").await;

@@ -1,11 +1,8 @@
-//! Typed handles and the CLI behave the same over the Redis port as on an embedded store.
+//! Typed handles behave the same over the Redis port as on an embedded store.
 
-use std::cell::RefCell;
-use std::io::{self, Write};
-use std::rc::Rc;
+use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use clap::Parser;
 use futures_util::TryStreamExt;
 use kvs::client::{Address, RemoteEntities, Servers};
 use kvs::entities::{self, Executor};
@@ -14,8 +11,6 @@ use redis::cmd;
 use serde::{Deserialize, Serialize};
 
 use super::*;
-use crate::cli::args::Cli;
-use crate::common::output::Output;
 
 /// Returns an executor for the servers at these addresses.
 fn remote(addresses: &[String]) -> Executor {
@@ -215,95 +210,6 @@ async fn encoded_commands_are_checked() {
         assert!(error.contains(expected), "{expected}: {error}");
     }
     assert_eq!(kvs.register::<i64>("n").get().await.unwrap(), Some(2));
-}
-
-/// Captures the CLI's output.
-#[derive(Clone, Default)]
-struct Written(Rc<RefCell<Vec<u8>>>);
-
-impl Write for Written {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        Write::write(&mut *self.0.borrow_mut(), bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// Runs a CLI command, and returns its output and its error.
-async fn run(place: &[&str], words: &[&str]) -> (String, Option<String>) {
-    let cli = Cli::try_parse_from([&["kvs"], words, place].concat()).unwrap();
-    let written = Written::default();
-    let mut out = Output::to(written.clone(), cli.json);
-    let error = crate::cli::commands::run(cli, &mut out).await.err();
-    out.finish().unwrap();
-    let text = String::from_utf8(written.0.take()).unwrap();
-    (text, error.map(|error| error.to_string()))
-}
-
-#[tokio::test]
-async fn the_command_line_does_the_same_on_a_server() {
-    let listening = start(server(None)).await;
-    let folder = tempfile::tempdir().unwrap();
-    let embedded = ["--data-dir", folder.path().to_str().unwrap()];
-    let address = at(&listening);
-    let there = ["--connect", address.as_str()];
-    let commands = "feed len f; feed add f a; feed add f b; feed add f c; feed all f; \
-                    feed all f --json --from 2; feed all f --limit 1; feed get f 2; feed get f 9; \
-                    feed head f; feed head none; feed next f 3; feed prev f 1 --json; feed prev f 3; \
-                    feed remove f 2; feed remove f 2; feed cleanup f --json; \
-                    feed remove-after f 3; feed len f; sorted insert s b --json; sorted insert s a; \
-                    sorted insert s b --json; sorted flatten s; sorted flatten s --descending; \
-                    sorted len s; sorted remove s b; sorted remove s b; leaderboard set l ann 3; \
-                    leaderboard set l ann 4 --json; leaderboard add l bob 7.5; leaderboard top l; \
-                    leaderboard top l --json; leaderboard rank l ann; leaderboard rank l cyd; \
-                    leaderboard around l ann -n 1; leaderboard set l ann inf; \
-                    leaderboard remove l ann; leaderboard remove l ann; feed add l a; feed all s; \
-                    feed clear f";
-    for command in commands.split("; ") {
-        let words: Vec<_> = command.split(' ').collect();
-        let here = run(&embedded, &words).await;
-        let mut there = run(&there, &words).await;
-        if command == "feed len f" && here.0.is_empty() {
-            // The data directory doesn't exist yet, whereas a server always has a store.
-            assert_eq!(there, ("0\n".to_owned(), None));
-            there = here.clone();
-        }
-        assert_eq!(here, there, "{command}");
-    }
-}
-
-#[tokio::test]
-async fn the_demo_is_the_same_on_a_server() {
-    let [folder, of_node] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let kvs = node_in(of_node.path()).await;
-    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
-    let embedded = ["--data-dir", folder.path().to_str().unwrap()];
-    let address = at(&listening);
-    let there = ["--connect", address.as_str()];
-    for _ in 0..2 {
-        let (here, error) = run(&embedded, &["demo", "--json"]).await;
-        assert_eq!(error, None);
-        let (there, error) = run(&there, &["demo", "--json"]).await;
-        assert_eq!(error, None);
-        let lines = |text: &str| -> Vec<Value> {
-            let timeless = |line| {
-                let mut line: Value = serde_json::from_str(line).unwrap();
-                let fields = line.as_object_mut().unwrap();
-                fields
-                    .retain(|name, _| !["seconds", "entries_per_second"].contains(&name.as_str()));
-                line
-            };
-            text.lines().map(timeless).collect()
-        };
-        assert_eq!(lines(&here), lines(&there));
-        assert!(there.contains("Leicester City"));
-    }
-    let (here, _) = run(&embedded, &["demo", "--team", "Juventus"]).await;
-    assert_eq!(run(&there, &["demo", "--team", "Juventus"]).await, (here, None));
-    assert_eq!(kvs.feed::<()>("division/Serie A").len().await.unwrap(), 1_523);
-    kvs.shutdown().await;
 }
 
 #[tokio::test]

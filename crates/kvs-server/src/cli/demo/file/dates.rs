@@ -69,7 +69,10 @@ pub(super) fn read(text: &str, order: Order) -> Result<Date, String> {
         Order::Unknown if day_first == month_first => day_first,
         Order::Unknown => {
             let days = day_first.zip(month_first).ok_or_else(wrong)?;
-            return Err(format!("{text:?} may be {} or {}; write it as YYYY-MM-DD", days.0, days.1));
+            return Err(format!(
+                "{text:?} may be {} or {}; write it as YYYY-MM-DD",
+                days.0, days.1
+            ));
         }
     };
     found.ok_or_else(wrong)

@@ -185,7 +185,9 @@ fn score(record: &Fields) -> Result<Option<Score>, String> {
             None => match (team_goals(record, HOME_TEAM), team_goals(record, AWAY_TEAM)) {
                 (Some(home), Some(away)) => Ok(Some(Score { home, away })),
                 _ => match unknown(record) {
-                    Some(field) => Err(format!("{field} is not a known field; did you mean home_score?")),
+                    Some(field) => {
+                        Err(format!("{field} is not a known field; did you mean home_score?"))
+                    }
                     None => Ok(None),
                 },
             },

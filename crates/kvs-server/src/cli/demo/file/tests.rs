@@ -122,7 +122,11 @@ fn ambiguous_or_invalid_input_is_rejected() {
             "home_scroe",
             "home_score is missing, but away_score is 2; is home_scroe meant",
         ),
-        ("home_score\": 2, \"away", "gaols\": [], \"score_by", "score_by_score is not a known field"),
+        (
+            "home_score\": 2, \"away",
+            "gaols\": [], \"score_by",
+            "score_by_score is not a known field",
+        ),
         ("2}", "2, \"season\": \"2015/17\"}", "season: \"2015/17\" is not a season"),
         ("2,", "true,", "home_score is true, not a whole number"),
         (

@@ -1,0 +1,81 @@
+//! Commands print the same on a server as on an embedded store.
+
+use serde_json::Value;
+
+use crate::serve::Node;
+use crate::store::{Ended, Store};
+
+/// An embedded store, and a server with its own data directory.
+struct Both {
+    embedded: Store,
+    node: Node,
+    _node_store: Store,
+}
+
+impl Both {
+    fn new() -> Self {
+        let node_store = Store::new();
+        Self {
+            embedded: Store::new(),
+            node: Node::start(&node_store, &[]),
+            _node_store: node_store,
+        }
+    }
+
+    /// Runs a command on the embedded store and then on the server.
+    fn run(&self, args: &[&str]) -> [Ended; 2] {
+        [&[][..], &["--connect", &self.node.resp]]
+            .map(|target| self.embedded.run([args, target].concat()))
+    }
+}
+
+#[test]
+fn entity_commands_match() {
+    let both = Both::new();
+    let commands = "feed add f a; feed add f b; feed add f c; feed all f; \
+                    feed all f --json --from 2; feed all f --limit 1; feed get f 2; feed get f 9; \
+                    feed head f; feed head none; feed next f 3; feed prev f 1 --json; feed prev f 3; \
+                    feed remove f 2; feed remove f 2; feed cleanup f --json; \
+                    feed remove-after f 3; feed len f; sorted insert s b --json; sorted insert s a; \
+                    sorted insert s b --json; sorted flatten s; sorted flatten s --descending; \
+                    sorted len s; sorted remove s b; sorted remove s b; leaderboard set l ann 3; \
+                    leaderboard set l ann 4 --json; leaderboard add l bob 7.5; leaderboard top l; \
+                    leaderboard top l --json; leaderboard rank l ann; leaderboard rank l cyd; \
+                    leaderboard around l ann -n 1; leaderboard set l ann inf; \
+                    leaderboard remove l ann; leaderboard remove l ann; feed add l a; feed all s; \
+                    feed clear f";
+    for command in commands.split("; ") {
+        let [local, remote] = both.run(&command.split(' ').collect::<Vec<_>>());
+        assert_eq!(
+            (local.code, local.text(), &local.err),
+            (remote.code, remote.text(), &remote.err),
+            "{command}"
+        );
+    }
+    // An entity that does not exist is empty.
+    for run in both.run(&["feed", "len", "none"]) {
+        assert_eq!(run.done().text(), "0\n");
+    }
+}
+
+#[test]
+fn the_demo_matches() {
+    let both = Both::new();
+    let without_timings = |run: Ended| -> Vec<Value> {
+        let mut lines = run.done().json();
+        for fields in lines.iter_mut().filter_map(Value::as_object_mut) {
+            fields.retain(|name, _| !["seconds", "entries_per_second"].contains(&name.as_str()));
+        }
+        lines
+    };
+    // The second run finds everything loaded.
+    for _ in 0..2 {
+        let [local, remote] = both.run(&["demo", "--json"]).map(without_timings);
+        assert_eq!(local, remote);
+        assert!(remote.iter().any(|line| line["team"] == "Leicester City"));
+    }
+    let [local, remote] = both.run(&["demo", "--team", "Juventus"]).map(Ended::done);
+    assert_eq!(local.text(), remote.text());
+    let len = both.embedded.run(["feed", "len", "division/Serie A", "--connect", &both.node.resp]);
+    assert_eq!(len.done().text(), "1523\n");
+}
