@@ -149,7 +149,7 @@ impl Store {
 pub(crate) fn ended(child: Child) -> Ended {
     let output = child.wait_with_output().unwrap();
     Ended {
-        code: output.status.code().expect("it ends by itself"),
+        code: output.status.code().expect("the process was not killed by a signal"),
         out: output.stdout,
         err: String::from_utf8(output.stderr).unwrap(),
     }
@@ -168,12 +168,12 @@ pub(crate) fn backends() -> Vec<&'static str> {
 /// Returns all files under `dir`, recursively.
 pub(crate) fn files_below(dir: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    let mut folders = vec![dir.to_owned()];
-    while let Some(dir) = folders.pop() {
+    let mut dirs = vec![dir.to_owned()];
+    while let Some(dir) = dirs.pop() {
         // Ignore files that are created or removed concurrently.
         for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
             match entry.file_type() {
-                Ok(kind) if kind.is_dir() => folders.push(entry.path()),
+                Ok(kind) if kind.is_dir() => dirs.push(entry.path()),
                 _ => files.push(entry.path()),
             }
         }

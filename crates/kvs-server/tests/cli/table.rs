@@ -26,7 +26,7 @@ fn play(run: impl Fn(&[&str]) -> Ended) {
         ),
         (
             "table query players rating=80..86",
-            "! 1 no index can answer this query: `kvs table index players rating` adds one; existing indexes: team,rating; name",
+            "! 1 no index can answer this query: `kvs table index players rating` creates one; existing indexes: team,rating; name",
         ),
         ("table query players id=7", "! 1 use `kvs table get players` to look up a key"),
         (

@@ -91,7 +91,7 @@ fn what_makes_no_sense_is_refused_before_anything_moves() {
     refused(&["ring", "place", "n1"], "--weight <N>|--zone <ZONE>");
     refused(&["ring", "place", "n1", "--weight", "0"], "its weight must be 1 to 1000");
     let mut said = cluster.command_line(&["ring", "place", "n1", "--weight", "200", "--zone", "b"]);
-    assert!(done(said.output().unwrap()).contains("n1 has its new place"));
+    assert!(done(said.output().unwrap()).contains("n1 has its new weight or zone"));
     let status = client.ring().unwrap();
     assert!(status["moving"].is_null(), "{status}");
     cluster.is_unharmed();

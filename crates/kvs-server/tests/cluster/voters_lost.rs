@@ -51,11 +51,14 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
     let asked = recover(&cluster[2], &[]);
     let said = String::from_utf8_lossy(&asked.stderr).into_owned();
     assert_eq!(asked.status.code(), Some(1), "{said}");
-    assert!(said.contains("Nothing was changed") && said.contains("lost for good"), "{said}");
+    assert!(said.contains("Nothing was changed") && said.contains("permanently lost"), "{said}");
     let done = recover(&cluster[2], &sure);
     let said = String::from_utf8_lossy(&done.stdout).into_owned();
     assert_eq!(done.status.code(), Some(0), "{done:?}");
-    assert!(said.contains("only voter") && said.contains("Never start the lost voters"), "{said}");
+    assert!(
+        said.contains("only voter") && said.contains("Never restart the lost voters"),
+        "{said}"
+    );
 
     cluster[2].start();
     for n in [0, 1] {

@@ -53,7 +53,7 @@ async fn invalid_requests_are_rejected() {
         ),
         (
             "SEARCH.CREATE others TEXT text:klingon",
-            "-ERR the language \"klingon\" is not known; there are arabic",
+            "-ERR unknown language \"klingon\"; supported languages: arabic",
         ),
         ("SEARCH.CREATE others", "-ERR invalid field \"\": an index must have 1 to 256 fields"),
         ("SEARCH.PUT none 1 {}", "-ERR no such index"),

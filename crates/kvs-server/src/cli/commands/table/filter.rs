@@ -134,7 +134,7 @@ fn advice(table: &str, key: &[String], conditions: &[Condition], by: Option<&[St
             "the --by index must start with the equality fields, followed by the range field"
                 .to_owned()
         }
-        by => format!("`kvs table index {table} {}` adds one", by.unwrap_or(&fields).join(",")),
+        by => format!("`kvs table index {table} {}` creates one", by.unwrap_or(&fields).join(",")),
     }
 }
 
@@ -253,10 +253,10 @@ mod tests {
                  `kvs table index t name --unique`"
                     .to_owned(),
             ),
-            (&["rating=80.."], None, format!("{none}`kvs table index t rating` adds one{existing}")),
-            (&[], Some("rating"), format!("{none}`kvs table index t rating` adds one{existing}")),
+            (&["rating=80.."], None, format!("{none}`kvs table index t rating` creates one{existing}")),
+            (&[], Some("rating"), format!("{none}`kvs table index t rating` creates one{existing}")),
             (&["id=7"], None, format!("{none}use `kvs table get t` to look up a key{existing}")),
-            (&["id=7.."], None, format!("{none}`kvs table index t id` adds one{existing}")),
+            (&["id=7.."], None, format!("{none}`kvs table index t id` creates one{existing}")),
             (
                 &["rating=80..", "rating=..90"],
                 None,
@@ -273,6 +273,6 @@ mod tests {
             assert_eq!(select_index(&some, conditions, by), expected, "{conditions:?}");
         }
         let refused = select_index(&info(json!([])), &["team=A"], None);
-        assert!(refused.ends_with("adds one; existing indexes: none"), "{refused}");
+        assert!(refused.ends_with("creates one; existing indexes: none"), "{refused}");
     }
 }
