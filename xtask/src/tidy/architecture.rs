@@ -1,6 +1,6 @@
-//! Rule: the tables of crates and modules in `docs/ARCHITECTURE.md` are those that the rules go by.
+//! Rule: the tables of crates and modules in `docs/ARCHITECTURE.md` match those that the rules enforce.
 //!
-//! Each stands between two comments, and what is between them is generated.
+//! Each table is generated between two HTML comments.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -15,11 +15,11 @@ use crate::sh::{Error, Result};
 
 const PATH: &str = "docs/ARCHITECTURE.md";
 
-/// A table of the document.
+/// A generated table.
 struct Table {
-    /// Its name in the comments.
+    /// The name in its HTML comments.
     name: &'static str,
-    /// What a row is about.
+    /// The heading of its first column.
     row: &'static str,
     layers: &'static [Layer],
 }
@@ -31,26 +31,26 @@ const TABLES: [Table; 4] = [
     Table { name: "server", row: "module", layers: SERVER },
 ];
 
-/// Compares what is in the document with what would be generated.
+/// Checks that the generated tables are up to date.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
     let document = workspace.file(PATH).map(|file| file.text.as_str());
-    TABLES.iter().filter_map(|table| table.objection(document)).collect()
+    TABLES.iter().filter_map(|table| table.violation(document)).collect()
 }
 
-/// Generates the tables of the document anew.
+/// Regenerates the tables in the document.
 pub(super) fn write(root: &Path) -> Result {
     let path = root.join(PATH);
-    let complain = |why: &dyn std::fmt::Display| Error::Message(format!("{PATH}: {why}"));
-    let mut text = fs::read_to_string(&path).map_err(|e| complain(&e))?;
+    let error = |why: &dyn std::fmt::Display| Error::Message(format!("{PATH}: {why}"));
+    let mut text = fs::read_to_string(&path).map_err(|e| error(&e))?;
     for table in &TABLES {
-        let block = table.block(&text).ok_or_else(|| complain(&table.no_block()))?;
+        let block = table.block(&text).ok_or_else(|| error(&table.no_block()))?;
         text.replace_range(block, &table.text());
     }
-    fs::write(&path, text).map_err(|e| complain(&e))
+    fs::write(&path, text).map_err(|e| error(&e))
 }
 
 impl Table {
-    fn objection(&self, document: Option<&str>) -> Option<Violation> {
+    fn violation(&self, document: Option<&str>) -> Option<Violation> {
         let Some(text) = document else {
             return Some(Violation::new(PATH, 1, "there is no such file"));
         };
@@ -59,11 +59,11 @@ impl Table {
         };
         let line = text.get(..block.start).unwrap_or_default().lines().count();
         let what =
-            format!("not the table of {}: `cargo xtask tidy --write` rewrites it", self.name);
+            format!("the table of {} is out of date; run `cargo xtask tidy --write`", self.name);
         (text.get(block) != Some(&self.text())).then(|| Violation::new(PATH, line, what))
     }
 
-    /// Where the generated part is: between the comments, without them.
+    /// Returns the range of the text between the two comments.
     fn block(&self, text: &str) -> Option<Range<usize>> {
         let (first, last) = self.comments();
         let start = text.find(&first)? + first.len();
@@ -78,12 +78,12 @@ impl Table {
     fn no_block(&self) -> String {
         let (first, last) = self.comments();
         let first = first.trim_end();
-        format!("no place for the table of {}: `{first}` and `{last}`, each on a line", self.name)
+        format!("the table of {} needs the lines `{first}` and `{last}`", self.name)
     }
 
-    /// The table in Markdown.
+    /// Renders the table as Markdown.
     fn text(&self) -> String {
-        let mut table = format!("| {} | holds | may use |\n|---|---|---|\n", self.row);
+        let mut table = format!("| {} | contents | may use |\n|---|---|---|\n", self.row);
         for (above, layer) in self.layers.iter().enumerate() {
             let uses = uses(layer, above);
             let _ = writeln!(table, "| `{}` | {} | {uses} |", layer.name, layer.holds);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_without_the_table_is_found() {
+    fn a_missing_or_outdated_table_is_a_violation() {
         let current = format!("# Title\n\n<!-- layers -->\n{}<!-- /layers -->\n", TABLES[0].text());
         let changed = current.replace("kvs-feed", "kvs-food");
         let cases = [
@@ -137,7 +137,7 @@ mod tests {
         ];
         for (document, line) in cases {
             assert_eq!(
-                TABLES[0].objection(document).map(|violation| violation.line),
+                TABLES[0].violation(document).map(|violation| violation.line),
                 line,
                 "{document:?}"
             );

@@ -1,19 +1,19 @@
-//! Rule: a module of the ring, or of the commands, uses only the modules that its row names; its tests, any above it.
+//! Rule: a module uses only the modules that its row names. Its tests may use any earlier row.
 
 use super::Violation;
 use super::layers::Layer;
 use super::workspace::{File, Workspace};
 
-/// Where the modules are of which crates.
+/// The checked crates: each source directory with its table of modules.
 const CRATES: &[(&str, &[Layer])] = &[
     ("crates/kvs-rng/src/", MODULES),
     ("crates/kvs-consistency/src/", COMMANDS),
     ("crates/kvs-server/src/", SERVER),
 ];
-/// Where they are written down.
+/// The path of this file, for messages.
 const PATH: &str = "xtask/src/tidy/modules.rs";
 
-/// The modules of `kvs-rng`, from the bottom to the top: a row names only rows above it on the page.
+/// The modules of `kvs-rng`, lowest layer first. A row may use only earlier rows.
 pub(super) const MODULES: &[Layer] = &[
     module("bytes", "byte strings in serialized messages", &[]),
     module("watch_cell", "a value whose changes tasks can await", &[]),
@@ -71,8 +71,8 @@ pub(super) const MODULES: &[Layer] = &[
     ),
     module(
         "log",
-        "the replicated logs of entities. **API boundary:** `Entities`, `Owners`, `Logs`. **Invariant:** rows of entities \
-         change only by committed entries; a reply that depends on a write is sent only after that write",
+        "the replicated logs of entities. **API boundary:** `Entities`, `Owners`, `Logs`. **Invariant:** with several replicas, \
+         an entity's rows hold only committed writes (a sole replica may bypass the log); a reply that depends on a write is sent only after that write",
         &["bytes", "watch_cell", "throttle", "hash", "identity", "layout", "bucket_store", "peers"],
     ),
     module(
@@ -117,57 +117,54 @@ pub(super) const MODULES: &[Layer] = &[
 
 /// The modules of `kvs-consistency`, in the same order.
 pub(super) const COMMANDS: &[Layer] = &[
-    module("limits", "how large commands and answers may be", &[]),
-    module("cell", "a register as its row, and when values end", &[]),
-    module("failure", "why a command failed, and how that travels", &["cell"]),
-    module("answer", "values until they travel or are kept", &["failure"]),
-    module("hash", "a hash as its rows", &["cell"]),
-    module("ledger", "which hashes have changed, for indexes that follow them", &["hash"]),
+    module("limits", "size limits of commands and replies", &[]),
+    module("protocol", "the payloads of the commands that belong to no data type", &[]),
+    module(
+        "registry",
+        "the list of data types, from which `Command` and its dispatch are generated; `Failure`",
+        &["protocol"],
+    ),
+    module("reply", "replies and their encoding", &["registry"]),
+    module("changelog", "dirty keys for search indexes", &["protocol", "registry", "reply"]),
     module(
         "command",
-        "commands as they travel, and what each does to the rows of its entity",
-        &["limits", "cell", "failure", "answer", "hash", "ledger"],
+        "encoding, classifying and applying a command",
+        &["limits", "protocol", "registry", "reply"],
     ),
     module(
         "transaction",
-        "commands on several entities in one step, where these are",
-        &["failure", "answer", "ledger", "command"],
+        "the owner's side of transactions, and leases",
+        &["protocol", "registry", "reply", "changelog"],
     ),
     module(
         "execute",
-        "running commands where the entity is",
-        &["limits", "failure", "answer", "ledger", "command", "transaction"],
+        "runs a command at the owner, under the entity's lock",
+        &["protocol", "registry", "reply", "changelog", "transaction"],
     ),
     module(
-        "collect",
+        "gc",
         "garbage collection of the rows that entities leave behind",
-        &["failure", "hash", "command", "execute"],
+        &["protocol", "registry", "execute"],
     ),
     module(
         "routing",
-        "bringing commands to where the entity is",
-        &["failure", "answer", "command", "transaction", "execute", "collect"],
-    ),
-    module(
-        "handles",
-        "typed handles, which make commands of what is asked",
-        &["limits", "cell", "failure", "hash", "command", "routing"],
+        "sends each command to the entity's owner",
+        &["protocol", "registry", "reply", "command", "transaction", "execute", "gc"],
     ),
     module(
         "executor",
-        "all entities of a store, by name",
-        &["failure", "answer", "command", "transaction", "routing", "handles"],
-    ),
-    module("names", "what entities there are", &["failure", "command", "executor"]),
-    module(
-        "removal",
-        "removing an entity, whatever it is",
-        &["cell", "failure", "hash", "command", "handles", "executor"],
+        "the entry point: untyped handles, paging, batches, the API of transactions",
+        &["protocol", "registry", "reply", "transaction", "routing"],
     ),
     module(
-        "whole",
-        "whole entities, out of a store and into another",
-        &["command", "handles", "executor"],
+        "keyspace",
+        "operations on keys of any type",
+        &["protocol", "registry", "reply", "command", "executor"],
+    ),
+    module(
+        "handles",
+        "the typed handles, one per data type",
+        &["limits", "registry", "routing", "executor", "keyspace"],
     ),
 ];
 
@@ -202,7 +199,7 @@ const fn module(
     Layer { name, holds, may_use, behind: &[] }
 }
 
-/// Compares what the files of each module name with the table.
+/// Checks the imports of every file against the table.
 pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
     let files = workspace.files.iter().filter(|file| file.is_rust());
     files
@@ -211,7 +208,7 @@ pub(super) fn check(workspace: &Workspace) -> Vec<Violation> {
         .collect()
 }
 
-/// The module that a file belongs to, and those of its crate; the front page belongs to none.
+/// Returns the table of a file's crate and the file's module. The crate root belongs to no module.
 fn module_of(path: &str) -> Option<(&'static [Layer], &str)> {
     let (inner, modules) =
         CRATES.iter().find_map(|(root, modules)| Some((path.strip_prefix(root)?, *modules)))?;
@@ -221,11 +218,11 @@ fn module_of(path: &str) -> Option<(&'static [Layer], &str)> {
 }
 
 fn check_file(modules: &[Layer], name: &str, file: &File) -> Vec<Violation> {
-    let Some(place) = modules.iter().position(|module| module.name == name) else {
+    let Some(index) = modules.iter().position(|module| module.name == name) else {
         let what = format!("`{name}` is not in the table of modules ({PATH})");
         return vec![Violation::new(&file.path, 1, what)];
     };
-    let (above, own) = modules.split_at(place);
+    let (above, own) = modules.split_at(index);
     let may_use = own.first().map_or(&[][..], |module| module.may_use);
     let mut is_test = file.path.contains("/tests/");
     let mut found = Vec::new();
@@ -237,7 +234,7 @@ fn check_file(modules: &[Layer], name: &str, file: &File) -> Vec<Violation> {
                 false => may_use.contains(&used),
             };
             let what = match used {
-                "" => "each module of the crate is named in a `use` of its own".to_owned(),
+                "" => "import each module of the crate in a separate `use`".to_owned(),
                 _ if is_allowed => continue,
                 _ => format!("the module `{name}` may not use `{used}`"),
             };
@@ -247,7 +244,7 @@ fn check_file(modules: &[Layer], name: &str, file: &File) -> Vec<Violation> {
     found
 }
 
-/// The modules that a line of code names, from the root of the crate.
+/// Returns the top-level modules that a line of code refers to.
 fn used_in(line: &str) -> impl Iterator<Item = &str> {
     let paths = line.split("crate::").skip(1);
     paths.map(|path| path.split(|c: char| c != '_' && !c.is_alphanumeric()).next().unwrap_or(path))
@@ -258,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_name_only_rows_above_them() {
+    fn rows_use_only_earlier_rows() {
         for (_, modules) in CRATES {
             for (index, module) in modules.iter().enumerate() {
                 let above = modules.get(..index).unwrap();
@@ -295,7 +292,7 @@ mod tests {
             (
                 "log/a.rs",
                 "use crate::{hash, identity};",
-                Some("each module of the crate is named in a `use` of its own"),
+                Some("import each module of the crate in a separate `use`"),
             ),
             (
                 "more.rs",
