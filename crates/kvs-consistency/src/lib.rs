@@ -74,7 +74,7 @@ mod routing;
 mod transaction;
 
 pub use execute::{apply, execute, start};
-pub use executor::{Executor, Transaction};
+pub use executor::{Executor, Transaction, Waiter};
 pub use handles::*;
 pub use keyspace::EntityLoader;
 pub use limits::COMMAND_BYTES_MAX;

@@ -88,10 +88,10 @@ pub mod entities {
     //! ```
 
     pub use kvs_consistency::{
-        Answer, Command, Entities, Executor, Failure, PAGE_ITEMS_MAX, Unchanged, Watched,
+        Answer, Command, Entities, Executor, Failure, PAGE_ITEMS_MAX, Unchanged, Waiter, Watched,
     };
     pub use kvs_core::codec::Bytes;
-    pub use kvs_core::entity::{Names, Place};
+    pub use kvs_core::entity::{Changed, Changes, Names, Place};
 }
 
 mod error;

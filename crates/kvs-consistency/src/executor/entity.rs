@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use kvs_core::{CallOptions, Dba, Value};
 
+use super::Waiter;
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::routing::Entities;
@@ -24,6 +25,11 @@ impl Entity {
 
     pub(crate) fn name(&self) -> &[u8] {
         &self.name
+    }
+
+    /// Returns a waiter for changes to this entity.
+    pub(crate) fn waiter(&self) -> Waiter {
+        Waiter::new(self.entities.clone(), vec![self.name.to_vec()])
     }
 
     pub(crate) fn options(&self) -> &CallOptions {

@@ -4,12 +4,14 @@ mod batch;
 mod entity;
 mod paging;
 mod transaction;
+mod wait;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::codec::Bytes;
+use kvs_core::entity::Changes;
 use kvs_core::env::Env;
 use kvs_core::{BoxStream, CallOptions, Dba, EntityStore, Result, Value};
 
@@ -22,6 +24,7 @@ pub(crate) use batch::run_all;
 pub(crate) use entity::Entity;
 pub(crate) use paging::Paging;
 pub use transaction::Transaction;
+pub use wait::Waiter;
 
 /// The entry point to a store's entities. It creates typed handles and transactions.
 ///
@@ -176,6 +179,10 @@ impl Entities for Executor {
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
         self.0.begin(names, unchanged, options).await
+    }
+
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.0.changes()
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {

@@ -133,8 +133,8 @@ impl<T: Value> Feed<T> {
     /// feed is deleted, its ids restart at 1. So does the stream, provided that it reads the new feed before that is as
     /// long as the old one.
     ///
-    /// In an embedded store, a write wakes the stream. Otherwise it polls the owner at least twice a second, with
-    /// linearizable reads regardless of the options.
+    /// A commit wakes the stream, on any node and through a client. Only on a ring below feature level 2 does it poll,
+    /// at least twice a second. Its reads are linearizable regardless of the options.
     ///
     /// ```
     /// # use std::sync::Arc;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use kvs_core::entity::{self, Changes};
 use kvs_core::{CallOptions, Dba, Result};
 
 use crate::protocol::transaction::Unchanged;
@@ -79,5 +80,10 @@ pub trait Entities: Send + Sync + 'static {
     /// them.
     fn rows(&self) -> Option<Arc<dyn Dba>> {
         None
+    }
+
+    /// Returns the subscriptions that each commit notifies. If it is `None`, a [`Waiter`](crate::Waiter) polls.
+    fn changes(&self) -> Option<Arc<Changes>> {
+        entity::changes(&*self.rows()?).cloned()
     }
 }

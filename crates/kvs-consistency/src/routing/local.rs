@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
+use kvs_core::entity::Changes;
 use kvs_core::entity::operation::Access;
 use kvs_core::env::{Background, Env, after};
 use kvs_core::{CallOptions, Dba, EntityStore, Result};
@@ -79,6 +80,10 @@ impl Entities for Local {
         self.start_gc();
         let (store, env) = (self.store.clone(), self.env.clone());
         transaction::begin(store, env, names.clone(), unchanged, options).await.map(Some)
+    }
+
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.store.changes()
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {

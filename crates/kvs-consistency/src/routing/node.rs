@@ -8,7 +8,7 @@ use futures_util::future::{join, join_all};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::{KeyCount, Names, Place};
+use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
 use kvs_core::{CallOptions, Consistency, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::Semaphore;
@@ -360,6 +360,10 @@ impl Entities for NodeEntities {
             Err(DbaError::NotOwner { .. }) => Ok(None),
             begun => begun.map(Some),
         }
+    }
+
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.store.changes()
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {

@@ -7,6 +7,7 @@ mod cluster;
 mod gc;
 mod replies;
 mod transactions;
+mod waiting;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

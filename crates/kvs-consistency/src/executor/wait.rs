@@ -1,0 +1,98 @@
+//! Waiting for a change to a key of any type.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_core::entity::Changed;
+use kvs_core::limits::check_partition;
+use tokio::time::sleep;
+
+use super::Executor;
+use crate::routing::Entities;
+
+/// The first delay between two polls or retries.
+const DELAY_MIN: Duration = Duration::from_millis(20);
+/// The longest such delay.
+const DELAY_MAX: Duration = Duration::from_millis(500);
+
+/// Waits for commits to a set of entities; see [`Executor::waiter`].
+pub struct Waiter {
+    entities: Arc<dyn Entities>,
+    names: Vec<Vec<u8>>,
+    /// `None` while the store doesn't report commits.
+    subscription: Option<Changed>,
+    delay: Duration,
+}
+
+impl Executor {
+    /// Returns a [`Waiter`] for changes to any of these entities, whatever their types.
+    ///
+    /// Create the waiter first, then read, and read again each time [`changed`](Waiter::changed) returns. With linearizable reads,
+    /// that loop misses no commit, on any node and across failovers. A waiter holds no lock and sends no query.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let goals = kvs.register::<i64>("goals");
+    /// let mut waiter = kvs.waiter(["goals", "cards"]);
+    /// let first_goal = async {
+    ///     while goals.get().await?.is_none() {
+    ///         waiter.changed().await;
+    ///     }
+    ///     Ok(())
+    /// };
+    /// tokio::try_join!(first_goal, goals.increment(1))?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn waiter(&self, names: impl IntoIterator<Item = impl Into<Vec<u8>>>) -> Waiter {
+        Waiter::new(self.0.clone(), names.into_iter().map(Into::into).collect())
+    }
+}
+
+impl Waiter {
+    pub(super) fn new(entities: Arc<dyn Entities>, mut names: Vec<Vec<u8>>) -> Self {
+        // An invalid name never changes, and a server would refuse the subscription that it shares with other waiters.
+        names.retain(|name| check_partition(name).is_ok());
+        let mut waiter = Self { entities, names, subscription: None, delay: DELAY_MIN };
+        waiter.subscribe();
+        waiter
+    }
+
+    fn subscribe(&mut self) {
+        let Some(changes) = self.entities.changes() else { return };
+        let subscription = self.subscription.insert(changes.subscribe());
+        for name in &self.names {
+            subscription.add(name);
+        }
+    }
+
+    /// Waits until one of the entities may have changed since the waiter was created, or since the last call. Cancel-safe.
+    ///
+    /// It can return without a change, for example after a failover. On a ring below feature level 2 it just sleeps, for up to
+    /// 500 ms. An entity that expires causes no wake-up until it is garbage-collected.
+    pub async fn changed(&mut self) {
+        match &mut self.subscription {
+            Some(subscription) => subscription.next().await,
+            None => {
+                self.back_off().await;
+                // The ring may have been upgraded.
+                self.subscribe();
+            }
+        }
+    }
+
+    /// Sleeps before a poll or a retry, twice as long as the last time.
+    pub(crate) async fn back_off(&mut self) {
+        sleep(self.delay).await;
+        self.delay = (2 * self.delay).min(DELAY_MAX);
+    }
+
+    /// Resets the delay after a read has found something new.
+    pub(crate) fn reset_backoff(&mut self) {
+        self.delay = DELAY_MIN;
+    }
+}
