@@ -1,4 +1,4 @@
-//! Where a server is.
+//! Server addresses.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-/// A host, by name or number, and a port.
+/// A host name or IP address, and a port.
 ///
 /// ```
 /// let address: kvs_client::Address = "[::1]:6380".parse()?;
@@ -16,11 +16,11 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Address {
-    /// A name or number; an IPv6 number without brackets.
+    /// A host name or IP address. An IPv6 address has no brackets.
     pub host: String,
     /// The port of the Redis protocol.
     pub port: u16,
-    /// Who has signed the server's certificate, if the connection is to be encrypted.
+    /// The certificate authority to trust. If it is set, the connection uses TLS.
     pub authority: Option<Authority>,
 }
 
@@ -35,26 +35,25 @@ impl fmt::Debug for Authority {
 }
 
 impl Address {
-    /// The same with an encrypted connection (TLS). The server's certificate has to be signed by `authority`, and to be
-    /// valid for the host.
+    /// Enables TLS. The server's certificate must be signed by `authority` and be valid for the host.
     #[must_use]
     pub fn secured(self, authority: Authority) -> Self {
         Self { authority: Some(authority), ..self }
     }
 }
 
-/// A text is no address. Nothing was asked.
+/// The error of parsing an [`Address`].
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{text:?} isn't HOST:PORT, as in 127.0.0.1:6380")]
 pub struct AddressError {
-    /// The text.
+    /// The invalid input.
     pub text: String,
 }
 
 impl FromStr for Address {
     type Err = AddressError;
 
-    /// Reads `host:port`, `1.2.3.4:port` and `[::1]:port`.
+    /// Parses `host:port`, `1.2.3.4:port` or `[::1]:port`.
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let wrong = || AddressError { text: text.to_owned() };
         let (host, port) = text.trim().rsplit_once(':').ok_or_else(wrong)?;

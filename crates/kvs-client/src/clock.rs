@@ -1,22 +1,22 @@
-//! The time as the servers have it.
+//! A clock that follows the servers' time.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kvs_core::env::Clock;
 
-/// How long it goes on by itself: this machine may stand still, and the server's clock be set.
-const FRESH: Duration = Duration::from_secs(60);
+/// How often the clock is synchronized, because this machine may be suspended and the server's clock may be adjusted.
+const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 
-/// This machine's clock, until it is set by a server's; then it goes on from there. The ids of commands are made
-/// by it: an entity keeps the results of the newest ones only, and can't know whether one ran that seems older.
-pub(crate) struct ServersClock {
+/// The local clock, corrected by a server's time once one has been reached. Command ids take their timestamps from it:
+/// an entity keeps only the results of recent ids, so it can't deduplicate an id that looks too old.
+pub(crate) struct ServerClock {
     own: Arc<dyn Clock>,
-    /// When it was set [since boot](Clock::since_boot), and to what.
+    /// The time [since boot](Clock::since_boot) of the last synchronization, and the server's time then.
     set: Mutex<Option<(Duration, u64)>>,
 }
 
-impl ServersClock {
+impl ServerClock {
     pub(crate) fn new(own: Arc<dyn Clock>) -> Self {
         Self { own, set: Mutex::default() }
     }
@@ -25,23 +25,23 @@ impl ServersClock {
         *self.set.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether it was set lately.
+    /// Returns whether the clock was synchronized recently.
     pub(crate) fn is_fresh(&self) -> bool {
-        let passed = |(asked, _)| self.own.since_boot().saturating_sub(asked);
-        self.last().is_some_and(|set| passed(set) < FRESH)
+        let passed = |(sent_at, _)| self.own.since_boot().saturating_sub(sent_at);
+        self.last().is_some_and(|set| passed(set) < SYNC_INTERVAL)
     }
 
-    /// Sets it to what a server said that was asked at `asked`, by [`since_boot`](Clock::since_boot). What the
-    /// answer took makes it run ahead, which harms less than being behind.
-    pub(crate) fn set(&self, asked: Duration, now_ms: u64) {
-        *self.set.lock().unwrap_or_else(PoisonError::into_inner) = Some((asked, now_ms));
+    /// Sets the clock from a request that was sent at `sent_at` ([since boot](Clock::since_boot)). The request's
+    /// latency makes the clock run ahead, which is safer than running behind.
+    pub(crate) fn set(&self, sent_at: Duration, now_ms: u64) {
+        *self.set.lock().unwrap_or_else(PoisonError::into_inner) = Some((sent_at, now_ms));
     }
 }
 
-impl Clock for ServersClock {
+impl Clock for ServerClock {
     fn now_ms(&self) -> u64 {
-        let Some((asked, now_ms)) = self.last() else { return self.own.now_ms() };
-        let passed = self.own.since_boot().saturating_sub(asked).as_millis();
+        let Some((sent_at, now_ms)) = self.last() else { return self.own.now_ms() };
+        let passed = self.own.since_boot().saturating_sub(sent_at).as_millis();
         now_ms.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX))
     }
 

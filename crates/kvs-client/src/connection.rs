@@ -18,43 +18,44 @@ use tokio::time::timeout;
 use crate::{Address, ClientError, tls};
 
 /// How long a server may take to accept a connection.
-const CONNECT_MAX: Duration = Duration::from_secs(3);
-/// How much longer the answer to a long request may take, which has to get there first.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The extra reply timeout per MiB of request, which allows for the upload.
 const TIME_PER_MIB: Duration = Duration::from_secs(1);
 
 type Result<T> = std::result::Result<T, ClientError>;
 
-/// A connection to a server. Clones share it; what they ask at the same time goes out together and is
-/// answered in order.
+/// A connection to a server. Clones share it: concurrent requests are pipelined and answered in order.
+///
+/// Requests are sent once, without retries. They fail with a [`ClientError`], which says whether a write may have been
+/// applied.
 #[derive(Clone)]
 pub struct Connection {
     address: Address,
     redis: MultiplexedConnection,
     /// Reads and writes a TLS stream. `redis` runs this task itself for a plain one.
     _driver: Option<Arc<Background>>,
-    /// How long an answer may take, to a short request.
-    answer_max: Duration,
+    /// The reply timeout of a small request.
+    reply_timeout: Duration,
 }
 
 impl Connection {
-    /// Connects, and gives the password. An answer that takes longer than `answer_max` counts as
-    /// lost.
+    /// Connects and authenticates. A reply that takes longer than `reply_timeout` counts as lost.
     ///
     /// # Errors
-    /// The server can't be reached, wants another password, or is none.
+    /// Fails if the server is unreachable, rejects the password, or doesn't speak the Redis protocol.
     pub async fn open(
         address: &Address,
         password: Option<&str>,
-        answer_max: Duration,
+        reply_timeout: Duration,
     ) -> Result<Self> {
-        let failed = |error| ClientError::of_opening(address, error);
+        let failed = |error| ClientError::from_connect(address, error);
         let mut login = RedisConnectionInfo::default();
         if let Some(password) = password {
             login = login.set_password(password);
         }
         let config = AsyncConnectionConfig::new()
-            .set_connection_timeout(Some(CONNECT_MAX))
-            .set_response_timeout(Some(answer_max));
+            .set_connection_timeout(Some(CONNECT_TIMEOUT))
+            .set_response_timeout(Some(reply_timeout));
         let connect = async {
             let Some(authority) = &address.authority else {
                 let at = ConnectionAddr::Tcp(address.host.clone(), address.port);
@@ -69,43 +70,43 @@ impl Connection {
                 MultiplexedConnection::new_with_config(&login, stream, config).await
             };
             let (redis, driver) =
-                timeout(CONNECT_MAX, secured).await.map_err(std::io::Error::from)??;
+                timeout(CONNECT_TIMEOUT, secured).await.map_err(std::io::Error::from)??;
             Ok((redis, Some(Arc::new(Background::run(driver)))))
         };
         let (redis, driver) = connect.await.map_err(failed)?;
-        let this = Self { address: address.clone(), redis, _driver: driver, answer_max };
+        let this = Self { address: address.clone(), redis, _driver: driver, reply_timeout };
         if password.is_none() {
-            // That one is wanted is only said to a command.
+            // The server only reports a missing password in reply to a command.
             this.ping().await?;
         }
         Ok(this)
     }
 
-    /// The same one, whose answers may take so many times as long.
-    pub(crate) fn patient(self, times: u32) -> Self {
-        Self { answer_max: self.answer_max.saturating_mul(times), ..self }
+    /// Multiplies the reply timeout by `timeout_factor`.
+    pub(crate) fn scale_timeout(self, timeout_factor: u32) -> Self {
+        Self { reply_timeout: self.reply_timeout.saturating_mul(timeout_factor), ..self }
     }
 
-    /// The record `key` as bytes; `None` if there is none.
+    /// Returns the value of the record `key`, or `None` if it doesn't exist.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn get(&self, key: &Key) -> Result<Option<Vec<u8>>> {
-        self.ask(row(&mut cmd("RING.GET"), key, None), false).await
+        self.query(row(&mut cmd("RING.GET"), key, None), false).await
     }
 
     /// Sets the record `key`.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn put(&self, key: &Key, value: &[u8]) -> Result<()> {
         self.put_lasting(key, value, None).await
     }
 
-    /// Sets the record `key`, which ends after this time if one is given.
+    /// Sets the record `key`, with `lasting` as its TTL.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`]. Servers of an older release refuse a time.
+    /// See [`ClientError`]. Older servers refuse a TTL.
     pub async fn put_lasting(
         &self,
         key: &Key,
@@ -114,13 +115,13 @@ impl Connection {
     ) -> Result<()> {
         let mut request = cmd("RING.PUT");
         row(&mut request, key, Some(value));
-        self.write(until(&mut request, lasting)).await
+        self.write(add_expiry(&mut request, lasting)).await
     }
 
-    /// Removes the record `key`, if it is there.
+    /// Deletes the record `key`, if it exists.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn delete(&self, key: &Key) -> Result<()> {
         self.write(row(&mut cmd("RING.DELETE"), key, None)).await
     }
@@ -128,15 +129,15 @@ impl Connection {
     /// Applies a batch to a partition, atomically.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn write_batch(&self, partition: &[u8], batch: &Batch) -> Result<()> {
         self.write_batch_lasting(partition, batch, None).await
     }
 
-    /// The same, and what it puts ends after this time if one is given.
+    /// Like [`write_batch`](Self::write_batch), with `lasting` as the TTL of the rows that it puts.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`]. Servers of an older release refuse a time.
+    /// See [`ClientError`]. Older servers refuse a TTL.
     pub async fn write_batch_lasting(
         &self,
         partition: &[u8],
@@ -144,7 +145,7 @@ impl Connection {
         lasting: Option<Duration>,
     ) -> Result<()> {
         let mut request = cmd("RING.WRITE");
-        until(request.arg(partition), lasting);
+        add_expiry(request.arg(partition), lasting);
         for op in batch.ops() {
             match op.value() {
                 Some(value) => request.arg("PUT").arg(op.clustering()).arg(value),
@@ -154,10 +155,10 @@ impl Connection {
         self.write(&request).await
     }
 
-    /// A page of a partition's rows.
+    /// Returns a page of a partition's rows.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn scan(&self, partition: &[u8], scan: &Scan) -> Result<Page> {
         let (start, end) = scan.remaining().map_err(|error| self.strange(false, &error))?;
         let mut request = cmd("RING.SCAN");
@@ -175,17 +176,17 @@ impl Connection {
         if scan.ordering() == Order::Descending {
             request.arg("DESC");
         }
-        let (last, rows): (Option<Vec<u8>>, Vec<Row>) = self.ask(&request, false).await?;
+        let (last, rows): (Option<Vec<u8>>, Vec<Row>) = self.query(&request, false).await?;
         let mut page: Page =
             rows.iter().map(|(row, value)| (row.as_slice(), value.as_slice())).collect();
         page.resume = last.map(|last| ResumeToken::new(scan.ordering(), &last));
         Ok(page)
     }
 
-    /// A page of all records from `place` on.
+    /// Returns a page of all records, starting at the cursor `place`.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn records(&self, place: &RecordPlace) -> Result<RecordPage> {
         let mut request = cmd("RING.PAGE");
         request.arg(place.part);
@@ -194,7 +195,7 @@ impl Connection {
         }
         type Next = (u32, Option<(Vec<u8>, Vec<u8>)>);
         type Record = (Vec<u8>, Vec<u8>, Vec<u8>, Option<u64>);
-        let (next, records): (Option<Next>, Vec<Record>) = self.ask(&request, false).await?;
+        let (next, records): (Option<Next>, Vec<Record>) = self.query(&request, false).await?;
         let key = |(partition, clustering)| Key::new(partition, clustering);
         let record = |(partition, clustering, value, expires_at_ms)| RecordRow {
             key: Key::new(partition, clustering),
@@ -207,11 +208,11 @@ impl Connection {
         })
     }
 
-    /// Some keys of records whose partitions begin with `prefix`, in order, from behind `after` on; and whether there are
-    /// more.
+    /// Returns a page of the record keys after `after` whose partitions start with `prefix`, in order, and whether more
+    /// follow.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn keys(&self, prefix: &[u8], after: Option<&Key>) -> Result<(Vec<Key>, bool)> {
         let mut request = cmd("RING.KEYS");
         request.arg(prefix);
@@ -219,16 +220,16 @@ impl Connection {
             request.arg("AFTER").arg(after.partition()).arg(after.clustering());
         }
         type Keys = Vec<(Vec<u8>, Vec<u8>)>;
-        let (more, keys): (bool, Keys) = self.ask(&request, false).await?;
+        let (more, keys): (bool, Keys) = self.query(&request, false).await?;
         let keys = keys.into_iter().map(|(partition, clustering)| Key::new(partition, clustering));
         Ok((keys.collect(), more))
     }
 
-    /// Has the server execute the encoded `command` on the entity `name`, and gives the encoded
-    /// answer. A command with an id writes, and is applied once however often it is sent.
+    /// Executes an encoded command on the entity `name`, and returns the encoded reply. A command with an id is a
+    /// write, and is applied once however often it is sent.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn execute(
         &self,
         name: &[u8],
@@ -240,38 +241,38 @@ impl Connection {
         if let Some(id) = id {
             request.arg("ID").arg(id.to_string());
         }
-        self.ask(&request, id.is_some()).await
+        self.query(&request, id.is_some()).await
     }
 
-    /// Has the server carry out an encoded request about the full-text index `name`, and gives the encoded answer.
+    /// Sends an encoded request to the full-text index `name`, and returns the encoded reply.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn search(&self, name: &str, request: &[u8], is_query: bool) -> Result<Vec<u8>> {
-        self.ask(cmd("SEARCH.EXEC").arg(name).arg(request), !is_query).await
+        self.query(cmd("SEARCH.EXEC").arg(name).arg(request), !is_query).await
     }
 
-    /// The ring as the server sees it, as JSON.
+    /// Returns the server's view of the ring, as JSON.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn ring_status(&self) -> Result<String> {
-        self.ask(&cmd("RING.STATUS"), false).await
+        self.query(&cmd("RING.STATUS"), false).await
     }
 
-    /// Has the server give back the room of what was removed.
+    /// Compacts the server's store to reclaim disk space from deleted data.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn compact(&self) -> Result<()> {
         self.write(&cmd("RING.COMPACT")).await
     }
 
-    /// Has the server's ring stop writing or go on, while it is saved: `["STOP", id, who]`, `["KEEP", id]` as long as that
-    /// takes, and `["RESUME", id]`.
+    /// Pauses or resumes the ring's writes for a backup. `words` is `["STOP", id, who]`, then `["KEEP", id]`
+    /// periodically, and finally `["RESUME", id]`.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn ring_writes(&self, words: &[impl AsRef<str>]) -> Result<()> {
         let mut request = cmd("RING.WRITES");
         for word in words {
@@ -280,40 +281,40 @@ impl Connection {
         self.write(&request).await
     }
 
-    /// What a change of the server's ring would move, as JSON. It is `["LEAVE", member]`, `["QUORUM", "3,2,2"]`, or
+    /// Returns what a ring change would move, as JSON. `change` is `["LEAVE", member]`, `["QUORUM", "3,2,2"]` or
     /// `["PLACE", member, "WEIGHT", "200", "ZONE", zone]`.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn ring_plan(&self, change: &[impl AsRef<str>]) -> Result<String> {
         let mut request = cmd("RING.PLAN");
         for word in change {
             request.arg(word.as_ref());
         }
-        self.ask(&request, false).await
+        self.query(&request, false).await
     }
 
-    /// Changes the quorum of the server's ring, as in `3,2,2`.
+    /// Sets the ring's quorum, such as `3,2,2`.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn set_quorum(&self, quorum: &str) -> Result<()> {
         self.write(cmd("RING.QUORUM").arg(quorum)).await
     }
 
-    /// Takes a member out of the server's ring, by its name or id. Returns when that has begun: its data moves first.
+    /// Decommissions a member, given by name or id. Returns once the rebalance has started.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn leave_ring(&self, member: &str) -> Result<()> {
         self.write(cmd("RING.LEAVE").arg(member)).await
     }
 
-    /// Takes a member out of the server's ring that is gone for good, by its name or id.
+    /// Removes a permanently failed member, given by name or id.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`]. What only this member held may be lost if the caller `accepts_loss`; else
-    /// that is refused.
+    /// See [`ClientError`]. If data that only this member held could be lost, the server refuses unless `accepts_loss`
+    /// is set.
     pub async fn remove_member(&self, member: &str, accepts_loss: bool) -> Result<()> {
         let mut request = cmd("RING.REMOVE");
         request.arg(member);
@@ -323,11 +324,10 @@ impl Connection {
         self.write(&request).await
     }
 
-    /// Changes how much a member of the server's ring holds compared with others, or its zone. Returns when that has begun:
-    /// data moves for it.
+    /// Changes a member's weight or zone. Returns once the rebalance has started.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn place_member(
         &self,
         member: &str,
@@ -345,10 +345,10 @@ impl Connection {
         self.write(&request).await
     }
 
-    /// Stops a change of the server's ring for which data is moving.
+    /// Cancels the ring change that is being rebalanced.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn cancel_moving(&self) -> Result<()> {
         self.write(&cmd("RING.CANCEL")).await
     }
@@ -361,61 +361,62 @@ impl Connection {
         self.write(&cmd("RING.UPGRADE")).await
     }
 
-    /// The server's time, in milliseconds since 1970.
+    /// Returns the server's Unix time in milliseconds.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn time_ms(&self) -> Result<u64> {
-        let (seconds, micros): (u64, u64) = self.ask(&cmd("TIME"), false).await?;
+        let (seconds, micros): (u64, u64) = self.query(&cmd("TIME"), false).await?;
         Ok(seconds.saturating_mul(1_000).saturating_add(micros / 1_000))
     }
 
-    /// Whether the server answers.
+    /// Checks that the server responds.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn ping(&self) -> Result<()> {
-        self.ask(&cmd("PING"), false).await
+        self.query(&cmd("PING"), false).await
     }
 
     /// Only `OK` acknowledges a write.
     pub(crate) async fn write(&self, command: &Cmd) -> Result<()> {
-        let answer: String = self.ask(command, true).await?;
-        if answer == "OK" { Ok(()) } else { Err(self.strange(true, &format!("{answer:?}"))) }
+        let reply: String = self.query(command, true).await?;
+        if reply == "OK" { Ok(()) } else { Err(self.strange(true, &format!("{reply:?}"))) }
     }
 
-    pub(crate) async fn ask<T: FromRedisValue>(&self, command: &Cmd, writing: bool) -> Result<T> {
+    pub(crate) async fn query<T: FromRedisValue>(&self, command: &Cmd, writing: bool) -> Result<T> {
         let words = command.args_iter().map(|word| match word {
             redis::Arg::Simple(word) => word.len(),
             _ => 0,
         });
         let mib = u32::try_from(words.sum::<usize>() >> 20).unwrap_or(u32::MAX);
         let mut redis = self.redis.clone();
-        redis.set_response_timeout(self.answer_max + TIME_PER_MIB.saturating_mul(mib));
-        let answer = command.query_async(&mut redis).await;
-        answer.map_err(|error| ClientError::of_asking(&self.address, writing, error))
+        redis.set_response_timeout(self.reply_timeout + TIME_PER_MIB.saturating_mul(mib));
+        let reply = command.query_async(&mut redis).await;
+        reply.map_err(|error| ClientError::from_request(&self.address, writing, error))
     }
 
-    /// The error of an answer that makes no sense, to a request that may be `writing`.
+    /// Returns the error for an unexpected reply. `writing` says whether the request was a write.
     pub fn strange(&self, writing: bool, problem: &dyn std::fmt::Display) -> ClientError {
         ClientError::Answer { address: self.address.clone(), writing, problem: problem.to_string() }
     }
 }
 
-/// A row's own key, and its value.
+/// A row's clustering key and value.
 type Row = (Vec<u8>, Vec<u8>);
 
-/// Adds when that ends which is put.
-fn until(command: &mut Cmd, lasting: Option<Duration>) -> &mut Cmd {
+/// Appends the TTL option, if there is a TTL.
+fn add_expiry(command: &mut Cmd, lasting: Option<Duration>) -> &mut Cmd {
     match lasting {
-        // That is over, and servers take no time of 0.
+        // Servers reject a TTL of 0, so send a time in the past.
         Some(Duration::ZERO) => command.arg("PXAT").arg(1),
         Some(time) => command.arg("PX").arg(time.as_millis().max(1).to_string()),
         None => command,
     }
 }
 
-/// The arguments for one row. Servers of the first release know only those that are alone in their partition.
+/// Appends the arguments that address one row. `ROW` is left out where possible, because the first release doesn't
+/// support it.
 fn row<'a>(command: &'a mut Cmd, key: &Key, value: Option<&[u8]>) -> &'a Cmd {
     command.arg(key.partition());
     if let Some(value) = value {

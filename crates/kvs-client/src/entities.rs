@@ -1,28 +1,37 @@
-//! Entities on servers: all typed handles, over `ENTITY.EXEC`.
+//! Remote entities, over `ENTITY.EXEC` and `ENTITY.WAIT`.
 
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use kvs_consistency::{Answer, Command, Entities};
+use kvs_core::entity::Changes;
 use kvs_core::{CallOptions, CommandId, DbaError, Result};
 
-use crate::servers::{Again, Problem};
+use crate::servers::{AttemptError, RetryPolicy};
+use crate::subscription::Subscriber;
 use crate::{Connection, Servers};
 
 /// The entities of a cluster, for [`Executor::remote`](kvs_consistency::Executor::remote).
 ///
-/// Everything is read at the owner, which is as fresh as any session asks for; sessions are left as they are.
-pub struct RemoteEntities(Arc<Servers>);
+/// All reads go to the owner, which satisfies any session. Sessions are not advanced.
+pub struct RemoteEntities {
+    servers: Arc<Servers>,
+    subscriber: Subscriber,
+}
 
 impl RemoteEntities {
-    /// Those of the cluster that these servers are nodes of.
+    /// Returns the entities of the cluster that `servers` belong to.
     pub fn new(servers: Arc<Servers>) -> Self {
-        Self(servers)
+        Self { servers, subscriber: Subscriber::default() }
     }
 }
 
 #[async_trait]
 impl Entities for RemoteEntities {
+    fn changes(&self) -> Option<Arc<Changes>> {
+        self.subscriber.changes(&self.servers)
+    }
+
     async fn execute(
         &self,
         name: &Arc<[u8]>,
@@ -34,24 +43,24 @@ impl Entities for RemoteEntities {
             command => (command.is_query(), false),
         };
         let id = OnceLock::new();
-        // Once there is a connection: by the servers' time.
-        let new_id = || options.command.unwrap_or_else(|| CommandId::new(self.0.env()));
+        // The id is created after connecting, so that it uses the servers' time.
+        let new_id = || options.command.unwrap_or_else(|| CommandId::new(self.servers.env()));
         let id = || (!is_query).then(|| *id.get_or_init(new_id));
-        let again = if is_query { Again::Reads } else { Again::AppliedOnce };
+        let policy = if is_query { RetryPolicy::ReadOnly } else { RetryPolicy::Idempotent };
         let (command, id) = (&command, &id);
-        let ask = |server: Connection| async move {
+        let attempt = |server: Connection| async move {
             let answer = Answer::from_bytes(server.execute(name, command, id()).await?);
             match answer.failure() {
                 // After a conflict only the whole transaction can be retried.
                 Some(failure) if failure.is_retryable() && !failure.is_conflict() => {
-                    Err(Problem::from(DbaError::from(failure)))
+                    Err(AttemptError::from(DbaError::from(failure)))
                 }
                 _ => Ok(answer),
             }
         };
         match holds_locks {
-            true => self.0.insist_holding_locks(options, again, ask).await,
-            false => self.0.insist(options, again, ask).await,
+            true => self.servers.retry_holding_locks(options, policy, attempt).await,
+            false => self.servers.retry(options, policy, attempt).await,
         }
     }
 }

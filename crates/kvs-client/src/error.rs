@@ -1,4 +1,4 @@
-//! What a server's answer means when it isn't the one asked for.
+//! Client errors, and their mapping from Redis errors.
 
 use std::error::Error as _;
 
@@ -8,102 +8,101 @@ use thiserror::Error;
 
 use crate::Address;
 
-/// Why something asked of a server isn't done.
+/// The error of a request to a server.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// No server is named.
-    #[error("no server is named")]
+    /// The list of servers is empty.
+    #[error("no server address was given")]
     Nowhere,
-    /// There is no connection. Nothing changed; ask again, or another server.
+    /// Connecting failed. Nothing changed; retry, or try another server.
     #[error("{address} can't be reached")]
     Unreachable {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// What the operating system said.
+        /// The I/O error.
         source: RedisError,
     },
     /// The password is missing or wrong. Nothing changed.
-    #[error("{address} wants the right password: {reply}")]
+    #[error("{address} requires a valid password: {reply}")]
     Password {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// What the server said.
+        /// The server's error message.
         reply: String,
     },
-    /// The server refuses, and would again. Nothing changed.
+    /// The server rejected the request. Nothing changed, and a retry would fail too.
     #[error("{address} refused: {reply}")]
     Refused {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// What the server said.
+        /// The server's error message.
         reply: String,
     },
-    /// It can't be done now. Nothing changed; ask again.
-    #[error("{address} can't do it now: {reply}")]
+    /// The server can't serve the request right now. Nothing changed; retry.
+    #[error("{address} is temporarily unavailable: {reply}")]
     Unavailable {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// What the server said.
+        /// The server's error message.
         reply: String,
     },
-    /// A write may have been applied, or may still be. Read, or write the same again.
-    #[error("{address} doesn't know: {reply}")]
+    /// A write may have been applied, or may still be. Read to find out, or repeat the same write.
+    #[error("{address} reports an unknown outcome: {reply}")]
     Unknown {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// What the server said.
+        /// The server's error message.
         reply: String,
     },
-    /// The connection was lost, or nothing came over it, before the answer came. A write may have
-    /// been applied.
-    #[error("no answer from {address}{}", if *writing { "; the write may have been applied" } else { "" })]
+    /// The connection broke or timed out before the reply. A write may have been applied.
+    #[error("no reply from {address}{}", if *writing { "; the write may have been applied" } else { "" })]
     Lost {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// Whether it was a write.
+        /// Whether the request was a write.
         writing: bool,
-        /// What was seen.
+        /// The underlying error.
         source: RedisError,
     },
-    /// Something else than a Redis server answers there. Nothing changed.
+    /// The peer doesn't speak the Redis protocol. Nothing changed.
     #[error(
-        "{address} doesn't speak the Redis protocol, or only encrypted: what is wanted is the port of --resp-addr, not \
-         that of HTTP or of other nodes, and --connect-ca if it has a certificate"
+        "{address} doesn't speak the Redis protocol, or requires TLS: use the port of --resp-addr, not the HTTP or \
+         peer port, and pass --connect-ca if the server has a certificate"
     )]
     Stranger {
-        /// Where.
+        /// The server's address.
         address: Address,
     },
-    /// The answer isn't what such a server says.
-    #[error("{address} answered what isn't understood: {problem}")]
+    /// The reply doesn't have the expected form.
+    #[error("{address} sent an unexpected reply: {problem}")]
     Answer {
-        /// Where.
+        /// The server's address.
         address: Address,
-        /// Whether it was a write.
+        /// Whether the request was a write.
         writing: bool,
-        /// What is wrong with it.
+        /// The problem with the reply.
         problem: String,
     },
 }
 
 impl ClientError {
-    /// The error of opening a connection.
-    pub(crate) fn of_opening(address: &Address, error: RedisError) -> Self {
+    /// Converts an error that occurred while connecting.
+    pub(crate) fn from_connect(address: &Address, error: RedisError) -> Self {
         let address = address.clone();
         match error.kind() {
             ErrorKind::Io => Self::Unreachable { address, source: error },
             ErrorKind::AuthenticationFailed => {
-                Self::Password { address, reply: "it refused what it was given".to_owned() }
+                Self::Password { address, reply: "the password was rejected".to_owned() }
             }
-            // A connection that is lost in the middle of an answer ends as `Io`.
+            // A connection that breaks in the middle of a reply gives `Io`, not `Parse`.
             ErrorKind::Parse => Self::Stranger { address },
-            _ => Self::of_asking(&address, false, error),
+            _ => Self::from_request(&address, false, error),
         }
     }
 
-    /// The error of a command.
-    pub(crate) fn of_asking(address: &Address, writing: bool, error: RedisError) -> Self {
+    /// Converts the error of a command.
+    pub(crate) fn from_request(address: &Address, writing: bool, error: RedisError) -> Self {
         let address = address.clone();
         let reply = || error.detail().unwrap_or_default().to_owned();
         match (error.code(), error.kind()) {
@@ -119,14 +118,14 @@ impl ClientError {
         }
     }
 
-    /// What went wrong with all its causes, in one line.
-    pub(crate) fn whole(&self) -> String {
+    /// Formats the error and its source as one line.
+    pub(crate) fn to_line(&self) -> String {
         let cause = self.source().map(|cause| format!(": {cause}"));
         let text = format!("{self}{}", cause.unwrap_or_default());
         text.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
-    /// Whether anything may have changed.
+    /// Returns whether the request may have been applied.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Unknown { .. } => Outcome::Unknown,
@@ -137,8 +136,8 @@ impl ClientError {
         }
     }
 
-    /// Whether the same may be asked again, here or elsewhere, with any hope. After a write whose
-    /// outcome is unknown that holds for the same write only.
+    /// Returns whether a retry may succeed, on this server or another. After an unknown outcome, only the identical
+    /// write may be retried.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Nowhere | Self::Stranger { .. } => false,

@@ -1,18 +1,20 @@
-//! Records and entities of a running cluster, over the Redis port of its nodes.
+//! A client for the records and entities of a running cluster, over the Redis port of its nodes.
 //!
-//! [`Servers`] is a cluster as it is seen from outside: some of its nodes, and connections to them. On it
-//! stand [`RemoteRecords`], which is a [`Dba`](kvs_core::Dba), and [`RemoteEntities`], over which the
-//! [`Executor`](kvs_consistency::Executor) has all typed handles. An application has both by
-//! `Kvs::connect`.
+//! [`Servers`] is a connection pool for some of a cluster's nodes. Two types build on it: [`RemoteRecords`] implements
+//! [`Dba`](kvs_core::Dba), and [`RemoteEntities`] backs an [`Executor`](kvs_consistency::Executor) with all typed
+//! handles. `Kvs::connect` sets up both.
 //!
-//! What isn't answered, or can't be done now, is sent again to the next server, for 30 seconds or until the
-//! call's deadline; the last try may take some seconds more. A change of an entity has an id, the same each time, so it is applied once all the same. The
-//! id is made by the servers' time, so it doesn't matter whether this machine's clock is right. A
-//! write of a record that may have been applied is not sent again: its error says that it isn't known.
+//! A request that times out or fails temporarily is retried on the next server, for 30 seconds or until the call's
+//! deadline. The last attempt may take a few seconds more. An entity write keeps its command id across retries, so it
+//! is applied once. Ids use the servers' time, so the local clock may be wrong. A record write that may have been
+//! applied is not retried, and fails with an unknown outcome.
 //!
-//! - [`Address`]: where a server is. [`Connection`]: one connection, and what can be asked over it.
-//! - [`Link`]: a connection that moves on to the next server when one is lost.
-//! - [`ClientError`]: what comes of it when it doesn't go well, and whether to ask again.
+//! All of a client's waiting readers, such as feed watchers, share one extra connection, on which a server reports
+//! commits.
+//!
+//! - [`Address`] names a server, and [`Connection`] sends requests to it.
+//! - [`Link`] is a connection that fails over to the next server.
+//! - [`ClientError`] says what failed, and whether a retry may help.
 
 mod address;
 mod clock;
@@ -23,6 +25,7 @@ mod link;
 mod records;
 mod servers;
 mod snapshot;
+mod subscription;
 mod tls;
 
 pub use address::{Address, AddressError, Authority};

@@ -1,4 +1,4 @@
-//! A connection that moves on to the next server when one fails.
+//! A connection that fails over to the next server.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use tokio::time::{Instant, timeout};
 
 use crate::{Address, ClientError, Connection};
 
-/// How long an answer may take before the next server is asked. Longer than what a server waits for
-/// its peers by default, so that its own answer comes first.
-pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// How long it then has to answer.
-const PING_MAX: Duration = Duration::from_secs(1);
-/// A connection that was not used for so long is tried before something is sent that may not be sent twice.
+/// The default reply timeout. It exceeds a server's default timeout for its peers, so the server's own error arrives
+/// first.
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of the health check of an idle connection.
+const PING_TIMEOUT: Duration = Duration::from_secs(1);
+/// A connection that was idle this long is pinged before use, because the next request may not be safe to retry.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 
 /// A connection to one of several servers.
@@ -25,57 +25,63 @@ const IDLE_MAX: Duration = Duration::from_secs(1);
 pub struct Link {
     addresses: Vec<Address>,
     password: Option<String>,
-    answer_max: Duration,
-    /// Whose turn it is, counted round and round.
-    turn: usize,
+    reply_timeout: Duration,
+    /// The index of the current server, modulo the number of addresses.
+    index: usize,
     connection: Option<Connection>,
-    /// When it was asked for last.
+    /// When the connection was last handed out.
     used: Instant,
 }
 
 impl Link {
-    /// No connection yet; the first goes to the address number `first`, counted round and round.
+    /// Creates an unconnected link that starts with the address at index `first`, modulo the number of addresses.
     pub fn new(addresses: &[Address], password: Option<&str>, first: usize) -> Self {
         let (addresses, password) = (addresses.to_vec(), password.map(str::to_owned));
         let used = Instant::now();
-        Self { addresses, password, answer_max: ANSWER_MAX, turn: first, connection: None, used }
+        Self {
+            addresses,
+            password,
+            reply_timeout: REPLY_TIMEOUT,
+            index: first,
+            connection: None,
+            used,
+        }
     }
 
-    /// Takes an answer for lost only after this time; 5 seconds if it isn't said.
+    /// Sets the reply timeout. The default is 5 seconds.
     #[must_use]
-    pub fn answering_within(self, answer_max: Duration) -> Self {
-        Self { answer_max, ..self }
+    pub fn answering_within(self, reply_timeout: Duration) -> Self {
+        Self { reply_timeout, ..self }
     }
 
-    /// The connection that is open, or else a new one to the server whose turn it is.
+    /// Returns the open connection, or connects to the current server.
     ///
     /// # Errors
-    /// That server can't be reached or refuses the password.
+    /// Fails if that server is unreachable or rejects the password.
     pub async fn connection(&mut self) -> Result<Connection, ClientError> {
         let idle = std::mem::replace(&mut self.used, Instant::now()).elapsed();
         if let Some(connection) = &self.connection {
-            let answers =
-                || async { matches!(timeout(PING_MAX, connection.ping()).await, Ok(Ok(()))) };
-            if idle < IDLE_MAX || answers().await {
+            let responds =
+                || async { matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(()))) };
+            if idle < IDLE_MAX || responds().await {
                 return Ok(connection.clone());
             }
             self.move_on();
         }
-        let turn = self.turn.checked_rem(self.addresses.len()).unwrap_or_default();
-        let address = self.addresses.get(turn).ok_or(ClientError::Nowhere)?;
+        let index = self.index.checked_rem(self.addresses.len()).unwrap_or_default();
+        let address = self.addresses.get(index).ok_or(ClientError::Nowhere)?;
         let connection =
-            Connection::open(address, self.password.as_deref(), self.answer_max).await?;
+            Connection::open(address, self.password.as_deref(), self.reply_timeout).await?;
         Ok(self.connection.insert(connection).clone())
     }
 
-    /// Whether there is a connection.
     pub(crate) fn is_open(&self) -> bool {
         self.connection.is_some()
     }
 
-    /// Leaves this server for the next one. If there is no other, a new connection to it is made.
+    /// Drops the connection and switches to the next server. With only one server, the link reconnects to it.
     pub fn move_on(&mut self) {
         self.connection = None;
-        self.turn = self.turn.wrapping_add(1);
+        self.index = self.index.wrapping_add(1);
     }
 }

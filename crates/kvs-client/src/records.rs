@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan, limits};
 
-use crate::servers::{Again, Problem};
+use crate::servers::{AttemptError, RetryPolicy};
 use crate::{Connection, Servers};
 
 /// The records of a cluster, as rows.
@@ -28,25 +28,27 @@ impl Dba for RemoteRecords {
 
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
         key.check()?;
-        let ask = |server: Connection| async move { server.get(key).await.map_err(Problem::from) };
-        self.0.insist(options, Again::Reads, ask).await
+        let attempt =
+            |server: Connection| async move { server.get(key).await.map_err(AttemptError::from) };
+        self.0.retry(options, RetryPolicy::ReadOnly, attempt).await
     }
 
     async fn put_with(&self, key: &Key, value: Vec<u8>, options: &CallOptions) -> Result<()> {
         key.check()?;
         limits::check_value(&value)?;
         let (value, lasting) = (&value, options.lasting);
-        let ask = |server: Connection| async move {
-            server.put_lasting(key, value, lasting).await.map_err(Problem::from)
+        let attempt = |server: Connection| async move {
+            server.put_lasting(key, value, lasting).await.map_err(AttemptError::from)
         };
-        self.0.insist(options, Again::Overwrites, ask).await
+        self.0.retry(options, RetryPolicy::NotIdempotent, attempt).await
     }
 
     async fn delete_with(&self, key: &Key, options: &CallOptions) -> Result<()> {
         key.check()?;
-        let ask =
-            |server: Connection| async move { server.delete(key).await.map_err(Problem::from) };
-        self.0.insist(options, Again::Overwrites, ask).await
+        let attempt = |server: Connection| async move {
+            server.delete(key).await.map_err(AttemptError::from)
+        };
+        self.0.retry(options, RetryPolicy::NotIdempotent, attempt).await
     }
 
     async fn write_with(
@@ -61,10 +63,10 @@ impl Dba for RemoteRecords {
             return Ok(());
         }
         let (batch, lasting) = (&batch, options.lasting);
-        let ask = |server: Connection| async move {
-            server.write_batch_lasting(partition, batch, lasting).await.map_err(Problem::from)
+        let attempt = |server: Connection| async move {
+            server.write_batch_lasting(partition, batch, lasting).await.map_err(AttemptError::from)
         };
-        self.0.insist(options, Again::Overwrites, ask).await
+        self.0.retry(options, RetryPolicy::NotIdempotent, attempt).await
     }
 
     async fn scan_with(
@@ -75,9 +77,9 @@ impl Dba for RemoteRecords {
     ) -> Result<Page> {
         limits::check_partition(partition)?;
         scan.remaining()?;
-        let ask = |server: Connection| async move {
-            server.scan(partition, scan).await.map_err(Problem::from)
+        let attempt = |server: Connection| async move {
+            server.scan(partition, scan).await.map_err(AttemptError::from)
         };
-        self.0.insist(options, Again::Reads, ask).await
+        self.0.retry(options, RetryPolicy::ReadOnly, attempt).await
     }
 }

@@ -1,4 +1,4 @@
-//! Several servers of one cluster, and connections to them.
+//! A connection pool with retries and failover.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,74 +9,74 @@ use kvs_core::{BoxStream, CallOptions, DbaError, Key, Outcome, RecordPage, Recor
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::clock::ServersClock;
-use crate::link::ANSWER_MAX;
+use crate::clock::ServerClock;
+use crate::link::REPLY_TIMEOUT;
 use crate::{Address, ClientError, Connection, Link};
 
-/// How many requests are under way at once, each on a connection of its own. Open transactions have as many again.
+/// The maximum number of concurrent requests, each on its own connection. Open transactions have a separate limit of
+/// the same size.
 pub const CONNECTIONS_MAX: usize = 16;
-/// How long a request is tried: a cluster that has lost a node has long chosen new owners by then.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long a request is retried by default. A failover takes much less.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a server may take to compact its store.
-const COMPACTION_MAX: Duration = Duration::from_secs(24 * 3600);
-/// The first pause before trying again.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// The longest one.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// The first delay between attempts.
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+/// The longest delay between attempts.
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
-/// A cluster as it is seen from outside.
+/// A pool of connections to the nodes of a cluster.
 ///
-/// A server executes what comes over one connection in turn, so requests that needn't wait for each other go
-/// over several. A request that is sent when the one before it is answered comes after it.
+/// A server answers the requests of one connection in order, so independent requests use separate connections. A
+/// request that is sent after another one was answered is ordered after it.
 pub struct Servers {
     addresses: Vec<Address>,
     password: Option<String>,
-    /// How long an answer may take, if that isn't what is usual.
-    answer_max: Option<Duration>,
+    /// Overrides the default reply timeout.
+    reply_timeout: Option<Duration>,
     env: Env,
-    clock: Arc<ServersClock>,
-    turns: Semaphore,
-    /// Reserved for transactions that hold locks, for which the requests in `turns` may be waiting.
+    clock: Arc<ServerClock>,
+    slots: Semaphore,
+    /// Slots reserved for transactions that hold locks, because the requests in `slots` may be waiting for those locks.
     lock_holders: Semaphore,
-    /// Links that nobody uses now.
+    /// The links that are not in use.
     idle: Mutex<Vec<Link>>,
-    /// How many links were made.
-    made: AtomicUsize,
+    links_created: AtomicUsize,
 }
 
-/// What it means to send a request again.
+/// Whether a request may be retried after an unknown outcome.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Again {
-    /// It only reads.
-    Reads,
-    /// It is applied once however often it is sent.
-    AppliedOnce,
-    /// It would undo what others have written since: what may have been applied isn't sent again.
-    Overwrites,
+pub(crate) enum RetryPolicy {
+    /// The request changes nothing.
+    ReadOnly,
+    /// The request is applied once however often it is sent.
+    Idempotent,
+    /// A repeat could overwrite newer writes, so the request is not retried once it may have been applied.
+    NotIdempotent,
 }
 
 impl Servers {
-    /// These servers, none of which is asked yet.
+    /// Creates a pool without connecting.
     pub fn new(addresses: Vec<Address>, password: Option<String>, env: Env) -> Self {
-        let clock = Arc::new(ServersClock::new(env.clock));
+        let clock = Arc::new(ServerClock::new(env.clock));
         Self {
             addresses,
             password,
-            answer_max: None,
+            reply_timeout: None,
             env: Env { clock: clock.clone(), random: env.random },
             clock,
-            turns: Semaphore::new(CONNECTIONS_MAX),
+            slots: Semaphore::new(CONNECTIONS_MAX),
             lock_holders: Semaphore::new(CONNECTIONS_MAX),
             idle: Mutex::default(),
-            made: AtomicUsize::new(0),
+            links_created: AtomicUsize::new(0),
         }
     }
 
-    /// These servers, at least one of which can be reached.
+    /// Creates a pool, and checks that at least one server is reachable.
     ///
     /// # Errors
-    /// That of the last one, or a wrong password: what is wrong from the start is told at once, not
-    /// after the patience.
+    /// Returns the last server's error, or a rejected password. There are no retries, so a misconfiguration is reported
+    /// immediately.
     pub async fn connect(
         addresses: Vec<Address>,
         password: Option<String>,
@@ -87,93 +87,94 @@ impl Servers {
         Ok(this)
     }
 
-    /// The same servers, whose answers may take so long, over connections of their own.
+    /// Returns a separate pool for the same servers, with another reply timeout.
     #[must_use]
-    pub fn answering_within(&self, answer_max: Duration) -> Self {
+    pub fn answering_within(&self, reply_timeout: Duration) -> Self {
         let (addresses, password) = (self.addresses.clone(), self.password.clone());
-        let answer_max = Some(answer_max);
-        Self { answer_max, ..Self::new(addresses, password, self.env.clone()) }
+        let reply_timeout = Some(reply_timeout);
+        Self { reply_timeout, ..Self::new(addresses, password, self.env.clone()) }
     }
 
-    /// Has a server carry out an encoded request about the full-text index `name`, and gives the encoded answer.
+    /// Sends an encoded request to the full-text index `name`, and returns the encoded reply.
     ///
     /// # Errors
-    /// [`DbaError::Ring`] with what was wrong with the last attempt.
+    /// Returns [`DbaError::Ring`] with the last attempt's error.
     pub async fn search(
         &self,
         name: &str,
         request: &[u8],
         is_query: bool,
     ) -> Result<Vec<u8>, DbaError> {
-        let again = if is_query { Again::Reads } else { Again::Overwrites };
-        let ask =
+        let policy = if is_query { RetryPolicy::ReadOnly } else { RetryPolicy::NotIdempotent };
+        let attempt =
             |server: Connection| async move { Ok(server.search(name, request, is_query).await?) };
-        self.insist(&CallOptions::default(), again, ask).await
+        self.retry(&CallOptions::default(), policy, attempt).await
     }
 
     /// Drops the full-text index `name`, and returns whether there was one.
     ///
     /// # Errors
-    /// [`DbaError::Ring`] with what was wrong with the last attempt.
+    /// Returns [`DbaError::Ring`] with the last attempt's error.
     pub async fn drop_index(&self, name: &str) -> Result<bool, DbaError> {
-        let ask = |server: Connection| async move {
-            Ok(server.ask(redis::cmd("SEARCH.DROP").arg(name), true).await?)
+        let attempt = |server: Connection| async move {
+            Ok(server.query(redis::cmd("SEARCH.DROP").arg(name), true).await?)
         };
-        self.insist(&CallOptions::default(), Again::Overwrites, ask).await
+        self.retry(&CallOptions::default(), RetryPolicy::NotIdempotent, attempt).await
     }
 
-    /// A page of all records from `place` on.
+    /// Returns a page of all records, starting at the cursor `place`.
     ///
     /// # Errors
-    /// [`DbaError::Ring`] with what was wrong with the last attempt.
+    /// Returns [`DbaError::Ring`] with the last attempt's error.
     pub async fn records(
         &self,
         place: &RecordPlace,
         options: &CallOptions,
     ) -> Result<RecordPage, DbaError> {
-        let ask = |server: Connection| async move { Ok(server.records(place).await?) };
-        self.insist(options, Again::Reads, ask).await
+        let attempt = |server: Connection| async move { Ok(server.records(place).await?) };
+        self.retry(options, RetryPolicy::ReadOnly, attempt).await
     }
 
-    /// Has the ring stop writing or go on: see [`Connection::ring_writes`].
+    /// Pauses or resumes the ring's writes; see [`Connection::ring_writes`].
     ///
     /// # Errors
-    /// [`DbaError::Ring`] with what was wrong with the last attempt.
+    /// Returns [`DbaError::Ring`] with the last attempt's error.
     pub async fn ring_writes(&self, words: &[impl AsRef<str>]) -> Result<(), DbaError> {
-        let ask = |server: Connection| async move { Ok(server.ring_writes(words).await?) };
-        self.insist(&CallOptions::default(), Again::AppliedOnce, ask).await
+        let attempt = |server: Connection| async move { Ok(server.ring_writes(words).await?) };
+        self.retry(&CallOptions::default(), RetryPolicy::Idempotent, attempt).await
     }
 
-    /// The keys of all records whose partitions begin with `prefix`, in order.
+    /// Streams the keys of all records whose partitions start with `prefix`, in order.
     pub fn keys(self: &Arc<Self>, prefix: &[u8]) -> BoxStream<'static, Key> {
         let (this, prefix): (_, Arc<[u8]>) = (self.clone(), prefix.into());
         stream::pages(None, move |after: Option<Key>| {
             let (this, prefix) = (this.clone(), prefix.clone());
             Box::pin(async move {
-                let ask = |server: Connection| {
+                let attempt = |server: Connection| {
                     let (prefix, after) = (prefix.clone(), after.clone());
                     async move { Ok(server.keys(&prefix, after.as_ref()).await?) }
                 };
-                let (keys, more) = this.insist(&CallOptions::default(), Again::Reads, ask).await?;
+                let (keys, more) =
+                    this.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await?;
                 let next = keys.last().cloned().filter(|_| more);
                 Ok((keys, next.map(Some)))
             })
         })
     }
 
-    /// Whether one of the servers answers.
+    /// Checks that at least one server responds.
     ///
     /// # Errors
-    /// That of the last one.
+    /// Returns the last server's error.
     pub async fn ready(&self) -> Result<(), ClientError> {
         let mut link = self.link();
         let mut failed = ClientError::Nowhere;
         for _ in &self.addresses {
-            let answer = match self.connection(&mut link).await {
+            let reply = match self.connection(&mut link).await {
                 Ok(connection) => connection.ping().await,
                 Err(error) => Err(error),
             };
-            match answer {
+            match reply {
                 Ok(()) => {
                     self.idle().push(link);
                     return Ok(());
@@ -186,20 +187,19 @@ impl Servers {
         Err(failed)
     }
 
-    /// Randomness as it was given, and the time: that of the first server that was reached.
+    /// Returns the environment, whose clock follows the servers' time.
     pub fn env(&self) -> &Env {
         &self.env
     }
 
-    /// A connection of its own to the first server that can be reached, for work that may take as long as
-    /// `answer_max`.
+    /// Opens a dedicated connection to the first reachable server, for requests that may take up to `reply_timeout`.
     ///
     /// # Errors
-    /// That of the last one, or a wrong password.
-    pub async fn open_one(&self, answer_max: Duration) -> Result<Connection, ClientError> {
+    /// Returns the last server's error, or a rejected password.
+    pub async fn open_one(&self, reply_timeout: Duration) -> Result<Connection, ClientError> {
         let mut failed = ClientError::Nowhere;
         for address in &self.addresses {
-            match Connection::open(address, self.password.as_deref(), answer_max).await {
+            match Connection::open(address, self.password.as_deref(), reply_timeout).await {
                 Ok(connection) => return Ok(connection),
                 Err(error) if error.is_retryable() => failed = error,
                 Err(error) => return Err(error),
@@ -208,73 +208,73 @@ impl Servers {
         Err(failed)
     }
 
-    /// Has the first server that can be reached give back the room of what was removed. May take minutes.
+    /// Compacts the store of the first reachable server to reclaim disk space. This may take minutes.
     ///
     /// # Errors
-    /// As all that is asked: see [`ClientError`].
+    /// See [`ClientError`].
     pub async fn compact(&self) -> Result<(), ClientError> {
-        self.open_one(COMPACTION_MAX).await?.compact().await
+        self.open_one(COMPACTION_TIMEOUT).await?.compact().await
     }
 
-    /// Asks one server after the other until there is an answer, or the patience is over.
+    /// Runs `attempt` against one server after another, until it succeeds or the deadline passes.
     ///
     /// # Errors
-    /// [`DbaError::Ring`] with what was wrong with the last attempt, and whether any may have changed
-    /// something.
-    pub(crate) async fn insist<T, F>(
+    /// Returns [`DbaError::Ring`] with the last attempt's error. Its outcome is unknown if any attempt may have been
+    /// applied.
+    pub(crate) async fn retry<T, F>(
         &self,
         options: &CallOptions,
-        again: Again,
-        ask: impl Fn(Connection) -> F,
+        policy: RetryPolicy,
+        attempt: impl Fn(Connection) -> F,
     ) -> Result<T, DbaError>
     where
-        F: Future<Output = Result<T, Problem>>,
+        F: Future<Output = Result<T, AttemptError>>,
     {
-        self.insist_within(&self.turns, options, again, ask).await
+        self.retry_with_slot(&self.slots, options, policy, attempt).await
     }
 
-    /// [`insist`](Self::insist) for a step of a transaction that holds locks.
-    pub(crate) async fn insist_holding_locks<T, F>(
+    /// Like [`retry`](Self::retry), for a step of a transaction that holds locks.
+    pub(crate) async fn retry_holding_locks<T, F>(
         &self,
         options: &CallOptions,
-        again: Again,
-        ask: impl Fn(Connection) -> F,
+        policy: RetryPolicy,
+        attempt: impl Fn(Connection) -> F,
     ) -> Result<T, DbaError>
     where
-        F: Future<Output = Result<T, Problem>>,
+        F: Future<Output = Result<T, AttemptError>>,
     {
-        self.insist_within(&self.lock_holders, options, again, ask).await
+        self.retry_with_slot(&self.lock_holders, options, policy, attempt).await
     }
 
-    async fn insist_within<T, F>(
+    async fn retry_with_slot<T, F>(
         &self,
-        turns: &Semaphore,
+        slots: &Semaphore,
         options: &CallOptions,
-        again: Again,
-        ask: impl Fn(Connection) -> F,
+        policy: RetryPolicy,
+        attempt: impl Fn(Connection) -> F,
     ) -> Result<T, DbaError>
     where
-        F: Future<Output = Result<T, Problem>>,
+        F: Future<Output = Result<T, AttemptError>>,
     {
-        // None is beyond what a clock can tell.
-        let deadline = Instant::now().checked_add(options.deadline.unwrap_or(PATIENCE));
-        let turn = match deadline {
-            Some(deadline) => timeout_at(deadline, turns.acquire()).await.ok(),
-            None => Some(turns.acquire().await),
+        // `None` if the deadline overflows the clock.
+        let deadline = Instant::now().checked_add(options.deadline.unwrap_or(RETRY_TIMEOUT));
+        let slot = match deadline {
+            Some(deadline) => timeout_at(deadline, slots.acquire()).await.ok(),
+            None => Some(slots.acquire().await),
         };
-        let Some(_turn) = turn else { return Err(DbaError::Deadline { operation: "request" }) };
+        let Some(_slot) = slot else { return Err(DbaError::Deadline { operation: "request" }) };
         let mut link = self.link();
-        let answer = self.try_all(&mut link, deadline, again, ask).await;
+        let reply = self.try_all(&mut link, deadline, policy, attempt).await;
         self.idle().push(link);
-        answer
+        reply
     }
 
-    /// The connection of `link`; one sets the clock from time to time.
+    /// Returns the link's connection, and synchronizes the clock if that is due.
     async fn connection(&self, link: &mut Link) -> Result<Connection, ClientError> {
         let connection = link.connection().await?;
         if !self.clock.is_fresh() {
-            let asked = self.clock.since_boot();
-            self.clock.set(asked, connection.time_ms().await?);
+            let sent_at = self.clock.since_boot();
+            self.clock.set(sent_at, connection.time_ms().await?);
         }
         Ok(connection)
     }
@@ -283,58 +283,60 @@ impl Servers {
         &self,
         link: &mut Link,
         deadline: Option<Instant>,
-        again: Again,
-        ask: impl Fn(Connection) -> F,
+        policy: RetryPolicy,
+        attempt: impl Fn(Connection) -> F,
     ) -> Result<T, DbaError>
     where
-        F: Future<Output = Result<T, Problem>>,
+        F: Future<Output = Result<T, AttemptError>>,
     {
-        let mut pause = PAUSE_MIN;
-        // One that a slow network has brought too late is given more time.
-        let mut times = 1_u32;
+        let mut backoff = BACKOFF_MIN;
+        // Doubles after each timeout, so that a request can succeed on a slow network.
+        let mut timeout_factor = 1_u32;
         let mut outcome = Outcome::NotApplied;
         loop {
-            let asked = Instant::now();
-            let answer = match self.connection(link).await {
-                Ok(connection) => ask(connection.patient(times)).await,
+            let sent_at = Instant::now();
+            let reply = match self.connection(link).await {
+                Ok(connection) => attempt(connection.scale_timeout(timeout_factor)).await,
                 Err(error) => Err(error.into()),
             };
-            let Problem { reason, outcome: of_this, is_retryable } = match answer {
-                Ok(answer) => return Ok(answer),
+            let AttemptError { reason, outcome: last_outcome, is_retryable } = match reply {
+                Ok(reply) => return Ok(reply),
                 Err(problem) => problem,
             };
-            // What an earlier attempt may have done, a later one doesn't undo.
-            if of_this == Outcome::Unknown && again != Again::Reads {
+            // The outcome stays unknown even if later attempts are refused.
+            if last_outcome == Outcome::Unknown && policy != RetryPolicy::ReadOnly {
                 outcome = Outcome::Unknown;
             }
-            // Whoever gets this link next begins elsewhere, too.
+            // The link's next user also starts at another server.
             if is_retryable || !link.is_open() {
                 link.move_on();
             }
             let is_over = deadline.is_some_and(|deadline| Instant::now() >= deadline);
-            let may_repeat = again != Again::Overwrites || outcome == Outcome::NotApplied;
+            let may_repeat = policy != RetryPolicy::NotIdempotent || outcome == Outcome::NotApplied;
             if !is_retryable || is_over || !may_repeat {
                 return Err(DbaError::Ring { operation: "request", reason, outcome, is_retryable });
             }
-            sleep(pause).await;
-            pause = (2 * pause).min(PAUSE_MAX);
-            if asked.elapsed() >= ANSWER_MAX {
-                times = times.saturating_mul(2);
+            sleep(backoff).await;
+            backoff = (2 * backoff).min(BACKOFF_MAX);
+            if sent_at.elapsed() >= REPLY_TIMEOUT {
+                timeout_factor = timeout_factor.saturating_mul(2);
             }
         }
     }
 
-    /// A link that is idle, or a new one. New ones begin at different servers.
+    /// Returns an idle link or a new one.
     fn link(&self) -> Link {
         let idle = self.idle().pop();
-        idle.unwrap_or_else(|| {
-            let first = self.made.fetch_add(1, Ordering::Relaxed);
-            let link = Link::new(&self.addresses, self.password.as_deref(), first);
-            match self.answer_max {
-                Some(answer_max) => link.answering_within(answer_max),
-                None => link,
-            }
+        idle.unwrap_or_else(|| match self.reply_timeout {
+            Some(reply_timeout) => self.new_link().answering_within(reply_timeout),
+            None => self.new_link(),
         })
+    }
+
+    /// Returns a link outside the pool. Successive links start at different servers.
+    pub(crate) fn new_link(&self) -> Link {
+        let first = self.links_created.fetch_add(1, Ordering::Relaxed);
+        Link::new(&self.addresses, self.password.as_deref(), first)
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Link>> {
@@ -342,21 +344,21 @@ impl Servers {
     }
 }
 
-/// Why an attempt came to nothing.
-pub(crate) struct Problem {
+/// The error of one attempt.
+pub(crate) struct AttemptError {
     reason: String,
     outcome: Outcome,
     is_retryable: bool,
 }
 
-impl From<ClientError> for Problem {
+impl From<ClientError> for AttemptError {
     fn from(error: ClientError) -> Self {
         let (outcome, is_retryable) = (error.outcome(), error.is_retryable());
-        Self { reason: error.whole(), outcome, is_retryable }
+        Self { reason: error.to_line(), outcome, is_retryable }
     }
 }
 
-impl From<DbaError> for Problem {
+impl From<DbaError> for AttemptError {
     fn from(error: DbaError) -> Self {
         let (outcome, is_retryable) = (error.outcome(), error.is_retryable());
         Self { reason: error.to_string(), outcome, is_retryable }

@@ -3,7 +3,7 @@
 use kvs_core::{CallOptions, Result, SnapshotPage, StoredRow};
 use redis::cmd;
 
-use crate::servers::Again;
+use crate::servers::RetryPolicy;
 use crate::{ClientError, Connection, Servers};
 
 const COMMAND: &str = "RING.SNAPSHOT";
@@ -27,41 +27,42 @@ impl Servers {
     /// # Ok(()) }
     /// ```
     pub async fn take_snapshot(&self) -> Result<Option<u64>> {
-        let ask = |server: Connection| async move {
-            match server.ask(cmd(COMMAND).arg("TAKE"), false).await {
+        let attempt = |server: Connection| async move {
+            match server.query(cmd(COMMAND).arg("TAKE"), false).await {
                 // An older release doesn't know the command, and the read-only password doesn't allow it.
                 Err(ClientError::Refused { .. }) => Ok(None),
                 taken => Ok(taken?),
             }
         };
-        self.insist(&CallOptions::default(), Again::Reads, ask).await
+        self.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await
     }
 
     /// A page of a snapshot. The first page has the empty cursor.
     pub async fn read_snapshot(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
         type Reply = (Option<Vec<u8>>, u32, Vec<(Vec<u8>, Vec<u8>)>);
-        let ask = |server: Connection| async move {
-            Ok(server.ask::<Reply>(cmd(COMMAND).arg("READ").arg(id).arg(cursor), false).await?)
+        let attempt = |server: Connection| async move {
+            Ok(server.query::<Reply>(cmd(COMMAND).arg("READ").arg(id).arg(cursor), false).await?)
         };
-        let (next, bucket, rows) = self.insist(&CallOptions::default(), Again::Reads, ask).await?;
+        let (next, bucket, rows) =
+            self.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await?;
         let rows = rows.into_iter().map(|(key, value)| StoredRow { key, value });
         Ok(SnapshotPage { bucket, rows: rows.collect(), next })
     }
 
     /// Tells the cluster that a snapshot is still needed. The nodes drop it after 30 s of silence.
     pub async fn keep_snapshot(&self, id: u64) -> Result<()> {
-        self.tell_snapshot("KEEP", id).await
+        self.snapshot_step("KEEP", id).await
     }
 
     /// Tells the cluster to drop a snapshot.
     pub async fn release_snapshot(&self, id: u64) -> Result<()> {
-        self.tell_snapshot("RELEASE", id).await
+        self.snapshot_step("RELEASE", id).await
     }
 
-    async fn tell_snapshot(&self, step: &str, id: u64) -> Result<()> {
-        let ask = |server: Connection| async move {
+    async fn snapshot_step(&self, step: &str, id: u64) -> Result<()> {
+        let attempt = |server: Connection| async move {
             Ok(server.write(cmd(COMMAND).arg(step).arg(id)).await?)
         };
-        self.insist(&CallOptions::default(), Again::AppliedOnce, ask).await
+        self.retry(&CallOptions::default(), RetryPolicy::Idempotent, attempt).await
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use kvs::entities::Executor;
 use kvs::{CallOptions, Session};
 
+use super::blocking::Blocking;
 use super::commands::{Queue, Watching};
 use super::reply::{Protocol, Reply};
 use super::request::Limits;
@@ -35,6 +36,8 @@ pub(crate) struct Client {
     pub(crate) selected_invalid_db: bool,
     /// The session that keeps local reads monotonic after `READONLY`. `None` means that reads are linearizable.
     pub(crate) session: Option<Session>,
+    /// Created by the connection's first blocking command.
+    pub(crate) blocking: Option<Arc<Blocking>>,
 }
 
 impl Client {
@@ -52,6 +55,7 @@ impl Client {
             watching: Watching::default(),
             selected_invalid_db: false,
             session: None,
+            blocking: None,
         }
     }
 
@@ -70,6 +74,7 @@ impl Client {
         self.watching = Watching::default();
         self.selected_invalid_db = false;
         self.session = None;
+        self.blocking = None;
     }
 
     /// Returns the context for an asynchronous handler.
@@ -78,6 +83,7 @@ impl Client {
             server: self.server.clone(),
             session: self.session.clone(),
             watching: self.watching.clone(),
+            blocking: self.blocking.clone(),
             transaction: None,
             reply: Reply::new(self.reply.protocol),
         }
@@ -98,6 +104,8 @@ pub(crate) struct Call {
     pub(crate) session: Option<Session>,
     /// The connection's watched keys.
     pub(crate) watching: Watching,
+    /// What a blocking command shares with its connection. `None` inside a transaction.
+    pub(crate) blocking: Option<Arc<Blocking>>,
     /// The executor of the enclosing transaction, if any.
     pub(crate) transaction: Option<Executor>,
     pub(crate) reply: Reply,
@@ -111,7 +119,7 @@ impl Call {
         protocol: Protocol,
     ) -> Self {
         let (watching, reply) = (Watching::default(), Reply::new(protocol));
-        Self { server, session: None, watching, transaction, reply }
+        Self { server, session: None, watching, blocking: None, transaction, reply }
     }
 
     /// Returns the transaction's executor, or the store's outside a transaction.

@@ -1,10 +1,9 @@
-//! One connection: reads, has [commands](super::pipeline) executed, answers in order.
+//! The loop of one connection: reads requests, runs them in a [pipeline](super::pipeline), and replies in order.
 //!
-//! Replies to requests that arrived together are sent in one write, unless one takes its time: those before
-//! it don't wait for it. What a client can make the server hold is bounded: one request
-//! ([`Limits`](super::request::Limits)) or several small ones, replies up to [`REPLIES_BYTES_MAX`] plus those of
-//! commands that are under way, and what is read while it takes no replies ([`inbox`](super::inbox)); and so is
-//! what all can together ([`memory`](super::memory)). Nobody waits for a client that doesn't read its replies.
+//! Replies to requests that arrived together are sent in one write, but they don't wait for a slow command. A client's
+//! memory use is bounded: one request ([`Limits`](super::request::Limits)) or several small ones, [`REPLIES_BYTES_MAX`]
+//! of replies plus those of running commands, and the requests that were [read ahead](super::inbox). A [shared
+//! budget](super::memory) bounds all clients together. A client that doesn't read its replies delays no other client.
 
 use std::io::ErrorKind;
 use std::mem;
@@ -18,38 +17,38 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::admission::Admission;
+use super::blocking::Input;
 use super::client::Client;
-use super::commands::{self, Timer};
+use super::commands::{self, Command, Timer};
 use super::inbox::Inbox;
 use super::memory::reply_or_oom;
 use super::pipeline::{Keys, Pipeline};
 use super::request::{Limits, Request};
 use crate::frontend::shutdown::stopped;
 
-/// Replies are sent once they pass this, even if more requests wait.
+/// Buffered replies are sent once they exceed this size, even if more requests are queued.
 pub(crate) const REPLIES_BYTES_MAX: usize = 64 << 10;
-/// Replies wait for so long for the one to the next request.
-const SLOW: Duration = Duration::from_millis(5);
-/// A buffer for replies that has grown beyond this is given back, as clients may be many.
+/// How long buffered replies wait for the next one.
+const FLUSH_DELAY: Duration = Duration::from_millis(5);
+/// A reply buffer that has grown beyond this size is freed, because there may be many clients.
 const REUSED_BYTES_MAX: usize = REPLIES_BYTES_MAX;
-/// How long a client may take to give the password, whatever else it says.
+/// How long a client may take to authenticate.
 pub(crate) const LOGIN_MAX: Duration = Duration::from_secs(10);
-/// How long who gave a wrong password waits for the answer, and so for the next try.
-const WRONG_PAUSE: Duration = Duration::from_millis(500);
-/// How long a request may take from its first byte to its last, and replies until the client has taken
-/// them. Between requests a client may take as long as it likes.
+/// The delay after a wrong password, which limits the rate of guesses.
+const AUTH_FAILURE_DELAY: Duration = Duration::from_millis(500);
+/// How long receiving one request, or sending the buffered replies, may take. There is no idle timeout between
+/// requests.
 pub(crate) const TRANSFER_MAX: Duration = Duration::from_secs(120);
 
-/// Serves a client until it leaves, breaks the protocol or takes too long, or until `stop` says so, which
-/// takes effect when what has arrived is answered. Until it has given the password it has to leave if
-/// its `place` is needed.
+/// Serves a client until it disconnects, violates the protocol or times out, or until `stop` is set and the received
+/// requests are answered. An unauthenticated client is disconnected when a newer connection needs its `slot`.
 ///
 /// # Errors
-/// The connection broke or took too long. Whatever was executed is done.
+/// Fails if the connection broke or timed out. Executed commands stay applied.
 pub(crate) async fn serve<S>(
     stream: S,
     client: Client,
-    place: Option<Place>,
+    slot: Option<Place>,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<()>
 where
@@ -63,10 +62,11 @@ where
         admission: Admission::default(),
         replies: Vec::new(),
         writer,
+        may_block: false,
         client,
-        place,
-        login_by: None,
-        request_by: None,
+        slot,
+        login_deadline: None,
+        request_deadline: None,
     };
     let mut stopped = pin!(stopped(&mut stop));
     while !connection.client.closing {
@@ -78,7 +78,7 @@ where
         if length == 0 {
             break;
         }
-        connection.answer().await?;
+        connection.execute().await?;
     }
     connection.writer.shutdown().await
 }
@@ -87,106 +87,132 @@ struct Connection<S> {
     inbox: Inbox<S>,
     pipeline: Pipeline,
     admission: Admission,
-    /// The replies that wait to be sent.
+    /// The buffered replies.
     replies: Vec<u8>,
     writer: WriteHalf<S>,
+    /// Whether a blocking command was started since the pipeline was last empty.
+    may_block: bool,
     client: Client,
-    place: Option<Place>,
-    /// When the password has to be there, if it isn't yet.
-    login_by: Option<Instant>,
-    /// When the request that is being read has to be whole.
-    request_by: Option<Instant>,
+    slot: Option<Place>,
+    /// The deadline for authenticating, until the client has done so.
+    login_deadline: Option<Instant>,
+    /// The deadline for the rest of a partly received request.
+    request_deadline: Option<Instant>,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn read(&mut self) -> io::Result<usize> {
         if self.client.authenticated {
-            (self.place, self.login_by) = (None, None);
+            (self.slot, self.login_deadline) = (None, None);
         } else {
-            self.login_by.get_or_insert_with(|| Instant::now() + LOGIN_MAX);
+            self.login_deadline.get_or_insert_with(|| Instant::now() + LOGIN_MAX);
         }
-        let until = self.login_by.or(self.request_by);
+        let until = self.login_deadline.or(self.request_deadline);
         tokio::select! {
             biased;
             Some(()) = OptionFuture::from(until.map(sleep_until)) => Err(ErrorKind::TimedOut.into()),
-            Some(()) = OptionFuture::from(self.place.as_mut()) => {
+            Some(()) = OptionFuture::from(self.slot.as_mut()) => {
                 Err(ErrorKind::ConnectionAborted.into())
             }
             length = self.inbox.read() => length,
         }
     }
 
-    /// Executes the requests that have arrived, and sends their replies.
-    async fn answer(&mut self) -> io::Result<()> {
+    /// Executes the received requests and sends their replies.
+    async fn execute(&mut self) -> io::Result<()> {
         while !self.client.closing {
             match self.inbox.next(self.client.limits()) {
                 Ok(Some((request, bytes))) => self.begin(request, bytes).await?,
-                // Others may arrive while replies are sent.
+                // More requests may arrive while the replies are sent.
                 Ok(None) if !self.pipeline.is_empty() || !self.replies.is_empty() => {
                     self.finish().await?;
                 }
-                Ok(None) => return self.make_room().await,
+                Ok(None) => return self.reserve_memory().await,
                 Err(error) => {
                     self.finish().await?;
-                    self.end(&format!("ERR {error}"));
+                    self.close_with(&format!("ERR {error}"));
                 }
             }
         }
         self.finish().await
     }
 
-    /// Begins a request once there is room for it, and counts `bytes` for it.
+    /// Starts a request of `bytes` once the pipeline accepts it.
     async fn begin(&mut self, request: Request, bytes: usize) -> io::Result<()> {
         let command = request.first().and_then(|name| commands::find(name));
         let keys = match self.client.session {
             None => Keys::of(command, &request),
-            // Each command has to see what those before it have seen.
+            // In a session, each command must see what the previous ones saw.
             Some(_) => Keys::All,
         };
+        if let Some(blocking) = self.client.blocking.as_ref().filter(|_| self.may_block) {
+            blocking.report(Input::Request);
+        }
         while !self.pipeline.accepts(&keys, bytes) {
             self.advance().await?;
+        }
+        if command.is_some_and(Command::is_blocking) {
+            let blocking = self.client.blocking.get_or_insert_default();
+            if !mem::replace(&mut self.may_block, true) {
+                blocking.report(Input::Nothing);
+            }
         }
         let timer = Timer::start(command);
         let cost = self.admission.begin(&self.client, command, &request, bytes);
         let future = commands::begin(&mut self.client, command, request);
         let future = cost.admit(&self.client.server, future);
         if mem::take(&mut self.client.auth_failed) {
-            sleep(WRONG_PAUSE).await;
+            sleep(AUTH_FAILURE_DELAY).await;
         }
         self.pipeline.add(keys, bytes, timer, future);
-        self.request_by = None;
+        self.request_deadline = None;
         Ok(())
     }
 
-    /// Waits until more commands are done, and takes in the replies that are next. Those before them are sent
-    /// if that takes its time.
+    /// Waits for more commands to finish, and buffers the replies that are next in order. If that is slow, it sends the
+    /// buffered replies first.
     async fn advance(&mut self) -> io::Result<()> {
         let is_done = if self.replies.is_empty() {
-            self.pipeline.advance().await;
+            self.run_commands().await;
             true
         } else {
-            timeout(SLOW, self.pipeline.advance()).await.is_ok()
+            timeout(FLUSH_DELAY, self.run_commands()).await.is_ok()
         };
         if !is_done {
             self.send().await?;
         }
         while let Some((bytes, reply)) = self.pipeline.next_reply() {
             self.admission.finish(&reply);
-            let has_room = self.inbox.settle(bytes, self.replies.len() + reply.len());
-            let mut reply = reply_or_oom(reply, has_room);
+            let fits = self.inbox.settle(bytes, self.replies.len() + reply.len());
+            let mut reply = reply_or_oom(reply, fits);
             if self.replies.is_empty() && reply.len() > self.replies.capacity() {
                 self.replies = reply;
             } else {
                 self.replies.append(&mut reply);
             }
         }
+        self.may_block &= !self.pipeline.is_empty();
         if self.replies.len() > REPLIES_BYTES_MAX {
             self.send().await?;
         }
         Ok(())
     }
 
-    /// Waits until all commands are done and their replies are sent.
+    /// Runs the pipeline until a command finishes. If a command may be blocked, it also reads the socket, and reports further
+    /// requests and the end of the input. The requests of a half-closed connection are still answered.
+    async fn run_commands(&mut self) {
+        if let Some(blocking) = self.client.blocking.as_ref().filter(|_| self.may_block) {
+            let on_request = || blocking.report(Input::Request);
+            tokio::select! {
+                biased;
+                () = self.pipeline.advance() => return,
+                () = self.inbox.read_to_end(self.client.limits(), on_request) => blocking.report(Input::Closed),
+            }
+        }
+        self.pipeline.advance().await;
+    }
+
+    /// Waits until all commands have finished and their replies are sent.
     async fn finish(&mut self) -> io::Result<()> {
         while !self.pipeline.is_empty() {
             self.advance().await?;
@@ -194,39 +220,39 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.send().await
     }
 
-    /// Has an error be the last thing that the client hears.
-    fn end(&mut self, error: &str) {
+    /// Buffers a final error reply, and marks the connection as closing.
+    fn close_with(&mut self, error: &str) {
         self.client.reply.error(error);
         self.replies.append(&mut self.client.reply.take());
         self.client.closing = true;
     }
 
-    /// Waits until there is memory for as much of the request that is being read as was announced. Nothing
-    /// is read from the client meanwhile.
-    async fn make_room(&mut self) -> io::Result<()> {
-        if !self.inbox.is_midway() {
-            self.request_by = None;
+    /// Reserves memory for the announced size of a partly received request. The socket is not read during that wait.
+    async fn reserve_memory(&mut self) -> io::Result<()> {
+        if !self.inbox.has_partial_request() {
+            self.request_deadline = None;
             return Ok(());
         }
-        let until = *self.request_by.get_or_insert_with(|| Instant::now() + TRANSFER_MAX);
-        if timeout_at(until, self.inbox.make_room()).await.is_ok() {
+        let until = *self.request_deadline.get_or_insert_with(|| Instant::now() + TRANSFER_MAX);
+        if timeout_at(until, self.inbox.reserve_memory()).await.is_ok() {
             return Ok(());
         }
         let bytes = self.inbox.request_bytes();
-        self.end(&format!(
-            "UNAVAILABLE not applied: there is no memory for a request of {bytes} bytes, as other \
-             clients' requests and replies hold it"
+        self.close_with(&format!(
+            "UNAVAILABLE not applied: not enough memory for a request of {bytes} bytes; other \
+             clients' requests and replies are using it"
         ));
         self.send().await
     }
 
-    /// Sends the replies that wait. Commands go on meanwhile: others may wait for them.
+    /// Sends the buffered replies. Running commands continue, because other clients may be waiting for them.
     async fn send(&mut self) -> io::Result<()> {
         if self.replies.is_empty() {
             return Ok(());
         }
         let limits = self.client.limits();
-        let sending = send(&mut self.writer, &mut self.inbox, &self.replies, limits, self.login_by);
+        let sending =
+            send(&mut self.writer, &mut self.inbox, &self.replies, limits, self.login_deadline);
         self.pipeline.run_while(sending).await?;
         self.replies.clear();
         if self.replies.capacity() > REUSED_BYTES_MAX {
@@ -237,13 +263,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 }
 
-/// Sends replies, until `login_by` at most if that is said, and reads requests ahead meanwhile.
+/// Writes `replies` before the deadline, and reads requests ahead while the socket is full.
 async fn send<S>(
     writer: &mut WriteHalf<S>,
     inbox: &mut Inbox<S>,
     replies: &[u8],
     limits: &Limits,
-    login_by: Option<Instant>,
+    login_deadline: Option<Instant>,
 ) -> io::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -251,10 +277,10 @@ where
     let sent = async {
         let mut rest = replies;
         while !rest.is_empty() {
-            let taken = inbox.read_while(writer.write(rest), limits).await?;
-            rest = rest.get(taken..).filter(|_| taken > 0).ok_or(ErrorKind::WriteZero)?;
+            let written = inbox.read_while(writer.write(rest), limits).await?;
+            rest = rest.get(written..).filter(|_| written > 0).ok_or(ErrorKind::WriteZero)?;
         }
         writer.flush().await
     };
-    timeout_at(login_by.unwrap_or_else(|| Instant::now() + TRANSFER_MAX), sent).await?
+    timeout_at(login_deadline.unwrap_or_else(|| Instant::now() + TRANSFER_MAX), sent).await?
 }

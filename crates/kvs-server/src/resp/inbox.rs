@@ -1,12 +1,14 @@
-//! What a client has sent: bytes, and the requests in them.
+//! The input buffer of a connection, and the requests parsed from it.
 //!
-//! Many clients write a whole pipeline before they read the first reply. If nobody read on while replies
-//! wait to be taken, neither side would get any further. So requests are *read ahead* meanwhile, up to
-//! [`AHEAD_BYTES_MAX`]. A client that takes replies is then slowed down, as it should be. One that takes
-//! none for [`PATIENCE`] may go on writing: what there is no room for is read over, and refused when its
-//! turn comes.
+//! Many clients write a whole pipeline before they read the first reply. If the server stopped reading while its
+//! replies can't be written, both sides would deadlock. So it *reads ahead*, up to [`AHEAD_BYTES_MAX`]. Beyond that, a
+//! client that reads its replies gets back-pressure. If a client reads none for [`STALL_TIMEOUT`], its further requests
+//! are discarded, and each gets an error reply.
+//!
+//! The server also reads ahead while a command is [blocked](super::blocking), to notice a disconnect.
 
 use std::collections::VecDeque;
+use std::future::pending;
 use std::io;
 use std::ops::Range;
 use std::pin::pin;
@@ -18,39 +20,38 @@ use tokio::time::sleep;
 use super::memory::{Memory, Share};
 use super::request::{ARGUMENT_OVERHEAD_BYTES, Limits, Parser, ProtocolError, Request};
 
-/// How much is read at once.
+/// The size of one read.
 const INPUT_BYTES: usize = 16 << 10;
-/// What requests of one client that were read ahead may count for. All clients share
-/// [what there is](super::memory::AHEAD_BYTES).
+/// The limit on one client's read-ahead requests. All clients share [one pool](super::memory::AHEAD_BYTES).
 pub(crate) const AHEAD_BYTES_MAX: usize = 128 << 20;
-/// How long a client may take no replies before requests without room are refused. Some clients wait for
-/// no more than 5 s to get rid of a request, and then repeat the whole pipeline.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// How long a client may read no replies before requests beyond the limit are discarded. Some clients give up on a
+/// write after 5 s, and then repeat the whole pipeline.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The requests of a client, in order, and what they and its replies hold of the server's memory.
+/// A client's requests in order, and the memory that they and its replies hold.
 pub(super) struct Inbox<S> {
     reader: ReadHalf<S>,
-    /// The newest bytes, of which those at `unparsed` are still to be looked at.
+    /// The last bytes read. Those in `unparsed` have not been parsed yet.
     input: Vec<u8>,
     unparsed: Range<usize>,
     parser: Parser,
     /// Requests that were read ahead.
     ahead: VecDeque<Request>,
-    /// What they count for.
+    /// Their total size.
     ahead_bytes: usize,
     ahead_share: Share,
-    /// How many requests after those were read over.
-    refused: usize,
-    /// Why there is nothing to read after those.
-    broken: Option<ProtocolError>,
-    /// What the requests that are being executed count for.
-    taken_bytes: usize,
-    /// What any other request and the replies hold.
+    /// The number of discarded requests that follow them.
+    discarded: usize,
+    /// The protocol error that follows those, and ends the input.
+    error: Option<ProtocolError>,
+    /// The total size of the running requests.
+    running_bytes: usize,
+    /// The memory of all other requests, and of the replies.
     share: Share,
 }
 
 impl<S: AsyncRead> Inbox<S> {
-    /// What comes from `reader`, and holds shares of the server's `memory`.
+    /// Creates an inbox that reads from `reader` and takes memory from the server's pools.
     pub(super) fn new(reader: ReadHalf<S>, memory: &Memory) -> Self {
         Self {
             reader,
@@ -60,22 +61,22 @@ impl<S: AsyncRead> Inbox<S> {
             ahead: VecDeque::new(),
             ahead_bytes: 0,
             ahead_share: Share::new(memory.ahead.clone()),
-            refused: 0,
-            broken: None,
-            taken_bytes: 0,
+            discarded: 0,
+            error: None,
+            running_bytes: 0,
             share: Share::new(memory.common.clone()),
         }
     }
 
-    /// Waits for bytes, once there are no more requests in those before; 0 if the client has said all.
+    /// Reads more bytes. Call it only after all earlier bytes are parsed. Returns 0 at the end of the input.
     pub(super) async fn read(&mut self) -> io::Result<usize> {
         let length = self.reader.read(&mut self.input).await?;
         self.unparsed = 0..length;
         Ok(length)
     }
 
-    /// The next request that has arrived, and what it counts for until its reply is [settled](Self::settle). An
-    /// empty one stands for one that there was no room for.
+    /// Returns the next received request and its size, which stays accounted until [`settle`](Self::settle). An empty
+    /// request stands for a discarded one.
     pub(super) fn next(
         &mut self,
         limits: &Limits,
@@ -89,50 +90,49 @@ impl<S: AsyncRead> Inbox<S> {
         };
         Ok(request.map(|request| {
             let bytes = bytes(&request);
-            self.taken_bytes += bytes;
+            self.running_bytes += bytes;
             (request, bytes)
         }))
     }
 
-    /// The next one behind those that were read ahead.
+    /// Returns the next request after those that were read ahead.
     fn next_unread(&mut self, limits: &Limits) -> Result<Option<Request>, ProtocolError> {
         self.ahead = VecDeque::new();
-        if self.refused > 0 {
-            self.refused -= 1;
+        if self.discarded > 0 {
+            self.discarded -= 1;
             return Ok(Some(Request::new()));
         }
-        if let Some(error) = self.broken.take() {
+        if let Some(error) = self.error.take() {
             return Err(error);
         }
         self.parse(limits)
     }
 
-    /// Whether a part of a request has arrived.
-    pub(super) fn is_midway(&self) -> bool {
+    /// Returns whether a request is partly received.
+    pub(super) fn has_partial_request(&self) -> bool {
         self.parser.is_midway()
     }
 
-    /// What that request counts for, as far as it was announced.
+    /// Returns the announced size of that request so far.
     pub(super) fn request_bytes(&self) -> usize {
         self.parser.request_bytes()
     }
 
-    /// Waits until there is memory for it.
-    pub(super) async fn make_room(&mut self) {
+    /// Waits until memory is reserved for that request.
+    pub(super) async fn reserve_memory(&mut self) {
         self.share.grow(self.request_bytes()).await;
     }
 
-    /// Gives back what requests that were executed have held, and takes what so many bytes of replies need;
-    /// `false` if there isn't as much.
+    /// Releases the memory of finished requests, and reserves `replies` bytes. Returns `false` if that is not
+    /// available.
     pub(super) fn settle(&mut self, request_bytes: usize, replies: usize) -> bool {
-        self.taken_bytes -= request_bytes;
-        self.ahead_share.shrink(self.ahead_bytes + self.taken_bytes + self.request_bytes());
-        self.share.shrink(self.taken_bytes + replies);
+        self.running_bytes -= request_bytes;
+        self.ahead_share.shrink(self.ahead_bytes + self.running_bytes + self.request_bytes());
+        self.share.shrink(self.running_bytes + replies);
         self.share.try_grow(replies)
     }
 
-    /// Waits until the client takes some replies, which is `sending`, and reads ahead meanwhile. Who has not
-    /// given the password is not read from.
+    /// Awaits `sending`, and reads ahead during that time. An unauthenticated client is not read from.
     pub(super) async fn read_while<T>(
         &mut self,
         sending: impl Future<Output = T>,
@@ -149,46 +149,68 @@ impl<S: AsyncRead> Inbox<S> {
         sending.await
     }
 
-    /// Reads until there is nothing more to read.
-    async fn read_ahead(&mut self, limits: &Limits) {
-        let mut patient = true;
+    /// Reads ahead while a command is blocked, calls `on_request` if a request is queued, and returns when the input ends. At the
+    /// read-ahead limit it stops reading, and never returns. Cancel-safe.
+    pub(super) async fn read_to_end(&mut self, limits: &Limits, on_request: impl Fn()) {
         loop {
-            let has_room = self.has_room();
-            if patient && !has_room {
-                patient = false;
-                sleep(PATIENCE).await;
-                continue;
+            if !self.has_capacity() {
+                on_request();
+                return pending().await;
             }
-            if !self.parse_ahead(has_room, limits) || !matches!(self.read().await, Ok(1..)) {
+            if self.error.is_some() || !self.parse_ahead(true, limits) {
+                return;
+            }
+            if !self.ahead.is_empty() {
+                on_request();
+            }
+            if !matches!(self.read().await, Ok(1..)) {
                 return;
             }
         }
     }
 
-    /// Whether requests may be read ahead. Once one was refused, so are all that were sent with it.
-    fn has_room(&mut self) -> bool {
-        let bytes = self.ahead_bytes + self.taken_bytes + self.request_bytes();
-        self.refused == 0 && bytes <= AHEAD_BYTES_MAX && self.ahead_share.try_grow(bytes)
+    /// Reads ahead until the input ends, and discards requests if the client has stalled.
+    async fn read_ahead(&mut self, limits: &Limits) {
+        let mut may_wait = true;
+        loop {
+            let has_capacity = self.has_capacity();
+            if may_wait && !has_capacity {
+                may_wait = false;
+                sleep(STALL_TIMEOUT).await;
+                continue;
+            }
+            if !self.parse_ahead(has_capacity, limits) || !matches!(self.read().await, Ok(1..)) {
+                return;
+            }
+        }
     }
 
-    /// Takes the requests out of the bytes that were read; `false` if they are no requests.
-    fn parse_ahead(&mut self, has_room: bool, limits: &Limits) -> bool {
+    /// Returns whether more requests may be read ahead. Once one is discarded, so is the rest of its batch.
+    fn has_capacity(&mut self) -> bool {
+        let bytes = self.ahead_bytes + self.running_bytes + self.request_bytes();
+        self.discarded == 0 && bytes <= AHEAD_BYTES_MAX && self.ahead_share.try_grow(bytes)
+    }
+
+    /// Parses the buffered bytes. Returns `false` after a protocol error.
+    fn parse_ahead(&mut self, has_capacity: bool, limits: &Limits) -> bool {
         loop {
             match self.parse(limits) {
-                Ok(Some(mut request)) if has_room && self.refused == 0 && !request.is_empty() => {
+                Ok(Some(mut request))
+                    if has_capacity && self.discarded == 0 && !request.is_empty() =>
+                {
                     request.shrink_to_fit();
                     self.ahead_bytes += bytes(&request);
                     self.ahead.push_back(request);
                 }
-                Ok(Some(_)) => self.refused += 1,
+                Ok(Some(_)) => self.discarded += 1,
                 Ok(None) => break,
                 Err(error) => {
-                    self.broken = Some(error);
+                    self.error = Some(error);
                     return false;
                 }
             }
         }
-        if !has_room {
+        if !has_capacity {
             self.parser.skip();
         }
         true
@@ -202,7 +224,7 @@ impl<S: AsyncRead> Inbox<S> {
     }
 }
 
-/// What a request counts for: about what it costs in memory.
+/// Returns the approximate memory size of a request.
 fn bytes(request: &Request) -> usize {
     let arguments = request.iter().map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES);
     ARGUMENT_OVERHEAD_BYTES + arguments.sum::<usize>()

@@ -11,7 +11,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::{interval, sleep, timeout};
 
 use super::connection;
 use super::server::Server;
@@ -23,6 +23,8 @@ const DRAIN_MAX: Duration = Duration::from_secs(10);
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
 /// The pause after `accept` fails, for example because of too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How often the gauge of blocked clients is set. A gauge that is not set regularly expires.
+const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A running listener. Dropping it without calling [`stop`](Self::stop) aborts its connections.
 pub(crate) struct Listening {
@@ -69,6 +71,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
     let mut clients = JoinSet::new();
     let mut unauthenticated = WaitingRoom::new(server.unauthenticated_max);
     let connections_stop = stop.clone();
+    let mut gauge_ticks = interval(GAUGE_INTERVAL);
     loop {
         tokio::select! {
             biased;
@@ -78,6 +81,9 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
                 if let Err(error) = joined {
                     tracing::error!(%error, "a connection task failed");
                 }
+            }
+            _ = gauge_ticks.tick() => {
+                metrics::gauge!("kvs_redis_blocked_clients").set(server.blocked_clients() as f64);
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {

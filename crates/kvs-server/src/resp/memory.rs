@@ -14,6 +14,8 @@ pub(crate) const RESERVED_BYTES: usize = 64 << 10;
 const COMMON_BYTES: usize = 512 << 20;
 /// Size of the read-ahead pool.
 pub(crate) const AHEAD_BYTES: usize = 256 << 20;
+/// Size of the subscription pool, enough for about 500,000 short names.
+const SUBSCRIPTION_BYTES: usize = 256 << 20;
 
 /// The error that replaces a reply for which there is no memory.
 const NO_MEMORY: &[u8] =
@@ -32,18 +34,21 @@ pub(crate) struct Memory {
     pub(crate) common: Arc<Semaphore>,
     /// The pool for read-ahead requests.
     pub(crate) ahead: Arc<Semaphore>,
+    /// The pool for the names of `ENTITY.WAIT`.
+    pub(crate) subscriptions: Arc<Semaphore>,
 }
 
 impl Memory {
     /// Creates pools of these sizes in bytes.
-    pub(crate) fn new(common: usize, ahead: usize) -> Self {
-        Self { common: Arc::new(Semaphore::new(common)), ahead: Arc::new(Semaphore::new(ahead)) }
+    pub(crate) fn new(common: usize, ahead: usize, subscriptions: usize) -> Self {
+        let pool = |bytes| Arc::new(Semaphore::new(bytes));
+        Self { common: pool(common), ahead: pool(ahead), subscriptions: pool(subscriptions) }
     }
 }
 
 impl Default for Memory {
     fn default() -> Self {
-        Self::new(COMMON_BYTES, AHEAD_BYTES)
+        Self::new(COMMON_BYTES, AHEAD_BYTES, SUBSCRIPTION_BYTES)
     }
 }
 

@@ -32,6 +32,7 @@
 //! CLI.
 
 mod admission;
+mod blocking;
 mod client;
 mod commands;
 mod connection;

@@ -69,6 +69,8 @@ pub(crate) struct Counters {
     pub(crate) commands: AtomicU64,
     /// Error replies.
     pub(crate) errors: AtomicU64,
+    /// Clients that currently have a blocked command.
+    pub(crate) blocked_clients: AtomicU64,
 }
 
 impl Server {
@@ -121,7 +123,7 @@ impl Server {
     /// Sets both memory budgets, in bytes.
     #[cfg(test)]
     pub(crate) fn memory(self, bytes: usize) -> Self {
-        Self { memory: Memory::new(bytes, bytes), ..self }
+        Self { memory: Memory::new(bytes, bytes, bytes), ..self }
     }
 
     /// Sets the limit on unauthenticated connections.

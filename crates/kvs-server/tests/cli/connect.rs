@@ -179,7 +179,7 @@ fn a_server_that_is_not_there_is_named() {
             let refused = store.run([command, &["--connect", port]].concat());
             refused.failed(
                 1,
-                "doesn't speak the Redis protocol, or only encrypted: what is wanted is the port of --resp-addr",
+                "doesn't speak the Redis protocol, or requires TLS: use the port of --resp-addr",
             );
         }
     }

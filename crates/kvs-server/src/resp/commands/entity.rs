@@ -1,19 +1,70 @@
-//! `ENTITY.EXEC`: encoded entity commands from typed clients.
+//! `ENTITY.*`: the commands of typed clients.
 //!
-//! This gives remote clients the same typed entities that a node has; see [`kvs::entities`]. The command's first byte
+//! `ENTITY.EXEC` gives remote clients the same typed entities that a node has; see [`kvs::entities`]. The command's first byte
 //! is its version. The reply is encoded too, and includes the command's own failures. An error reply means that the
 //! command could not be delivered to its entity.
+//!
+//! `ENTITY.WAIT` is a long poll for commits. One connection serves all waiting readers of a client.
 
-use kvs::CommandId;
-use kvs::entities::{self, Entities};
+use std::time::Duration;
+
+use kvs::entities::{self, Changed, Entities};
+use kvs::limits::check_partition;
+use kvs::{CommandId, DbaError};
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
-use super::util::args::args_and_options;
+use super::util::args::{args_and_options, number};
 use super::{CommandResult, ErrorReply, Request};
+use crate::resp::blocking::Input;
 use crate::resp::client::Call;
+use crate::resp::memory::Share;
+
+/// The maximum timeout of `ENTITY.WAIT`.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+/// The maximum number of names in one reply of `ENTITY.WAIT`.
+const NAMES_MAX: usize = 256;
+/// The estimated memory of a subscribed name, in addition to its bytes.
+const NAME_OVERHEAD_BYTES: usize = 512;
+
+/// The names that a connection has added with `ENTITY.WAIT`.
+pub(crate) struct Subscription {
+    changed: Changed,
+    /// The estimated memory of the names, which `share` covers.
+    bytes: usize,
+    share: Share,
+}
+
+impl Subscription {
+    fn new(call: &Call) -> Result<Self, DbaError> {
+        let unsupported =
+            DbaError::Unsupported { operation: "ENTITY.WAIT", on: "before `kvs ring upgrade`" };
+        let changed = call.entities().changes().ok_or(unsupported)?.subscribe();
+        Ok(Self { changed, bytes: 0, share: Share::new(call.server.memory.subscriptions.clone()) })
+    }
+
+    fn add(&mut self, name: &[u8]) -> CommandResult {
+        check_partition(name).map_err(DbaError::from)?;
+        if self.changed.add(name) {
+            self.bytes += name.len() + NAME_OVERHEAD_BYTES;
+        }
+        match self.share.try_grow(self.bytes) {
+            true => Ok(()),
+            false => Err(ErrorReply::new(
+                "ERR too many subscribed names on this node; this connection's subscription was dropped",
+            )),
+        }
+    }
+
+    fn remove(&mut self, name: &[u8]) {
+        if self.changed.remove(name) {
+            self.bytes -= name.len() + NAME_OVERHEAD_BYTES;
+            self.share.shrink(self.bytes);
+        }
+    }
+}
 
 /// `ENTITY.EXEC name command [ID id]`
 async fn exec(call: &mut Call, request: Request) -> CommandResult {
@@ -26,6 +77,39 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
     let entities = call.entities();
     let response = entities.execute(&name.into(), command, &options).await?;
     call.reply.bulk(response.into_bytes());
+    Ok(())
+}
+
+/// `ENTITY.WAIT milliseconds [ADD name|DROP name…]`
+///
+/// Updates the connection's subscription, and returns the names that may have changed since they were added or last returned. The
+/// client's next request ends the wait, so that it can add names at any time. An error drops the subscription.
+async fn wait(call: &mut Call, request: Request) -> CommandResult {
+    let ([_, timeout], mut arguments) = args_and_options(request, "entity.wait")?;
+    let blocking = call.blocking.clone().ok_or_else(ErrorReply::syntax)?;
+    let mut slot = blocking.subscription.lock().await;
+    let mut subscription = slot.take().map_or_else(|| Subscription::new(call), Ok)?;
+    let timeout = Duration::from_millis(number(&timeout)?).min(WAIT_MAX);
+    while !arguments.is_empty() {
+        if arguments.next_is("ADD") {
+            subscription.add(&arguments.value()?)?;
+        } else if arguments.next_is("DROP") {
+            subscription.remove(&arguments.value()?);
+        } else {
+            return Err(ErrorReply::syntax());
+        }
+    }
+    let Subscription { changed, .. } = slot.insert(subscription);
+    let event = async {
+        tokio::select! {
+            biased;
+            names = changed.next_names(NAMES_MAX) => names,
+            () = blocking.until(Input::Request) => Vec::new(),
+        }
+    };
+    let names = call.block(timeout, event).await.unwrap_or_default();
+    call.reply.array(names.len());
+    names.iter().for_each(|name| call.reply.bulk(name));
     Ok(())
 }
 
@@ -50,5 +134,8 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("ENTITY.EXEC", -3, "name command [ID id]",
             "Executes an encoded entity command from a typed client.",
             &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query),
+        Command::new("ENTITY.WAIT", -2, "milliseconds [ADD name|DROP name…]",
+            "Blocks until a subscribed entity changes, for a typed client.",
+            &[ReadOnly, Blocking, NoMulti], &[], run!(wait)),
     ],
 };

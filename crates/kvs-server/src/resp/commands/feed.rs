@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::{FutureExt, TryStreamExt};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{Eid, Entry, Feed, Raw, Value as _};
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
@@ -18,11 +18,10 @@ use super::util::args::{LIMIT_MAX, args, args_and_options, number, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
 use crate::common::limits;
-use crate::frontend::shutdown::stopped;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 
-/// The longest wait of `FEED.WATCH`, which bounds how long a disconnected client goes unnoticed.
+/// The default and maximum timeout of `FEED.WATCH`.
 const WATCH_MAX: Duration = Duration::from_secs(60);
 
 /// Returns a handle that passes entries in their stored encoding.
@@ -83,19 +82,14 @@ async fn watch(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let (feed, eid, limit) = (feed(call, id), Eid(number(&eid)?), limit.unwrap_or(LIMIT_MAX));
-    // Entries that already exist are returned, however short the timeout is.
-    let wait = match feed.prev(eid).await? {
-        Some(_) => WATCH_MAX,
-        None => wait.unwrap_or(WATCH_MAX).min(WATCH_MAX),
-    };
+    let has_entries = feed.prev(eid).await?.is_some();
     let mut new_entries = feed.watch(Some(eid));
-    let mut stop = call.server.stop.subscribe();
-    let mut next = tokio::select! {
-        biased;
-        first = new_entries.try_next() => first?,
-        () = sleep(wait) => None,
-        () = stopped(&mut stop) => None,
+    let first = match has_entries {
+        // Existing entries are returned however short the timeout is, and also to a half-closed connection.
+        true => timeout(WATCH_MAX, new_entries.try_next()).await.ok(),
+        false => call.block(wait.unwrap_or(WATCH_MAX).min(WATCH_MAX), new_entries.try_next()).await,
     };
+    let mut next = first.transpose()?.flatten();
     // Add the entries that are ready immediately, while the reply can still fit one of maximum size.
     let (mut entries, mut bytes) = (Vec::new(), 0);
     while entries.len() < limit

@@ -45,6 +45,7 @@ use super::server::Server;
 use super::store;
 use crate::frontend::RedisStrings;
 
+pub(crate) use entity::Subscription;
 pub(crate) use latency::Timer;
 pub(crate) use registry::find;
 pub(crate) use spec::{Command, Flag, Handler};

@@ -159,7 +159,7 @@ async fn waiting_for_memory_times_out_with_an_error() {
     let server = Arc::new(server(None).memory(100_000));
     let (mut large, task) = connect_to(&server);
     large.write_all(&set(300_000).as_bytes()[..1_000]).await.unwrap();
-    hears(&mut large, "-UNAVAILABLE not applied: there is no memory for a request of 300").await;
+    hears(&mut large, "-UNAVAILABLE not applied: not enough memory for a request of 300").await;
     task.await.unwrap().unwrap();
 }
 

@@ -65,8 +65,7 @@ fn sections(server: &Server) -> [(&'static str, Lines); 9] {
             vec![
                 ("connected_clients", server.clients().len().to_string()),
                 ("maxclients", server.clients_max.to_string()),
-                // Blocked clients are not counted.
-                ("blocked_clients", "0".to_owned()),
+                ("blocked_clients", server.blocked_clients().to_string()),
             ],
         ),
         (

@@ -1,0 +1,104 @@
+//! Support for commands that wait for another client's write.
+//!
+//! A blocked command holds no lock, no admission budget and no forwarded call. While it waits, its connection keeps reading
+//! the socket and reports here what it finds, so that a disconnect ends the wait immediately.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::{Mutex, watch};
+use tokio::time::sleep;
+
+use super::client::Call;
+use super::commands::Subscription;
+use super::server::Server;
+use crate::frontend::shutdown::stopped;
+
+/// What a client has done since its command blocked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Input {
+    #[default]
+    Nothing,
+    /// It has sent another request.
+    Request,
+    /// It has closed at least its sending side. A server can't tell that from a full disconnect.
+    Closed,
+}
+
+/// The state that a connection shares with its blocking commands.
+#[derive(Default)]
+pub(crate) struct Blocking {
+    input: watch::Sender<Input>,
+    /// The number of the connection's commands that are blocked. A pipeline can have several.
+    blocked: AtomicUsize,
+    /// The names that the client has added with `ENTITY.WAIT`.
+    pub(crate) subscription: Mutex<Option<Subscription>>,
+}
+
+impl Blocking {
+    /// Records what the client has done. [`Input::Closed`] is final.
+    pub(super) fn report(&self, input: Input) {
+        self.input.send_if_modified(|current| {
+            let is_new = *current != input && *current != Input::Closed;
+            if is_new {
+                *current = input;
+            }
+            is_new
+        });
+    }
+
+    /// Waits until the client has done at least `input`.
+    pub(crate) async fn until(&self, input: Input) {
+        // The channel can't close, because `self` holds the sender.
+        let _ = self.input.subscribe().wait_for(|current| *current >= input).await;
+    }
+}
+
+impl Server {
+    /// Returns the number of clients with a blocked command.
+    pub(crate) fn blocked_clients(&self) -> u64 {
+        self.counters.blocked_clients.load(Ordering::Relaxed)
+    }
+}
+
+impl Call {
+    /// Waits for `event`, and counts the client as blocked during that time. Drops `event` and returns `None` after `timeout`,
+    /// when the client disconnects, and when the server stops. Inside a transaction it returns `None` immediately.
+    pub(crate) async fn block<T>(
+        &self,
+        timeout: Duration,
+        event: impl Future<Output = T>,
+    ) -> Option<T> {
+        let blocking = self.blocking.as_deref()?;
+        let _blocked = Blocked::new(&self.server, blocking);
+        let mut stop = self.server.stop.subscribe();
+        tokio::select! {
+            biased;
+            () = blocking.until(Input::Closed) => None,
+            () = stopped(&mut stop) => None,
+            value = event => Some(value),
+            () = sleep(timeout) => None,
+        }
+    }
+}
+
+/// Counts a client as blocked until it is dropped.
+struct Blocked<'a>(&'a Server, &'a Blocking);
+
+impl<'a> Blocked<'a> {
+    fn new(server: &'a Server, client: &'a Blocking) -> Self {
+        if client.blocked.fetch_add(1, Ordering::Relaxed) == 0 {
+            server.counters.blocked_clients.fetch_add(1, Ordering::Relaxed);
+        }
+        Self(server, client)
+    }
+}
+
+impl Drop for Blocked<'_> {
+    fn drop(&mut self) {
+        let Self(server, client) = self;
+        if client.blocked.fetch_sub(1, Ordering::Relaxed) == 1 {
+            server.counters.blocked_clients.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
