@@ -11,7 +11,7 @@ use tokio::runtime::Builder;
 
 use super::load::{Keys, Load, Operation, Target};
 use super::resp::Resp;
-use super::{CLIENTS, compare, counters, figures, kvs, peers};
+use super::{CLIENTS, compare, counters, figures, kvs, peers, wakeup};
 use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
@@ -28,6 +28,9 @@ pub(crate) struct Settings {
     /// How long each round takes; there are three of each.
     #[arg(long, default_value = "2", value_name = "SECONDS")]
     seconds: u64,
+    /// Measures only how fast an entry reaches a watcher.
+    #[arg(long)]
+    only_wakeup: bool,
 }
 
 /// Over how many feeds adds are spread.
@@ -49,6 +52,10 @@ pub(crate) fn run(settings: &Settings) -> Result {
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
     let interval = kvs::Processes::start(kvs::Durability::Interval).await?;
+    wakeup::measure(&interval, report).await?;
+    if settings.only_wakeup {
+        return Ok(());
+    }
     let always = kvs::Processes::start(kvs::Durability::Always).await?;
     let leased = kvs::Processes::leased().await?;
     let mut sides: Vec<(&'static str, Box<dyn Target>)> = vec![

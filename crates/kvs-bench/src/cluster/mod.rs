@@ -24,6 +24,7 @@ mod redis_benchmark;
 mod resp;
 pub(crate) mod scale;
 pub(crate) mod server;
+mod wakeup;
 
 use std::time::Duration;
 
