@@ -335,6 +335,7 @@ impl Entities for NodeEntities {
             return Vec::new();
         }
         let asked = nodes.into_values().map(|indexes| self.send_batch(commands, indexes, options));
+        // Query locally while the other owners work, so that the majority round trips overlap.
         let (elsewhere, here) = join(join_all(asked), self.query_local(commands, options)).await;
         let mut answers = vec![None; commands.len()];
         for (index, answer) in elsewhere.into_iter().flatten().chain(here) {

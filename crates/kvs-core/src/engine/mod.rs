@@ -63,7 +63,7 @@ pub use write_set::WriteSet;
 ///
 /// The store first calls with [`Never`](Self::Never) on the caller's thread. An engine that would block changes nothing
 /// and returns [`EngineError::WouldBlock`]. The store then retries with [`Allowed`](Self::Allowed) on the blocking
-/// thread pool.
+/// thread pool. A thread handoff costs more than a call that is served from memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wait {
     /// The call must be served from memory or return `WouldBlock`.

@@ -18,7 +18,8 @@ const KEYS_COUNTED_MAX: usize = 4_096;
 /// The maximum number of keys in an index with a custom sort key.
 const CUSTOM_KEYS_MAX: u64 = 4_096;
 
-/// The memory budget for full keys. Other blocks keep only fingerprints.
+/// The memory budget for full keys. Other blocks keep only fingerprints. Cached keys spare a query a scan, which would
+/// have to skip every tombstone since the last compaction.
 const KNOWN_BYTES_MAX: usize = 128 << 10;
 
 /// The memory of a block besides its keys, in bytes.
