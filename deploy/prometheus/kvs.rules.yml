@@ -122,7 +122,7 @@ groups:
           summary: "Writes on {{ $labels.instance }} are stalling, because its disk can't keep up"
           manual: docs/OPERATIONS.md#commands-are-slow
       - alert: KvsSlow
-        expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(kvs_redis_command_duration_seconds_bucket{command!="feed.watch"}[5m]))) > 0.5'
+        expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(kvs_redis_command_duration_seconds_bucket{command!~"feed.watch|entity.wait"}[5m]))) > 0.5'
         for: 10m
         labels: { severity: warning }
         annotations:

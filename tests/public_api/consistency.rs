@@ -11,7 +11,7 @@ mod root {
         Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX, REGION, Register,
         RegisterChange, RegisterCommand, RegisterError, Registers, Several, SortedCommand,
         SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow, Together, Transaction,
-        Unchanged, Watched, WholeCommand, apply, execute, start,
+        Unchanged, Waiter, Watched, WholeCommand, apply, execute, start,
     };
 
     methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }
@@ -21,7 +21,8 @@ mod root {
     } }
     methods! { Command { from_bytes, is_query, to_bytes } }
     variants! { Condition { Always, IfAbsent, IfPresent } }
-    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows } }
+    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows, changes } }
+    methods! { Waiter { changed } }
     methods! { EntityHandler { new } }
     methods! { EntityLoader { add, finish } }
     fields! { EntityRows { rows, more } }

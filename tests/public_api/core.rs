@@ -154,8 +154,8 @@ mod entity {
     };
 
     variants! { Begun { Turn, Done } }
-    methods! { Changed { next } }
-    methods! { Changes { of } }
+    methods! { Changed { add, next, next_names, remove } }
+    methods! { Changes { has_subscribers, names, new_names, notify, notify_all, of, subscribe } }
     methods! { CommandId { as_bytes, from_bytes, made_ms, new } }
     fields! { EntityName { name, kind } }
     trait_items! { EntityStore {

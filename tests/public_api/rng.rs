@@ -146,9 +146,9 @@ mod layout_figures {
 mod log {
     use kvs_rng::log::{
         Arrived, BODY_MAX, CALL, COMMAND_TIMEOUT, COMMANDS_MAX, Entities, Entry, Epoch, FAILS,
-        HELD_BYTES_MAX, HOLDS, LogCounters, Logs, OWNS, Owner, OwnerCallError, Owners, Payload,
-        Position, READS_GROUPS, REGION_NAME_MAX, REQUEST, RegionHandler, SETTLE, Start,
-        UNCOMMITTED_BYTES_MAX, USED, WRITES_BYTES_MAX, Writes,
+        HELD_BYTES_MAX, HOLDS, LogCounters, Logs, NOTIFY, OWNS, Owner, OwnerCallError, Owners,
+        Payload, Position, READS_GROUPS, REGION_NAME_MAX, REQUEST, RegionHandler, SETTLE,
+        SUBSCRIBE, Start, UNCOMMITTED_BYTES_MAX, USED, WRITES_BYTES_MAX, Writes,
     };
 
     fields! { Arrived { owned, unused } }

@@ -203,6 +203,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
         "Redis connections, accepted or refused at the connection limit.",
     ),
     ("kvs_redis_disconnections_total", Counter, "Accepted Redis connections that have closed."),
+    ("kvs_redis_blocked_clients", Gauge, "Redis clients that are waiting in a blocking command."),
     ("kvs_search_documents_total", Counter, "Documents that this node indexed or failed to index."),
     (
         "kvs_search_query_duration_seconds",
