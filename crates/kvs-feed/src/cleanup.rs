@@ -8,23 +8,22 @@ use serde::{Deserialize, Serialize};
 use crate::entry::{Eid, MARKS, at_or_below, entry_key, mark_eid};
 use crate::feed::Feed;
 
-/// How many entries one step deletes.
+/// The number of entries that one step deletes.
 const STEP: usize = 1_000;
 
-/// What a step of [`Feed::cleanup_step`] did.
+/// The result of [`Feed::cleanup_step`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cleaned {
-    /// Entries whose rows were deleted.
+    /// The number of entries whose rows were deleted.
     pub entries: u64,
-    /// Whether there is more to delete.
+    /// Whether more rows remain to be deleted.
     pub more: bool,
 }
 
 impl<T: Value> Feed<T> {
-    /// Deletes the rows of all entries that were removed, and gives their number.
+    /// Deletes the rows of all removed entries, and returns their number. Readers see no change.
     ///
-    /// It works in steps of 1,000 entries, each one batch: after an error some are deleted and some
-    /// are not, and calling it again goes on. Nothing changes for readers.
+    /// Works in batches of 1,000 entries. After an error some of them may be deleted, and calling it again resumes.
     pub async fn cleanup(&self) -> Result<u64> {
         let mut entries = 0;
         loop {
@@ -36,26 +35,30 @@ impl<T: Value> Feed<T> {
         }
     }
 
-    /// One step of [`cleanup`](Self::cleanup): at most 1,000 entries, in one batch.
+    /// Runs one step of [`cleanup`](Self::cleanup): at most 1,000 entries, in one batch.
     pub async fn cleanup_step(&self) -> Result<Cleaned> {
-        let _turn = self.turn().await?;
-        let floor = Eid(self.state().await?.floor);
-        let marks = self.scan(&Scan::prefix(MARKS).limit(STEP)).await?;
+        let _guard = self.rows.lock().await?;
+        let state = self.state().await?;
+        let marks = self.rows.scan(&Scan::prefix(MARKS).limit(STEP)).await?;
         let mut entries = BTreeSet::new();
         let mut batch = Batch::new();
         for mark in marks.rows() {
-            entries.insert(entry_key(mark_eid(mark.clustering)?));
+            // The mark may stem from a deleted feed of the same name, and its id may be in use again.
+            let eid = mark_eid(mark.clustering)?;
+            if eid.0 <= state.last && !(state.is_live(eid) && self.value(eid).await?.is_some()) {
+                entries.insert(entry_key(eid));
+            }
             batch = batch.delete(mark.clustering);
         }
         let mut more = marks.resume.is_some() || marks.len() == STEP;
         if !more {
-            let cleared = Scan::range(at_or_below(floor)).limit(STEP - marks.len());
-            let cleared = self.scan(&cleared).await?;
+            let cleared = Scan::range(at_or_below(Eid(state.floor))).limit(STEP - marks.len());
+            let cleared = self.rows.scan(&cleared).await?;
             entries.extend(cleared.rows().map(|row| row.clustering.to_vec()));
             more = cleared.resume.is_some();
         }
         let cleaned = Cleaned { entries: entries.len() as u64, more };
-        self.dba.write(&self.name, entries.into_iter().fold(batch, Batch::delete)).await?;
+        self.rows.write(entries.into_iter().fold(batch, Batch::delete)).await?;
         Ok(cleaned)
     }
 }

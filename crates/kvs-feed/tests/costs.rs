@@ -1,4 +1,4 @@
-//! A feed is read as far as it is asked for.
+//! Checks how many rows feed operations read and write.
 
 #![cfg(test)]
 
@@ -11,9 +11,9 @@ use kvs_core::{RowKind, Store, stream};
 use kvs_feed::{Eid, Feed};
 use observed::Observed;
 
-/// More than any page.
+/// More than fit into one page.
 const ENTRIES: u64 = 20_000;
-/// Most rows that are read before they are asked for.
+/// The maximum read-ahead, in rows.
 const AHEAD_MAX: u64 = 1_024;
 
 async fn feed() -> (Arc<Observed>, Feed<u64>) {

@@ -1,4 +1,4 @@
-//! Feeds, side by side with the plainest model of one.
+//! Compares feeds with a simple in-memory model.
 
 #![cfg(test)]
 
@@ -40,7 +40,7 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// What a feed is: entries oldest first, and the last number given.
+/// The model: entries oldest first, and the last id assigned.
 #[derive(Default)]
 struct Model {
     entries: Vec<Entry<u16>>,
@@ -48,7 +48,7 @@ struct Model {
 }
 
 impl Model {
-    /// Keeps the entries that `keep` says, and gives how many it dropped.
+    /// Keeps the entries for which `keep` is true, and returns the number removed.
     fn retain(&mut self, keep: impl Fn(Eid) -> bool) -> u64 {
         let before = self.entries.len();
         self.entries.retain(|entry| keep(entry.eid));
@@ -124,7 +124,7 @@ proptest! {
     }
 }
 
-/// Longer than a page of a scan and than a step of the cleanup.
+/// More than one page of a scan, and more than one cleanup step.
 const LONG: u64 = 2_500;
 
 #[tokio::test]

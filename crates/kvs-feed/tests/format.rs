@@ -1,4 +1,4 @@
-//! The bytes of feeds that were written once must be read for ever.
+//! Pins the stored bytes of a feed.
 
 #![cfg(test)]
 
@@ -24,7 +24,7 @@ async fn a_feed() {
     feed.remove(Eid(3)).await.unwrap();
     feed.remove_after(Eid(2)).await.unwrap();
     let expected = [
-        // The last number, two entries, none up to number 1.
+        // Last id 4, length 2, floor 1.
         " = 0104666565640101040201",
         "10fffffffffffffffb = 01010164",
         "10fffffffffffffffd = 01010162",

@@ -1,7 +1,7 @@
-//! Generations: how a set of any size is cleared by one small write.
+//! Generations: clearing a set of any size with one small write.
 //!
-//! A batch holds 10,000 operations, so the rows of a larger set can't be deleted in one. Instead
-//! each row's key begins with the generation it belongs to, and the header says which one counts:
+//! A batch holds 10,000 operations, so it can't delete the rows of a larger set. Instead, every row key starts with a
+//! generation, and the header names the current one:
 //!
 //! ```text
 //! ┌──────┬─────────────────────────┬──────────────┐
@@ -9,40 +9,44 @@
 //! └──────┴─────────────────────────┴──────────────┘
 //! ```
 //!
-//! To clear is to begin the next generation. The rows of those before it are in nobody's way; a
-//! sweep deletes them in steps. It remembers how far it got, since a scan that begins before what
-//! was just deleted has to step over every trace of it.
+//! Clearing starts the next generation. Readers never see older generations, and a sweep deletes them in steps. The
+//! sweep stores its position, because a scan from an earlier key would have to step over the tombstones of the rows
+//! just deleted.
+//!
+//! A new entity starts at generation 0. If a deleted or expired entity may have left rows under its name, it starts at
+//! a random generation instead.
 
 use std::ops::Bound;
 
-use kvs_core::{Batch, Op, Page, Result, Scan};
+use kvs_core::entity::lifecycle;
+use kvs_core::{Batch, Result, Scan};
 use serde::{Deserialize, Serialize};
 
-use crate::rows::Rows;
+use kvs_core::entity::Rows;
 
 const PREFIX: u8 = 0x10;
 
-/// The most bytes that a generation puts in front of a row's own key.
+/// The maximum length of a generation's key prefix, in bytes.
 pub(crate) const PREFIX_BYTES_MAX: usize = 10;
 
-/// The most rows that one step of a clean-up deletes, whatever it is asked for: a batch has room for
-/// them, and for what an entity's store adds to it.
+/// The maximum number of rows that one cleanup step deletes, whatever limit the caller passes. It leaves space in the
+/// batch for the rows that the entity store adds.
 pub const CLEANUP_ROWS_MAX: usize = 5_000;
 
-/// What a step of a clean-up did.
+/// The result of a cleanup step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cleaned {
-    /// How many rows were deleted.
+    /// The number of rows deleted.
     pub removed: u64,
-    /// Whether there are more to delete.
+    /// Whether more rows remain to be deleted.
     pub more: bool,
 }
 
-/// The generation that counts, and how far those before it are deleted.
+/// The current generation, and the progress of deleting older ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Generation {
     number: u64,
-    /// No row of an older generation is before this key.
+    /// All rows of older generations before this key are deleted.
     swept: Vec<u8>,
 }
 
@@ -53,10 +57,22 @@ impl Default for Generation {
 }
 
 impl Generation {
-    /// What the keys of this generation's rows begin with.
+    /// Returns the generation of a new entity.
+    pub(crate) async fn first(rows: &Rows) -> Result<Self> {
+        let has_garbage = lifecycle::has_marker(rows).await?;
+        Ok(if has_garbage { Self::from_random(rows.random()) } else { Self::default() })
+    }
+
+    /// Returns a generation without predecessors to sweep. The top bit stays clear, so that advancing never wraps.
+    pub(crate) fn from_random(random: u64) -> Self {
+        let mut this = Self { number: random >> 1, swept: Vec::new() };
+        this.swept = this.prefix();
+        this
+    }
+
+    /// Returns the key prefix of this generation's rows.
     ///
-    /// The number is written as its length and then its bytes from the highest one on, which keeps
-    /// the order of numbers.
+    /// The number is encoded as its length and then its big-endian bytes, which preserves numeric order.
     pub(crate) fn prefix(&self) -> Vec<u8> {
         let zeros = self.number.leading_zeros() / 8;
         let bytes = self.number.to_be_bytes().into_iter().skip(zeros as usize);
@@ -65,36 +81,35 @@ impl Generation {
         prefix
     }
 
-    /// Begins the next generation, which is empty.
+    /// Starts the next generation, which is empty.
     pub(crate) fn advance(&mut self) {
         self.number = self.number.wrapping_add(1);
     }
 
-    /// Whether no rows of older generations are left.
+    /// Returns whether all rows of older generations are deleted.
     pub(crate) fn is_swept(&self) -> bool {
         self.number == 0 || self.swept == self.prefix()
     }
 
-    /// The batch that deletes up to `limit` rows of older generations.
+    /// Returns a batch that deletes up to `limit` rows of older generations.
     pub(crate) async fn sweep(&mut self, rows: &Rows, limit: usize) -> Result<(Batch, Cleaned)> {
         let end = self.prefix();
         let range = (Bound::Included(self.swept.clone()), Bound::Excluded(end.clone()));
-        let page = rows.scan(&Scan::range(range).limit(limit.min(CLEANUP_ROWS_MAX))).await?;
-        let cleaned = Cleaned { removed: page.len() as u64, more: page.resume.is_some() };
-        self.swept = match page.last() {
-            Some(last) if cleaned.more => last.clustering.to_vec(),
-            _ => end,
-        };
-        Ok((deletes(&page), cleaned))
+        let (batch, last) = rows.deletes(&Scan::range(range).limit(cleanup_rows(limit))).await?;
+        let cleaned = Cleaned { removed: batch.len() as u64, more: last.is_some() };
+        self.swept = last.unwrap_or(end);
+        Ok((batch, cleaned))
     }
 }
 
-/// The batch that deletes the rows of a page.
-pub(crate) fn deletes(page: &Page) -> Batch {
-    let mut batch = Batch::new();
-    let keys = page.rows().map(|row| row.clustering.to_vec());
-    batch.extend(keys.map(|clustering| Op::Delete { clustering }));
-    batch
+/// Caps the number of rows in a cleanup step.
+pub(crate) fn cleanup_rows(limit: usize) -> usize {
+    limit.min(CLEANUP_ROWS_MAX)
+}
+
+/// Returns a row's key without its first `prefix_bytes` bytes.
+pub(crate) fn strip(prefix_bytes: usize, clustering: &[u8]) -> &[u8] {
+    clustering.get(prefix_bytes..).unwrap_or_default()
 }
 
 #[cfg(test)]

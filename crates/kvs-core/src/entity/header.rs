@@ -1,4 +1,4 @@
-//! The first row of an entity: what it is.
+//! The header: an entity's first row, which stores its type and state.
 //!
 //! ```text
 //! ┌────────┬──────────────────┬──────┬───────┐
@@ -6,15 +6,15 @@
 //! └────────┴──────────────────┴──────┴───────┘
 //! ```
 //!
-//! All entities share one namespace, so a name belongs to the type that used it first. The state is
-//! the type's own: counters, mostly.
+//! All entities share one namespace, so a name belongs to the type that used it first. Each type defines its own state,
+//! which mostly consists of counters.
 //!
-//! That of an entity that ends at some time is [wrapped](crate::format::ending). From its end on the entity reads as
-//! absent ([`unless_expired`]), so the name is free for any type.
+//! The header of an entity with a TTL is [wrapped](with_expiry) in a second one. Once it has expired, the entity reads
+//! as absent ([`unless_expired`]) and any type can reuse the name.
 
 use std::ops::Bound;
 
-use super::history;
+use super::lifecycle::MARKER;
 use crate::codec::Value;
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
@@ -29,17 +29,18 @@ const TAG: u8 = 0x01;
 /// The clustering key of the header.
 pub const CLUSTERING: [u8; 0] = [];
 
-/// What the keys of rows begin with that may be left when their entity is gone. Only a new entity of their type
-/// looks for them; the name is free for others all the same.
+/// The lowest key prefix of [collection](super::Collection) rows. They may outlive their entity without a [garbage
+/// marker](super::lifecycle#the-garbage-marker).
 pub const OUTLASTING: u8 = 0x80;
 
-/// The type of an entity whose rows are being loaded, whatever it will be. It takes no other commands.
+/// The placeholder type of an entity that is being restored. The entity rejects all other commands until the restore
+/// ends.
 pub const LOADING: &str = "loading";
 
-/// The state of the entity `name`, which must be of type `expected`; `None` if it doesn't exist.
+/// Reads the state of the entity `name`; `None` if it doesn't exist.
 ///
 /// # Errors
-/// [`DbaError::WrongType`] if the name belongs to an entity of another type.
+/// [`DbaError::WrongType`] unless the entity's type is `expected`.
 pub async fn load<S: Value>(
     dba: &dyn Dba,
     name: &[u8],
@@ -49,10 +50,10 @@ pub async fn load<S: Value>(
     Ok(load_with_end(dba, name, expected, options).await?.map(|(state, _)| state))
 }
 
-/// [`load`], and when the entity ends, as [`read`] gives it.
+/// Like [`load`], but also returns the expiry time.
 ///
 /// # Errors
-/// Those of [`load`].
+/// Same as [`load`].
 pub async fn load_with_end<S: Value>(
     dba: &dyn Dba,
     name: &[u8],
@@ -63,10 +64,10 @@ pub async fn load_with_end<S: Value>(
     header.map(|header| read(&header, name, expected)).transpose()
 }
 
-/// The state that a header holds, and when the entity ends, in milliseconds since 1970 UTC, if it does.
+/// Decodes a header into its state and its expiry time, in milliseconds since 1970 UTC.
 ///
 /// # Errors
-/// Those of [`load`].
+/// Same as [`load`].
 pub fn read<S: Value>(
     header: &[u8],
     name: &[u8],
@@ -76,10 +77,10 @@ pub fn read<S: Value>(
     Ok((S::from_bytes(state)?, end))
 }
 
-/// [`read`] of a state that is nothing but bytes.
+/// Like [`read`], but returns the state as raw bytes.
 ///
 /// # Errors
-/// Those of [`load`].
+/// Same as [`load`].
 pub fn read_bytes<'a>(
     header: &'a [u8],
     name: &[u8],
@@ -93,44 +94,69 @@ pub fn read_bytes<'a>(
             expected,
         });
     }
-    Ok((state, end(header)))
+    Ok((state, expires_at_ms(header)))
 }
 
-/// When the entity of a header ends, if it does.
-fn end(header: &[u8]) -> Option<u64> {
+/// Decodes the state in a header whose type the caller has checked.
+pub fn state<S: Value>(header: &[u8]) -> Result<S> {
+    S::from_bytes(decode(header)?.1)
+}
+
+/// Returns the expiry time in a header, in milliseconds since 1970 UTC.
+pub fn expires_at_ms(header: &[u8]) -> Option<u64> {
     ending::split(header).0
 }
 
-/// Whether the entity of a header has ended.
+/// Returns the same header with another expiry time, or without one.
+///
+/// ```
+/// use kvs_core::entity::header;
+///
+/// let plain = header::encode("counter", &7_u64)?;
+/// let expiring = header::with_expiry(plain.clone(), Some(5_000));
+/// assert_eq!(header::expires_at_ms(&expiring), Some(5_000));
+/// assert_eq!((&*header::kind(&expiring)?, header::state(&expiring)?), ("counter", 7_u64));
+/// assert_eq!(header::with_expiry(expiring, None), plain);
+/// # Ok::<(), kvs_core::DbaError>(())
+/// ```
+pub fn with_expiry(header: Vec<u8>, expires_at_ms: Option<u64>) -> Vec<u8> {
+    match (ending::split(&header), expires_at_ms) {
+        ((None, _), None) => header,
+        ((Some(_), plain), None) => plain.to_vec(),
+        ((_, plain), Some(expires_at_ms)) => ending(plain, expires_at_ms),
+    }
+}
+
+/// Returns whether the entity with this header has expired.
 pub(crate) fn has_ended(header: &[u8], now_ms: u64) -> bool {
-    end(header).is_some_and(|end| end <= now_ms)
+    expires_at_ms(header).is_some_and(|at_ms| at_ms <= now_ms)
 }
 
-/// A header as it was read, if its entity has not ended. Whoever hands out rows of entities sees to this, so that
-/// nobody else has to.
+/// Returns the header unless it has expired. Every store applies this when it reads a header, so data types don't have
+/// to.
 pub fn unless_expired(header: Option<Vec<u8>>, now_ms: impl FnOnce() -> u64) -> Option<Vec<u8>> {
-    header.filter(|header| end(header).is_none_or(|end| now_ms() < end))
+    header.filter(|header| expires_at_ms(header).is_none_or(|at_ms| now_ms() < at_ms))
 }
 
-/// The header's bytes.
+/// Encodes a header without a TTL.
 pub fn encode<S: Value>(kind: &'static str, state: &S) -> Result<Vec<u8>> {
-    let mut bytes = begin(kind, 16)?;
+    let mut bytes = encode_type(kind, 16)?;
     state.encode_into(&mut bytes)?;
     Ok(bytes)
 }
 
-/// [`encode`] of a state that is nothing but bytes.
+/// Like [`encode`], for a state of raw bytes.
 ///
 /// # Errors
-/// The type's name is too long.
+/// Fails if the type name is longer than 255 bytes.
 pub fn encode_bytes(kind: &'static str, state: &[u8]) -> Result<Vec<u8>> {
-    let mut bytes = begin(kind, state.len())?;
+    let mut bytes = encode_type(kind, state.len())?;
     bytes.extend_from_slice(state);
     Ok(bytes)
 }
 
-/// What stands before the state, with room for that.
-fn begin(kind: &'static str, state_bytes: usize) -> Result<Vec<u8>> {
+/// Encodes the tag and the type name, and reserves capacity for the state.
+fn encode_type(kind: &'static str, state_bytes: usize) -> Result<Vec<u8>> {
     let length =
         u8::try_from(kind.len()).map_err(|error| DbaError::encode("entity type", error))?;
     let mut bytes = Vec::with_capacity(2 + kind.len() + state_bytes);
@@ -139,22 +165,22 @@ fn begin(kind: &'static str, state_bytes: usize) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The type of the entity `name`, as in `feed`; `None` if there is no such entity.
+/// Reads the type name of the entity `name`, such as `feed`; `None` if it doesn't exist.
 pub async fn type_of(dba: &dyn Dba, name: &[u8]) -> Result<Option<String>> {
     let Some(bytes) = dba.get(&Key::new(name, CLUSTERING)).await? else { return Ok(None) };
     Ok(Some(kind(&bytes)?))
 }
 
-/// The type that a header says, of which only the beginning need be there.
-pub(crate) fn kind(header: &[u8]) -> Result<String> {
+/// Returns the type name in a header. The header may be truncated after the name.
+pub fn kind(header: &[u8]) -> Result<String> {
     let (found, _) = decode(header)?;
     Ok(found.escape_ascii().to_string())
 }
 
-/// Removes the header of an entity of type `expected` that has nothing left but results of commands, so that
-/// its name is free; `false` if there is something, or something else.
+/// Frees the name of an empty entity by deleting its header. Returns `false` if the entity's type isn't `expected`, or
+/// if it has rows other than command results.
 pub async fn vacate(dba: &dyn Dba, name: &[u8], expected: &str) -> Result<bool> {
-    let own = (Bound::Included(vec![history::PREFIX + 1]), Bound::Excluded(vec![OUTLASTING]));
+    let own = (Bound::Excluded(MARKER.to_vec()), Bound::Excluded(vec![OUTLASTING]));
     if type_of(dba, name).await?.as_deref() != Some(expected)
         || !dba.scan(name, &Scan::range(own).limit(1)).await?.is_empty()
     {
@@ -166,8 +192,8 @@ pub async fn vacate(dba: &dyn Dba, name: &[u8], expected: &str) -> Result<bool> 
 
 fn decode(bytes: &[u8]) -> Result<(&[u8], &[u8])> {
     let [TAG, length, rest @ ..] = ending::split(bytes).1 else {
-        return Err(DbaError::decode("entity header", "its tag is unknown"));
+        return Err(DbaError::decode("entity header", "unknown tag"));
     };
     let split = rest.split_at_checked(usize::from(*length));
-    split.ok_or_else(|| DbaError::decode("entity header", "its type is cut off"))
+    split.ok_or_else(|| DbaError::decode("entity header", "truncated type name"))
 }

@@ -1,20 +1,20 @@
-//! What can go wrong when a score is set.
+//! Errors of setting a score.
 
 use kvs_core::{DbaError, Outcome};
 use thiserror::Error;
 
-/// Why a score was not set.
+/// The reason why a score was not set.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum LeaderboardError {
-    /// The score would be infinite or no number. Not applied; final.
+    /// The score would be infinite or NaN. Nothing was changed, and a retry won't help.
     #[error("leaderboard {name:?}: the score of {member:?} would be {score}; it has to be finite")]
     NotFinite {
-        /// The leaderboard.
+        /// The leaderboard's name.
         name: String,
-        /// The member's ordered bytes, made printable: of a string, the string.
+        /// The member's ordered encoding, escaped. For a string, that is the string itself.
         member: String,
-        /// The score that was refused.
+        /// The rejected score.
         score: f64,
     },
 
@@ -24,7 +24,7 @@ pub enum LeaderboardError {
 }
 
 impl LeaderboardError {
-    /// Whether anything may have changed.
+    /// Returns whether the call may have changed anything.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::NotFinite { .. } => Outcome::NotApplied,
@@ -32,12 +32,12 @@ impl LeaderboardError {
         }
     }
 
-    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
     pub fn is_conflict(&self) -> bool {
         matches!(self, Self::Dba(error) if error.is_conflict())
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::NotFinite { .. } => false,

@@ -1,28 +1,30 @@
 //! The leaderboard.
 
-mod change;
 mod command;
+mod write;
 mod error;
-mod lines;
-mod order;
+mod entries;
+mod ranking;
 mod standing;
 mod state;
-mod table;
+mod queries;
 
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use kvs_core::env::{Random, SystemRandom};
+use kvs_core::entity::lifecycle::{RowLayout, prefix_range};
+use kvs_core::env::Random;
 use kvs_core::{CallOptions, Dba, Result, Value, Versioned};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::rows::Rows;
+use crate::generation::Generation;
+use kvs_core::entity::{Rows, header};
 use standing::encode_member;
 use state::State;
 
-pub use change::MEMBERS_AT_ONCE_MAX;
 pub use command::{AROUND_MAX, LeaderboardCommand};
+pub use write::MEMBERS_AT_ONCE_MAX;
 pub use error::LeaderboardError;
 pub use standing::{MEMBER_BYTES_MAX, Standing};
 
@@ -71,14 +73,12 @@ pub use standing::{MEMBER_BYTES_MAX, Standing};
 /// ```
 pub struct Leaderboard<M> {
     rows: Rows,
-    random: Arc<dyn Random>,
     members: PhantomData<fn() -> M>,
 }
 
 impl<M> Clone for Leaderboard<M> {
     fn clone(&self) -> Self {
-        let (rows, random) = (self.rows.clone(), self.random.clone());
-        Self { rows, random, members: PhantomData }
+        Self { rows: self.rows.clone(), members: PhantomData }
     }
 }
 
@@ -89,10 +89,21 @@ where
     /// The type in the header of a leaderboard.
     pub const TYPE: &'static str = "leaderboard";
 
+    /// Where a leaderboard keeps its rows.
+    pub const LAYOUT: RowLayout = RowLayout {
+        live_rows: |header| {
+            let Versioned::<State>(state) = header::state(header)?;
+            Ok(prefix_range(state.generation.prefix()))
+        },
+        with_generation: Some(|header, random| {
+            let Versioned::<State>(state) = header::state(header)?;
+            State { generation: Generation::from_random(random), ..state }.header(Self::TYPE)
+        }),
+    };
+
     /// The leaderboard `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
-        let random = Arc::new(SystemRandom);
-        Self { rows: Rows::new(dba, name.as_ref()), random, members: PhantomData }
+        Self { rows: Rows::new(dba, name.as_ref()), members: PhantomData }
     }
 
     /// The same leaderboard, with other options for its calls.
@@ -105,7 +116,7 @@ where
     /// score is set. Who can foresee the seed can choose members that make it slow.
     #[must_use]
     pub fn with_random(self, random: Arc<dyn Random>) -> Self {
-        Self { random, ..self }
+        Self { rows: self.rows.with_random(random), ..self }
     }
 
     /// The score of a member; `None` if it has none. Two small reads.
@@ -117,7 +128,7 @@ where
 
     /// How many members there are. One small read.
     pub async fn len(&self) -> Result<u64> {
-        Ok(self.state().await?.map_or(0, |state| state.table.len()))
+        Ok(self.state().await?.map_or(0, |state| state.representation.len()))
     }
 
     /// Whether there are no members. One small read.
@@ -126,8 +137,8 @@ where
     }
 
     async fn state(&self) -> Result<Option<State>> {
-        let state: Option<Versioned<State>> = self.rows.state(Self::TYPE).await?;
-        Ok(state.map(|state| state.0))
+        let found = self.rows.state(Self::TYPE).await?;
+        Ok(found.map(|(Versioned(state), expires_at_ms)| State { expires_at_ms, ..state }))
     }
 
     /// The score of a member of the board with this stored state.

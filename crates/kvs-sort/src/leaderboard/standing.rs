@@ -1,4 +1,4 @@
-//! Lines of the table, and their keys in its skip list.
+//! Leaderboard entries and their sort keys.
 
 use kvs_core::Result;
 use kvs_core::codec::ordered;
@@ -10,25 +10,25 @@ use super::state::KIND_BYTES;
 use crate::generation::PREFIX_BYTES_MAX;
 use crate::skip_list::LEVEL_BYTES;
 
-/// The bytes of a score in a key.
+/// The size of a score in a sort key, in bytes.
 const SCORE_BYTES: usize = size_of::<f64>();
 
 /// The longest member of a [`Leaderboard`](crate::Leaderboard), in bytes of its ordered encoding.
 pub const MEMBER_BYTES_MAX: usize =
     CLUSTERING_BYTES_MAX - PREFIX_BYTES_MAX - KIND_BYTES - LEVEL_BYTES - SCORE_BYTES;
 
-/// A line of a leaderboard.
+/// An entry of a leaderboard.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Standing<M> {
-    /// The place in the table: 1 is the best.
+    /// The rank; 1 is the best.
     pub rank: u64,
-    /// Who.
+    /// The member.
     pub member: M,
-    /// With how many points.
+    /// The member's score.
     pub score: f64,
 }
 
-/// The member's ordered bytes.
+/// Returns the member's ordered encoding.
 pub(super) fn encode_member<M: Serialize>(member: &M) -> Result<Vec<u8>> {
     checked(ordered::to_bytes(member)?)
 }
@@ -38,7 +38,7 @@ pub(super) fn checked(member: Vec<u8>) -> Result<Vec<u8>> {
     Ok(member)
 }
 
-/// The key of a line: highest score first, then in the order of members.
+/// Returns the sort key of an entry: by descending score, then by member.
 pub(super) fn key(score: f64, member: &[u8]) -> Result<Vec<u8>> {
     let mut key = Vec::with_capacity(SCORE_BYTES + member.len());
     ordered::encode_into(&mut key, &-score)?;
@@ -47,12 +47,12 @@ pub(super) fn key(score: f64, member: &[u8]) -> Result<Vec<u8>> {
 }
 
 impl<M: DeserializeOwned> Standing<M> {
-    /// The line with this key.
+    /// Decodes the entry with this sort key.
     pub(super) fn read(rank: u64, key: &[u8]) -> Result<Self> {
         let (negated, member): (f64, M) = ordered::from_bytes(key)?;
         Ok(Self { rank, member, score: 0.0 - negated })
     }
-    /// The lines with these keys, of which the first has this rank.
+    /// Decodes consecutive entries, of which the first has this rank.
     pub(super) fn read_all(
         rank: u64,
         keys: impl IntoIterator<Item = Vec<u8>>,

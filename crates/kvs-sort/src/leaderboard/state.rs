@@ -1,92 +1,94 @@
-//! What a leaderboard knows of itself, and where its rows are.
+//! A leaderboard's header and row keys.
 
 use kvs_core::codec::Initial;
 use kvs_core::entity::header;
 use kvs_core::{Result, Schema, Value, Versioned};
 use serde::{Deserialize, Serialize};
 
-use super::lines::Lines;
-use super::order::Order;
+use super::entries::Entries;
+use super::ranking::Ranking;
 use super::standing::key;
 use crate::generation::Generation;
-use crate::rows::Rows;
+use kvs_core::entity::Rows;
 use crate::skip_list::{Shape, SkipList};
 
-/// What follows the generation in the key of a member's row; the member follows.
+/// The byte after the generation in a member row's key.
 const MEMBERS: u8 = 0x00;
-/// What follows the generation in the keys of the skip list's rows.
+/// The byte after the generation in a skip list node's key.
 const NODES: u8 = 0x01;
-/// What follows the generation in the key of a line's row; the line follows.
-const LINES: u8 = 0x02;
-/// The bytes that tell them apart.
+/// The byte after the generation in an index row's key.
+const INDEX_ROWS: u8 = 0x02;
+/// The size of that byte.
 pub(super) const KIND_BYTES: usize = 1;
 
-/// What a leaderboard knows of itself.
+/// The state in a leaderboard's header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct State {
     pub(super) generation: Generation,
-    pub(super) table: Table,
+    pub(super) representation: Representation,
+    #[serde(skip)]
+    pub(super) expires_at_ms: Option<u64>,
 }
 
-/// How the lines of the table are stored.
+/// How the ranking is stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Table {
-    /// In the nodes of a skip list, which tell the ranks.
-    Nodes(Shape),
-    /// Each as a row of its own, of which the store keeps count.
-    Lines {
-        /// How many there are.
+pub(super) enum Representation {
+    /// As an indexable skip list.
+    SkipList(Shape),
+    /// As one index row per entry, which the store counts.
+    IndexRows {
+        /// The number of entries.
         len: u64,
-        /// Whether nodes are left of the time before.
+        /// Whether unused skip list nodes remain.
         has_nodes: bool,
     },
-    /// In nodes, and those up to this key also as rows: each change takes the next ones along.
-    Moving(Shape, Vec<u8>),
-    /// Not at all: there are so few that the store makes them of the scores when it counts.
-    Scores {
-        /// How many there are.
+    /// As a skip list whose entries up to this key also have index rows. Each write migrates some more.
+    Migrating(Shape, Vec<u8>),
+    /// Not at all: the leaderboard is small enough for the store to sort its scores in memory.
+    Derived {
+        /// The number of entries.
         len: u64,
-        /// Whether nodes are left of the time before.
+        /// Whether unused skip list nodes remain.
         has_nodes: bool,
     },
 }
 
-/// The most lines that are not stored when a change begins.
-const FEW: u64 = 1_000;
+/// The maximum number of entries without a stored ranking at the start of a write.
+const DERIVED_MAX: u64 = 1_000;
 
-impl Table {
-    /// An empty table of which the store keeps count.
-    pub(super) const COUNTED: Self = Self::Scores { len: 0, has_nodes: false };
+impl Representation {
+    /// An empty ranking in a store that computes ranks.
+    pub(super) const COUNTED: Self = Self::Derived { len: 0, has_nodes: false };
 
-    /// How many lines there are.
+    /// Returns the number of entries.
     pub(super) fn len(&self) -> u64 {
         match self {
-            Self::Nodes(shape) | Self::Moving(shape, _) => shape.len(),
-            Self::Lines { len, .. } | Self::Scores { len, .. } => *len,
+            Self::SkipList(shape) | Self::Migrating(shape, _) => shape.len(),
+            Self::IndexRows { len, .. } | Self::Derived { len, .. } => *len,
         }
     }
 
-    /// Whether it has left its nodes behind.
+    /// Returns whether unused skip list nodes remain.
     pub(super) fn has_nodes(&self) -> bool {
-        let (Self::Lines { has_nodes, .. } | Self::Scores { has_nodes, .. }) = self else {
+        let (Self::IndexRows { has_nodes, .. } | Self::Derived { has_nodes, .. }) = self else {
             return false;
         };
         *has_nodes
     }
 
-    /// Says that the nodes are deleted.
+    /// Records that the unused nodes are deleted.
     pub(super) fn forget_nodes(&mut self) {
-        if let Self::Lines { has_nodes, .. } | Self::Scores { has_nodes, .. } = self {
+        if let Self::IndexRows { has_nodes, .. } | Self::Derived { has_nodes, .. } = self {
             *has_nodes = false;
         }
     }
 }
 
-/// What is stored of a table in nodes, also for releases that know no other.
+/// The state of a leaderboard with a skip list, which every release can read.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StateV1 {
     generation: Generation,
-    table: Shape,
+    representation: Shape,
 }
 
 impl Schema for StateV1 {
@@ -98,7 +100,7 @@ impl Schema for StateV1 {
     }
 }
 
-/// The same fields as today, of a table without stored counts.
+/// The state of a leaderboard without stored counts. It has the same fields as the current version.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StateV2(State);
 
@@ -106,8 +108,8 @@ impl Schema for StateV2 {
     const VERSION: u32 = 2;
     type Previous = StateV1;
 
-    fn migrate(StateV1 { generation, table }: StateV1) -> Self {
-        Self(State { generation, table: Table::Nodes(table) })
+    fn migrate(StateV1 { generation, representation }: StateV1) -> Self {
+        Self(State { generation, representation: Representation::SkipList(representation), expires_at_ms: None })
     }
 }
 
@@ -121,84 +123,85 @@ impl Schema for State {
 }
 
 impl State {
-    /// The header of an entity of type `kind` with this state.
+    /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn header(&self, kind: &'static str) -> Result<Vec<u8>> {
-        match self.table {
-            Table::Nodes(table) => {
-                header::encode(kind, &StateV1 { generation: self.generation.clone(), table })
+        let header = match self.representation {
+            Representation::SkipList(representation) => {
+                header::encode(kind, &StateV1 { generation: self.generation.clone(), representation })
             }
-            Table::Lines { .. } => header::encode(kind, &Versioned(self.clone())),
+            Representation::IndexRows { .. } => header::encode(kind, &Versioned(self.clone())),
             _ => header::encode(kind, &Versioned(StateV2(self.clone()))),
-        }
+        };
+        Ok(header::with_expiry(header?, self.expires_at_ms))
     }
 
-    /// What the keys of one kind of rows begin with.
+    /// Returns the key prefix of one kind of row.
     fn prefix(&self, kind: u8) -> Vec<u8> {
         let mut prefix = self.generation.prefix();
         prefix.push(kind);
         prefix
     }
 
-    /// What the keys of the skip list's rows begin with.
+    /// Returns the key prefix of the skip list's nodes.
     pub(super) fn nodes(&self) -> Vec<u8> {
         self.prefix(NODES)
     }
 
-    /// The key of a member's row.
+    /// Returns the key of a member's row.
     pub(super) fn row(&self, member: &[u8]) -> Vec<u8> {
         [&self.prefix(MEMBERS), member].concat()
     }
 
-    /// Whether there is nothing to know of the leaderboard any more.
-    pub(super) fn is_void(&self) -> bool {
-        self.table.len() == 0 && !self.table.has_nodes() && self.generation.is_swept()
+    /// Returns whether the leaderboard has neither members nor rows to clean up, so that its header can be deleted.
+    pub(super) fn is_deletable(&self) -> bool {
+        self.representation.len() == 0 && !self.representation.has_nodes() && self.generation.is_swept()
     }
 
-    /// The lines of the table.
-    pub(super) fn order<'a>(&self, rows: &'a Rows) -> Order<'a> {
+    /// Opens the ranking.
+    pub(super) fn ranking<'a>(&self, rows: &'a Rows) -> Ranking<'a> {
         let nodes = |shape| SkipList::new(rows, self.nodes(), shape);
-        match &self.table {
-            Table::Nodes(shape) => Order::Nodes(nodes(*shape)),
-            Table::Lines { len, has_nodes } => {
-                Order::Lines { lines: self.lines(rows, *len), has_nodes: *has_nodes }
+        match &self.representation {
+            Representation::SkipList(shape) => Ranking::SkipList(nodes(*shape)),
+            Representation::IndexRows { len, has_nodes } => {
+                Ranking::IndexRows { entries: self.entries(rows, *len), has_nodes: *has_nodes }
             }
-            Table::Scores { len, has_nodes } => {
-                let lines = Lines::new(rows, self.prefix(MEMBERS), Some(line), *len);
-                Order::Scores { lines, has_nodes: *has_nodes }
+            Representation::Derived { len, has_nodes } => {
+                let entries = Entries::new(rows, self.prefix(MEMBERS), Some(sort_key), *len);
+                Ranking::Derived { entries, has_nodes: *has_nodes }
             }
-            Table::Moving(shape, moved) => Order::Moving {
+            Representation::Migrating(shape, migrated) => Ranking::Migrating {
                 nodes: nodes(*shape),
-                lines: self.lines(rows, 0),
-                moved: moved.clone(),
+                entries: self.entries(rows, 0),
+                migrated: migrated.clone(),
             },
         }
     }
 
-    /// The same for a writer where the store keeps count: a long table that is stored otherwise becomes rows.
-    pub(super) async fn moving<'a>(&self, rows: &'a Rows) -> Result<Order<'a>> {
-        let len = self.table.len();
-        let table = match &self.table {
-            Table::Nodes(_) if len <= FEW => Table::Scores { len, has_nodes: len > 0 },
-            Table::Nodes(shape) => Table::Moving(*shape, Vec::new()),
-            table => table.clone(),
+    /// Opens the ranking for a write in a store that computes ranks. A large ranking is converted to index rows.
+    pub(super) async fn ranking_for_counted_write<'a>(&self, rows: &'a Rows) -> Result<Ranking<'a>> {
+        let len = self.representation.len();
+        let representation = match &self.representation {
+            Representation::SkipList(_) if len <= DERIVED_MAX => Representation::Derived { len, has_nodes: len > 0 },
+            Representation::SkipList(shape) => Representation::Migrating(*shape, Vec::new()),
+            representation => representation.clone(),
         };
-        match (Self { table, ..self.clone() }).order(rows) {
-            Order::Scores { lines: scores, has_nodes } if len > FEW => {
-                let mut lines = self.lines(rows, 0);
-                scores.all().await?.iter().for_each(|line| lines.insert(line));
-                Ok(Order::Lines { lines, has_nodes })
+        match (Self { representation, ..self.clone() }).ranking(rows) {
+            Ranking::Derived { entries: scores, has_nodes } if len > DERIVED_MAX => {
+                let mut entries = self.entries(rows, 0);
+                scores.all().await?.iter().for_each(|line| entries.insert(line));
+                Ok(Ranking::IndexRows { entries, has_nodes })
             }
-            order => order.move_on(len).await,
+            order => order.migrate_step(len).await,
         }
     }
 
-    /// The same for a writer where nobody keeps count, as the board was loaded from elsewhere: a table that isn't stored
-    /// gets nodes, which tell the ranks.
-    pub(super) async fn telling<'a>(&self, rows: &'a Rows, random: u64) -> Result<Order<'a>> {
-        match self.order(rows) {
-            Order::Scores { lines, has_nodes: false } => {
-                let mut nodes = Order::Nodes(SkipList::new(rows, self.nodes(), Shape::new(random)));
-                for line in lines.all().await? {
+    /// Opens the ranking for a write in a store that doesn't compute ranks. A restored leaderboard without a stored
+    /// ranking gets a skip list.
+    pub(super) async fn ranking_for_uncounted_write<'a>(&self, rows: &'a Rows, random: u64) -> Result<Ranking<'a>> {
+        match self.ranking(rows) {
+            Ranking::Derived { entries, has_nodes: false } => {
+                let mut nodes = Ranking::SkipList(SkipList::new(rows, self.nodes(), Shape::new(random)));
+                for line in entries.all().await? {
                     nodes.insert(&line).await?;
                 }
                 Ok(nodes)
@@ -207,12 +210,12 @@ impl State {
         }
     }
 
-    fn lines<'a>(&self, rows: &'a Rows, len: u64) -> Lines<'a> {
-        Lines::new(rows, self.prefix(LINES), None, len)
+    fn entries<'a>(&self, rows: &'a Rows, len: u64) -> Entries<'a> {
+        Entries::new(rows, self.prefix(INDEX_ROWS), None, len)
     }
 }
 
-/// The line of a member, from the member's row.
-fn line(member: &[u8], score: &[u8]) -> Result<Vec<u8>> {
+/// Derives a member's sort key from its row.
+fn sort_key(member: &[u8], score: &[u8]) -> Result<Vec<u8>> {
     key(f64::from_bytes(score)?, member)
 }

@@ -1,11 +1,11 @@
-//! Some keys in a row, in one piece of memory.
+//! A list of keys in one contiguous buffer.
 
 use std::fmt;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Keys in order. Reading them back takes two allocations, however many they are.
+/// Sorted keys. Decoding takes two allocations, whatever their number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Keys {
     lengths: Vec<usize>,
@@ -17,7 +17,7 @@ impl Keys {
         self.lengths.len()
     }
 
-    /// Whether the lengths are those of the bytes; the other methods rely on it.
+    /// Returns whether the lengths add up to the size of the buffer. The other methods rely on that.
     pub(super) fn is_valid(&self) -> bool {
         let total = self.lengths.iter().try_fold(0_usize, |sum, length| sum.checked_add(*length));
         total == Some(self.bytes.0.len())
@@ -36,7 +36,7 @@ impl Keys {
         self.iter().nth(at)
     }
 
-    /// Puts a key before the one at `at`.
+    /// Inserts a key at index `at`.
     pub(super) fn insert(&mut self, at: usize, key: &[u8]) {
         let offset = self.offset(at);
         self.bytes.0.splice(offset..offset, key.iter().copied());
@@ -49,7 +49,7 @@ impl Keys {
         self.bytes.0.drain(offset..offset + length);
     }
 
-    /// Takes away the keys from `at` on.
+    /// Removes and returns the keys from index `at` on.
     pub(super) fn split_off(&mut self, at: usize) -> Self {
         let bytes = Bytes(self.bytes.0.split_off(self.offset(at)));
         Self { lengths: self.lengths.split_off(at), bytes }
@@ -65,7 +65,7 @@ impl Keys {
     }
 }
 
-/// Bytes that `serde` gets to see in one piece. (A `Vec<u8>` is a list of numbers to it.)
+/// Bytes that `serde` encodes as one byte string. It would treat a `Vec<u8>` as a sequence of numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Bytes(Vec<u8>);
 

@@ -1,16 +1,16 @@
 //! An indexable skip list whose nodes are rows.
 //!
 //! # The problem
-//! An ordered store finds a key at once, but it can't tell how many keys lie before it: it would
-//! have to count them. A balanced tree with sizes in its nodes can, but its shape depends on its
-//! past, and rebalancing it writes nodes that have nothing to do with the change.
+//! An ordered store finds a key quickly, but can only compute its rank by counting the keys before it. A balanced tree
+//! with subtree sizes answers ranks, but its shape depends on its history, and rebalancing writes nodes unrelated to
+//! the change.
 //!
 //! # The structure
-//! A skip list (Pugh, *Skip Lists: A Probabilistic Alternative to Balanced Trees*, 1990) has every
-//! key on level 0. A random few of them, one in a *fan-out*, are also on level 1, of those the same
-//! share on level 2, and so on. An indexable one (Pugh, *A Skip List Cookbook*, 1990) keeps with
-//! each key on a level its *width*: how many keys of the list lie from it up to the next one on that
-//! level. Here, with the keys `a` to `i`, of which `c`, `e` and `h` reach level 1 and `e` level 2:
+//! A skip list (Pugh, *Skip Lists: A Probabilistic Alternative to Balanced Trees*, 1990) has every key on level 0. One
+//! key in *fan-out*, chosen at random, is also on level 1, the same fraction of those on level 2, and so on. An
+//! indexable skip list (Pugh, *A Skip List Cookbook*, 1990) stores a *width* with each key on each level: the number of
+//! keys from it up to the next key on that level. This example has the keys `a` to `i`, of which `c`, `e` and `h` reach
+//! level 1, and `e` level 2:
 //!
 //! ```text
 //! level 2   (∙ 4)                         (e 5)
@@ -18,13 +18,13 @@
 //! level 0            a      b      c      d      e      f      g      h      i
 //! ```
 //!
-//! How many keys lie before `i`? Level 2: 4 before `e`. Level 1, from `e` on: 3 more before `h`.
-//! Level 0, from `h` on: 1 more. Together 8.
+//! The rank of `i` is 8: level 2 counts 4 keys before `e`, level 1 counts 3 more from `e` to `h`, and level 0 counts 1
+//! more from `h`.
 //!
-//! A row for each key and level would make long scans through rows that every change rewrites, and
-//! a store that appends steps over all their old versions. So what lies on a level from one key of
-//! the level above up to the next is one row, a *node* (Golovin, *The B-Skip-List: A Simpler Uniquely
-//! Represented Alternative to B-Trees*, 2010). To go down a level is one get. In the example:
+//! One row per key and level would mean long scans over rows that every change rewrites, and an LSM tree would step
+//! over all their old versions. So the keys of a level between two keys of the level above form one row, a *node*
+//! (Golovin, *The B-Skip-List: A Simpler Uniquely Represented Alternative to B-Trees*, 2010). Descending one level is
+//! one point read. The example has these rows:
 //!
 //! | row | node |
 //! |---|---|
@@ -36,31 +36,29 @@
 //! | level 0, `e` | 1 `f` 1 `g` 1 |
 //! | level 0, `h` | 1 `i` 1 |
 //!
-//! To insert a key is to walk down to it and to add 1 to the widths on the way. On the highest level
-//! that it reaches it is added to the node, and below that it cuts the nodes in two; the walk has
-//! counted how many keys lie left of the cut. To remove one is the reverse.
+//! An insertion descends to the key and adds 1 to each width on its path. It adds the key to the node on the key's
+//! highest level, and splits the nodes below; the descent has counted the keys left of each split. A removal does the
+//! reverse.
 //!
-//! # Towers
-//! How high a key reaches is not drawn and remembered but derived: from a hash (XXH3) of its bytes
-//! under the list's secret seed. So the rows depend on nothing but the seed and the keys that are
-//! in. The order in which they came and what was removed in between have no influence, ascending
-//! order is as good as any, and who doesn't know the seed can't choose keys that make bad towers.
+//! # Heights
+//! A key's height is not drawn at random and stored, but derived from the XXH3 hash of the key under the list's secret
+//! seed. So the rows depend only on the seed and the current keys, not on the order of insertions and removals.
+//! Ascending order is as fast as any other, and an attacker who doesn't know the seed can't choose keys that unbalance
+//! the list.
 //!
 //! # Rows
 //! | key, after the list's prefix | value |
 //! |---|---|
 //! | level | the first node of the level |
-//! | level, key | the node that begins with this key |
+//! | level, key | the node that starts with this key |
 //!
-//! How many keys and levels there are, the seed and the fan-out are the [`Shape`], which the list's
-//! owner keeps. An empty list has no rows.
+//! The caller stores the [`Shape`]: the number of keys and levels, the seed and the fan-out. An empty list has no rows.
 //!
-//! # Reading beside a writer
-//! Changes are atomic, but a walk makes several calls. If a node is gone when the walk gets there,
-//! or doesn't hold as many keys as the one above said, then a writer came in between; the operation
-//! gives `None` and has to begin again with the present shape. What it finds otherwise is off by no
-//! more than the number of changes made meanwhile, as the rest of the walk sees each of them or not.
-//! To a writer the same is damage.
+//! # Concurrent reads
+//! Changes are atomic, but a descent makes several reads. If a node is missing, or its total width differs from what
+//! its parent said, a concurrent write has interfered. The operation then returns `None`, and the caller retries with
+//! the current shape. Otherwise the result is off by at most the number of concurrent changes. A writer holds the lock,
+//! so it treats the same mismatch as corruption.
 
 mod keys;
 mod node;
@@ -73,23 +71,22 @@ use kvs_core::{Batch, DbaError, Result};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::rows::Rows;
+use kvs_core::entity::Rows;
 use node::Node;
 use nodes::Nodes;
 use walk::Step;
 
-/// One key in 16 reaches the next level. Fewer would make longer nodes to write, more would make
-/// more of them to read.
+/// One key in 16 reaches the next level. A higher fan-out means larger nodes to write, a lower one more nodes to read.
 const FAN_OUT: usize = 1 << FAN_OUT_BITS;
 const FAN_OUT_BITS: u8 = 4;
 
-/// Enough for 16⁹ keys; with more the topmost node would grow, and no harm done.
+/// Enough for 16⁹ keys. With more, the top node just grows.
 const LEVELS_MAX: u8 = 8;
 
-/// The bytes that a list puts in front of a key, after its own prefix.
+/// The number of bytes between the list's prefix and a key.
 pub(crate) const LEVEL_BYTES: usize = 1;
 
-/// What the owner of a list keeps of it.
+/// The list's metadata, which the caller stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Shape {
     seed: u64,
@@ -100,22 +97,22 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
-    /// An empty list. Towers depend on `seed`, which nobody else should know.
+    /// Returns an empty list. Heights depend on `seed`, which must stay secret.
     pub(crate) fn new(seed: u64) -> Self {
         Self { seed, fan_out_bits: FAN_OUT_BITS, top: 0, len: 0 }
     }
 
-    /// An empty list with the same towers.
+    /// Returns an empty list with the same seed.
     pub(crate) fn emptied(self) -> Self {
         Self { top: 0, len: 0, ..self }
     }
 
-    /// How many keys there are.
+    /// Returns the number of keys.
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
-    /// The highest level that `key` reaches.
+    /// Returns the highest level that `key` reaches.
     fn height(&self, key: &[u8]) -> u8 {
         let zeros = xxh3_64_with_seed(key, self.seed).trailing_zeros();
         let height = zeros.checked_div(self.fan_out_bits.into()).unwrap_or_default();
@@ -123,10 +120,10 @@ impl Shape {
     }
 }
 
-/// A list among the rows of an entity. Keys are not empty.
+/// A skip list in the rows of an entity. Keys must not be empty.
 ///
-/// Changes are collected, and seen by what follows; [`finish`](Self::finish) gives them. After an
-/// error the list is worthless.
+/// Changes are buffered, and visible to later calls; [`finish`](Self::finish) returns them. After an error the list
+/// must be dropped.
 pub(crate) struct SkipList<'a> {
     nodes: Nodes<'a>,
     prefix: Vec<u8>,
@@ -134,19 +131,19 @@ pub(crate) struct SkipList<'a> {
 }
 
 impl<'a> SkipList<'a> {
-    /// The list of this shape in the rows that begin with `prefix`.
+    /// Opens the list with this shape in the rows that start with `prefix`.
     pub(crate) fn new(rows: &'a Rows, prefix: Vec<u8>, shape: Shape) -> Self {
         Self { nodes: Nodes::new(rows), prefix, shape }
     }
 
-    /// The writes that make the changes, and the list's shape after them.
+    /// Returns the buffered writes and the resulting shape.
     pub(crate) fn finish(self) -> Result<(Batch, Shape)> {
         Ok((self.nodes.into_batch()?, self.shape))
     }
 
-    /// Adds a key; `false` if it was there.
+    /// Inserts a key, and returns whether it is new.
     pub(crate) async fn insert(&mut self, key: &[u8]) -> Result<bool> {
-        let walk = self.walk_to(key).await?.ok_or_else(damaged)?;
+        let walk = self.walk_to(key).await?.ok_or_else(corrupt)?;
         if walk.found {
             return Ok(false);
         }
@@ -154,18 +151,18 @@ impl<'a> SkipList<'a> {
         let mut steps = walk.steps;
         let levels = if self.shape.len == 0 { 0 } else { self.shape.top.saturating_add(1) };
         for level in levels..=height {
-            // Nothing reached this level so far: it is one span.
+            // A new level starts as a single span.
             self.nodes.add(self.row(level, &[]), Node::new(self.shape.len));
             steps.push(Step { level, ..Step::default() });
         }
         for Step { level, node, span, before } in steps {
-            let left = walk.rank.checked_sub(before).ok_or_else(damaged)?;
+            let left = walk.rank.checked_sub(before).ok_or_else(corrupt)?;
             let node = self.node(level, &node).await?;
             match level.cmp(&height) {
-                Ordering::Greater => node.grow(span).ok_or_else(damaged)?,
-                Ordering::Equal => node.cut(span, left, key).ok_or_else(damaged)?,
+                Ordering::Greater => node.grow(span).ok_or_else(corrupt)?,
+                Ordering::Equal => node.cut(span, left, key).ok_or_else(corrupt)?,
                 Ordering::Less => {
-                    let next = node.split(span, left).ok_or_else(damaged)?;
+                    let next = node.split(span, left).ok_or_else(corrupt)?;
                     self.nodes.add(self.row(level, key), next);
                 }
             }
@@ -175,9 +172,9 @@ impl<'a> SkipList<'a> {
         Ok(true)
     }
 
-    /// Removes a key; `false` if it was not there.
+    /// Removes a key, and returns whether it existed.
     pub(crate) async fn remove(&mut self, key: &[u8]) -> Result<bool> {
-        let walk = self.walk_to(key).await?.ok_or_else(damaged)?;
+        let walk = self.walk_to(key).await?.ok_or_else(corrupt)?;
         if !walk.found {
             return Ok(false);
         }
@@ -187,14 +184,14 @@ impl<'a> SkipList<'a> {
                 Ordering::Greater => self.node(level, &node).await?.shrink(span),
                 Ordering::Equal => self.node(level, &node).await?.join(span, key),
                 Ordering::Less => {
-                    let next = self.nodes.take(self.row(level, key)).await?.ok_or_else(damaged)?;
+                    let next = self.nodes.take(self.row(level, key)).await?.ok_or_else(corrupt)?;
                     self.node(level, &node).await?.merge(next)
                 }
             };
-            changed.ok_or_else(damaged)?;
+            changed.ok_or_else(corrupt)?;
         }
         self.shape.len = self.shape.len.saturating_sub(1);
-        // Levels that nothing reaches any more go.
+        // Drop the levels that have become empty.
         while self.node(self.shape.top, &[]).await?.keys().len() == 0 {
             self.nodes.take(self.row(self.shape.top, &[])).await?;
             let Some(below) = self.shape.top.checked_sub(1) else { break };
@@ -205,7 +202,7 @@ impl<'a> SkipList<'a> {
 
     async fn node(&mut self, level: u8, key: &[u8]) -> Result<&mut Node> {
         let row = self.row(level, key);
-        self.nodes.get(row).await?.ok_or_else(damaged)
+        self.nodes.get(row).await?.ok_or_else(corrupt)
     }
 
     fn row(&self, level: u8, key: &[u8]) -> Vec<u8> {
@@ -213,9 +210,9 @@ impl<'a> SkipList<'a> {
     }
 }
 
-/// What a change finds when its list contradicts itself.
-fn damaged() -> DbaError {
-    DbaError::decode("skip list", "its widths contradict each other")
+/// Returns the error of a writer that finds inconsistent widths.
+fn corrupt() -> DbaError {
+    DbaError::decode("skip list", "the widths are inconsistent")
 }
 
 #[cfg(test)]

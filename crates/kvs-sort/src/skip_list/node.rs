@@ -1,25 +1,25 @@
-//! Nodes: runs of the keys of one level.
+//! A skip list node: a run of keys on one level.
 
 use kvs_core::{DbaError, Result, Value};
 use serde::{Deserialize, Serialize};
 
 use super::keys::Keys;
 
-/// The keys of a level after a key of the level above, up to the next one of those.
+/// The keys of one level between two adjacent keys of the level above.
 ///
-/// They cut what lies there into *spans*: the first one begins with the key above, and one begins
-/// with each key. So there is one more width than keys.
+/// They divide that interval into *spans*: the first starts at the key from the level above, and each key starts
+/// another. So a node has one more width than keys.
 ///
-/// Changes give `None` if the widths contradict each other; the node is worthless then.
+/// Mutating methods return `None` if the widths are inconsistent. The node must then be dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Node {
-    /// How many keys of the whole list lie in each span.
+    /// The number of keys of the whole list in each span.
     widths: Vec<u64>,
     keys: Keys,
 }
 
 impl Node {
-    /// A node without keys: one span.
+    /// Returns a node with one span and no keys.
     pub(super) fn new(width: u64) -> Self {
         Self { widths: vec![width], keys: Keys::default() }
     }
@@ -29,19 +29,19 @@ impl Node {
         if node.keys.is_valid() && node.widths.len() == node.keys.len() + 1 {
             return Ok(node);
         }
-        Err(DbaError::decode("skip list", "the parts of a node don't fit together"))
+        Err(DbaError::decode("skip list", "a node's keys and widths don't match"))
     }
 
     pub(super) fn keys(&self) -> &Keys {
         &self.keys
     }
 
-    /// The span that holds the last key before `key`.
+    /// Returns the span that contains the last key before `key`.
     pub(super) fn span_before(&self, key: &[u8]) -> usize {
         self.keys.iter().take_while(|start| *start < key).count()
     }
 
-    /// The span that holds the key with `position` keys before it in this node.
+    /// Returns the span that contains the key at `position`, counted from the start of this node.
     pub(super) fn span_at(&self, position: u64) -> usize {
         let ends = self.widths.iter().scan(0_u64, |end, width| {
             *end = end.saturating_add(*width);
@@ -50,7 +50,7 @@ impl Node {
         ends.take_while(|end| *end <= position).count()
     }
 
-    /// The key that a span begins with; `None` for the first one.
+    /// Returns the first key of a span; `None` for span 0.
     pub(super) fn start(&self, span: usize) -> Option<&[u8]> {
         self.keys.get(span.checked_sub(1)?)
     }
@@ -59,31 +59,31 @@ impl Node {
         self.widths.get(span).copied()
     }
 
-    /// How many keys lie in the spans before this one.
+    /// Returns the number of keys in the spans before `span`.
     pub(super) fn before(&self, span: usize) -> u64 {
         self.widths.iter().take(span).fold(0, |sum, width| sum.saturating_add(*width))
     }
 
-    /// How many keys lie in all spans.
+    /// Returns the number of keys in all spans.
     pub(super) fn total(&self) -> u64 {
         self.before(self.widths.len())
     }
 
-    /// Adds a key to a span.
+    /// Increments the width of a span.
     pub(super) fn grow(&mut self, span: usize) -> Option<()> {
         let width = self.widths.get_mut(span)?;
         *width = width.checked_add(1)?;
         Some(())
     }
 
-    /// Removes a key from a span.
+    /// Decrements the width of a span.
     pub(super) fn shrink(&mut self, span: usize) -> Option<()> {
         let width = self.widths.get_mut(span)?;
         *width = width.checked_sub(1)?;
         Some(())
     }
 
-    /// Adds `key`, with `left` keys before it in its span: a new span begins with it.
+    /// Inserts `key` after `left` keys of a span, and starts a new span at it.
     pub(super) fn cut(&mut self, span: usize, left: u64, key: &[u8]) -> Option<()> {
         let right = self.halve(span, left)?;
         self.keys.insert(span, key);
@@ -91,7 +91,7 @@ impl Node {
         Some(())
     }
 
-    /// Removes `key`, with which the span after this one begins: the reverse of [`cut`](Self::cut).
+    /// Removes `key`, which starts the span after `span`. The inverse of [`cut`](Self::cut).
     pub(super) fn join(&mut self, span: usize, key: &[u8]) -> Option<()> {
         if self.keys.get(span)? != key {
             return None;
@@ -101,8 +101,8 @@ impl Node {
         self.widen(span, right)
     }
 
-    /// Adds a key that is on the level above too, with `left` keys before it in its span: gives the
-    /// node that begins with it.
+    /// Splits the node at a new key of the level above, after `left` keys of a span. Returns the node that starts with
+    /// that key.
     pub(super) fn split(&mut self, span: usize, left: u64) -> Option<Self> {
         let right = self.halve(span, left)?;
         let keys = self.keys.split_off(span);
@@ -111,7 +111,7 @@ impl Node {
         Some(Self { widths, keys })
     }
 
-    /// Removes the key that begins the next node: the reverse of [`split`](Self::split).
+    /// Removes the first key of the next node, and absorbs that node. The inverse of [`split`](Self::split).
     pub(super) fn merge(&mut self, next: Self) -> Option<()> {
         let last = self.widths.len().checked_sub(1)?;
         let mut widths = next.widths.into_iter();
@@ -121,7 +121,7 @@ impl Node {
         Some(())
     }
 
-    /// Leaves `left` keys in a span, and gives the width of the rest with one key more.
+    /// Shortens a span to `left` keys. Returns the width of the remainder, plus one for the new key.
     fn halve(&mut self, span: usize, left: u64) -> Option<u64> {
         let width = self.widths.get_mut(span)?;
         let right = width.checked_sub(left)?.checked_add(1)?;
@@ -129,7 +129,7 @@ impl Node {
         Some(right)
     }
 
-    /// Adds the width of the next span to a span, with one key less.
+    /// Adds the width `right` to a span, minus one for the removed key.
     fn widen(&mut self, span: usize, right: u64) -> Option<()> {
         let width = self.widths.get_mut(span)?;
         *width = width.checked_add(right)?.checked_sub(1)?;

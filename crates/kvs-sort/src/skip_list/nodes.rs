@@ -1,13 +1,13 @@
-//! The nodes that an operation reads and changes.
+//! A write-back cache of the nodes that one operation uses.
 
 use std::collections::BTreeMap;
 
 use kvs_core::{Batch, Op, Result, Value};
 
 use super::node::Node;
-use crate::rows::Rows;
+use kvs_core::entity::Rows;
 
-/// Nodes by the keys of their rows: each is read once, and written in the end if it has changed.
+/// Nodes by row key. Each is read once, and written at the end if it has changed.
 pub(super) struct Nodes<'a> {
     rows: &'a Rows,
     read: BTreeMap<Vec<u8>, Slot>,
@@ -28,7 +28,7 @@ impl<'a> Nodes<'a> {
         self.rows
     }
 
-    /// The node of a row, as stored or as changed since; `None` if there is none.
+    /// Returns the node in a row, including buffered changes.
     pub(super) async fn get(&mut self, row: Vec<u8>) -> Result<Option<&mut Node>> {
         if !self.read.contains_key(&row) {
             let stored = self.rows.get(row.clone()).await?;
@@ -38,18 +38,18 @@ impl<'a> Nodes<'a> {
         Ok(self.read.get_mut(&row).and_then(|slot| slot.node.as_mut()))
     }
 
-    /// Takes a node away; `None` if there is none.
+    /// Removes and returns the node in a row.
     pub(super) async fn take(&mut self, row: Vec<u8>) -> Result<Option<Node>> {
         self.get(row.clone()).await?;
         Ok(self.read.get_mut(&row).and_then(|slot| slot.node.take()))
     }
 
-    /// Adds a node where there is none.
+    /// Adds a node in an unused row.
     pub(super) fn add(&mut self, row: Vec<u8>, node: Node) {
         self.read.entry(row).or_default().node = Some(node);
     }
 
-    /// The writes that make the stored nodes what these are.
+    /// Returns the writes for all changed nodes.
     pub(super) fn into_batch(self) -> Result<Batch> {
         let mut batch = Batch::new();
         for (clustering, Slot { stored, node }) in self.read {

@@ -26,14 +26,14 @@ fn list(rows: &Rows, shape: Shape) -> SkipList<'_> {
 }
 
 fn key(number: u16) -> Vec<u8> {
-    // Of different lengths, so that keys are prefixes of each other.
+    // Lengths differ, so that some keys are prefixes of others.
     match number.to_be_bytes() {
         [0, low] => vec![low],
         both => both.to_vec(),
     }
 }
 
-/// Makes the changes, so many of them in each batch.
+/// Applies the changes, `in_a_batch` at a time.
 async fn build(
     rows: &Rows,
     mut shape: Shape,
@@ -64,7 +64,7 @@ async fn stored(rows: &Rows) -> Stored {
     page.rows().map(|row| (row.clustering.to_vec(), row.value.to_vec())).collect()
 }
 
-/// The rows that a list of these keys has to have, made by counting.
+/// Computes the rows that a list of these keys must have, by brute force.
 fn expected(shape: Shape, keys: &BTreeSet<Vec<u8>>) -> Stored {
     let mut rows = Stored::new();
     let Some(top) = keys.iter().map(|key| shape.height(key)).max() else { return rows };
@@ -125,9 +125,9 @@ fn changes() -> impl Strategy<Value = Vec<(bool, u16)>> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// Towers of many heights, up to the highest there are.
+    /// Covers all heights up to the maximum.
     #[test]
-    fn a_list_answers_as_a_set_does(
+    fn a_list_matches_a_btree_set(
         changes in changes(),
         in_a_batch in 1..10_usize,
         probes in prop::collection::vec(1..700_u16, 0..20),
@@ -142,9 +142,9 @@ proptest! {
         });
     }
 
-    /// The same keys in another order, with others that came and went: the same rows.
+    /// The same keys give the same rows, whatever was inserted and removed before.
     #[test]
-    fn the_past_leaves_no_trace(
+    fn rows_depend_only_on_the_current_keys(
         changes in changes(),
         order in Just((1..600_u16).collect::<Vec<_>>()).prop_shuffle(),
         seed: u64,
@@ -179,9 +179,9 @@ fn an_emptied_list_has_no_rows() {
     });
 }
 
-/// A key that moves within a node changes nothing above it.
+/// Moving a key within a leaf doesn't change the levels above.
 #[test]
-fn what_has_not_changed_is_not_written() {
+fn unchanged_nodes_are_not_written() {
     block_on(async {
         let rows = rows();
         let (shape, model) = build(&rows, shape(3, 2), &all(true), 1).await;
@@ -207,12 +207,12 @@ fn one_key_in_sixteen_reaches_the_next_level() {
 }
 
 #[test]
-fn towers_depend_on_the_seed() {
+fn heights_depend_on_the_seed() {
     let heights = |seed| (0..200).map(move |number| shape(seed, 1).height(&key(number)));
     assert!(heights(1).ne(heights(2)));
 }
 
-/// Whatever a writer does to a node below the top, a walk that comes from above notices.
+/// A search detects any change to a node below the top.
 #[test]
 fn a_walk_notices_that_a_node_has_changed() {
     block_on(async {
@@ -235,14 +235,14 @@ fn a_walk_notices_that_a_node_has_changed() {
             assert_eq!(list.rank(last).await.unwrap(), None);
             assert_eq!(list.select(shape.len() - 1).await.unwrap(), None);
             assert_eq!(list.beyond(last, Order::Descending, 1).await.unwrap(), None);
-            // A writer has nobody beside it: to a writer it is damage.
+            // A writer holds the lock, so it reports the mismatch as corruption.
             list.insert(&key(200)).await.unwrap_err();
             list.remove(last).await.unwrap_err();
         }
     });
 }
 
-/// A node that was walked to is gone when it is to be read.
+/// The leaf is deleted between the search and the scan.
 #[test]
 fn a_scan_notices_that_its_node_is_gone() {
     block_on(async {
@@ -262,7 +262,7 @@ fn a_scan_notices_that_its_node_is_gone() {
     });
 }
 
-/// Between two pages of a scan a writer splits the node that the first one ended with.
+/// Between two pages of a scan, a writer splits the last node of the first page.
 #[test]
 fn a_scan_gives_each_key_once() {
     block_on(async {
@@ -288,7 +288,7 @@ fn a_scan_gives_each_key_once() {
     });
 }
 
-/// A store in which something is written after the first scan.
+/// A store that applies a batch after the first scan.
 struct Interrupted {
     dba: Arc<dyn Dba>,
     after_scan: Mutex<Option<Batch>>,

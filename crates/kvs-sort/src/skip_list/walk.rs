@@ -1,4 +1,4 @@
-//! Ways down a list, and what is found there.
+//! Searches in a skip list: rank, selection by position, and range reads.
 
 use std::ops::Bound;
 
@@ -6,44 +6,43 @@ use kvs_core::{Order, Result, RowRef, Scan, prefix_end};
 
 use super::node::Node;
 use super::{FAN_OUT, LEVEL_BYTES, SkipList};
-use crate::rows::after;
+use crate::generation::strip;
 
-/// The most nodes that are read at a time.
+/// The maximum number of nodes in one page of a scan.
 const PAGE: usize = 1_024;
 
-/// A way down, from the top to level 0.
+/// A search path from the top level to level 0.
 #[derive(Default)]
 pub(super) struct Walk {
     pub(super) steps: Vec<Step>,
-    /// The key that it ends on; empty for the start of the list.
+    /// The key where the path ends; empty for the start of the list.
     key: Vec<u8>,
-    /// How many keys there are up to and with that one.
+    /// The number of keys up to and including that key.
     pub(super) rank: u64,
-    /// Whether the key that was looked for is in the list.
+    /// Whether the searched key is in the list.
     pub(super) found: bool,
 }
 
-/// One level of a walk.
+/// One level of a search path.
 #[derive(Default)]
 pub(super) struct Step {
     pub(super) level: u8,
-    /// The key that the node begins with; empty for the first node of the level.
+    /// The node's first key; empty for the first node of the level.
     pub(super) node: Vec<u8>,
-    /// The span in which the walk goes on.
+    /// The span that the search descends into.
     pub(super) span: usize,
-    /// How many keys of the list lie before that span.
+    /// The number of keys in the list before that span.
     pub(super) before: u64,
 }
 
 impl SkipList<'_> {
-    /// How many keys lie before `key`, whether it is in the list or not; `None` if a writer came
-    /// in between.
+    /// Returns the number of keys before `key`, which doesn't have to be in the list; `None` if a concurrent write
+    /// interfered.
     pub(crate) async fn rank(&mut self, key: &[u8]) -> Result<Option<u64>> {
         Ok(self.walk_to(key).await?.map(|walk| walk.rank))
     }
 
-    /// The key with `position` keys before it; `None` if there is none, or if a writer came in
-    /// between.
+    /// Returns the key at `position`; `None` if there is none, or if a concurrent write interfered.
     pub(crate) async fn select(&mut self, position: u64) -> Result<Option<Vec<u8>>> {
         if position >= self.shape.len {
             return Ok(None);
@@ -52,8 +51,8 @@ impl SkipList<'_> {
         Ok(walk.map(|walk| walk.key))
     }
 
-    /// Up to `n` keys beyond `key` in `order`, whether it is in the list or not; the empty key is
-    /// the start of the list. `None` if a writer came in between.
+    /// Returns up to `n` keys that follow `key` in `order`. `key` doesn't have to be in the list, and the empty key is
+    /// its start. Returns `None` if a concurrent write interfered.
     pub(crate) async fn beyond(
         &mut self,
         key: &[u8],
@@ -84,7 +83,7 @@ impl SkipList<'_> {
             if expected.take().is_some_and(|leaf| first != Some(&leaf)) {
                 return Ok(None);
             }
-            // A writer may have split the last node of the page before.
+            // A writer may have split the last node of the previous page.
             let last = found.last().map_or(key, Vec::as_slice).to_vec();
             for row in page.rows() {
                 let mut keys = self.leaf_keys(row)?;
@@ -102,7 +101,7 @@ impl SkipList<'_> {
         Ok(Some(found))
     }
 
-    /// The row of the node on level 0 in which a walk to `key` ends.
+    /// Returns the row key of the leaf in which a search for `key` ends.
     async fn leaf_before(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
         if key.is_empty() {
             return Ok(Some(self.row(0, &[])));
@@ -111,15 +110,15 @@ impl SkipList<'_> {
         Ok(walk.and_then(|walk| Some(self.row(0, &walk.steps.last()?.node))))
     }
 
-    /// The keys of a node on level 0: the one that it begins with, and those in it.
+    /// Returns the keys of a leaf, including the one in its row key.
     fn leaf_keys(&self, row: RowRef<'_>) -> Result<Vec<Vec<u8>>> {
-        let first = after(self.prefix.len() + LEVEL_BYTES, row.clustering);
+        let first = strip(self.prefix.len() + LEVEL_BYTES, row.clustering);
         let first = Some(first).filter(|first| !first.is_empty());
         let node = Node::read(row.value)?;
         Ok(first.into_iter().chain(node.keys().iter()).map(<[u8]>::to_vec).collect())
     }
 
-    /// The way down to the last key before `key`.
+    /// Returns the search path to the last key before `key`.
     pub(super) async fn walk_to(&mut self, key: &[u8]) -> Result<Option<Walk>> {
         let mut found = false;
         let walk = self.walk(|node, _| {
@@ -131,8 +130,7 @@ impl SkipList<'_> {
         Ok(walk.map(|walk| Walk { found, ..walk }))
     }
 
-    /// The way down through the spans that `choose` picks; it gets to know how many keys lie before
-    /// the node.
+    /// Descends through the spans that `choose` selects, given a node and the number of keys before it.
     async fn walk(&mut self, mut choose: impl FnMut(&Node, u64) -> usize) -> Result<Option<Walk>> {
         let mut walk = Walk::default();
         if self.shape.len == 0 {

@@ -7,18 +7,19 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 use kvs_core::codec::ordered;
-use kvs_core::entity::header;
+use kvs_core::entity::lifecycle::{RowLayout, prefix_range};
+use kvs_core::entity::{Rows, header, within};
+use kvs_core::env::Random;
 use kvs_core::limits::{CLUSTERING_BYTES_MAX, at_most};
 use kvs_core::{
-    Batch, BoxStream, CallOptions, Dba, DbaError, Op, Order, Range, Result, RowRef, Scan, stream,
+    Batch, BoxStream, CallOptions, Dba, DbaError, Op, Order, Page, Range, Result, RowRef, Scan, stream,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub use command::{SortedCommand, SortedPage};
 
-use crate::generation::{Cleaned, Generation, PREFIX_BYTES_MAX};
-use crate::rows::{Rows, after, within};
+use crate::generation::{Cleaned, Generation, PREFIX_BYTES_MAX, strip};
 
 /// The longest element of a [`SortedSet`], in bytes of its ordered encoding.
 pub const ELEMENT_BYTES_MAX: usize = CLUSTERING_BYTES_MAX - PREFIX_BYTES_MAX;
@@ -86,6 +87,8 @@ impl<T> Clone for SortedSet<T> {
 struct State {
     generation: Generation,
     len: u64,
+    #[serde(skip)]
+    expires_at_ms: Option<u64>,
 }
 
 impl State {
@@ -95,7 +98,7 @@ impl State {
     }
 
     /// Whether there is nothing to know of the set any more.
-    fn is_void(&self) -> bool {
+    fn is_deletable(&self) -> bool {
         self.len == 0 && self.generation.is_swept()
     }
 }
@@ -106,6 +109,15 @@ where
 {
     /// The type in the header of a sorted set.
     pub const TYPE: &'static str = "sorted";
+
+    /// Where a sorted set keeps its rows.
+    pub const LAYOUT: RowLayout = RowLayout {
+        live_rows: |header| Ok(prefix_range(header::state::<State>(header)?.generation.prefix())),
+        with_generation: Some(|header, random| {
+            let generation = Generation::from_random(random);
+            header::encode(Self::TYPE, &State { generation, ..header::state(header)? })
+        }),
+    };
 
     /// The set `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
@@ -118,14 +130,20 @@ where
         Self { rows: self.rows.with(options), ..self }
     }
 
+    /// Sets the source of the random generation that a set gets when it replaces a deleted one.
+    #[must_use]
+    pub fn with_random(self, random: Arc<dyn Random>) -> Self {
+        Self { rows: self.rows.with_random(random), ..self }
+    }
+
     /// Adds an element; `false` if it was there, and nothing is written then.
     ///
     /// Two small reads and a batch of two rows, whatever the size of the set and the order of the
     /// insertions.
     pub async fn insert(&self, element: &T) -> Result<bool> {
         let element = checked(ordered::to_key(element)?)?;
-        let _turn = self.rows.turn().await?;
-        let mut state = self.state().await?.unwrap_or_default();
+        let _guard = self.rows.lock().await?;
+        let mut state = self.state_or_new().await?;
         let row = state.row(&element);
         if self.rows.get(row.clone()).await?.is_some() {
             return Ok(false);
@@ -146,8 +164,8 @@ where
             elements.iter().map(|it| checked(ordered::to_key(it)?)).collect::<Result<Vec<_>>>()?;
         wanted.sort_unstable();
         wanted.dedup();
-        let _turn = self.rows.turn().await?;
-        let mut state = self.state().await?.unwrap_or_default();
+        let _guard = self.rows.lock().await?;
+        let mut state = self.state_or_new().await?;
         let mut batch = Batch::new();
         for element in wanted {
             let clustering = state.row(&element);
@@ -168,13 +186,13 @@ where
     /// Without the last one the name is free for any type, unless a [`clear`](Self::clear) left rows behind.
     pub async fn remove(&self, element: &T) -> Result<bool> {
         let element = encode(element)?;
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(false) };
         let row = state.row(&element);
         if self.rows.get(row.clone()).await?.is_none() {
             return Ok(false);
         }
-        let none_left = || DbaError::decode("sorted set", "it has more elements than its length");
+        let none_left = || DbaError::decode("sorted set", "the stored length is too small");
         state.len = state.len.checked_sub(1).ok_or_else(none_left)?;
         self.write(&state, Batch::new().delete(row).making_room()).await?;
         Ok(true)
@@ -237,7 +255,7 @@ where
     ///
     /// Their rows stay until a [`cleanup`](Self::cleanup), and so does the name's type.
     pub async fn clear(&self) -> Result<u64> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(0) };
         let removed = std::mem::take(&mut state.len);
         if removed > 0 {
@@ -253,25 +271,33 @@ where
     /// One batch. `limit` is at least 1; more than [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX)
     /// counts as that many.
     pub async fn cleanup(&self, limit: usize) -> Result<Cleaned> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(Cleaned::default()) };
         let (batch, cleaned) = state.generation.sweep(&self.rows, limit).await?;
-        if !batch.is_empty() || state.is_void() {
+        if !batch.is_empty() || state.is_deletable() {
             self.write(&state, batch.making_room()).await?;
         }
         Ok(cleaned)
     }
 
     async fn state(&self) -> Result<Option<State>> {
-        self.rows.state(Self::TYPE).await
+        let found = self.rows.state(Self::TYPE).await?;
+        Ok(found.map(|(state, expires_at_ms)| State { expires_at_ms, ..state }))
+    }
+
+    async fn state_or_new(&self) -> Result<State> {
+        Ok(match self.state().await? {
+            Some(state) => state,
+            None => State { generation: Generation::first(&self.rows).await?, ..State::default() },
+        })
     }
 
     async fn write(&self, state: &State, batch: Batch) -> Result<()> {
-        let batch = match state.is_void() {
-            true => batch.delete(header::CLUSTERING),
-            false => batch.put(header::CLUSTERING, header::encode(Self::TYPE, state)?),
-        };
-        self.rows.write(batch).await
+        if state.is_deletable() {
+            return self.rows.write(batch.delete(header::CLUSTERING)).await;
+        }
+        let header = header::with_expiry(header::encode(Self::TYPE, state)?, state.expires_at_ms);
+        self.rows.write(batch.put(header::CLUSTERING, header)).await
     }
 
     fn stream(
@@ -286,14 +312,18 @@ where
             let this = this.clone();
             Box::pin(async move {
                 let ((start, end), page_rows) = page?;
-                let state = this.state().await?.unwrap_or_default();
-                let prefix = state.generation.prefix();
+                let state = this.state().await?;
+                let prefix = state.as_ref().map(|state| state.generation.prefix());
+                let prefix = prefix.unwrap_or_default();
                 let scan = Scan::range(within(&prefix, (start.clone(), end.clone())));
                 let scan = scan.order(order).limit(page_rows);
-                let page = this.rows.scan(&scan).await?;
+                let page = match state {
+                    Some(_) => this.rows.scan(&scan).await?,
+                    None => Page::default(),
+                };
                 let more = page.last().filter(|_| page.resume.is_some());
                 let next = more.map(|last| {
-                    let last = Bound::Excluded(after(prefix.len(), last.clustering).to_vec());
+                    let last = Bound::Excluded(strip(prefix.len(), last.clustering).to_vec());
                     let range = match order {
                         Order::Ascending => (last, end),
                         Order::Descending => (start, last),
@@ -301,7 +331,7 @@ where
                     Ok((range, scan.longer().page_rows()))
                 });
                 let element =
-                    move |row: RowRef<'_>| ordered::from_bytes(after(prefix.len(), row.clustering));
+                    move |row: RowRef<'_>| ordered::from_bytes(strip(prefix.len(), row.clustering));
                 Ok((page.read(element), next))
             })
         })

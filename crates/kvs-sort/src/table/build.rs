@@ -1,8 +1,8 @@
-//! Indexes on records that are there already.
+//! Building indexes over existing records.
 //!
-//! An index is built in steps, each a command of its own, and the header says how far it is. So anybody can go on with
-//! it, after a crash too, and two who do it at once do no harm. What is put meanwhile gets its rows in the index at once,
-//! whether the building has come there or not.
+//! An index is built in steps. Each step is one command, and the header stores the progress. So any client can resume a
+//! build, also after a crash, and concurrent builders are harmless. Records that are written during a build are indexed
+//! at once, wherever the build has got to.
 
 use std::ops::Bound;
 
@@ -10,97 +10,98 @@ use kvs_core::codec::JsonRecord;
 use kvs_core::{Batch, Result, Scan, Value as _};
 use serde::{Deserialize, Serialize};
 
-use super::change::{Draft, object};
+use super::write::{PendingWrite, object};
 use super::index::terms;
 use super::key::TableKey;
 use super::state::{Stage, State};
 use super::{Table, TableError};
-use crate::generation::{CLEANUP_ROWS_MAX, Cleaned, deletes};
-use crate::rows::within;
+use crate::generation::{Cleaned, cleanup_rows};
+use kvs_core::entity::within;
 
-/// How many records a step of [`Table::build`] looks at.
+/// The number of records that one step of [`Table::build`] reads.
 pub const BUILD_RECORDS: usize = 1_000;
 
-/// What a step did.
+/// The result of a build step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Built {
-    /// Nothing: all indexes have all records.
+    /// All indexes are complete; the step did nothing.
     All,
-    /// It has brought an index on.
+    /// The step made progress.
     More,
-    /// The records don't allow this index, so it was dropped.
+    /// The existing records violate this index, so it was dropped.
     Dropped {
-        /// Its fields.
+        /// The index's fields.
         index: String,
-        /// Why.
+        /// The violation.
         problem: String,
     },
 }
 
 impl Table {
-    /// Brings the first index that isn't ready on by [`BUILD_RECORDS`] records, and then the first
-    /// [follower](Self::follow) that wasn't told of all. To be called until there is nothing left.
+    /// Adds the next [`BUILD_RECORDS`] records to the first incomplete index. Once all indexes are complete, it marks
+    /// records dirty for new [followers](Self::follow) instead. Call it until it returns [`Built::All`].
     ///
-    /// One batch. An index that the records don't allow is dropped, and the answer says why.
+    /// Writes one batch. An index that the records violate is dropped, and the result says why.
     pub async fn build(&self) -> Result<Built, TableError> {
-        let mut draft = self.draft().await?;
-        let indexes = draft.state.indexes.iter();
+        let mut pending = self.begin_write().await?;
+        let indexes = pending.state.indexes.iter();
         let Some((at, after)) = indexes.enumerate().find_map(|(at, index)| match &index.stage {
             Stage::Building { after } => Some((at, after.clone())),
             Stage::Ready => None,
         }) else {
-            return draft.mark().await;
+            return pending.mark().await;
         };
-        let built = match draft.build(at, after).await? {
+        let built = match pending.build(at, after).await? {
             Ok(stage) => {
-                if let Some(index) = draft.state.indexes.get_mut(at) {
+                if let Some(index) = pending.state.indexes.get_mut(at) {
                     index.stage = stage;
                 }
                 Built::More
             }
             Err(problem) => {
-                draft.forget();
-                let index = draft.state.drop_index(at);
+                pending.discard();
+                let index = pending.state.drop_index(at);
                 Built::Dropped { index: index.on.fields.join(","), problem }
             }
         };
-        draft.write(false).await?;
+        pending.write(false).await?;
         Ok(built)
     }
 
-    /// Drops the index on these fields; `false` if there is none. One small write: its rows stay for a
+    /// Drops the index on these fields, and returns whether it existed. Costs one small write; its rows remain until a
     /// [`cleanup`](Self::cleanup).
     pub async fn drop_index(&self, fields: &[String]) -> Result<bool, TableError> {
-        let mut draft = self.draft().await?;
-        let Some(at) = draft.state.indexes.iter().position(|index| index.on.fields == *fields)
+        let mut pending = self.begin_write().await?;
+        let Some(at) = pending.state.indexes.iter().position(|index| index.on.fields == *fields)
         else {
             return Ok(false);
         };
-        draft.state.drop_index(at);
-        draft.write(true).await?;
+        pending.state.drop_index(at);
+        pending.write(true).await?;
         Ok(true)
     }
 
-    /// The batch that deletes up to `limit` rows of a dropped index.
+    /// Returns a batch that deletes up to `limit` rows of a dropped index.
     pub(super) async fn clean_index(
         &self,
         state: &mut State,
         index: u32,
         limit: usize,
     ) -> Result<(Batch, Cleaned)> {
-        let rows = Scan::prefix(state.terms(index)).limit(limit.min(CLEANUP_ROWS_MAX));
-        let page = self.rows.scan(&rows).await?;
-        if page.resume.is_none() {
+        let rows = Scan::prefix(state.terms(index)).limit(cleanup_rows(limit));
+        let (batch, last) = self.rows.deletes(&rows).await?;
+        if last.is_none() {
             state.dropped.retain(|dropped| *dropped != index);
         }
         let more = !state.dropped.is_empty() || !state.generation.is_swept();
-        Ok((deletes(&page), Cleaned { removed: page.len() as u64, more }))
+        let removed = batch.len() as u64;
+        Ok((batch, Cleaned { removed, more }))
     }
 }
 
-impl Draft {
-    /// Adds the records after the key `after` to the index at this place, and gives how far it is then; or says why a
-    /// record can't be in it.
+impl PendingWrite {
+    /// Adds a page of records after the key `after` to the index at position `at`. Returns the new progress, or the
+    /// reason why a record can't be indexed.
     async fn build(&self, at: usize, after: Vec<u8>) -> Result<Result<Stage, String>, TableError> {
         let Some(index) = self.state.indexes.get(at) else { return Ok(Ok(Stage::Ready)) };
         let prefix = self.state.records();
@@ -118,7 +119,7 @@ impl Draft {
                     if index.on.is_unique
                         && let Some(other) = self.other(index.number, &term, &key).await?
                     {
-                        let problem = format!("the records {other} and {key} are the same in it");
+                        let problem = format!("the records {other} and {key} have the same indexed values");
                         return Ok(Err(problem));
                     }
                     let row = self.state.term(index.number, &term, key.bytes());

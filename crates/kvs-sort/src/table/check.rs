@@ -1,4 +1,4 @@
-//! Whether the rows of indexes are what the records say.
+//! Verifying that indexes match the records.
 
 use std::ops::Bound;
 
@@ -6,34 +6,34 @@ use kvs_core::codec::{Bytes, JsonRecord};
 use kvs_core::{Result, RowRef, Scan, Value as _};
 use serde::{Deserialize, Serialize};
 
-use super::change::object;
-use super::find::behind_terms;
+use super::write::object;
+use super::find::skip_terms;
 use super::index::terms;
 use super::key::TableKey;
-use super::state::{Index, RowOf, Stage, State};
+use super::state::{Index, RowKey, Stage, State};
 use super::{Table, TableError};
-use crate::rows::within;
+use kvs_core::entity::within;
 
-/// How many rows a step looks at.
+/// The number of rows that one step checks.
 const ROWS: usize = 1_000;
-/// The most problems that a step tells.
+/// The maximum number of problems in a report.
 pub const PROBLEMS_MAX: usize = 100;
 
-/// What a step of [`Table::check`] found.
+/// The result of a [`Table::check`] step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checked {
-    /// How many records it looked at.
+    /// The number of records checked.
     pub records: u64,
-    /// How many rows of indexes.
+    /// The number of index rows checked.
     pub terms: u64,
-    /// What is wrong, of which it tells no more than [`PROBLEMS_MAX`].
+    /// The inconsistencies found, at most [`PROBLEMS_MAX`].
     pub problems: Vec<String>,
-    /// Where the next step begins; `None` after the last one.
+    /// The cursor for the next step; `None` after the last one.
     pub next: Option<Bytes>,
 }
 
 impl Checked {
-    /// Adds what the next step has found.
+    /// Merges the result of the next step into this one.
     pub fn add(&mut self, step: Self) {
         self.records += step.records;
         self.terms += step.terms;
@@ -44,10 +44,9 @@ impl Checked {
 }
 
 impl Table {
-    /// Checks 1,000 rows from a place on: each record has its rows in the indexes, and each row of an index has its
-    /// record.
+    /// Checks the 1,000 rows after a cursor: every record must have its index rows, and every index row its record.
     pub async fn check(&self, after: Option<&Bytes>) -> Result<Checked, TableError> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let state = self.state().await?;
         let prefix = state.rows();
         let start = after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.0.clone()));
@@ -55,20 +54,20 @@ impl Table {
         let page = self.rows.scan(&scan).await?;
         let mut checked = Checked::default();
         for row in page.rows() {
-            let place = row.clustering.get(prefix.len()..).unwrap_or_default();
-            let problem = match State::row_of(place) {
-                Some(RowOf::Record { key }) => {
+            let suffix = row.clustering.get(prefix.len()..).unwrap_or_default();
+            let problem = match State::parse_key(suffix) {
+                Some(RowKey::Record { key }) => {
                     checked.records += 1;
                     self.check_record(&state, &TableKey::from(key), row).await?
                 }
-                Some(RowOf::Term { index, term_and_key }) => {
+                Some(RowKey::Term { index, term_and_key }) => {
                     let Some(index) = state.indexes.iter().find(|it| it.number == index) else {
                         continue;
                     };
                     checked.terms += 1;
                     self.check_term(&state, index, term_and_key).await?
                 }
-                None => Some(format!("the row {} is none of a table", place.escape_ascii())),
+                None => Some(format!("the row {} doesn't belong to a table", suffix.escape_ascii())),
             };
             checked.problems.extend(problem.filter(|_| checked.problems.len() < PROBLEMS_MAX));
         }
@@ -98,7 +97,7 @@ impl Table {
                 Ok(None) => None,
                 Ok(Some(term)) => {
                     let row = self.rows.get(state.term(index.number, &term, key.bytes())).await?;
-                    row.is_none().then(|| "it is missing there".to_owned())
+                    row.is_none().then(|| "the index row is missing".to_owned())
                 }
             };
             if let Some(problem) = missing {
@@ -115,7 +114,7 @@ impl Table {
         term_and_key: &[u8],
     ) -> Result<Option<String>> {
         let on = &index.on;
-        let Some(key) = behind_terms(term_and_key, on.fields.len()) else {
+        let Some(key) = skip_terms(term_and_key, on.fields.len()) else {
             return Ok(Some(format!("index {on}: a row can't be read")));
         };
         let key = TableKey::from(key);
@@ -125,6 +124,6 @@ impl Table {
             terms(&record, &on.fields, key.bytes()).ok()?
         });
         let is_right = term.is_some_and(|term| [&term[..], key.bytes()].concat() == term_and_key);
-        Ok((!is_right).then(|| format!("index {on}: the record {key} doesn't say what is there")))
+        Ok((!is_right).then(|| format!("index {on}: the record {key} doesn't match its index row")))
     }
 }

@@ -1,79 +1,79 @@
-//! What can go wrong with a table.
+//! Errors of table operations.
 
 use kvs_core::{DbaError, Outcome};
 use thiserror::Error;
 
-/// Why a table refused something, or failed. What was refused has changed nothing.
+/// The reason why a table operation failed. Except for [`Dba`](Self::Dba), nothing was changed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum TableError {
-    /// There is no such table. Final.
+    /// The table doesn't exist: it was never declared, was deleted, or has expired.
     #[error("there is no table {name:?}")]
     NoTable {
-        /// Its name.
+        /// The table's name.
         name: String,
     },
 
-    /// The table has no such index. Final until it is added.
+    /// The table has no such index. A retry won't help until the index is declared.
     #[error("table {name:?} has no index on {index}; it has: {others}")]
     NoIndex {
-        /// The table.
+        /// The table's name.
         name: String,
-        /// The fields of the index.
+        /// The index's fields.
         index: String,
-        /// The indexes that it has.
+        /// The indexes that exist.
         others: String,
     },
 
-    /// The index doesn't know all records yet. Final until it is built, which opening the table with it does.
+    /// The index is incomplete. A retry won't help until it is built; opening the table with this index does that.
     #[error("the index on {index} of table {name:?} is still being built")]
     Building {
-        /// The table.
+        /// The table's name.
         name: String,
-        /// The fields of the index.
+        /// The index's fields.
         index: String,
     },
 
-    /// The table can't have what was declared. Final.
+    /// The declaration is invalid, or conflicts with the existing one.
     #[error("table {name:?} can't be declared like this: {problem}")]
     Declaration {
-        /// The table.
+        /// The table's name.
         name: String,
-        /// What is wrong.
+        /// The reason.
         problem: String,
     },
 
-    /// A record can't be kept. Final.
+    /// A record is invalid.
     #[error("table {name:?} refuses the record {key}: {problem}")]
     Record {
-        /// The table.
+        /// The table's name.
         name: String,
         /// The record's key, as JSON.
         key: String,
-        /// What is wrong with it.
+        /// The reason.
         problem: String,
     },
 
-    /// Another record has the same terms in a unique index. Final while it has.
+    /// A record violates a unique index.
     #[error("table {name:?} refuses the record {key}: {other} has the same {index}")]
     NotUnique {
-        /// The table.
+        /// The table's name.
         name: String,
-        /// The fields of the index.
+        /// The index's fields.
         index: Box<str>,
-        /// The key of the record that was refused, as JSON.
+        /// The rejected record's key, as JSON.
         key: Box<str>,
-        /// That of the record that is there.
+        /// The conflicting record's key, as JSON.
         other: Box<str>,
     },
 
-    /// The store refused or failed.
+    /// The store failed or rejected the call.
     #[error(transparent)]
     Dba(#[from] DbaError),
 }
 
 impl TableError {
-    /// Whether anything may have changed.
+    /// Returns whether the call may have changed anything.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Dba(error) => error.outcome(),
@@ -81,12 +81,12 @@ impl TableError {
         }
     }
 
-    /// Whether this is a transaction [conflict](DbaError::is_conflict).
+    /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
     pub fn is_conflict(&self) -> bool {
         matches!(self, Self::Dba(error) if error.is_conflict())
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Dba(error) => error.is_retryable(),

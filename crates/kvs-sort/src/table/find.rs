@@ -1,4 +1,4 @@
-//! Finding records by an index, a page at a time.
+//! Paged queries by key or by index.
 
 use std::ops::Bound;
 
@@ -13,10 +13,10 @@ use super::{Table, TableError, term};
 
 const WHAT: &str = "query";
 
-/// Which records are wanted, in which order, and how many.
+/// A query: which records to return, in which order, and how many.
 ///
-/// An index is asked for records whose first fields are equal to something, and the next one within a range. Without
-/// an index it is the same with the key alone.
+/// An index query has equality conditions on its leading fields and a range on the next field. A query without an index
+/// applies the same to the record's key.
 ///
 /// ```
 /// use kvs_sort::table::Find;
@@ -26,13 +26,13 @@ const WHAT: &str = "query";
 /// ```
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Find {
-    /// The fields of the index; none for the key.
+    /// The index's fields; empty for a query by key.
     index: Vec<String>,
-    /// Terms that the first of them have, one behind the other.
+    /// The concatenated terms that the leading fields must equal.
     equal: Bytes,
-    /// Where the next one begins and ends.
+    /// The range of the next field.
     range: (Bound<Bytes>, Bound<Bytes>),
-    /// Where the page before this one ended.
+    /// The cursor from the previous page.
     after: Option<Bytes>,
     is_descending: bool,
     limit: u32,
@@ -41,19 +41,19 @@ pub struct Find {
 /// A page of records.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FoundRecords {
-    /// Keys, and the bytes of [records](kvs_core::codec::JsonRecord).
+    /// Keys and encoded [records](kvs_core::codec::JsonRecord).
     pub records: Vec<(TableKey, Bytes)>,
-    /// Where the next page begins, for [`Find::after`]; `None` if there is none.
+    /// The cursor to pass to [`Find::after`]; `None` on the last page.
     pub next: Option<Bytes>,
 }
 
 impl Find {
-    /// All records, in the order of their keys.
+    /// Selects all records, in key order.
     pub fn all() -> Self {
         Self::by(Vec::<String>::new())
     }
 
-    /// All records in the index on these fields, in its order.
+    /// Selects all records in the index on these fields, in index order.
     pub fn by(fields: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self {
             index: fields.into_iter().map(Into::into).collect(),
@@ -65,19 +65,19 @@ impl Find {
         }
     }
 
-    /// Those whose next field is equal to `value`.
+    /// Requires the next field to equal `value`.
     ///
     /// # Errors
-    /// [`Encode`](DbaError::Encode) for what can't be a key.
+    /// [`Encode`](DbaError::Encode) if the value isn't a valid [`TableKey`].
     pub fn equal(mut self, value: &(impl Serialize + ?Sized)) -> Result<Self> {
         self.equal.0.extend(self.term(value)?.0);
         Ok(self)
     }
 
-    /// Those whose next field is within these bounds, and of the same kind as they are.
+    /// Requires the next field to be within these bounds, and of the same JSON type as they are.
     ///
     /// # Errors
-    /// Those of [`equal`](Self::equal).
+    /// Same as [`equal`](Self::equal).
     pub fn range<T: Serialize>(self, bounds: impl std::ops::RangeBounds<T>) -> Result<Self> {
         let term = |value: &T| self.term(value);
         Ok(Self {
@@ -86,50 +86,50 @@ impl Find {
         })
     }
 
-    /// What a value is in the index, or as a key.
+    /// Encodes a value as an index term or as a key.
     fn term(&self, value: &(impl Serialize + ?Sized)) -> Result<Bytes> {
         if self.index.is_empty() {
             return Ok(TableKey::new(value)?.0);
         }
-        // Records are JSON, in which an `f32` is another number than if it is widened.
+        // Records are JSON, where an `f32` reads back as a different number than its widening to `f64`.
         let text = serde_json::to_string(value).map_err(|error| DbaError::encode(WHAT, error))?;
         let value: serde_json::Value =
             serde_json::from_str(&text).map_err(|error| DbaError::encode(WHAT, error))?;
         Ok(TableKey::new(&value)?.0)
     }
 
-    /// From the highest down.
+    /// Reverses the order.
     #[must_use]
     pub fn descending(self) -> Self {
         Self { is_descending: true, ..self }
     }
 
-    /// At most so many on a page.
+    /// Sets the maximum number of records in a page.
     #[must_use]
     pub fn limit(self, limit: u32) -> Self {
         Self { limit, ..self }
     }
 
-    /// Behind the page that said so.
+    /// Continues after the page that returned this cursor.
     #[must_use]
     pub fn after(self, next: Bytes) -> Self {
         Self { after: Some(next), ..self }
     }
 
-    /// The rows; those of the index begin with `index`.
+    /// Returns the scan for this query, given the key prefix of the index's rows.
     fn scan(&self, index: &[u8]) -> Result<Scan> {
         let prefix = [index, &self.equal.0].concat();
         let (start, end) = &self.range;
         for bound in [start, end] {
             if let Bound::Included(term) | Bound::Excluded(term) = bound
-                && !term::is_one(&term.0)
+                && !term::is_valid(&term.0)
             {
-                return Err(DbaError::decode(WHAT, "a bound is no term"));
+                return Err(DbaError::decode(WHAT, "a range bound is malformed"));
             }
         }
         let at = |rest: &[u8]| [&prefix[..], rest].concat();
-        // The first key that doesn't begin with this.
-        let behind = |rest: &[u8]| prefix_end(&at(rest)).map_or(Bound::Unbounded, Bound::Excluded);
+        // The exclusive upper bound of the keys with this suffix.
+        let prefix_bound = |rest: &[u8]| prefix_end(&at(rest)).map_or(Bound::Unbounded, Bound::Excluded);
         let kind = |bound: &Bound<Bytes>| match bound {
             Bound::Included(term) | Bound::Excluded(term) => term::kind(&term.0),
             Bound::Unbounded => None,
@@ -137,16 +137,16 @@ impl Find {
         let mut range: Range = (
             match start {
                 Bound::Included(term) => Bound::Included(at(&term.0)),
-                Bound::Excluded(term) => from(behind(&term.0)),
+                Bound::Excluded(term) => from(prefix_bound(&term.0)),
                 Bound::Unbounded => {
                     Bound::Included(kind(end).map_or(at(&[]), |(kind, _)| at(&[kind])))
                 }
             },
             match end {
-                Bound::Included(term) => behind(&term.0),
+                Bound::Included(term) => prefix_bound(&term.0),
                 Bound::Excluded(term) => Bound::Excluded(at(&term.0)),
                 Bound::Unbounded => kind(start)
-                    .map_or_else(|| behind(&[]), |(_, next)| Bound::Excluded(at(&[next]))),
+                    .map_or_else(|| prefix_bound(&[]), |(_, next)| Bound::Excluded(at(&[next]))),
             },
         );
         if let Some(after) = &self.after {
@@ -158,7 +158,7 @@ impl Find {
     }
 }
 
-/// The beginning of what comes behind an end.
+/// Converts an exclusive upper bound to the lower bound of the keys that follow.
 fn from(end: Bound<Vec<u8>>) -> Bound<Vec<u8>> {
     match end {
         Bound::Excluded(end) => Bound::Included(end),
@@ -175,14 +175,15 @@ fn bound<T>(bound: Bound<&T>, term: impl Fn(&T) -> Result<Bytes>) -> Result<Boun
 }
 
 impl Table {
-    /// A page of the records that `find` asks for, as of one moment. It ends at the limit, or after 4 MiB.
+    /// Returns a consistent page of the records that `find` selects. The page ends at the limit or after 4 MiB.
     ///
-    /// A small read, a scan of an index, and a small read for each record; or a scan of records without an index.
+    /// Costs one small read, an index scan, and one small read per record. A query by key scans the records directly.
     ///
     /// # Errors
-    /// [`NoIndex`](TableError::NoIndex) or [`Building`](TableError::Building) if the index can't be asked.
+    /// [`NoIndex`](TableError::NoIndex) if the index doesn't exist, and [`Building`](TableError::Building) if it is
+    /// incomplete.
     pub async fn find(&self, find: &Find) -> Result<FoundRecords, TableError> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let state = self.state().await?;
         let index = self.index(&state, find)?;
         let prefix = index.map_or_else(|| state.records(), |number| state.terms(number));
@@ -191,13 +192,13 @@ impl Table {
         let (mut records, mut bytes) = (Vec::with_capacity(page.len()), 0);
         let mut last = None;
         for row in page.rows() {
-            let place = row.clustering.get(prefix.len()..).unwrap_or_default();
+            let suffix = row.clustering.get(prefix.len()..).unwrap_or_default();
             let (key, record) = match index {
-                None => (place, row.value.to_vec()),
+                None => (suffix, row.value.to_vec()),
                 Some(_) => {
-                    let key = behind_terms(place, find.index.len()).ok_or_else(contradiction)?;
+                    let key = skip_terms(suffix, find.index.len()).ok_or_else(dangling_index_row)?;
                     let record = self.rows.get(state.record(key)).await?;
-                    (key, record.ok_or_else(contradiction)?)
+                    (key, record.ok_or_else(dangling_index_row)?)
                 }
             };
             bytes += record.len();
@@ -205,12 +206,12 @@ impl Table {
                 return Ok(FoundRecords { records, next: last });
             }
             records.push((TableKey::from(key), Bytes(record)));
-            last = Some(Bytes(place.to_vec()));
+            last = Some(Bytes(suffix.to_vec()));
         }
         Ok(FoundRecords { records, next: last.filter(|_| page.resume.is_some()) })
     }
 
-    /// The number of the index that is asked for; `None` for the keys.
+    /// Returns the number of the query's index; `None` for a query by key.
     fn index(&self, state: &State, find: &Find) -> Result<Option<u32>, TableError> {
         if count(&find.equal.0).is_none_or(|equal| equal > find.index.len() + 1) {
             let problem = "it has more values than the index has fields";
@@ -228,7 +229,7 @@ impl Table {
     }
 }
 
-/// How many terms these bytes are.
+/// Counts concatenated terms; `None` if they are malformed.
 fn count(mut bytes: &[u8]) -> Option<usize> {
     let mut count = 0;
     while !bytes.is_empty() {
@@ -238,11 +239,11 @@ fn count(mut bytes: &[u8]) -> Option<usize> {
     Some(count)
 }
 
-/// What follows so many terms.
-pub(super) fn behind_terms(bytes: &[u8], count: usize) -> Option<&[u8]> {
+/// Returns the bytes after the first `count` terms.
+pub(super) fn skip_terms(bytes: &[u8], count: usize) -> Option<&[u8]> {
     (0..count).try_fold(bytes, |rest, _| term::first(rest).map(|(_, rest)| rest))
 }
 
-fn contradiction() -> DbaError {
-    DbaError::decode("table", "an index has a record that is not there")
+fn dangling_index_row() -> DbaError {
+    DbaError::decode("table", "an index row refers to a missing record")
 }

@@ -1,13 +1,13 @@
-//! Telling those who follow a table what has changed.
+//! Change tracking for the *followers* of a table, such as full-text indexes.
 //!
 //! ```text
-//! mark        number of the follower │ key │ moment: u64
+//! dirty key    follower number │ key │ moment: u64
 //! ```
 //!
-//! Each change of a record *marks* it for each follower, in the batch of the change. So a follower is told of every
-//! change, and a record that is changed often takes no more room. The *moment* counts the changes of the table: a mark is
-//! deleted only by who has seen as much. Who begins to follow has all records marked, by the steps of
-//! [`Table::build`].
+//! Every write marks its record dirty for each follower, in the same batch. So a follower misses no change, and a
+//! frequently changed record still has only one dirty key. The *moment* is the table's change counter: a dirty key is
+//! deleted only when the follower acknowledges at least that counter. For a new follower, the steps of [`Table::build`]
+//! mark all records dirty.
 
 use std::ops::Bound;
 
@@ -17,83 +17,83 @@ use kvs_core::{Batch, Op, Result, Scan};
 use serde::{Deserialize, Serialize};
 
 use super::build::{BUILD_RECORDS, Built};
-use super::change::Draft;
+use super::write::PendingWrite;
 use super::key::TableKey;
 use super::state::{Stage, State};
 use super::{Table, TableError};
 use crate::generation::CLEANUP_ROWS_MAX;
-use crate::rows::within;
+use kvs_core::entity::within;
 
-/// The most that follow a table.
+/// The maximum number of followers of a table.
 pub const FOLLOWERS_MAX: usize = 4;
 
-/// Who follows a table.
+/// A follower's entry in the header.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Follower {
     pub(super) name: String,
-    /// That of its marks. It gets a higher one when all that it was told is void.
+    /// The number in its dirty keys. It increases whenever the follower must start from scratch.
     pub(super) number: u32,
-    /// Whether all records were marked that were there before it.
+    /// The progress of marking the existing records dirty.
     pub(super) stage: Stage,
 }
 
-/// Records that were changed, as they are at one moment.
+/// A snapshot of some changed records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
-    /// The number of the follower. With another one than before, everything that it has is void.
+    /// The follower's number. If it differs from the previous one, the follower must discard its copy.
     pub number: u32,
-    /// How many changes the table had seen.
+    /// The table's change counter at the time of the snapshot.
     pub moment: u64,
-    /// Keys, each with the bytes of its record, or nothing if that was deleted.
+    /// Keys, each with its encoded record, or `None` if the record was deleted.
     pub records: Vec<(TableKey, Option<Bytes>)>,
-    /// Whether there are more.
+    /// Whether more records are dirty.
     pub more: bool,
-    /// Whether the records from before the follower are among them. If not, [`Table::build`] has to go on.
+    /// Whether all records that predate the follower are marked dirty. If not, [`Table::build`] must continue.
     pub is_ready: bool,
 }
 
 impl Table {
-    /// Has `follower` told of all records, and of each change from now on; gives the number of its
-    /// [`Changes`], which is `from` or higher. One that there is begins anew.
+    /// Registers `follower` for all existing records and all future changes. Returns the number that its [`Changes`]
+    /// will have, which is at least `from`. An existing follower of this name starts from scratch.
     ///
     /// # Errors
-    /// [`Declaration`](TableError::Declaration) if the table has [`FOLLOWERS_MAX`] others.
+    /// [`Declaration`](TableError::Declaration) if the table already has [`FOLLOWERS_MAX`] other followers.
     pub async fn follow(&self, follower: &str, from: u32) -> Result<u32, TableError> {
-        let mut draft = self.draft().await?;
-        draft.state.unfollow(follower);
-        if draft.state.followers.len() >= FOLLOWERS_MAX {
-            let problem = format!("{FOLLOWERS_MAX} others follow it, and there can't be more");
+        let mut pending = self.begin_write().await?;
+        pending.state.unfollow(follower);
+        if pending.state.followers.len() >= FOLLOWERS_MAX {
+            let problem = format!("it already has the maximum of {FOLLOWERS_MAX} followers");
             return Err(TableError::Declaration { name: self.name(), problem });
         }
-        let number = draft.state.follow(follower.to_owned(), from);
-        draft.write(false).await?;
+        let number = pending.state.follow(follower.to_owned(), from);
+        pending.write(false).await?;
         Ok(number)
     }
 
-    /// Ends that; `false` if nobody of that name follows. The marks stay for a [`cleanup`](Self::cleanup).
+    /// Removes a follower, and returns whether it existed. Its dirty keys remain until a [`cleanup`](Self::cleanup).
     pub async fn unfollow(&self, follower: &str) -> Result<bool, TableError> {
-        let mut draft = self.draft().await?;
-        let followed = draft.state.unfollow(follower);
-        draft.write(true).await?;
+        let mut pending = self.begin_write().await?;
+        let followed = pending.state.unfollow(follower);
+        pending.write(true).await?;
         Ok(followed)
     }
 
-    /// Ends that anybody follows it, as for a copy, of which nobody knows; `false` if nobody did. The marks stay for a
-    /// [`cleanup`](Self::cleanup).
+    /// Removes all followers, and returns whether there were any. A copy of a table needs this, because no follower
+    /// knows its name. The dirty keys remain until a [`cleanup`](Self::cleanup).
     pub async fn unfollow_all(&self) -> Result<bool, TableError> {
-        let mut draft = self.draft().await?;
-        let followers = std::mem::take(&mut draft.state.followers);
-        draft.state.dropped.extend(followers.iter().map(|follower| follower.number));
-        draft.write(true).await?;
+        let mut pending = self.begin_write().await?;
+        let followers = std::mem::take(&mut pending.state.followers);
+        pending.state.dropped.extend(followers.iter().map(|follower| follower.number));
+        pending.write(true).await?;
         Ok(!followers.is_empty())
     }
 
-    /// Some of the records that were changed, and that `follower` hasn't [seen](Self::seen).
+    /// Returns a page of the changed records that `follower` hasn't [acknowledged](Self::seen).
     ///
     /// # Errors
-    /// [`NoIndex`](TableError::NoIndex) if nobody of that name follows the table.
+    /// [`NoIndex`](TableError::NoIndex) if the table has no such follower.
     pub async fn changes(&self, follower: &str) -> Result<Changes, TableError> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let state = self.state().await?;
         let Some(found) = state.followers.iter().find(|it| it.name == follower) else {
             let (name, index) = (self.name(), follower.to_owned());
@@ -122,7 +122,7 @@ impl Table {
         Ok(changes)
     }
 
-    /// Says that `follower` has seen its [`Changes`] of this number and moment, of which `last` was the last.
+    /// Acknowledges the [`Changes`] with this number and moment, up to and including the key `last`.
     pub async fn seen(
         &self,
         follower: &str,
@@ -130,17 +130,17 @@ impl Table {
         moment: u64,
         last: &TableKey,
     ) -> Result<(), TableError> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let state = self.state().await?;
         if !state.followers.iter().any(|it| it.name == follower && it.number == number) {
             return Ok(());
         }
-        let told = (Bound::Unbounded, Bound::Included(last.bytes().to_vec()));
-        let told = Scan::range(within(&state.terms(number), told)).limit(CLEANUP_ROWS_MAX);
-        let page = self.rows.scan(&told).await?;
+        let acknowledged = (Bound::Unbounded, Bound::Included(last.bytes().to_vec()));
+        let acknowledged = Scan::range(within(&state.terms(number), acknowledged)).limit(CLEANUP_ROWS_MAX);
+        let page = self.rows.scan(&acknowledged).await?;
         let mut batch = Batch::new();
         for row in page.rows() {
-            // What was marked later isn't seen.
+            // A key that was marked again after the snapshot stays dirty.
             if row.value <= &moment.to_be_bytes()[..] {
                 batch.push(Op::Delete { clustering: row.clustering.to_vec() });
             }
@@ -171,8 +171,8 @@ impl State {
     }
 }
 
-impl Draft {
-    /// Marks the next records for the first follower that wasn't told of all.
+impl PendingWrite {
+    /// Marks the next page of records dirty for the first follower that still needs them.
     pub(super) async fn mark(mut self) -> Result<Built, TableError> {
         let building = self.state.followers.iter().enumerate();
         let Some((at, number, after)) = building.into_iter().find_map(|(at, it)| match &it.stage {
@@ -184,7 +184,7 @@ impl Draft {
         let prefix = self.state.records();
         let range = within(&prefix, (Bound::Excluded(after), Bound::Unbounded));
         let page = self.rows.scan(&Scan::range(range).limit(BUILD_RECORDS)).await?;
-        // Marks of this moment are new to who has seen everything up to now.
+        // Advance the counter, so that earlier acknowledgements don't cover these keys.
         self.state.changes += 1;
         let moment = self.state.changes.to_be_bytes();
         let (mut batch, mut last) = (Batch::new(), Vec::new());
@@ -224,12 +224,12 @@ mod tests {
         Delete(u8),
         Clear,
         Ask,
-        /// Brings what was asked for at some time, and says so, or dies before.
-        Bring {
+        /// Applies an earlier reply, and then either acknowledges it or crashes.
+        Apply {
             asked: usize,
-            says: bool,
+            acknowledges: bool,
         },
-        FollowAnew,
+        Refollow,
     }
 
     fn step() -> impl Strategy<Value = Step> {
@@ -238,12 +238,12 @@ mod tests {
             3 => (0..6_u8).prop_map(Step::Delete),
             1 => Just(Step::Clear),
             6 => Just(Step::Ask),
-            6 => (0..4_usize, any::<bool>()).prop_map(|(asked, says)| Step::Bring { asked, says }),
-            1 => Just(Step::FollowAnew),
+            6 => (0..4_usize, any::<bool>()).prop_map(|(asked, acknowledges)| Step::Apply { asked, acknowledges }),
+            1 => Just(Step::Refollow),
         ]
     }
 
-    /// What a follower has, and of which moment it is.
+    /// A follower's copy, and the number and counter that it reflects.
     #[derive(Default)]
     struct Copy {
         at: (u32, u64),
@@ -251,8 +251,8 @@ mod tests {
     }
 
     impl Copy {
-        /// Takes changes in, unless it has seen later ones.
-        fn bring(&mut self, changes: &Changes) -> bool {
+        /// Applies changes, unless the copy already has later ones.
+        fn apply(&mut self, changes: &Changes) -> bool {
             let at = (changes.number, changes.moment);
             if !changes.is_ready || at < self.at {
                 return false;
@@ -280,7 +280,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(128))]
 
-        /// However late followers come with what they were told, and wherever they die, the copy has all in the end.
+        /// The copy converges, however late replies are applied and wherever the follower crashes.
         #[test]
         fn a_copy_gets_every_change(steps in prop::collection::vec(step(), 1..60)) {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -301,13 +301,13 @@ mod tests {
                         Step::Delete(at) => drop(table.delete_all(&[key(at)]).await.unwrap()),
                         Step::Clear => drop(table.clear().await.unwrap()),
                         Step::Ask => asked.push(table.changes("i").await.unwrap()),
-                        Step::Bring { asked: at, says } => {
+                        Step::Apply { asked: at, acknowledges } => {
                             let Some(changes) = asked.iter().rev().nth(at) else { continue };
-                            if copy.bring(changes) && says {
+                            if copy.apply(changes) && acknowledges {
                                 seen(&table, changes).await;
                             }
                         }
-                        Step::FollowAnew => drop(table.follow("i", 0).await.unwrap()),
+                        Step::Refollow => drop(table.follow("i", 0).await.unwrap()),
                     }
                 }
                 loop {
@@ -316,7 +316,7 @@ mod tests {
                         table.build().await.unwrap();
                         continue;
                     }
-                    assert!(copy.bring(&changes));
+                    assert!(copy.apply(&changes));
                     seen(&table, &changes).await;
                     if !changes.more {
                         break;
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_table_that_nobody_follows_is_as_it_was() {
+    async fn unfollowing_restores_the_version_1_format() {
         let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
         let table = Table::new(rows.clone(), "t");
         table.declare(&Indexes::new()).await.unwrap();
@@ -351,7 +351,7 @@ mod tests {
         assert!(!table.changes("i").await.unwrap().is_ready);
         while table.build().await.unwrap() != Built::All {}
         let header = rows.get(&Key::new("t", header::CLUSTERING)).await.unwrap().unwrap();
-        // Its name, number and stage, and then the one change so far.
+        // The follower's name, number and stage, then the change counter.
         assert!(header.starts_with(b"\x01\x05table\x01\x02"), "{}", header.escape_ascii());
         assert!(header.ends_with(b"\x01\x01i\x00\x00\x01"), "{}", header.escape_ascii());
         let mark = (b"\x10\x00\x01\0\0\0\0\x01\x01".to_vec(), 1_u64.to_be_bytes().to_vec());

@@ -1,4 +1,4 @@
-//! Indexes: what is declared, and what they say of a record.
+//! Index declarations, and the terms that a record has in an index.
 
 use std::fmt;
 
@@ -9,25 +9,25 @@ use serde_json::Value;
 use super::term::{self, Problem};
 use crate::generation::PREFIX_BYTES_MAX;
 
-/// The most indexes of a table.
+/// The maximum number of indexes of a table.
 pub const INDEXES_MAX: usize = 16;
-/// The most fields of an index, and of a declared key.
+/// The maximum number of fields in an index or a declared key.
 pub const INDEX_FIELDS_MAX: usize = 8;
-/// The longest name of a field, in bytes.
+/// The maximum length of a field name, in bytes.
 const FIELD_BYTES_MAX: usize = 256;
 
-/// What a row's key has besides the term and the key of the record: its kind, and the number of the index.
-const PLACE_BYTES: usize = 1 + size_of::<u32>();
+/// The size of the row kind and the index number in an index row's key.
+const INDEX_PREFIX_BYTES: usize = 1 + size_of::<u32>();
 
-/// The most bytes that the terms of a record in an index have together with its key. A number has 11 bytes, a text 3
-/// more than it is long.
-pub const TERM_AND_KEY_BYTES_MAX: usize = CLUSTERING_BYTES_MAX - PREFIX_BYTES_MAX - PLACE_BYTES;
+/// The maximum size of a record's terms in one index plus its key, in bytes. A number takes 11 bytes, and a string its
+/// length plus 3.
+pub const TERM_AND_KEY_BYTES_MAX: usize = CLUSTERING_BYTES_MAX - PREFIX_BYTES_MAX - INDEX_PREFIX_BYTES;
 
-/// The indexes of a table, by the names of fields.
+/// The indexes of a table, declared by field names.
 ///
-/// A name is that of a member of the record's JSON object; `team.name` is the member `name` of the object `team`. An
-/// index on several fields is ordered by the first, then by the second. A record is in an index if it has all of its
-/// fields, and none of them is `null`.
+/// A field is a member of the record's JSON object; `team.name` is the member `name` of the nested object `team`. A
+/// composite index sorts by its first field, then by its second. A record is in an index if it has all of the index's
+/// fields and none of them is `null`.
 ///
 /// ```
 /// use kvs_sort::table::Indexes;
@@ -41,36 +41,36 @@ pub struct Indexes {
     pub(super) indexes: Vec<IndexOn>,
 }
 
-/// An index as it is declared.
+/// The declaration of one index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct IndexOn {
-    /// The names of its fields.
+    /// The names of the indexed fields.
     pub fields: Vec<String>,
-    /// Whether no two records have the same terms in it.
+    /// Whether the indexed values must be unique.
     pub is_unique: bool,
 }
 
 impl Indexes {
-    /// No indexes.
+    /// Returns an empty declaration.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// An index on these fields.
+    /// Adds an index on these fields.
     #[must_use]
     pub fn on(self, fields: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.with(fields, false)
     }
 
-    /// An index on these fields in which no two records have the same terms.
+    /// Adds a unique index on these fields.
     #[must_use]
     pub fn unique(self, fields: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.with(fields, true)
     }
 
-    /// Says which fields of a record are its key, for those who put records without saying their keys, as
-    /// `kvs table put` does.
+    /// Declares which fields form a record's key, for clients that put records without an explicit key, such as `kvs
+    /// table put`.
     #[must_use]
     pub fn key(self, fields: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { key: fields.into_iter().map(Into::into).collect(), ..self }
@@ -86,12 +86,12 @@ impl Indexes {
         self
     }
 
-    /// Whether there is an index on these fields, which are written as in `team,rating`.
+    /// Returns whether there is an index on these comma-separated fields, such as `team,rating`.
     pub fn has(&self, fields: &str) -> bool {
         self.indexes.iter().any(|index| index.fields.join(",") == fields)
     }
 
-    /// What can't be declared.
+    /// Returns the reason why the declaration is invalid, if it is.
     pub(super) fn problem(&self) -> Option<Problem> {
         let lists = self.indexes.iter().map(|index| &index.fields);
         let lists = lists.chain((!self.key.is_empty()).then_some(&self.key));
@@ -127,7 +127,7 @@ impl fmt::Display for IndexOn {
     }
 }
 
-/// The terms of a record in an index on these fields; `None` if it isn't in there.
+/// Returns a record's terms in the index on these fields; `None` if the record isn't in the index.
 pub(super) fn terms(
     record: &Value,
     fields: &[String],
@@ -151,7 +151,7 @@ pub(super) fn terms(
     Ok(Some(terms))
 }
 
-/// The member of that name, or, if there is none, the one that its parts between dots lead to.
+/// Returns the member with this name. If there is none, treats the name as a dotted path.
 fn member<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
     object.get(name).or_else(|| {
         let (first, rest) = name.split_once('.')?;

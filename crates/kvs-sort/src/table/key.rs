@@ -1,4 +1,4 @@
-//! Keys of records.
+//! Primary keys of records.
 
 use kvs_core::codec::Bytes;
 use kvs_core::{DbaError, Result};
@@ -9,9 +9,9 @@ use super::term;
 
 const WHAT: &str = "key of a record";
 
-/// The key of a record: a number, a text, a boolean, or a list of these, as a tuple is.
+/// The primary key of a record: a number, a string, a boolean, or a list or tuple of these.
 ///
-/// Keys are in the order of their values, and the number 7 is the same key for every type that can hold it.
+/// Keys sort by value. The number 7 is the same key in every numeric type.
 ///
 /// ```
 /// use kvs_sort::table::TableKey;
@@ -26,10 +26,10 @@ const WHAT: &str = "key of a record";
 pub struct TableKey(pub(super) Bytes);
 
 impl TableKey {
-    /// The key that `value` is.
+    /// Encodes `value` as a key.
     ///
     /// # Errors
-    /// [`Encode`](DbaError::Encode) if it is something else than the above.
+    /// [`Encode`](DbaError::Encode) for any other kind of value.
     pub fn new<K: Serialize + ?Sized>(value: &K) -> Result<Self> {
         let value = serde_json::to_value(value).map_err(|error| DbaError::encode(WHAT, error))?;
         let mut bytes = Vec::new();
@@ -37,10 +37,10 @@ impl TableKey {
         Ok(Self(Bytes(bytes)))
     }
 
-    /// The key as its type.
+    /// Decodes the key as a `K`.
     pub fn decode<K: DeserializeOwned>(&self) -> Result<K> {
         let value = term::read(&self.0.0);
-        let value = value.ok_or_else(|| DbaError::decode(WHAT, "these are no bytes of one"))?;
+        let value = value.ok_or_else(|| DbaError::decode(WHAT, "the bytes are malformed"))?;
         serde_json::from_value(value).map_err(|error| DbaError::decode(WHAT, error))
     }
 
@@ -55,7 +55,7 @@ impl From<&[u8]> for TableKey {
     }
 }
 
-/// As JSON.
+/// Formats the key as JSON.
 impl std::fmt::Display for TableKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match term::read(&self.0.0) {

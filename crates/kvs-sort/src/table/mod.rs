@@ -9,7 +9,7 @@
 //! puts it. All rows that a change needs are one batch: the rows of an index are always what the records say.
 
 mod build;
-mod change;
+mod write;
 mod check;
 mod command;
 mod error;
@@ -25,16 +25,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::codec::JsonRecord;
-use kvs_core::entity::header;
+use kvs_core::entity::lifecycle::{RowLayout, prefix_range};
+use kvs_core::entity::{Rows, header};
+use kvs_core::env::Random;
 use kvs_core::{Batch, CallOptions, Dba, Result, Value, Versioned};
 use serde::{Deserialize, Serialize};
 
-use crate::generation::Cleaned;
-use crate::rows::Rows;
+use crate::generation::{Cleaned, Generation};
 use state::State;
 
 pub use build::{BUILD_RECORDS, Built};
-pub use change::RECORDS_AT_ONCE_MAX;
+pub use write::RECORDS_AT_ONCE_MAX;
 pub use check::{Checked, PROBLEMS_MAX};
 pub use command::TableCommand;
 pub use error::TableError;
@@ -134,6 +135,16 @@ impl Table {
     /// The type in the header of a table.
     pub const TYPE: &'static str = "table";
 
+    /// Where a table keeps its rows.
+    pub const LAYOUT: RowLayout = RowLayout {
+        live_rows: |header| Ok(prefix_range(header::state::<Versioned<State>>(header)?.0.rows())),
+        with_generation: Some(|header, random| {
+            let Versioned::<State>(mut state) = header::state(header)?;
+            state.generation = Generation::from_random(random);
+            state.into_header()
+        }),
+    };
+
     /// The table `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
         Self { rows: Rows::new(dba, name.as_ref()) }
@@ -143,6 +154,12 @@ impl Table {
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { rows: self.rows.with(options) }
+    }
+
+    /// Sets the source of the random generation that a table gets when it replaces a deleted one.
+    #[must_use]
+    pub fn with_random(self, random: Arc<dyn Random>) -> Self {
+        Self { rows: self.rows.with_random(random) }
     }
 
     /// Makes the table if it isn't there, and adds those of the indexes that it doesn't have. Others stay. An index
@@ -155,9 +172,12 @@ impl Table {
         if let Some(problem) = indexes.problem() {
             return Err(refused(problem));
         }
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let stored = self.load().await?;
         let mut state = stored.clone().unwrap_or_default();
+        if stored.is_none() {
+            state.generation = Generation::first(&self.rows).await?;
+        }
         if state.key.is_empty() {
             state.key.clone_from(&indexes.key);
         } else if !indexes.key.is_empty() && indexes.key != state.key {
@@ -196,7 +216,7 @@ impl Table {
 
     /// Deletes all records, and gives their number. One small write, however many there are. Indexes stay declared.
     pub async fn clear(&self) -> Result<u64, TableError> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let mut state = self.state().await?;
         let removed = state.len();
         state.clear();
@@ -209,7 +229,7 @@ impl Table {
     ///
     /// One batch. `limit` is at least 1; more than [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX) counts as that many.
     pub async fn cleanup(&self, limit: usize) -> Result<Cleaned, TableError> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let before = self.state().await?;
         let mut state = before.clone();
         let (batch, cleaned) = match before.dropped.first() {
@@ -227,8 +247,11 @@ impl Table {
     }
 
     async fn load(&self) -> Result<Option<State>> {
-        let state: Option<Versioned<State>> = self.rows.state(Self::TYPE).await?;
-        Ok(state.map(|Versioned(state)| state))
+        let found = self.rows.state(Self::TYPE).await?;
+        Ok(found.map(|(Versioned::<State>(mut state), expires_at_ms)| {
+            state.expires_at_ms = expires_at_ms;
+            state
+        }))
     }
 
     async fn write(&self, state: &State, batch: Batch) -> Result<()> {

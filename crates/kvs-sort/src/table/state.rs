@@ -1,4 +1,4 @@
-//! What a table knows of itself, and where its rows are.
+//! A table's header and row keys.
 
 use std::collections::BTreeMap;
 
@@ -15,25 +15,27 @@ use crate::generation::Generation;
 const RECORDS: u8 = 0x00;
 const TERMS: u8 = 0x01;
 
-/// The state in the header.
+/// The state in a table's header.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct State {
     pub(super) generation: Generation,
-    /// How many records there are of each schema version.
+    /// The number of records per schema version.
     versions: BTreeMap<u32, u64>,
-    /// The fields of a record that are its key, if that was declared.
+    /// The fields that form a record's key, if declared.
     pub(super) key: Vec<String>,
     pub(super) indexes: Vec<Index>,
-    /// The number of the next index. None is used twice, so the rows of a dropped index are in nobody's way.
+    /// The next index number. Numbers are never reused, so the rows of a dropped index stay invisible.
     next: u32,
-    /// Dropped indexes and followers that have rows left.
+    /// The numbers of dropped indexes and followers that still have rows.
     pub(super) dropped: Vec<u32>,
     pub(super) followers: Vec<Follower>,
-    /// How many changes there were since the first of them came.
+    /// The change counter, which advances while the table has followers.
     pub(super) changes: u64,
+    #[serde(skip)]
+    pub(super) expires_at_ms: Option<u64>,
 }
 
-/// The state of a table that nobody follows, which all releases know.
+/// The state of a table without followers, which every release can read.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StateV1 {
     generation: Generation,
@@ -59,8 +61,7 @@ impl Schema for State {
 
     fn migrate(previous: StateV1) -> Self {
         let StateV1 { generation, versions, key, indexes, next, dropped } = previous;
-        let (followers, changes) = (Vec::new(), 0);
-        Self { generation, versions, key, indexes, next, dropped, followers, changes }
+        Self { generation, versions, key, indexes, next, dropped, ..Self::default() }
     }
 }
 
@@ -73,18 +74,18 @@ pub(super) struct Index {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Stage {
-    /// It has all records.
+    /// The index covers all records.
     Ready,
-    /// It has those up to this key, and those that were put since it was declared.
+    /// The index covers the records up to this key, and those written since it was declared.
     Building { after: Vec<u8> },
 }
 
-/// What a row of a table is.
-pub(super) enum RowOf<'a> {
+/// A parsed row key.
+pub(super) enum RowKey<'a> {
     Record {
         key: &'a [u8],
     },
-    /// The term with the key behind it.
+    /// An index row: the terms, followed by the record's key.
     Term {
         index: u32,
         term_and_key: &'a [u8],
@@ -92,26 +93,29 @@ pub(super) enum RowOf<'a> {
 }
 
 impl State {
-    /// The table's header.
+    /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn into_header(self) -> Result<Vec<u8>> {
-        if !self.followers.is_empty() {
-            return header::encode(Table::TYPE, &Versioned(self));
-        }
-        let Self { generation, versions, key, indexes, next, dropped, .. } = self;
-        let state = StateV1 { generation, versions, key, indexes, next, dropped };
-        header::encode(Table::TYPE, &state)
+        let expires_at_ms = self.expires_at_ms;
+        let header = if self.followers.is_empty() {
+            let Self { generation, versions, key, indexes, next, dropped, .. } = self;
+            let state = StateV1 { generation, versions, key, indexes, next, dropped };
+            header::encode(Table::TYPE, &state)?
+        } else {
+            header::encode(Table::TYPE, &Versioned(self))?
+        };
+        Ok(header::with_expiry(header, expires_at_ms))
     }
 
     pub(super) fn len(&self) -> u64 {
         self.versions.values().sum()
     }
 
-    /// Counts a record of this version.
+    /// Counts a new record of this schema version.
     pub(super) fn add(&mut self, version: u32) {
         *self.versions.entry(version).or_default() += 1;
     }
 
-    /// Counts one less.
+    /// Counts a removed record of this schema version.
     pub(super) fn remove(&mut self, version: u32) {
         if let Some(count) = self.versions.get_mut(&version) {
             *count = count.saturating_sub(1);
@@ -121,7 +125,7 @@ impl State {
         }
     }
 
-    /// Forgets all records.
+    /// Starts a new, empty generation.
     pub(super) fn clear(&mut self) {
         self.generation.advance();
         self.versions.clear();
@@ -133,14 +137,14 @@ impl State {
         }
     }
 
-    /// A number for an index or a follower, `from` or a higher one.
+    /// Allocates a number of at least `from` for an index or a follower.
     pub(super) fn take_number(&mut self, from: u32) -> u32 {
         let number = self.next.max(from);
         self.next = number.wrapping_add(1);
         number
     }
 
-    /// Adds an index, which is ready if there is nothing to be in it.
+    /// Adds an index. It is ready at once if the table is empty.
     pub(super) fn add_index(&mut self, on: IndexOn) {
         let stage = match self.len() {
             0 => Stage::Ready,
@@ -150,45 +154,45 @@ impl State {
         self.indexes.push(Index { number, on, stage });
     }
 
-    /// Drops the index at this place. Its rows stay for a clean-up.
+    /// Drops the index at position `at`. Its rows remain until a cleanup.
     pub(super) fn drop_index(&mut self, at: usize) -> Index {
         let index = self.indexes.remove(at);
         self.dropped.push(index.number);
         index
     }
 
-    /// What the keys of the table's rows begin with.
+    /// Returns the key prefix of all live rows.
     pub(super) fn rows(&self) -> Vec<u8> {
         self.generation.prefix()
     }
 
-    /// What the keys of records' rows begin with.
+    /// Returns the key prefix of the records.
     pub(super) fn records(&self) -> Vec<u8> {
         [&self.rows()[..], &[RECORDS]].concat()
     }
 
-    /// The key of a record's row.
+    /// Returns the key of a record's row.
     pub(super) fn record(&self, key: &[u8]) -> Vec<u8> {
         [&self.records()[..], key].concat()
     }
 
-    /// What the keys of an index's rows begin with.
+    /// Returns the key prefix of an index's rows.
     pub(super) fn terms(&self, index: u32) -> Vec<u8> {
         [&self.rows()[..], &[TERMS], &index.to_be_bytes()].concat()
     }
 
-    /// The key of an index's row.
+    /// Returns the key of an index row.
     pub(super) fn term(&self, index: u32, term: &[u8], key: &[u8]) -> Vec<u8> {
         [&self.terms(index)[..], term, key].concat()
     }
 
-    /// What the row is whose key goes on like this behind [`rows`](Self::rows).
-    pub(super) fn row_of(place: &[u8]) -> Option<RowOf<'_>> {
-        match place.split_first()? {
-            (&RECORDS, key) => Some(RowOf::Record { key }),
+    /// Parses the part of a row key after the prefix [`rows`](Self::rows).
+    pub(super) fn parse_key(suffix: &[u8]) -> Option<RowKey<'_>> {
+        match suffix.split_first()? {
+            (&RECORDS, key) => Some(RowKey::Record { key }),
             (&TERMS, rest) => {
                 let (index, term_and_key) = rest.split_first_chunk()?;
-                Some(RowOf::Term { index: u32::from_be_bytes(*index), term_and_key })
+                Some(RowKey::Term { index: u32::from_be_bytes(*index), term_and_key })
             }
             _ => None,
         }
@@ -207,7 +211,7 @@ impl State {
         }
     }
 
-    /// Its indexes, for an error.
+    /// Lists the indexes for an error message.
     pub(super) fn listed(&self) -> String {
         let indexes = self.indexes.iter().map(|index| index.on.clone()).collect::<Vec<_>>();
         match indexes.is_empty() {

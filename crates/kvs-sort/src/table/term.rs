@@ -1,14 +1,14 @@
-//! JSON values in bytes that sort as they do: the keys of records, and what indexes are ordered by.
+//! Terms: an order-preserving encoding of JSON values, used for record keys and indexed fields.
 //!
 //! | value | bytes |
 //! |---|---|
 //! | `false`, `true` | `01 00`, `01 01` |
-//! | number | `02`, the nearest `f64` in [ordered bytes](kvs_core::codec::ordered), what the number has more than that as `i16` |
-//! | text | `03`, escaped, `00 01` |
+//! | number | `02`, the nearest `f64` in [ordered encoding](kvs_core::codec::ordered), the number minus that `f64` as an `i16` |
+//! | string | `03`, the escaped bytes, `00 01` |
 //! | list of these | `04`, its items, `00` |
 //!
-//! So integers of 64 bits and floats have one exact order, and 5 is 5.0. No term begins with another, so one can follow
-//! the other.
+//! So 64-bit integers and floats share one exact order, and 5 equals 5.0. No term is a prefix of another, so terms can
+//! be concatenated.
 
 use kvs_core::codec::ordered;
 use kvs_core::{DbaError, Result};
@@ -26,10 +26,10 @@ const ESCAPED_ZERO: u8 = 0xFF;
 /// Tag, float, difference.
 const NUMBER_BYTES: usize = 1 + 8 + 2;
 
-/// What is wrong with a value that is none of these.
+/// The reason why a value can't be encoded.
 pub(super) type Problem = String;
 
-/// Appends a number, text or boolean.
+/// Appends the term of a number, string or boolean.
 pub(super) fn write(out: &mut Vec<u8>, value: &Value) -> Result<(), Problem> {
     let failed = |error: DbaError| error.to_string();
     match value {
@@ -49,7 +49,7 @@ pub(super) fn write(out: &mut Vec<u8>, value: &Value) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The same, or a list of these.
+/// Like [`write()`], but also accepts a list of such values.
 pub(super) fn write_key(out: &mut Vec<u8>, value: &Value) -> Result<(), Problem> {
     let Value::Array(items) = value else { return write(out, value) };
     out.push(LIST);
@@ -60,14 +60,14 @@ pub(super) fn write_key(out: &mut Vec<u8>, value: &Value) -> Result<(), Problem>
     Ok(())
 }
 
-/// The nearest float, and what the number has more than that.
+/// Splits a number into the nearest float and the remainder.
 fn split(number: &Number) -> Result<(f64, i16), Problem> {
     let integer = number.as_i64().map(i128::from).or_else(|| number.as_u64().map(i128::from));
     let Some(integer) = integer else {
         let float = number.as_f64().filter(|float| float.is_finite());
         return Ok((float.ok_or_else(|| format!("{number} is out of range"))?, 0));
     };
-    // Floats are at most 2,048 apart here.
+    // In the range of 64-bit integers, adjacent floats are at most 2,048 apart.
     let float = integer as f64;
     Ok((float, (integer - float as i128) as i16))
 }
@@ -84,7 +84,7 @@ fn join(float: f64, more: i16) -> Option<Number> {
     Number::from_f64(float)
 }
 
-/// The first term, and what follows it; `None` if there is none.
+/// Splits off the first term; `None` if it is malformed.
 pub(super) fn first(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = match *bytes.first()? {
         LIST => {
@@ -99,7 +99,7 @@ pub(super) fn first(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     bytes.split_at_checked(length)
 }
 
-/// The same of a term that is no list.
+/// Like [`first`], for a term that isn't a list.
 fn first_plain(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = match *bytes.first()? {
         BOOL => 2,
@@ -118,12 +118,12 @@ fn first_plain(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     bytes.split_at_checked(length)
 }
 
-/// Whether this is one term and no more.
-pub(super) fn is_one(bytes: &[u8]) -> bool {
+/// Returns whether the bytes are exactly one term.
+pub(super) fn is_valid(bytes: &[u8]) -> bool {
     read(bytes).is_some()
 }
 
-/// The value of a term.
+/// Decodes a term.
 pub(super) fn read(bytes: &[u8]) -> Option<Value> {
     let (term, []) = first(bytes)? else { return None };
     let (tag, body) = term.split_first()?;
@@ -152,7 +152,7 @@ fn read_plain(term: &[u8]) -> Option<Value> {
     })
 }
 
-/// The kind of a term, and the next one: between them are all terms of that kind.
+/// Returns a term's tag and the next tag, which bound all terms of its JSON type.
 pub(super) fn kind(term: &[u8]) -> Option<(u8, u8)> {
     term.first().map(|kind| (*kind, kind.saturating_add(1)))
 }
@@ -188,7 +188,7 @@ mod tests {
         ]
     }
 
-    /// By the digits: slow and exact.
+    /// Compares two numbers exactly, without the encoding.
     fn compare(one: &Value, other: &Value) -> Ordering {
         let exact = |value: &Value| match value.as_i64().map(i128::from) {
             Some(integer) => Ok(integer),
@@ -217,14 +217,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_sort_and_come_back(one in number(), other in number()) {
+        fn numbers_sort_and_round_trip(one in number(), other in number()) {
             let expected = compare(&one, &other);
             prop_assert_eq!(bytes(&one).cmp(&bytes(&other)), expected, "{} {}", one, other);
             prop_assert_eq!(compare(&read(&bytes(&one)).unwrap(), &one), Ordering::Equal);
         }
 
         #[test]
-        fn texts_sort_and_come_back(one in "[ab\0]{0,4}", other in "[ab\0]{0,4}") {
+        fn strings_sort_and_round_trip(one in "[ab\0]{0,4}", other in "[ab\0]{0,4}") {
             let (a, b) = (bytes(&json!(one)), bytes(&json!(other)));
             prop_assert_eq!(a.cmp(&b), one.cmp(&other));
             prop_assert_eq!(read(&a), Some(json!(one)));
@@ -232,7 +232,7 @@ mod tests {
             prop_assert_eq!(first(&both), Some((&a[..], &b[..])));
         }
 
-        /// Keys come from outside.
+        /// Keys are untrusted input.
         #[test]
         fn any_bytes_are_read_or_refused(kind in 0..6_u8, bytes in prop::collection::vec(0..6_u8, 0..30)) {
             let bytes = [&[kind][..], &bytes].concat();

@@ -1,4 +1,4 @@
-//! Bringing records to a newer version of their schema.
+//! Migrating records to a newer schema version.
 
 use std::ops::Bound;
 
@@ -8,50 +8,50 @@ use kvs_core::{Scan, Value as _};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::change::RECORDS_AT_ONCE_MAX;
+use super::write::RECORDS_AT_ONCE_MAX;
 use super::find::FoundRecords;
 use super::key::TableKey;
 use super::{Table, TableError};
-use crate::rows::within;
+use kvs_core::entity::within;
 
-/// How many records a search for older ones looks at.
-const LOOKED_AT: usize = 1_000;
+/// The number of records that one call of [`Table::older`] reads.
+const SCAN_ROWS: usize = 1_000;
 
-/// A digest of the bytes of a record: their XXH3-128.
+/// The XXH3-128 digest of an encoded record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digest([u8; 16]);
 
 impl Digest {
-    /// That of these bytes.
+    /// Computes the digest of an encoded record.
     pub fn of(record: &Bytes) -> Self {
         Self(xxh3_128(&record.0).to_be_bytes())
     }
 }
 
-/// A record for the place of one that is to be unchanged.
+/// A compare-and-set of one record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replacement {
-    /// The key.
+    /// The record's key.
     pub key: TableKey,
-    /// The record that has to be there.
+    /// The digest that the stored record must have.
     pub unchanged: Digest,
-    /// The bytes of the [record](JsonRecord) that comes in its place.
+    /// The new encoded [record](JsonRecord).
     pub record: Bytes,
 }
 
 impl Table {
-    /// Records whose schema version is older than this, in the order of their keys, behind the page that said where.
-    /// It looks at 1,000 records, so a page may have none and still say where to go on.
+    /// Returns a page of the records with a schema version below `version`, in key order, after the cursor `after`.
+    /// Each call reads 1,000 records, so an empty page may still have a cursor.
     pub async fn older(
         &self,
         version: u32,
         after: Option<&Bytes>,
     ) -> Result<FoundRecords, TableError> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let state = self.state().await?;
         let prefix = state.records();
         let start = after.map_or(Bound::Unbounded, |after| Bound::Excluded(after.0.clone()));
-        let scan = Scan::range(within(&prefix, (start, Bound::Unbounded))).limit(LOOKED_AT);
+        let scan = Scan::range(within(&prefix, (start, Bound::Unbounded))).limit(SCAN_ROWS);
         let page = self.rows.scan(&scan).await?;
         let (mut records, mut bytes, mut next) = (Vec::new(), 0, None);
         for row in page.rows() {
@@ -69,23 +69,23 @@ impl Table {
         Ok(FoundRecords { records, next: next.filter(|_| page.resume.is_some()) })
     }
 
-    /// Replaces those records that are unchanged, all in one batch, and gives how many.
+    /// Replaces the records that still match their digests, in one batch, and returns their number.
     ///
     /// # Errors
-    /// Those of [`put_all`](Self::put_all).
+    /// Same as [`put_all`](Self::put_all).
     pub async fn replace_all(&self, replacements: Vec<Replacement>) -> Result<u64, TableError> {
         at_most("records at once", replacements.len(), RECORDS_AT_ONCE_MAX)?;
-        let mut draft = self.draft().await?;
+        let mut pending = self.begin_write().await?;
         let mut replaced = 0;
         for Replacement { key, unchanged, record } in replacements {
-            let Some(old) = draft.record(key.bytes()).await?.map(Bytes) else { continue };
+            let Some(old) = pending.record(key.bytes()).await?.map(Bytes) else { continue };
             if Digest::of(&old) == unchanged {
                 replaced += 1;
                 let record = JsonRecord::from_bytes(&record.0)?;
-                draft.replace(&key, Some(old.0), Some(record)).await?;
+                pending.replace(&key, Some(old.0), Some(record)).await?;
             }
         }
-        draft.write(false).await?;
+        pending.write(false).await?;
         Ok(replaced)
     }
 }

@@ -1,4 +1,4 @@
-//! What operations cost, in calls and rows.
+//! Checks how many calls and rows each operation needs.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ fn a_sorted_set_never_scans_to_change() {
     });
 }
 
-/// A leaderboard with members 0 to `size`, in a random order of scores.
+/// Returns a leaderboard with members 0 to `size`, scored in random order.
 async fn board(size: u32) -> (Arc<Observed>, Leaderboard<u32>) {
     let rows = rows();
     let random = Arc::new(SeededRandom::new(1));
@@ -45,7 +45,7 @@ async fn board(size: u32) -> (Arc<Observed>, Leaderboard<u32>) {
     (observed.clone(), Leaderboard::new(observed, "name"))
 }
 
-/// The most and the mean of rows read by `rank`.
+/// Returns the maximum and the mean number of rows that `rank` reads.
 async fn rank_cost(size: u32) -> (u64, f64) {
     let (observed, board) = board(size).await;
     let (mut most, mut sum) = (0, 0);

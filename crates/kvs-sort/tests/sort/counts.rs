@@ -1,4 +1,4 @@
-//! Long tables whose lines are rows: their counts are stored, so a program that has just started reads few lines.
+//! Large leaderboards store their counts, so the first rank after a restart reads few rows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::observed::Observed;
 use crate::{all, block_on, counted, rows};
 
 const MEMBERS: u32 = 20_000;
-/// A block, what one change may add to it, and a page.
+/// One block, its growth by one write, and one page.
 const READ_MAX: u64 = 4_096 + 1_000 + 1_024;
 
 /// Scores by member.
@@ -30,14 +30,15 @@ async fn load(rows: &Arc<dyn Dba>, members: u32, score: fn(u32) -> u32) -> Model
     scores.into_iter().collect()
 }
 
-/// Some members from all over the table, with their ranks.
+/// Returns a sample of members with their ranks.
 fn sample(model: &Model) -> Vec<(u64, u32)> {
     let mut lines: Vec<_> = model.iter().collect();
     lines.sort_by(|one, other| other.1.total_cmp(one.1));
     (1..).zip(lines.into_iter().map(|(member, _)| *member)).step_by(model.len() / 4 - 1).collect()
 }
 
-/// Checks the first answers of stores that keep count and of those that don't; gives the most rows that one has scanned.
+/// Checks the first ranks after a restart, with and without in-memory counts. Returns the largest number of rows
+/// scanned.
 async fn first_answers(rows: &Arc<dyn Dba>, model: &Model) -> u64 {
     let (observed, mut most) = (Observed::new(rows.clone()), 0);
     for (rank, member) in sample(model) {
@@ -66,7 +67,7 @@ fn the_first_rank_reads_one_block_in_whatever_order_the_scores_came() {
     }
 }
 
-/// Members move to the top, so blocks are cut there and joined below.
+/// Members move to the top, so blocks split there and merge below.
 #[test]
 fn counts_in_memory_and_stored_ones_follow_the_changes() {
     block_on(async {
@@ -123,7 +124,7 @@ fn a_table_of_version_2_gets_its_counts_with_the_next_change() {
 }
 
 #[test]
-fn no_counts_are_left_of_a_table_that_is_gone() {
+fn an_emptied_leaderboard_leaves_no_counts() {
     block_on(async {
         let rows = rows();
         let board = board(counted(rows.clone()));

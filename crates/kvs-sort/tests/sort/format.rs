@@ -1,4 +1,4 @@
-//! The bytes of sets that were written once must be read for ever.
+//! Pins the stored bytes of sorted sets and leaderboards.
 
 use std::sync::Arc;
 
@@ -57,9 +57,9 @@ fn a_leaderboard() {
     });
 }
 
-/// Where the store keeps count, a short table is made of the scores alone, and each line of a long one is a row.
+/// In a store that computes ranks, a small leaderboard has only member rows, and a large one also has index rows.
 #[test]
-fn a_leaderboard_in_a_store_that_keeps_count() {
+fn a_leaderboard_in_a_store_that_computes_ranks() {
     block_on(async {
         let rows = counted(rows());
         let board = Leaderboard::<u16>::new(rows.clone(), "name");
@@ -87,7 +87,7 @@ fn a_leaderboard_in_a_store_that_keeps_count() {
             "1000024007ffffffffffff0001 = ",
             "100002400fffffffffffff0002 = ",
             "10000280000000000000000003 = ",
-            // The hash of that row, and two changes in 26 bytes.
+            // The checkpoint's hash, and two changes in 26 bytes.
             "1000ff = 0101cc8fd989cbc399d027021a\
              01000a400fffffffffffff0002\
              00000ac0000000000000000002",

@@ -1,4 +1,4 @@
-//! A leaderboard answers as a sorted list does.
+//! Compares a leaderboard with a sorted list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ enum Change {
     Remove(String),
     Clear,
     Cleanup(usize),
-    /// Another program goes on, whose store keeps count of rows or not.
+    /// Reopens the leaderboard in a store that does or doesn't compute ranks.
     Open {
         counted: bool,
     },
 }
 
-/// Some 300 different ones, among them prefixes of each other.
+/// About 300 distinct members, some of them prefixes of others.
 fn member() -> impl Strategy<Value = String> {
     "[abc\\x00]{0,4}"
 }

@@ -1,4 +1,4 @@
-//! What is too long is refused before anything is written.
+//! Oversized input is rejected before anything is written.
 
 use kvs_core::entity::header;
 use kvs_core::limits::LimitError;
@@ -7,13 +7,13 @@ use kvs_sort::{ELEMENT_BYTES_MAX, Leaderboard, LeaderboardError, MEMBER_BYTES_MA
 
 use crate::{all, block_on, rows};
 
-/// A text whose encoding has this many bytes.
+/// Returns a string whose encoding has this many bytes.
 fn text(bytes: usize) -> String {
     "x".repeat(bytes - 2)
 }
 
 #[test]
-fn elements_have_a_longest_length() {
+fn element_length_is_limited() {
     block_on(async {
         let rows = rows();
         let set = SortedSet::<String>::new(rows.clone(), "name");
@@ -29,13 +29,13 @@ fn elements_have_a_longest_length() {
 
         assert!(set.insert(&longest).await.unwrap());
         assert!(set.contains(&longest).await.unwrap());
-        // A bound is no element.
+        // The limit doesn't apply to range bounds.
         assert_eq!(all(set.range(..longer)).await, [longest]);
     });
 }
 
 #[test]
-fn members_have_a_longest_length() {
+fn member_length_is_limited() {
     block_on(async {
         let rows = rows();
         let board = Leaderboard::<String>::new(rows.clone(), "name");
@@ -45,7 +45,7 @@ fn members_have_a_longest_length() {
         assert_eq!((error.found, error.limit), (MEMBER_BYTES_MAX + 1, MEMBER_BYTES_MAX));
         assert_eq!(header::type_of(&*rows, b"name").await.unwrap(), None);
 
-        // Enough of them that some are boundaries.
+        // Enough members that some start a skip list node.
         for n in 0..100 {
             let mut member = text(MEMBER_BYTES_MAX - 3);
             member.push_str(&format!("{n:03}"));

@@ -2,17 +2,17 @@
 
 #![cfg(test)]
 
-mod beside_a_writer;
-mod clearing;
+mod concurrent_reads;
+mod clear;
 mod costs;
 mod counts;
 mod format;
 mod leaderboard;
 mod limits;
-mod loading;
-mod moving;
+mod batches;
+mod migration;
 mod observed;
-mod several_writers;
+mod concurrent_writes;
 mod sorted_set;
 mod table;
 mod types;
@@ -27,7 +27,7 @@ fn rows() -> Arc<dyn Dba> {
     Arc::new(Store::memory().rows(RowKind::Entity))
 }
 
-/// The same rows in a store that keeps count of them: there each line of a leaderboard is a row.
+/// Returns the same rows in a store that computes ranks, where leaderboards need no skip list.
 fn counted(rows: Arc<dyn Dba>) -> Arc<dyn Dba> {
     LocalEntities::new(rows).rows()
 }

@@ -1,4 +1,4 @@
-//! A store that counts what it is asked for, and lets others run in between.
+//! A store that counts its calls, and yields to other tasks during each.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use kvs_core::entity::Locks;
 use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan};
 
-/// Passes everything on to another store.
+/// Forwards all calls to another store.
 pub(crate) struct Observed {
     dba: Arc<dyn Dba>,
     pub(crate) gets: AtomicU64,
@@ -30,7 +30,7 @@ impl Observed {
         })
     }
 
-    /// Gets, scans, rows scanned, batches and rows written since the last call.
+    /// Returns and resets the counters: gets, scans, rows scanned, batches, rows written.
     pub(crate) fn take(&self) -> [u64; 5] {
         [&self.gets, &self.scans, &self.rows_scanned, &self.batches, &self.rows_written]
             .map(|count| count.swap(0, Relaxed))

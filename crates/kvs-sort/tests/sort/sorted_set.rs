@@ -1,4 +1,4 @@
-//! A sorted set answers as a `BTreeSet` does.
+//! Compares a sorted set with a `BTreeSet`.
 
 use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds};

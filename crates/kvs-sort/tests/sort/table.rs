@@ -1,4 +1,4 @@
-//! A table finds what a list of its records has, whatever is done to it.
+//! Compares a table with a list of its records.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::{all, block_on, rows};
 
-/// Records by the bytes of their keys, which the table's own tests compare with the order of values.
+/// Records by encoded key. The unit tests of `term` check that this order is the order of the values.
 type Model = BTreeMap<TableKey, Value>;
 
 #[derive(Clone, Debug)]
@@ -76,7 +76,7 @@ fn put_of(records: &[(i8, Value)]) -> Vec<(TableKey, JsonRecord)> {
     records.iter().map(|(k, record)| (key(k), record.to_record().unwrap())).collect()
 }
 
-/// What a record has in these fields; `None` if it is not in their index.
+/// Returns a record's values in these fields; `None` if it isn't in their index.
 fn terms<'a>(record: &'a Value, fields: &[String]) -> Option<Vec<&'a Value>> {
     let member = |name: &String| match name.split_once('.') {
         Some((outer, inner)) => record.get(outer)?.get(inner),
@@ -85,7 +85,7 @@ fn terms<'a>(record: &'a Value, fields: &[String]) -> Option<Vec<&'a Value>> {
     fields.iter().map(|name| member(name).filter(|value| !value.is_null())).collect()
 }
 
-/// The order of what is in an index.
+/// The expected order of indexed values.
 fn compare(one: &Value, other: &Value) -> Ordering {
     match (one, other) {
         (Value::Bool(one), Value::Bool(other)) => one.cmp(other),
@@ -171,7 +171,7 @@ async fn apply(table: &Table, model: &mut Model, change: Change) {
     }
 }
 
-/// All that is found, in pages of three.
+/// Returns all results of a query, read in pages of three.
 async fn found(table: &Table, find: Find) -> Result<Vec<(TableKey, Value)>, TableError> {
     let (mut records, mut next) = (Vec::new(), Some(find.limit(3)));
     while let Some(find) = next {
@@ -246,7 +246,7 @@ proptest! {
             }
             check(&table, &model).await;
 
-            // Nothing is left of what was dropped.
+            // Dropped indexes leave no rows.
             while table.cleanup(7).await.unwrap().more {}
             let info = table.info().await.unwrap();
             let terms = info.indexes.iter().map(|index| {
@@ -261,7 +261,7 @@ proptest! {
 }
 
 #[test]
-fn what_can_t_be_kept_is_refused_by_name() {
+fn errors_name_the_invalid_record() {
     block_on(async {
         let table = Table::new(rows(), "players");
         assert!(matches!(table.info().await, Err(TableError::NoTable { .. })));
@@ -282,9 +282,9 @@ fn what_can_t_be_kept_is_refused_by_name() {
                 json!({ "team": ["a"], "rating": 1 }).to_string(),
                 "its team can't be indexed: it is a list",
             ),
-            ("[1]".to_owned(), "it is no object"),
-            ("{".to_owned(), "it is no JSON"),
-            ("[".repeat(100_000), "it is no JSON"),
+            ("[1]".to_owned(), "isn't a JSON object"),
+            ("{".to_owned(), "isn't valid JSON"),
+            ("[".repeat(100_000), "isn't valid JSON"),
         ];
         for (text, expected) in cases {
             let error = put(&seven, &text).await.unwrap_err();
@@ -296,7 +296,7 @@ fn what_can_t_be_kept_is_refused_by_name() {
         let error = put(&key("8"), &json!({ "name": long }).to_string()).await.unwrap_err();
         assert!(error.contains(r#"record "8": 7 has the same name"#), "{error}");
         let error = put(&TableKey::from(&b"\x09"[..]), "{}").await.unwrap_err();
-        assert!(error.contains("its key is none"), "{error}");
+        assert!(error.contains("its key is malformed"), "{error}");
 
         let error = table.find(&Find::by(["rating"])).await.unwrap_err().to_string();
         assert!(
@@ -321,7 +321,7 @@ fn what_can_t_be_kept_is_refused_by_name() {
     });
 }
 
-/// Each step is the command of another program; meanwhile records come, change and go.
+/// Each build step uses a new handle, and records are inserted, updated and deleted between the steps.
 #[test]
 fn an_index_is_built_while_records_change() {
     block_on(async {
@@ -338,7 +338,7 @@ fn an_index_is_built_while_records_change() {
         }
         table.declare(&Indexes::new().on(["n"])).await.unwrap();
         for step in 0.. {
-            // A command sees the rows through a scope, and its writes come in one batch.
+            // A command sees the rows through a scope, and writes them in one batch.
             let scope = Arc::new(Scope::new(*b"table", rows.clone()));
             let built = Table::new(scope.clone(), "table").build().await.unwrap();
             rows.write(b"table", scope.take()).await.unwrap();
@@ -370,12 +370,12 @@ fn a_unique_index_is_not_built_on_equal_records() {
         let Built::Dropped { index, problem } = table.build().await.unwrap() else { panic!() };
         assert_eq!(
             (index.as_str(), problem.as_str()),
-            ("name", "the records 1 and 3 are the same in it")
+            ("name", "the records 1 and 3 have the same indexed values")
         );
         assert_eq!(table.build().await.unwrap(), Built::All);
         assert!(table.info().await.unwrap().indexes.is_empty());
 
-        // Two records may change places, as all of it counts at once.
+        // Two records can swap values, because only the final state is checked.
         table.put_all(put_of(&[(3, json!({ "name": "c" }))])).await.unwrap();
         table.declare(&Indexes::new().unique(["name"])).await.unwrap();
         assert_eq!(table.build().await.unwrap(), Built::More);
@@ -421,9 +421,9 @@ fn older_records_are_replaced_if_they_are_unchanged() {
     });
 }
 
-/// The bytes of tables that were written once must be read for ever.
+/// Pins the stored bytes of a table.
 #[test]
-fn the_rows_stay_as_they_are() {
+fn the_stored_format_is_stable() {
     block_on(async {
         let rows = rows();
         let table = Table::new(rows.clone(), "table");
@@ -439,7 +439,7 @@ fn the_rows_stay_as_they_are() {
             .iter()
             .map(|row| format!("{} = {}", row.clustering.escape_ascii(), row.value.escape_ascii()));
         let expected = [
-            // Generation, versions, key, indexes, number of the next one, dropped ones.
+            // Generation, versions, key, indexes, next index number, dropped indexes.
             r" = \x01\x05table\x01\x01\x00\x01\x10\x01\x01\x01\x01\x02id\x02\x00\x02\x04team\x06rating\x00\x00\x01\x01\x04name\x01\x00\x02\x00",
             r#"\x10\x00\x00\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = \x02\x01{\"id\":7,\"name\":\"Saka\",\"team\":\"A\",\"rating\":1.5}"#,
             r"\x10\x00\x01\x00\x00\x00\x00\x03A\x00\x01\x02\xbf\xf8\x00\x00\x00\x00\x00\x00\x80\x00\x02\xc0\x1c\x00\x00\x00\x00\x00\x00\x80\x00 = ",

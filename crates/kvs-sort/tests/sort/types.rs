@@ -11,7 +11,7 @@ fn is_wrong_type<T>(result: Result<T, impl Into<LeaderboardError>>) -> bool {
 }
 
 #[test]
-fn a_sorted_set_is_no_leaderboard() {
+fn a_sorted_set_rejects_leaderboard_calls() {
     block_on(async {
         let rows = rows();
         let set = SortedSet::<u8>::new(rows.clone(), "name");
@@ -33,7 +33,7 @@ fn a_sorted_set_is_no_leaderboard() {
 }
 
 #[test]
-fn a_leaderboard_is_no_sorted_set() {
+fn a_leaderboard_rejects_sorted_set_calls() {
     block_on(async {
         let rows = rows();
         let board = Leaderboard::<u8>::new(rows.clone(), "name");
@@ -51,7 +51,7 @@ fn a_leaderboard_is_no_sorted_set() {
     });
 }
 
-/// Every call can be made from a task that moves between threads.
+/// All futures are `Send`.
 #[test]
 fn futures_are_send() {
     fn is_send<T: Send>(_: T) {}

@@ -1,4 +1,4 @@
-//! A table that was written in nodes goes on in a store that keeps count of rows.
+//! Migration of leaderboards between skip lists and index rows.
 
 use kvs_core::entity::header;
 use kvs_core::{Dba, Scan};
@@ -13,7 +13,7 @@ async fn rows_of_kind(dba: &dyn Dba, kind: u8) -> usize {
 }
 
 #[test]
-fn each_change_takes_some_lines_along() {
+fn each_write_migrates_some_entries() {
     block_on(async {
         let rows = rows();
         let before = Leaderboard::<u32>::new(rows.clone(), "name");
@@ -24,7 +24,7 @@ fn each_change_takes_some_lines_along() {
         }
 
         for change in 1..=8_u32 {
-            // Each time another program.
+            // Reopen the store for each write.
             let board = Leaderboard::<u32>::new(counted(rows.clone()), "name");
             board.set(&(change * 300), f64::from(change % 3) * 1e12 - 1e12).await.unwrap();
             board.remove(&(change * 301)).await.unwrap();
@@ -33,7 +33,7 @@ fn each_change_takes_some_lines_along() {
             let table = all(board.standings()).await;
             assert_eq!(table.len() as u32, MEMBERS);
             assert!(table.is_sorted_by(|a, b| a.score >= b.score));
-            // A store that keeps no count reads the same.
+            // A store that doesn't compute ranks returns the same.
             assert_eq!(all(before.standings()).await, table);
             for line in table.iter().step_by(97) {
                 assert_eq!(board.rank(&line.member).await.unwrap(), Some(line.rank));
@@ -55,9 +55,9 @@ fn each_change_takes_some_lines_along() {
     });
 }
 
-/// A table that the store keeps count of is the same as one that tells its ranks, also when it has become long.
+/// Ranks computed by the store equal those of a skip list, also after the leaderboard has grown large.
 #[test]
-fn a_short_table_becomes_a_long_one() {
+fn a_growing_leaderboard_gets_index_rows() {
     block_on(async {
         let counted_rows = counted(rows());
         let boards = [counted_rows.clone(), rows()].map(|it| Leaderboard::<u32>::new(it, "name"));
@@ -85,9 +85,9 @@ fn a_short_table_becomes_a_long_one() {
     });
 }
 
-/// One that was loaded from a store that keeps count grows where nobody does.
+/// A leaderboard without a stored ranking is restored into a store that doesn't compute ranks, and grows there.
 #[test]
-fn a_short_table_gets_nodes_where_nobody_keeps_count() {
+fn a_restored_leaderboard_gets_a_skip_list() {
     block_on(async {
         let rows = rows();
         let there = Leaderboard::<u32>::new(counted(rows.clone()), "name");

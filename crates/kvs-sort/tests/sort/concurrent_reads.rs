@@ -1,4 +1,4 @@
-//! Reads that run beside a writer.
+//! Reads that run concurrently with a writer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -9,10 +9,10 @@ use kvs_sort::Leaderboard;
 use crate::observed::Observed;
 use crate::{all, block_on, rows};
 
-/// Members 0 to 399 move about, those from 400 on stay where they are.
+/// Members 0 to 399 change their scores, and the others keep theirs.
 const MOVING: u32 = 400;
 const MEMBERS: u32 = 1_000;
-/// As many of the moving ones are always ahead of this one as behind it.
+/// The changing members are always split evenly above and below this one.
 const ME: u32 = MEMBERS;
 
 struct Match {
@@ -52,7 +52,7 @@ impl Match {
 }
 
 #[test]
-fn a_rank_is_off_by_no_more_than_the_changes_meanwhile() {
+fn a_rank_is_off_by_at_most_the_concurrent_changes() {
     block_on(async {
         let game = Match::begin().await;
         let exact = u64::from(MEMBERS / 2 + 1);
@@ -80,7 +80,7 @@ fn a_rank_is_off_by_no_more_than_the_changes_meanwhile() {
 }
 
 #[test]
-fn who_stays_is_in_the_table_once() {
+fn an_unchanged_member_is_listed_once() {
     block_on(async {
         let game = Match::begin().await;
         let staying = |member: &u32| (MOVING..MEMBERS).contains(member);

@@ -1,22 +1,22 @@
-//! Changing scores.
+//! Writing scores.
 
 use std::collections::BTreeMap;
 
 use kvs_core::codec::ordered;
-use kvs_core::entity::header;
+use kvs_core::entity::{self, header};
 use kvs_core::limits::{LimitError, at_most};
 use kvs_core::{Batch, DbaError, Op, Result, Scan, Value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::order::Order;
+use super::ranking::Ranking;
 use super::standing::{checked, encode_member, key};
-use super::state::{State, Table};
+use super::state::{State, Representation};
 use super::{Leaderboard, LeaderboardError};
-use crate::generation::{CLEANUP_ROWS_MAX, Cleaned, Generation, deletes};
+use crate::generation::{Cleaned, Generation, cleanup_rows};
 use crate::skip_list::Shape;
 
-/// The most members whose scores [`Leaderboard::set_all`] takes.
+/// The maximum number of members in one [`Leaderboard::set_all`].
 pub const MEMBERS_AT_ONCE_MAX: usize = 1_000;
 
 /// A score before and after a change.
@@ -48,39 +48,37 @@ impl<M> Leaderboard<M>
 where
     M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
-    /// Sets the score of a member and gives the one before. If that is the same, nothing is written.
+    /// Sets a member's score and returns the previous one. Writes nothing if the score is unchanged.
     ///
-    /// Three small reads, and one batch: the member's score, its old line, its new one, and their counts.
+    /// Costs three small reads and one batch: the score, the old and the new index entry, and the counts.
     ///
     /// # Errors
-    /// [`NotFinite`](LeaderboardError::NotFinite) if the score is infinite or no number.
+    /// [`NotFinite`](LeaderboardError::NotFinite) if the score is infinite or NaN.
     pub async fn set(&self, member: &M, score: f64) -> Result<Option<f64>, LeaderboardError> {
         Ok(self.change(member, |_| Ok(score)).await?.before)
     }
 
-    /// Adds to the score of a member, 0 if it has none, and gives the sum. Costs what
-    /// [`set`](Self::set) does.
+    /// Adds to a member's score, which defaults to 0, and returns the sum. Costs the same as [`set`](Self::set).
     ///
-    /// Not to be repeated blindly if the outcome is unknown: as a command with an id
-    /// (see [`CommandId`](kvs_core::CommandId)) it is added once.
+    /// This isn't idempotent. To retry it after an unknown outcome, run it as a command with a
+    /// [`CommandId`](kvs_core::CommandId).
     ///
     /// # Errors
-    /// [`NotFinite`](LeaderboardError::NotFinite) if the sum is infinite or no number.
-    /// [`Limit`](DbaError::Limit) if rounding would leave the score unchanged, or alter a sum of 64-bit
-    /// integers. Other sums are rounded as usual for `f64`.
+    /// [`NotFinite`](LeaderboardError::NotFinite) if the sum is infinite or NaN. [`Limit`](DbaError::Limit) if rounding
+    /// would leave the score unchanged, or alter a sum of 64-bit integers. Other sums are rounded as usual for `f64`.
     pub async fn add(&self, member: &M, delta: f64) -> Result<f64, LeaderboardError> {
         let change = self.change(member, |before| Ok(sum(before.unwrap_or_default(), delta)?));
         Ok(change.await?.after)
     }
 
-    /// Sets the scores of many members, and gives how many of them had none. If a member comes twice, its last
-    /// score counts. All are set, or none.
+    /// Sets many scores atomically, and returns the number of new members. If a member is listed twice, its last score
+    /// wins.
     ///
-    /// What several members need is read and written once, so this is the way to load a table.
+    /// Shared rows are read and written only once, so this is the fastest way to load a leaderboard.
     ///
     /// # Errors
-    /// [`NotFinite`](LeaderboardError::NotFinite) as with [`set`](Self::set), and
-    /// [`Limit`](DbaError::Limit) if there are more than [`MEMBERS_AT_ONCE_MAX`].
+    /// [`NotFinite`](LeaderboardError::NotFinite) as for [`set`](Self::set), and [`Limit`](DbaError::Limit) for more
+    /// than [`MEMBERS_AT_ONCE_MAX`] members.
     pub async fn set_all(&self, scores: &[(M, f64)]) -> Result<u64, LeaderboardError> {
         at_most("members at once", scores.len(), MEMBERS_AT_ONCE_MAX).map_err(DbaError::from)?;
         let mut wanted = BTreeMap::new();
@@ -89,7 +87,7 @@ where
             let score = self.finite(&member, *score)?;
             wanted.insert(member, score);
         }
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let stored = self.state().await?;
         let mut changes = Vec::with_capacity(wanted.len());
         for (member, after) in wanted {
@@ -101,70 +99,70 @@ where
         if changes.is_empty() {
             return Ok(0);
         }
-        let mut draft = self.draft(stored).await?;
+        let mut pending = self.begin_write(stored).await?;
         for (member, change) in &changes {
-            draft.set(member, change).await?;
+            pending.set(member, change).await?;
         }
-        draft.write().await?;
+        pending.write().await?;
         Ok(changes.iter().filter(|(_, change)| change.before.is_none()).count() as u64)
     }
 
-    /// Takes a member out and gives its score; `None` if it had none. Costs what [`set`](Self::set) does.
+    /// Removes a member and returns its score, if it had one. Costs the same as [`set`](Self::set).
     ///
-    /// Without the last one the name is free for any type, unless a [`clear`](Self::clear) left rows behind.
+    /// Removing the last member deletes the leaderboard, unless rows from a [`clear`](Self::clear) still await cleanup.
     pub async fn remove(&self, member: &M) -> Result<Option<f64>> {
         let member = encode_member(member)?;
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let stored = self.state().await?;
         let before = self.score_in(stored.as_ref(), &member).await?;
         if let Some(score) = before {
-            let mut draft = self.draft(stored).await?;
-            draft.remove(&member, score).await?;
-            draft.write().await?;
+            let mut pending = self.begin_write(stored).await?;
+            pending.remove(&member, score).await?;
+            pending.write().await?;
         }
         Ok(before)
     }
 
-    /// Takes all members out and gives their number. One small write, however many there are.
+    /// Removes all members and returns their number. Costs one small write, whatever the size.
     ///
-    /// Their rows stay until a [`cleanup`](Self::cleanup), and so does the name's type.
+    /// Their rows remain until a [`cleanup`](Self::cleanup), and the name keeps its type until then.
     pub async fn clear(&self) -> Result<u64> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(0) };
-        let removed = state.table.len();
+        let removed = state.representation.len();
         if removed > 0 {
             state.generation.advance();
-            state.table = match (&state.table, self.rows.ranks()) {
-                (Table::Nodes(shape), None) => Table::Nodes(shape.emptied()),
-                _ => self.new_table(),
+            state.representation = match (&state.representation, entity::ranks(self.rows.dba())) {
+                (Representation::SkipList(shape), None) => Representation::SkipList(shape.emptied()),
+                _ => self.empty_representation(),
             };
             self.write(&state, Batch::new().making_room()).await?;
         }
         Ok(removed)
     }
 
-    /// Deletes up to `limit` of the rows that [`clear`](Self::clear) left behind, or a table that has
-    /// [moved](crate#ranks), and says whether there are more: call it until there are not. Nothing changes for
-    /// readers.
+    /// Deletes up to `limit` rows that [`clear`](Self::clear) or a [migration](crate#ranks) left behind. Call it until
+    /// the result reports no more rows. Readers see no change.
     ///
-    /// One batch. `limit` is at least 1; more than [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX)
-    /// counts as that many. A member has two rows.
+    /// Writes one batch. `limit` must be at least 1, and is capped at [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX).
+    /// Each member has two rows.
     pub async fn cleanup(&self, limit: usize) -> Result<Cleaned> {
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(Cleaned::default()) };
-        let (batch, cleaned) = match state.table.has_nodes() {
+        let (batch, cleaned) = match state.representation.has_nodes() {
             true => {
-                let nodes = Scan::prefix(state.nodes()).limit(limit.min(CLEANUP_ROWS_MAX));
-                let page = self.rows.scan(&nodes).await?;
-                if page.resume.is_none() {
-                    state.table.forget_nodes();
+                let nodes = Scan::prefix(state.nodes()).limit(cleanup_rows(limit));
+                let (batch, last) = self.rows.deletes(&nodes).await?;
+                if last.is_none() {
+                    state.representation.forget_nodes();
                 }
-                let more = state.table.has_nodes() || !state.generation.is_swept();
-                (deletes(&page), Cleaned { removed: page.len() as u64, more })
+                let more = state.representation.has_nodes() || !state.generation.is_swept();
+                let removed = batch.len() as u64;
+                (batch, Cleaned { removed, more })
             }
             false => state.generation.sweep(&self.rows, limit).await?,
         };
-        if !batch.is_empty() || state.is_void() {
+        if !batch.is_empty() || state.is_deletable() {
             self.write(&state, batch.making_room()).await?;
         }
         Ok(cleaned)
@@ -176,26 +174,26 @@ where
         change: impl FnOnce(Option<f64>) -> Result<f64>,
     ) -> Result<Change, LeaderboardError> {
         let member = checked(ordered::to_key(member)?)?;
-        let _turn = self.rows.turn().await?;
+        let _guard = self.rows.lock().await?;
         let stored = self.state().await?;
         let before = self.score_in(stored.as_ref(), &member).await?;
         let after = self.finite(&member, change(before)?)?;
         let change = Change { before, after };
         if before != Some(after) {
-            let mut draft = self.draft(stored).await?;
-            draft.set(&member, &change).await?;
-            draft.write().await?;
+            let mut pending = self.begin_write(stored).await?;
+            pending.set(&member, &change).await?;
+            pending.write().await?;
         }
         Ok(change)
     }
 
-    /// The score as it is stored, if it can be.
+    /// Checks that a score is finite, and normalizes it.
     fn finite(&self, member: &[u8], score: f64) -> Result<f64, LeaderboardError> {
         if score.is_finite() {
-            // Adding 0 makes 0 of -0.
+            // Adding 0 turns -0 into 0.
             return Ok(score + 0.0);
         }
-        // The terminator of a string means nothing to a reader.
+        // Don't show a string's terminator in the message.
         let shown = member.strip_suffix(&[0x00, 0x01]).unwrap_or(member);
         Err(LeaderboardError::NotFinite {
             name: self.rows.name().escape_ascii().to_string(),
@@ -204,29 +202,33 @@ where
         })
     }
 
-    /// Begins changes of the board with this stored state.
-    async fn draft(&self, stored: Option<State>) -> Result<Draft<'_, M>> {
-        let state = stored.clone().unwrap_or_else(|| State {
-            generation: Generation::default(),
-            table: self.new_table(),
-        });
-        let order = match self.rows.ranks() {
-            Some(_) => state.moving(&self.rows).await?,
-            None => state.telling(&self.rows, self.random.next_u64()).await?,
+    /// Starts a write to the leaderboard with this stored state, or to a new one.
+    async fn begin_write(&self, stored: Option<State>) -> Result<PendingWrite<'_, M>> {
+        let state = match stored.clone() {
+            Some(state) => state,
+            None => State {
+                generation: Generation::first(&self.rows).await?,
+                representation: self.empty_representation(),
+                expires_at_ms: None,
+            },
         };
-        Ok(Draft { board: self, stored, state, order, members: Batch::new() })
+        let ranking = match entity::ranks(self.rows.dba()) {
+            Some(_) => state.ranking_for_counted_write(&self.rows).await?,
+            None => state.ranking_for_uncounted_write(&self.rows, self.rows.random()).await?,
+        };
+        Ok(PendingWrite { board: self, stored, state, ranking, members: Batch::new() })
     }
 
-    /// An empty table. Where nobody keeps count of rows, the table has to tell the ranks itself.
-    fn new_table(&self) -> Table {
-        match self.rows.ranks() {
-            Some(_) => Table::COUNTED,
-            None => Table::Nodes(Shape::new(self.random.next_u64())),
+    /// Returns an empty ranking. A store that doesn't compute ranks needs a skip list.
+    fn empty_representation(&self) -> Representation {
+        match entity::ranks(self.rows.dba()) {
+            Some(_) => Representation::COUNTED,
+            None => Representation::SkipList(Shape::new(self.rows.random())),
         }
     }
 
     async fn write(&self, state: &State, batch: Batch) -> Result<()> {
-        let batch = match state.is_void() {
+        let batch = match state.is_deletable() {
             true => batch.delete(header::CLUSTERING),
             false => batch.put(header::CLUSTERING, state.header(Self::TYPE)?),
         };
@@ -234,44 +236,45 @@ where
     }
 }
 
-/// Changes that are written together.
-struct Draft<'a, M> {
+/// Buffered changes that are written as one batch.
+struct PendingWrite<'a, M> {
     board: &'a Leaderboard<M>,
     stored: Option<State>,
     state: State,
-    order: Order<'a>,
+    ranking: Ranking<'a>,
     members: Batch,
 }
 
-impl<M> Draft<'_, M>
+impl<M> PendingWrite<'_, M>
 where
     M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
     async fn set(&mut self, member: &[u8], change: &Change) -> Result<()> {
         if let Some(before) = change.before {
-            self.order.remove(&key(before, member)?).await?;
+            self.ranking.remove(&key(before, member)?).await?;
         }
-        self.order.insert(&key(change.after, member)?).await?;
+        self.ranking.insert(&key(change.after, member)?).await?;
         let (clustering, value) = (self.state.row(member), change.after.to_bytes()?);
         self.members.push(Op::Put { clustering, value });
         Ok(())
     }
 
     async fn remove(&mut self, member: &[u8], score: f64) -> Result<()> {
-        self.order.remove(&key(score, member)?).await?;
+        self.ranking.remove(&key(score, member)?).await?;
         self.members.push(Op::Delete { clustering: self.state.row(member) });
         Ok(())
     }
 
     async fn write(mut self) -> Result<()> {
-        let (mut batch, table) = self.order.finish().await?;
-        // The header's version keeps programs away that would change lines without their counts.
+        let (mut batch, representation) = self.ranking.finish().await?;
+        // New counts rewrite the header: its version locks out releases that would change entries without updating the
+        // counts.
         let counts = self.state.generation.prefix();
         let has_counts = batch.ops().iter().any(|op| op.clustering() == counts);
-        self.state.table = table;
-        let makes_room = self.members.makes_room();
+        self.state.representation = representation;
+        let frees_space = self.members.makes_room();
         batch.extend(self.members);
-        let batch = if makes_room { batch.making_room() } else { batch };
+        let batch = if frees_space { batch.making_room() } else { batch };
         if self.stored.as_ref() == Some(&self.state) && !has_counts {
             return self.board.rows.write(batch).await;
         }

@@ -1,4 +1,4 @@
-//! Many elements and members at once.
+//! Batch inserts.
 
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::{

@@ -1,15 +1,14 @@
-//! A table of which the store keeps count.
+//! A ranking whose ranks the store computes.
 
-use kvs_core::entity::{By, Part, Ranks as _};
+use kvs_core::entity::{self, By, Part, Rows, Scanned};
 use kvs_core::{Batch, Op, Order, Result};
 
-use crate::rows::Rows;
 
-/// The lines of a table, of which the store [keeps count](kvs_core::entity::Ranks). Each is a row without a value;
-/// or, of a short table, there are no rows but those of the members, which are ordered by their lines.
+/// The entries of a leaderboard, [counted](kvs_core::entity::Ranks) by the store. Each entry is an index row without a
+/// value. A small leaderboard has no index rows, and the store sorts its member rows instead.
 ///
-/// Changes are collected; [`finish`](Self::finish) gives them.
-pub(super) struct Lines<'a> {
+/// Changes are buffered until [`finish`](Self::finish).
+pub(super) struct Entries<'a> {
     rows: &'a Rows,
     prefix: Vec<u8>,
     by: Option<By>,
@@ -17,18 +16,18 @@ pub(super) struct Lines<'a> {
     changes: Vec<Op>,
 }
 
-impl<'a> Lines<'a> {
-    /// The `len` lines in the rows that begin with `prefix`, or in what `by` makes of them.
+impl<'a> Entries<'a> {
+    /// Opens the `len` entries in the rows that start with `prefix`. If given, `by` derives each sort key from a row.
     pub(super) fn new(rows: &'a Rows, prefix: Vec<u8>, by: Option<By>, len: u64) -> Self {
         Self { rows, prefix, by, len, changes: Vec::new() }
     }
 
-    /// The same with another number of lines.
+    /// Sets the number of entries.
     pub(super) fn of(self, len: u64) -> Self {
         Self { len, ..self }
     }
 
-    /// Adds a line that is not there.
+    /// Inserts an entry that doesn't exist.
     pub(super) fn insert(&mut self, key: &[u8]) {
         self.len = self.len.saturating_add(1);
         if self.by.is_none() {
@@ -37,7 +36,7 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// Removes a line that is there.
+    /// Removes an entry that exists.
     pub(super) fn remove(&mut self, key: &[u8]) {
         self.len = self.len.saturating_sub(1);
         if self.by.is_none() {
@@ -45,61 +44,65 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// Takes the writes that make the changes to the lines alone.
+    /// Takes the buffered writes, without updating the stored counts.
     pub(super) fn take(&mut self) -> Batch {
-        // A store finds places that are near each other sooner.
+        // Engines apply sorted keys faster.
         self.changes.sort_by(|one, other| one.clustering().cmp(other.clustering()));
         let mut batch = Batch::new();
         batch.extend(self.changes.drain(..));
         batch
     }
 
-    /// The writes that make the changes to the lines and their counts, and the number of lines after them.
+    /// Returns the buffered writes including the stored counts, and the resulting number of entries.
     pub(super) async fn finish(mut self) -> Result<(Batch, u64)> {
         let writes = self.take();
-        Ok((self.rows.with_counts(self.part(), writes, self.len).await?, self.len))
+        Ok((entity::with_counts(self.rows.dba(), self.part(), writes, self.len).await?, self.len))
     }
 
     fn part(&self) -> Part<'_> {
-        // The counts are the first row of their generation, so a cleanup deletes them before any line.
+        // The counts are the first row of their generation, so a cleanup deletes them before any entry.
         let generation = self.prefix.split_last().map(|(_kind, generation)| generation);
         Part {
+            name: self.rows.name(),
+            prefix: &self.prefix,
+            by: self.by,
             counts: generation.filter(|_| self.by.is_none()),
-            ..self.rows.part(&self.prefix, self.by)
+            in_turn: false,
+            options: self.rows.options(),
         }
     }
 
-    /// All lines, of which nobody needs the count.
+    /// Returns all sort keys by scanning, without building counts.
     pub(super) async fn all(&self) -> Result<Vec<Vec<u8>>> {
         let part = self.part();
-        self.rows.scanned().beyond(part, &[], Order::Ascending, usize::MAX).await
+        Scanned(self.rows.dba()).beyond(part, &[], Order::Ascending, usize::MAX).await
     }
 
-    /// How many lines lie before the one with this key.
+    /// Returns the number of entries before the one with this sort key.
     pub(super) async fn rank(&self, key: &[u8]) -> Result<u64> {
         let part = self.part();
-        match self.rows.ranks() {
+        match entity::ranks(self.rows.dba()) {
             Some(ranks) => ranks.rank(part, key, true).await,
-            None => self.rows.scanned().rank(part, key, true).await,
+            None => Scanned(self.rows.dba()).rank(part, key, true).await,
         }
     }
 
-    /// The key of the line with so many before it; `None` if there is none.
+    /// Returns the sort key of the entry at `position`.
     pub(super) async fn select(&self, position: u64) -> Result<Option<Vec<u8>>> {
         let part = self.part();
-        match self.rows.ranks() {
+        match entity::ranks(self.rows.dba()) {
             Some(ranks) => ranks.select(part, position).await,
-            None => self.rows.scanned().select(part, position).await,
+            None => Scanned(self.rows.dba()).select(part, position).await,
         }
     }
 
-    /// The keys of up to `n` lines beyond `key` in `order`, whether that is a line or not; the empty key is the
-    /// start of the table.
+    /// Returns up to `n` sort keys that follow `key` in `order`. `key` doesn't have to exist, and the empty key is the
+    /// top of the leaderboard.
     pub(super) async fn beyond(&self, key: &[u8], order: Order, n: usize) -> Result<Vec<Vec<u8>>> {
         let part = self.part();
-        match self.rows.ranks() {
+        match entity::ranks(self.rows.dba()) {
             Some(ranks) => ranks.beyond(part, key, order, n).await,
-            None => self.rows.scanned().beyond(part, key, order, n).await,
+            None => Scanned(self.rows.dba()).beyond(part, key, order, n).await,
         }
     }
 }

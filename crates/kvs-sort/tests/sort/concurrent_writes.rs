@@ -1,4 +1,4 @@
-//! Several tasks that change one table, each with a handle of its own.
+//! Concurrent writers of one leaderboard, each with its own handle.
 
 use futures_util::future::join_all;
 use kvs_core::{RowKind, Store};

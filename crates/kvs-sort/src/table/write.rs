@@ -1,9 +1,9 @@
-//! Changing records, and with them the rows of indexes.
+//! Writing records together with their index rows.
 
 use std::sync::Arc;
 
 use kvs_core::codec::JsonRecord;
-use kvs_core::entity::{Held, Scope, header};
+use kvs_core::entity::{Held, Rows, Scope, header};
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, Scan, Value as _};
 use serde_json::Value;
@@ -12,82 +12,80 @@ use super::index::{TERM_AND_KEY_BYTES_MAX, terms};
 use super::key::TableKey;
 use super::state::State;
 use super::{Table, TableError, term};
-use crate::rows::Rows;
 
-/// The most records that [`Table::put_all`] takes: with all their rows they have room in a batch.
+/// The maximum number of records in one [`Table::put_all`], chosen so that all their index rows fit into one batch.
 pub const RECORDS_AT_ONCE_MAX: usize = 250;
 
 impl Table {
-    /// Puts records, each in the place of the one that has its key, and gives how many keys are new. All are put, or
-    /// none.
+    /// Inserts or replaces records atomically, and returns the number of new keys.
     ///
-    /// For each a small read, and a scan for each unique index; and a batch of the record and of two rows for each
-    /// index in which its terms have changed.
+    /// Each record costs one small read and one scan per unique index. The batch has the record, and two rows for each
+    /// index whose terms change.
     ///
     /// # Errors
-    /// [`Record`](TableError::Record) if one can't be kept, [`NotUnique`](TableError::NotUnique) if another record is
-    /// in its way, and [`Limit`](kvs_core::DbaError::Limit) if there are more than [`RECORDS_AT_ONCE_MAX`].
+    /// [`Record`](TableError::Record) for an invalid record, [`NotUnique`](TableError::NotUnique) if one violates a
+    /// unique index, and [`Limit`](kvs_core::DbaError::Limit) for more than [`RECORDS_AT_ONCE_MAX`] records.
     pub async fn put_all(&self, records: Vec<(TableKey, JsonRecord)>) -> Result<u64, TableError> {
         at_most("records at once", records.len(), RECORDS_AT_ONCE_MAX)?;
-        let mut draft = self.draft().await?;
+        let mut pending = self.begin_write().await?;
         let mut added = 0;
         for (key, record) in records {
-            let old = draft.record(key.bytes()).await?;
+            let old = pending.record(key.bytes()).await?;
             added += u64::from(old.is_none());
-            draft.replace(&key, old, Some(record)).await?;
+            pending.replace(&key, old, Some(record)).await?;
         }
-        draft.write(false).await?;
+        pending.write(false).await?;
         Ok(added)
     }
 
-    /// Deletes records, and gives how many there were. All are deleted in one batch.
+    /// Deletes records atomically, and returns how many existed.
     ///
     /// # Errors
-    /// [`Limit`](kvs_core::DbaError::Limit) if there are more than [`RECORDS_AT_ONCE_MAX`].
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than [`RECORDS_AT_ONCE_MAX`] keys.
     pub async fn delete_all(&self, keys: &[TableKey]) -> Result<u64, TableError> {
         at_most("records at once", keys.len(), RECORDS_AT_ONCE_MAX)?;
-        let mut draft = self.draft().await?;
+        let mut pending = self.begin_write().await?;
         let mut deleted = 0;
         for key in keys {
-            if let Some(old) = draft.record(key.bytes()).await? {
+            if let Some(old) = pending.record(key.bytes()).await? {
                 deleted += 1;
-                draft.replace(key, Some(old), None).await?;
+                pending.replace(key, Some(old), None).await?;
             }
         }
-        draft.write(true).await?;
+        pending.write(true).await?;
         Ok(deleted)
     }
 
-    /// Begins changes, with the turn on the table.
-    pub(super) async fn draft(&self) -> Result<Draft, TableError> {
-        let turn = self.rows.turn().await?;
+    /// Locks the table and starts a write.
+    pub(super) async fn begin_write(&self) -> Result<PendingWrite, TableError> {
+        let guard = self.rows.lock().await?;
         let state = self.state().await?;
-        let (scope, rows) = self.rows.collecting();
+        let (scope, rows) = self.rows.buffered();
         let (table, before) = (self.clone(), state.clone());
-        Ok(Draft { table, scope, rows, state, before, unique: Vec::new(), _turn: turn })
+        Ok(PendingWrite { table, scope, rows, state, before, unique: Vec::new(), _guard: guard })
     }
 }
 
-/// Changes that are written together.
-pub(super) struct Draft {
+/// Buffered changes that are written as one batch.
+pub(super) struct PendingWrite {
     table: Table,
     scope: Arc<Scope>,
-    /// The rows as they will be.
+    /// The rows, including the buffered changes.
     pub(super) rows: Rows,
     pub(super) state: State,
     before: State,
-    /// New terms in unique indexes: number of the index, term, key.
+    /// New entries in unique indexes: index number, term, key.
     unique: Vec<(u32, Vec<u8>, TableKey)>,
-    _turn: Option<Held>,
+    _guard: Option<Held>,
 }
 
-impl Draft {
-    /// A record's bytes.
+impl PendingWrite {
+    /// Reads an encoded record.
     pub(super) async fn record(&self, key: &[u8]) -> Result<Option<Vec<u8>>, TableError> {
         Ok(self.rows.get(self.state.record(key)).await?)
     }
 
-    /// Puts `new` in the place of `old`, which are the bytes that are there.
+    /// Replaces the stored record `old` with `new`, and updates the indexes.
     pub(super) async fn replace(
         &mut self,
         key: &TableKey,
@@ -95,8 +93,8 @@ impl Draft {
         new: Option<JsonRecord>,
     ) -> Result<(), TableError> {
         let refused = |problem| self.table.refused(key, problem);
-        if !term::is_one(key.bytes()) {
-            return Err(refused("its key is none".to_owned()));
+        if !term::is_valid(key.bytes()) {
+            return Err(refused("its key is malformed".to_owned()));
         }
         at_most(
             "length in bytes of the key of a record",
@@ -108,7 +106,7 @@ impl Draft {
         let after = new.as_ref().map(|new| object(&new.text)).transpose().map_err(refused)?;
         let mut batch = Batch::new();
         for index in &self.state.indexes {
-            // An index that is being built may come to a record that has no place in it.
+            // While an index is being built, the old record may not be indexable.
             let before = before.as_ref().map(|old| terms(old, &index.on.fields, key.bytes()));
             let before = before.and_then(Result::ok).flatten();
             let after = after.as_ref().map(|new| terms(new, &index.on.fields, key.bytes()));
@@ -147,7 +145,7 @@ impl Draft {
         Ok(self.rows.write(batch).await?)
     }
 
-    /// The key of another record that has this term in an index.
+    /// Returns the key of another record with this term in an index.
     pub(super) async fn other(
         &self,
         index: u32,
@@ -160,9 +158,9 @@ impl Draft {
         Ok(keys.find(|other| *other != key.bytes()).map(TableKey::from))
     }
 
-    /// Writes all of it, if the unique indexes allow it.
-    pub(super) async fn write(mut self, makes_room: bool) -> Result<(), TableError> {
-        // Only what is there in the end counts, so two records can change places.
+    /// Checks the unique indexes, and writes the batch.
+    pub(super) async fn write(mut self, frees_space: bool) -> Result<(), TableError> {
+        // Only the final state is checked, so two records can swap values.
         for (number, term, key) in std::mem::take(&mut self.unique) {
             let row = self.state.term(number, &term, key.bytes());
             if self.rows.get(row).await?.is_some()
@@ -181,26 +179,26 @@ impl Draft {
         if self.state != self.before {
             batch = batch.put(header::CLUSTERING, self.state.into_header()?);
         }
-        let batch = if makes_room { batch.making_room() } else { batch };
+        let batch = if frees_space { batch.making_room() } else { batch };
         match batch.is_empty() {
             true => Ok(()),
             false => Ok(self.table.rows.write(batch).await?),
         }
     }
 
-    /// Throws away what was written to rows so far.
-    pub(super) fn forget(&mut self) {
+    /// Discards the buffered changes.
+    pub(super) fn discard(&mut self) {
         self.scope.take();
         self.unique.clear();
         self.state = self.before.clone();
     }
 }
 
-/// A record as it is looked into.
+/// Parses a record, which must be a JSON object.
 pub(super) fn object(text: &str) -> Result<Value, String> {
     match serde_json::from_str(text) {
         Ok(object @ Value::Object(_)) => Ok(object),
-        Ok(_) => Err("it is no object with named fields".to_owned()),
-        Err(error) => Err(format!("it is no JSON: {error}")),
+        Ok(_) => Err("it isn't a JSON object".to_owned()),
+        Err(error) => Err(format!("it isn't valid JSON: {error}")),
     }
 }

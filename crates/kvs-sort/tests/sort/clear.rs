@@ -1,4 +1,4 @@
-//! What is cleared is gone at once, and its rows once they are cleaned up.
+//! `clear` takes effect at once, and `cleanup` deletes the rows later.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ async fn count(dba: &dyn Dba) -> usize {
 }
 
 #[test]
-fn a_cleared_set_begins_anew() {
+fn a_cleared_set_starts_empty() {
     block_on(async {
         let rows = rows();
         let set = SortedSet::<u32>::new(rows.clone(), "name");
@@ -26,7 +26,7 @@ fn a_cleared_set_begins_anew() {
             assert_eq!(set.clear().await.unwrap(), 0);
             assert!(set.is_empty().await.unwrap());
             assert_eq!(set.first().await.unwrap(), None);
-            // The page that was read before is read to its end.
+            // The stream still returns the rest of its buffered page.
             assert_eq!((first, all(begun).await.len()), (round, 15));
         }
         set.insert(&7).await.unwrap();
@@ -42,7 +42,7 @@ fn a_cleared_set_begins_anew() {
 }
 
 #[test]
-fn a_cleared_leaderboard_begins_anew() {
+fn a_cleared_leaderboard_starts_empty() {
     for rows in [rows(), counted(rows())] {
         clear_a_leaderboard(rows);
     }
@@ -72,9 +72,9 @@ fn clear_a_leaderboard(rows: Arc<dyn Dba>) {
     });
 }
 
-/// Cleaning goes on where it was when more is cleared in the meantime.
+/// A cleanup resumes at its position after another clear.
 #[test]
-fn clearing_and_cleaning_take_turns() {
+fn clear_and_cleanup_interleave() {
     block_on(async {
         let rows = rows();
         let set = SortedSet::<u32>::new(rows.clone(), "name");
@@ -99,9 +99,9 @@ fn clearing_and_cleaning_take_turns() {
     });
 }
 
-/// However the last one went, the name is free for any type.
+/// The name is free for any type, however the last element was removed.
 #[test]
-fn what_is_emptied_leaves_nothing() {
+fn an_emptied_entity_leaves_no_rows() {
     for rows in [rows(), counted(rows())] {
         empty(rows);
     }
@@ -132,7 +132,7 @@ fn empty(rows: Arc<dyn Dba>) {
 }
 
 #[test]
-fn there_is_nothing_to_clear_or_clean_in_what_does_not_exist() {
+fn clear_and_cleanup_of_a_missing_entity_write_nothing() {
     block_on(async {
         let rows = rows();
         let set = SortedSet::<u32>::new(rows.clone(), "name");

@@ -1,0 +1,150 @@
+//! Access to the rows of one entity.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::{Held, Scope, header};
+use crate::batch::{Batch, Op};
+use crate::codec::Value;
+use crate::dba::Dba;
+use crate::env::{Random, SystemRandom};
+use crate::error::Result;
+use crate::key::Key;
+use crate::options::CallOptions;
+use crate::page::Page;
+use crate::scan::{Range, Scan, prefix_end};
+
+/// The rows of one entity: a store, a name, and the options of every call. Data types read and write through it.
+///
+/// ```
+/// use std::sync::Arc;
+/// use kvs_core::entity::{Rows, header};
+/// use kvs_core::{Batch, RowKind, Store};
+///
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"visits");
+/// let _guard = rows.lock().await?;
+/// let (count, expires_at_ms) = rows.state::<u64>("counter").await?.unwrap_or_default();
+/// let header = header::with_expiry(header::encode("counter", &(count + 1))?, expires_at_ms);
+/// rows.write(Batch::new().put(header::CLUSTERING, header)).await?;
+/// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+/// ```
+#[derive(Clone)]
+pub struct Rows {
+    dba: Arc<dyn Dba>,
+    name: Arc<[u8]>,
+    options: CallOptions,
+    /// `None` stands for the operating system's source.
+    random: Option<Arc<dyn Random>>,
+}
+
+impl Rows {
+    /// Returns the rows of the entity `name` in `dba`.
+    pub fn new(dba: Arc<dyn Dba>, name: &[u8]) -> Self {
+        Self { dba, name: name.into(), options: CallOptions::default(), random: None }
+    }
+
+    /// Sets the options of all calls.
+    #[must_use]
+    pub fn with(self, options: CallOptions) -> Self {
+        Self { options, ..self }
+    }
+
+    /// Sets the source of [`random`](Self::random) numbers, so that a simulation is repeatable.
+    #[must_use]
+    pub fn with_random(self, random: Arc<dyn Random>) -> Self {
+        Self { random: Some(random), ..self }
+    }
+
+    /// Returns the entity's name.
+    pub fn name(&self) -> &[u8] {
+        &self.name
+    }
+
+    /// Returns the underlying store.
+    pub fn dba(&self) -> &dyn Dba {
+        &*self.dba
+    }
+
+    /// Returns the options of all calls.
+    pub fn options(&self) -> &CallOptions {
+        &self.options
+    }
+
+    /// Returns a random number, for a generation or a seed.
+    pub fn random(&self) -> u64 {
+        self.random.as_ref().map_or_else(|| SystemRandom.next_u64(), |random| random.next_u64())
+    }
+
+    /// Returns a write buffer, and the same rows as seen through it. Writes stay in the buffer until they are
+    /// [taken](Scope::take).
+    pub fn buffered(&self) -> (Arc<Scope>, Self) {
+        let scope = Arc::new(Scope::new(self.name.clone(), self.dba.clone()));
+        (scope.clone(), Self { dba: scope, ..self.clone() })
+    }
+
+    /// Locks the entity for a read-modify-write. Returns no guard inside a command, which holds the lock already.
+    pub async fn lock(&self) -> Result<Option<Held>> {
+        super::alone(&*self.dba, &self.name, &self.options).await
+    }
+
+    /// Reads the [`header`]; `None` if the entity doesn't exist or has expired.
+    pub async fn header(&self) -> Result<Option<Vec<u8>>> {
+        self.get(header::CLUSTERING.to_vec()).await
+    }
+
+    /// Reads the state and the expiry time from the header. A write of the header must
+    /// [keep that time](header::with_expiry).
+    ///
+    /// # Errors
+    /// [`WrongType`](crate::DbaError::WrongType) unless the entity's type is `kind`.
+    pub async fn state<S: Value>(&self, kind: &'static str) -> Result<Option<(S, Option<u64>)>> {
+        header::load_with_end(&*self.dba, &self.name, kind, &self.options).await
+    }
+
+    /// Reads one row.
+    pub async fn get(&self, clustering: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        self.dba.get_with(&Key::new(&*self.name, clustering), &self.options).await
+    }
+
+    /// Reads one page of a scan.
+    pub async fn scan(&self, scan: &Scan) -> Result<Page> {
+        self.dba.scan_with(&self.name, scan, &self.options).await
+    }
+
+    /// Applies a batch atomically.
+    pub async fn write(&self, batch: Batch) -> Result<()> {
+        self.dba.write_with(&self.name, batch, &self.options).await
+    }
+
+    /// Returns a batch that deletes the first page of `scan`, and the last key in it if more rows may follow. Writes
+    /// nothing.
+    pub async fn deletes(&self, scan: &Scan) -> Result<(Batch, Option<Vec<u8>>)> {
+        let page = self.scan(scan).await?;
+        let mut batch = Batch::new();
+        batch.extend(page.rows().map(|row| Op::Delete { clustering: row.clustering.to_vec() }));
+        let last = page.last().filter(|_| page.resume.is_some());
+        Ok((batch, last.map(|row| row.clustering.to_vec())))
+    }
+}
+
+/// Returns the range of keys that consist of `prefix` and a suffix within the given bounds.
+///
+/// ```
+/// use std::ops::Bound::{Excluded, Unbounded};
+///
+/// let range = kvs_core::entity::within(&[7], (Excluded(vec![1]), Unbounded));
+/// assert_eq!(range, (Excluded(vec![7, 1]), Excluded(vec![8])));
+/// ```
+pub fn within(prefix: &[u8], (start, end): Range) -> Range {
+    let prefixed = |suffix: Vec<u8>| [prefix, &suffix].concat();
+    let start = match start {
+        Bound::Unbounded => Bound::Included(prefix.to_vec()),
+        bound => bound.map(prefixed),
+    };
+    let end = match end {
+        Bound::Unbounded => prefix_end(prefix).map_or(Bound::Unbounded, Bound::Excluded),
+        bound => bound.map(prefixed),
+    };
+    (start, end)
+}
