@@ -1,36 +1,37 @@
-//! Garbage collection of the rows that entities leave behind.
+//! The garbage collector, which deletes the rows that no header refers to.
 //!
-//! Clearing a feed, sorted set, leaderboard or table only changes its header, and nothing at all is written when a hash
-//! expires. So each store walks through its entities again and again, and runs the cleanup command of those that have
-//! garbage. The walk keeps no state that a restart or a failover could lose.
+//! Deleting or clearing a large entity writes only its header, and expiry writes nothing. So each store repeatedly walks
+//! its entities, and does two things for each:
 //!
-//! The rows of an expired hash are deleted by the command that continues its removal, which leaves a
-//! new hash of the same name alone.
+//! 1. It runs the type's [`Cleanup`](LifecycleStep::Cleanup) command, if there is one, for the rows of removed items.
+//! 2. It [sweeps](lifecycle::sweep) the rows of deleted and expired entities of that name.
+//!
+//! Both go through the entity's lock and the replicated log, like any other write. The walk keeps no state that a restart
+//! or a failover could lose.
 
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::stream::{StreamExt, iter};
-use kvs_core::entity::header::OUTLASTING;
 use kvs_core::entity::operation::LifecycleStep;
-use kvs_core::entity::{EntityName, Place, Scope, Survey};
+use kvs_core::entity::{self, EntityName, Place, Rows, Scope, Survey, lifecycle};
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, EntityStore, Scan};
+use kvs_core::{CallOptions, EntityStore, Result};
 use tokio::task::yield_now;
 
 use crate::execute;
 use crate::registry::{Command, DataType, Failure};
 
-/// How long the walk runs without a rest, roughly.
-const LOOK: Duration = Duration::from_millis(10);
-/// It rests this many times as long as it has searched, and as long as it has deleted.
-const REST: u32 = 50;
+/// Roughly how long the walk searches before it pauses.
+const TIME_SLICE: Duration = Duration::from_millis(10);
+/// After a search without garbage, the pause is this many times as long. After deleting, it is equally long.
+const IDLE_PAUSE_FACTOR: u32 = 50;
 /// The pause between two walks.
-const EVERY: Duration = Duration::from_secs(10);
-/// How many entities are looked at in one step, which holds up others on the same thread.
-const LOOKED_AT: usize = 250;
-/// How many entities are cleaned up concurrently.
+const WALK_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of entities in one step, which blocks other tasks on the same thread.
+const STEP_ENTITIES: usize = 250;
+/// The number of entities that are collected concurrently.
 const CONCURRENCY: usize = 32;
 
 /// Collects garbage for as long as the store exists. `pause` waits between the steps.
@@ -41,26 +42,53 @@ pub(crate) async fn run<P>(
 ) where
     P: Future<Output = io::Result<()>> + Send,
 {
-    let (mut place, mut rest) = (Place::default(), EVERY);
-    while pause(rest).await.is_ok() {
+    let (mut cursor, mut delay) = (Place::default(), WALK_INTERVAL);
+    while pause(delay).await.is_ok() {
         let Some(store) = store.upgrade() else { return };
-        let began = env.clock.monotonic();
-        let took = || env.clock.monotonic().saturating_sub(began);
-        let (is_found, next) = loop {
-            match step(&*store, &place, &env).await {
-                (false, Some(next)) if took() < LOOK => {
-                    place = next;
+        let started = env.clock.monotonic();
+        let elapsed = || env.clock.monotonic().saturating_sub(started);
+        let (found_garbage, next) = loop {
+            match step(&*store, &cursor, &env).await {
+                (false, Some(next)) if elapsed() < TIME_SLICE => {
+                    cursor = next;
                     yield_now().await;
                 }
-                stepped => break stepped,
+                result => break result,
             }
         };
-        rest = match next {
-            None => EVERY,
-            Some(_) if is_found => took(),
-            Some(_) => took() * REST,
+        delay = match next {
+            None => WALK_INTERVAL,
+            Some(_) if found_garbage => elapsed(),
+            Some(_) => elapsed() * IDLE_PAUSE_FACTOR,
         };
-        place = next.unwrap_or_default();
+        cursor = next.unwrap_or_default();
+    }
+}
+
+/// Runs one whole walk of the garbage collector now, without pauses. An entity that fails is left to the next walk.
+///
+/// An [`Executor`](crate::Executor) collects garbage in the background. Call this to reclaim space before a compaction, or
+/// in a process that exits soon.
+///
+/// ```
+/// # use std::sync::Arc;
+/// # use kvs_consistency::{Executor, collect_garbage};
+/// # use kvs_core::{CallOptions, Dba, RowKind, Scan, Store, entity::LocalEntities, env::Env};
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+/// let store = Arc::new(LocalEntities::new(rows.clone()));
+/// let kvs = Executor::local(store.clone(), Env::system());
+/// kvs.feed::<u64>("moves").add_all(&[7; 1_000]).await?;
+/// kvs.remove("moves", &CallOptions::default()).await?;
+///
+/// collect_garbage(&*store, &Env::system()).await;
+/// assert!(rows.scan(b"moves", &Scan::all()).await?.is_empty());
+/// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+/// ```
+pub async fn collect_garbage(store: &dyn EntityStore, env: &Env) {
+    let mut next = Some(Place::default());
+    while let Some(cursor) = next {
+        (_, next) = step(store, &cursor, env).await;
     }
 }
 
@@ -68,121 +96,86 @@ pub(crate) async fn run<P>(
 /// the next walk.
 pub(crate) async fn step(
     store: &dyn EntityStore,
-    place: &Place,
+    cursor: &Place,
     env: &Env,
 ) -> (bool, Option<Place>) {
-    let _unloaded = store.unloaded().await;
-    let Survey { gone, live, next, .. } = match store.survey(place, LOOKED_AT).await {
+    let _no_restore = store.unloaded().await;
+    let Survey { gone, live, next, .. } = match store.survey(cursor, STEP_ENTITIES).await {
         Ok(survey) => survey,
-        // One unreadable part must not keep the walk from the others.
+        // One unreadable bucket must not keep the walk from the others.
         Err(_) => {
-            let next = place.part.saturating_add(1);
+            let next = cursor.part.saturating_add(1);
             return (false, ((next as usize) < store.ledgers().len()).then(|| Place::part(next)));
         }
     };
     let gone = gone.into_iter().map(|name| (name, None));
     let live = live.into_iter().filter_map(|EntityName { name, kind }| {
-        Some((name, Some((DataType::named(&kind)?.lifecycle)(LifecycleStep::Cleanup)?)))
+        Some((name, (DataType::named(&kind)?.lifecycle)(LifecycleStep::Cleanup)))
     });
     let entities: Vec<_> = gone.chain(live).collect();
-    let collecting = iter(entities).map(|(name, cleanup)| async move {
-        match cleanup {
-            Some(cleanup) => clean_up(store, name.into(), cleanup, env).await,
-            None => clear(store, name.into(), env).await,
-        }
+    let results = iter(entities).map(|(name, cleanup)| async move {
+        let name = Arc::from(name);
+        let is_cleaned = match cleanup {
+            Some(cleanup) => clean_up(store, &name, cleanup, env).await.unwrap_or(false),
+            None => false,
+        };
+        sweep(store, &name).await.unwrap_or(false) || is_cleaned
     });
-    let collected: Vec<_> = collecting.buffer_unordered(CONCURRENCY).collect().await;
-    (collected.into_iter().any(|collected| collected.unwrap_or(false)), next)
+    let results: Vec<_> = results.buffer_unordered(CONCURRENCY).collect().await;
+    (results.contains(&true), next)
 }
 
-/// Runs an entity's cleanup to its end. Returns whether there was any garbage.
+/// Runs a type's cleanup command until it is done. Returns whether there was any garbage.
 async fn clean_up(
     store: &dyn EntityStore,
-    name: Arc<[u8]>,
+    name: &Arc<[u8]>,
     cleanup: Command,
     env: &Env,
 ) -> Result<bool, Failure> {
     // A dry run needs neither the entity's lock nor the ownership of its bucket.
     let (dry_run, options) =
         (Arc::new(Scope::new(name.clone(), store.rows())), CallOptions::default());
-    cleanup.clone().apply(dry_run.clone(), &name, &options, env).await?;
-    if dry_run.take().is_empty() {
-        return Ok(false);
+    cleanup.clone().apply(dry_run.clone(), name, &options, env).await?;
+    let has_garbage = !dry_run.take().is_empty();
+    let mut has_more = has_garbage;
+    while has_more {
+        let reply = execute::run(store, name.clone(), &cleanup, &options, env).await?;
+        (_, has_more) = reply.take::<(u64, bool)>()?;
+        yield_now().await;
     }
-    loop {
-        let cleaned = execute::run(store, name.clone(), &cleanup, &options, env).await?;
-        let (_rows, more): (u64, bool) = cleaned.take()?;
-        if !more {
-            return Ok(true);
-        }
-    }
+    Ok(has_garbage)
 }
 
-/// Deletes what is left of a hash, and tells whether there was anything.
-async fn clear(store: &dyn EntityStore, name: Arc<[u8]>, env: &Env) -> Result<bool, Failure> {
-    if store.rows().scan(&name, &Scan::prefix([OUTLASTING]).limit(1)).await?.is_empty() {
-        return Ok(false);
-    }
-    let options = CallOptions::default();
-    for data_type in DataType::ALL {
-        let mut next = (data_type.lifecycle)(LifecycleStep::Sweep);
-        while let Some(sweep) = next {
-            let reply = execute::run(store, name.clone(), &sweep, &options, env).await?;
-            (_, next) = sweep.continuation(reply.into_output()?)?;
+/// Deletes the rows of earlier entities of this name. Returns whether there were any.
+async fn sweep(store: &dyn EntityStore, name: &Arc<[u8]>) -> Result<bool> {
+    let mut has_garbage = false;
+    // The first pass deletes the rows, and the second one the marker.
+    for _ in 0..2 {
+        let (dry_run, rows) = Rows::new(store.rows(), name).buffered();
+        lifecycle::sweep(&rows, DataType::layout_of, None).await?;
+        if dry_run.take().is_empty() {
+            break;
+        }
+        has_garbage = true;
+        let (mut from, options) = (None, CallOptions::default());
+        loop {
+            let step = entity::run(store, name.clone(), &options, |scope| async move {
+                lifecycle::sweep(&Rows::new(scope, name), DataType::layout_of, from).await
+            });
+            from = step.await?;
+            if from.is_none() {
+                break;
+            }
+            yield_now().await;
         }
     }
-    Ok(true)
+    Ok(has_garbage)
 }
 
-#[cfg(test)]
-mod tests {
-    use kvs_collections::hash::HashCommand;
-    use kvs_core::codec::Bytes;
-    use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
-    use kvs_core::entity::{LocalEntities, header};
-    use kvs_core::{Dba, Key, RowKind, Store, Value};
-
-    use super::*;
-
-    const HOUR: Duration = Duration::from_secs(3_600);
-
-    async fn run<A: Value>(store: &dyn EntityStore, name: &str, env: &Env, it: HashCommand) -> A {
-        let (name, options) = (Arc::from(name.as_bytes()), CallOptions::default());
-        let answer = execute::run(store, name, &Command::Hash(it), &options, env).await;
-        answer.unwrap().take().unwrap()
+/// Collects the garbage under `name` now, for a type that can't be created next to the rows of a deleted entity.
+pub(crate) async fn free_name(store: &dyn EntityStore, name: &Arc<[u8]>) -> Result<()> {
+    if lifecycle::has_marker(&Rows::new(store.rows(), name)).await? {
+        Box::pin(sweep(store, name)).await?;
     }
-
-    #[tokio::test]
-    async fn hashes_that_are_gone_leave_nothing() {
-        let (env, clock) = Env::manual(1_000, 7);
-        let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
-        let store = LocalEntities::new(rows.clone()).with_clock(env.clock.clone());
-        let field = |n: u32| (Bytes(n.to_be_bytes().to_vec()), Bytes(Vec::new()));
-        let put =
-            |some: std::ops::Range<u32>| HashCommand::Put { fields: some.map(field).collect() };
-        for name in ["again", "ended", "headless", "lasting"] {
-            for some in [0..3_000, 3_000..6_000] {
-                assert_eq!(run::<u64>(&store, name, &env, put(some)).await, 3_000);
-            }
-            if name != "lasting" {
-                let (expiry, condition) = (Expiry::After(HOUR), ExpiryCondition::Always);
-                let expire = HashCommand::Expire { expiry, condition };
-                assert!(run::<bool>(&store, name, &env, expire).await);
-            }
-        }
-        clock.advance(2 * HOUR);
-        rows.delete(&Key::new("headless", header::CLUSTERING)).await.unwrap();
-        assert_eq!(run::<u64>(&store, "again", &env, put(7..8)).await, 1);
-        let mut place = Some(Place::default());
-        while let Some(from) = place {
-            place = step(&store, &from, &env).await.1;
-        }
-        // It is there again after it was found.
-        assert!(clear(&store, Arc::from(*b"again"), &env).await.unwrap());
-        assert_eq!(run::<u64>(&store, "again", &env, HashCommand::Len).await, 1);
-        for (name, expected) in [("again", 2), ("ended", 0), ("headless", 0), ("lasting", 6_001)] {
-            let left = rows.scan(name.as_bytes(), &Scan::all().limit(10_000)).await;
-            assert_eq!(left.unwrap().len(), expected, "{name}");
-        }
-    }
+    Ok(())
 }

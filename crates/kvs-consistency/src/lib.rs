@@ -75,11 +75,12 @@ mod transaction;
 
 pub use execute::{apply, execute, start};
 pub use executor::{Executor, Transaction, Waiter};
+pub use gc::collect_garbage;
 pub use handles::*;
 pub use keyspace::EntityLoader;
 pub use limits::COMMAND_BYTES_MAX;
 pub use protocol::{
-    EntityRows, Follower, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together, Unchanged,
+    EntityRows, Follower, KeyCommand, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together, Unchanged,
     Watched, WholeCommand,
 };
 pub use registry::{Command, Failure};

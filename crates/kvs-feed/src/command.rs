@@ -1,6 +1,7 @@
 //! Feed commands.
 
 use kvs_core::codec::{Bytes, Encoded, Raw};
+use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, Output, Since, page_items,
 };
@@ -119,6 +120,7 @@ impl FeedCommand {
 
 impl Operation for FeedCommand {
     const TYPE: &'static str = Feed::<Raw>::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(Feed::<Raw>::LAYOUT);
     type Error = DbaError;
 
     fn access(&self) -> Access {

@@ -496,7 +496,10 @@ impl Kvs {
     /// the future stops the compaction after the part in progress.
     pub async fn compact(&self) -> Result<()> {
         match &self.mode {
-            Mode::Embedded { store, .. } => Ok(store.compact().await?),
+            Mode::Embedded { store, entities } => {
+                kvs_consistency::collect_garbage(entities, &self.env).await;
+                Ok(store.compact().await?)
+            }
             #[cfg(feature = "cluster")]
             Mode::Cluster { node, .. } => Ok(node.compact().await?),
             #[cfg(feature = "client")]

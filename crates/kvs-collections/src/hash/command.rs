@@ -3,10 +3,11 @@
 use kvs_core::Result;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
-use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, page_items};
+use kvs_core::entity::lifecycle::RowLayout;
+use kvs_core::entity::operation::{Access, Context, Operation, Output, page_items};
 use serde::{Deserialize, Serialize};
 
-use super::{Hash, HashCleared, ROWS};
+use super::{Hash, HashCleared, Header};
 use crate::error::RegisterError;
 use crate::integers::Integers;
 
@@ -58,9 +59,9 @@ pub enum HashCommand {
         /// The integer's encoding.
         integers: Integers,
     },
-    /// Deletes the hash, or continues deleting its rows. Returns [`HashCleared`].
+    /// Deletes the hash in one write, and returns [`HashCleared`].
     Clear {
-        /// The cursor from the previous step; `None` for the first step.
+        /// A cursor from an earlier release, which deleted large hashes in steps. With one, the command does nothing.
         after: Option<Bytes>,
     },
     /// Changes the hash's expiry time. Returns whether it did.
@@ -91,6 +92,7 @@ impl HashCommand {
 
 impl Operation for HashCommand {
     const TYPE: &'static str = Hash::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(Header::LAYOUT);
     type Error = RegisterError;
 
     fn access(&self) -> Access {
@@ -102,26 +104,13 @@ impl Operation for HashCommand {
         }
     }
 
-    fn lifecycle(step: LifecycleStep) -> Option<Self> {
-        match step {
-            LifecycleStep::Delete => Some(Self::Clear { after: None }),
-            LifecycleStep::Sweep => Some(Self::Clear { after: Some(Bytes(vec![ROWS])) }),
-            _ => None,
-        }
-    }
-
     fn leaves_garbage(&self) -> bool {
-        matches!(self, Self::Expire { .. })
-    }
-
-    fn continuation(&self, reply: Output) -> Result<(bool, Option<Self>)> {
-        let HashCleared { fields, after } = reply.take()?;
-        Ok((fields > 0, after.is_some().then_some(Self::Clear { after })))
+        matches!(self, Self::Clear { .. } | Self::Expire { .. })
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output, RegisterError> {
-        let Context { rows, name, options, env, .. } = context;
-        let hash = Hash::new(rows, name, env.clock.clone()).with(options.clone());
+        let clock = &*context.env.clock;
+        let hash = Hash { rows: context.into_rows() };
         Ok(match self {
             Self::Get { fields } => Output::new(hash.get(&fields).await?),
             Self::Page { from, limit, with_values } => {
@@ -144,11 +133,14 @@ impl Operation for HashCommand {
             Self::Increment { field, by, integers } => {
                 Output::new(hash.increment(&field.0, by, integers).await?)
             }
-            Self::Clear { after } => Output::new(hash.clear(after).await?),
-            Self::Expire { expiry, condition } => {
-                Output::new(hash.expire(expiry, condition).await?)
+            Self::Clear { after: None } => {
+                Output::new(HashCleared { fields: hash.clear().await?, after: None })
             }
-            Self::Lifetime => Output::new(hash.lifetime().await?),
+            Self::Clear { after: Some(_) } => Output::new(HashCleared::default()),
+            Self::Expire { expiry, condition } => {
+                Output::new(hash.expire(expiry, condition, clock.now_ms()).await?)
+            }
+            Self::Lifetime => Output::new(hash.lifetime(clock.now_ms()).await?),
         })
     }
 }

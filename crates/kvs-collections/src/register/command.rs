@@ -2,7 +2,8 @@
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
-use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, Since};
+use kvs_core::entity::lifecycle::RowLayout;
+use kvs_core::entity::operation::{Access, Context, Operation, Output, Since};
 use kvs_core::env::Env;
 use kvs_core::{Batch, Result};
 use serde::{Deserialize, Serialize};
@@ -97,17 +98,11 @@ impl RegisterCommand {
 
 impl Operation for RegisterCommand {
     const TYPE: &'static str = Register::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(RowLayout::HEADER_ONLY);
     type Error = RegisterError;
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
-    }
-
-    fn lifecycle(step: LifecycleStep) -> Option<Self> {
-        match step {
-            LifecycleStep::Delete => Some(Self::Delete { returning: false }),
-            _ => None,
-        }
     }
 
     fn since(&self) -> Since {
@@ -115,10 +110,6 @@ impl Operation for RegisterCommand {
             Self::SetUntil { .. } | Self::Expire { .. } | Self::Lifetime => Since::SecondRelease,
             _ => Since::FirstRelease,
         }
-    }
-
-    fn continuation(&self, reply: Output) -> Result<(bool, Option<Self>)> {
-        Ok((reply.take::<RegisterChange>()?.applied, None))
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output, RegisterError> {

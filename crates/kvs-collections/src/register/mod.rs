@@ -117,10 +117,7 @@ impl<'a> Register<'a> {
         let Some(value) = value.filter(|_| end_ms.as_ref().is_none_or(lasts)) else {
             return Ok(Batch::new().delete(header::CLUSTERING));
         };
-        let mut header = header::encode_bytes(Self::TYPE, value)?;
-        if let Some(end_ms) = end_ms {
-            header = header::ending(&header, end_ms);
-        }
+        let header = header::with_expiry(header::encode_bytes(Self::TYPE, value)?, end_ms);
         Ok(Batch::new().put(header::CLUSTERING, header))
     }
 }

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::header::{self, LOADING};
+use kvs_core::entity::lifecycle::MARKER;
 use kvs_core::entity::operation::Context;
 use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Result, RowRef, Scan};
 
@@ -67,11 +68,10 @@ async fn is_vacant(rows: &dyn Dba, name: &[u8]) -> Result<bool> {
 
 /// Deletes a page of rows and assigns the entity to `load`. Returns whether more rows remain.
 async fn clear(rows: &dyn Dba, name: &[u8], load: Option<u64>) -> Result<bool> {
-    let found = read(rows, name, None).await?;
-    let batch = found.rows.into_iter().filter(|(key, _)| !key.0.is_empty());
-    let batch = batch.fold(Batch::new(), |batch, (key, _)| batch.delete(key.0));
+    let page = rows.scan(name, &scan_after(None)).await?;
+    let batch = page.rows().fold(Batch::new(), |batch, row| batch.delete(row.clustering));
     rows.write(name, batch.put(header::CLUSTERING, header::encode(LOADING, &load)?)).await?;
-    Ok(found.more)
+    Ok(page.resume.is_some())
 }
 
 fn scan_after(after: Option<Bytes>) -> Scan {
@@ -82,13 +82,30 @@ fn scan_after(after: Option<Bytes>) -> Scan {
     Scan::range((start, Bound::Unbounded)).limit(PAGE_ROWS)
 }
 
+/// Reads a page of the entity, starting with its header. Garbage from earlier entities of this name is left out.
 async fn read(dba: &dyn Dba, name: &[u8], after: Option<Bytes>) -> Result<EntityRows> {
     let mut found = EntityRows::default();
-    if after.is_none() {
-        let header = dba.get(&Key::new(name, header::CLUSTERING)).await?;
-        found.rows.extend(header.map(|header| (Bytes(Vec::new()), Bytes(header))));
+    let is_first_page = after.is_none();
+    let mut scan = scan_after(after.clone());
+    match dba.get(&Key::new(name, header::CLUSTERING)).await? {
+        None if is_first_page => return Ok(found),
+        None => {}
+        Some(header) => {
+            let mut needs_marker = false;
+            if let Some(layout) = DataType::layout_of(&header::kind(&header)?) {
+                let live = (layout.live_rows)(&header)?;
+                let after = after.map(|after| after.0).filter(|after| *after >= live.start);
+                let start = after.map_or(Bound::Included(live.start), Bound::Excluded);
+                scan = Scan::range((start, Bound::Excluded(live.end))).limit(PAGE_ROWS);
+                needs_marker = layout.needs_marker(&header)?;
+            }
+            if is_first_page {
+                found.rows.push((Bytes::default(), Bytes(header)));
+                found.rows.extend(needs_marker.then(|| (Bytes(MARKER.to_vec()), Bytes::default())));
+            }
+        }
     }
-    let page = dba.scan(name, &scan_after(after)).await?;
+    let page = dba.scan(name, &scan).await?;
     let row = |row: RowRef<'_>| (Bytes(row.clustering.to_vec()), Bytes(row.value.to_vec()));
     found.rows.extend(page.rows().map(row));
     found.more = page.resume.is_some();

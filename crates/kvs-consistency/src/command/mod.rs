@@ -14,6 +14,7 @@
 //! the sender explains that error from the protocol version that it negotiated with the node.
 
 pub(crate) mod dump;
+pub(crate) mod key;
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
+use crate::protocol::KeyCommand;
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 
@@ -93,6 +95,7 @@ impl Command {
             Self::Several(batch) => write_unless(batch.is_query, Access::ReadSnapshot),
             Self::Whole(command) => write_unless(command.is_query(), Access::ReadSnapshot),
             Self::Ledger(command) => write_unless(command.is_query(), Access::ReadRow),
+            Self::Key(command) => write_unless(command.is_query(), Access::ReadRow),
             Self::Lease(command) => write_unless(command.is_query(), Access::ReadRow),
             command => command.operation_access().unwrap_or(Access::Write),
         }
@@ -132,6 +135,8 @@ impl Command {
             }
             Self::Count { .. } => "counting keys",
             Self::Lease(_) => "a lease",
+            Self::Key(KeyCommand::Expire { .. }) => "a TTL on a key of this type",
+            Self::Key(KeyCommand::Overwrite { .. }) => "overwriting a key of another type",
             _ => "this command",
         };
         Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" })
@@ -155,8 +160,8 @@ impl Command {
 
     /// Returns whether the command's writes, if it has any, must be recorded in the change log.
     pub(crate) fn is_logged(&self) -> bool {
-        // A restore may create or replace an entity of any type.
-        let has_changelog = matches!(self, Self::Whole(_))
+        // These may change an entity of any type.
+        let has_changelog = matches!(self, Self::Whole(_) | Self::Key(_))
             || self.data_type().is_some_and(|data_type| data_type.has_changelog);
         has_changelog && !self.is_query()
     }
@@ -198,6 +203,7 @@ impl Command {
             Self::Vacate { kind } => Answer::value(header::vacate(&*rows, name, &kind).await?),
             Self::Become { .. } => return Err(Failure::invalid_command("it needs a transaction")),
             Self::Ledger(command) => command.apply(rows, name).await?,
+            Self::Key(command) => Box::pin(command.apply(context(rows))).await?,
             Self::Whole(command) => Box::pin(command.apply(context(rows))).await?,
             command => Answer::from_output(command.apply_operation(context(rows)).await?),
         })

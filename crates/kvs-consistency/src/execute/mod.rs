@@ -11,7 +11,7 @@ use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
 use tokio::task::coop::consume_budget;
 
-use crate::changelog;
+use crate::{changelog, gc};
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::transaction;
@@ -207,6 +207,9 @@ async fn with_rows(
             return Ok((answer, None));
         }
         _ => {}
+    }
+    if !command.is_query() && command.data_type().is_some_and(|it| it.layout.is_none()) {
+        gc::free_name(store, &name).await?;
     }
     let changed = BTreeSet::from_iter(command.is_logged().then(|| name.clone()));
     let (entity, rows, changed) = (&name, &rows, &changed);

@@ -7,7 +7,6 @@ use kvs_core::{CallOptions, Dba, Value};
 
 use super::Waiter;
 use crate::registry::{Command, Failure};
-use crate::reply::Answer;
 use crate::routing::Entities;
 
 /// An entity's name, the router that reaches it, and the options for its calls.
@@ -54,11 +53,6 @@ impl Entity {
     ) -> impl Future<Output = Result<A, Failure>> {
         // An `async fn` would reserve space for the command in its future, and thousands are in flight.
         self.entities.run(&self.name, command, &self.options).map(|answer| answer?.take())
-    }
-
-    /// Like [`run`](Self::run), but leaves the reply undecoded.
-    pub(crate) async fn reply(&self, command: Command) -> kvs_core::Result<Answer> {
-        self.entities.run(&self.name, command, &self.options).await
     }
 
     /// Returns the committed rows if they are in this process. Lists are streamed from them, and each item is decoded

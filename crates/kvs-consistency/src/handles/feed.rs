@@ -2,6 +2,8 @@
 
 use std::marker::PhantomData;
 
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::operation::Operation as _;
 use kvs_core::codec::Bytes;
 use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
@@ -199,6 +201,20 @@ impl<T: Value> Feed<T> {
     /// Removes all entries and returns their number.
     pub async fn clear(&self) -> Result<u64> {
         self.run(FeedCommand::Clear).await
+    }
+
+    /// Changes when the whole feed expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
+    /// the TTL. See [`Executor::expire`] for an example.
+    ///
+    /// # Errors
+    /// Fails on a cluster below feature level 2.
+    pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
+        self.entity.expire(FeedCommand::TYPE, expiry, condition).await
+    }
+
+    /// Returns the feed's TTL, or `None` if it doesn't exist.
+    pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
+        self.entity.lifetime(Some(FeedCommand::TYPE)).await
     }
 
     /// Deletes the rows of removed entries and returns their number. Readers see no change, and other commands run

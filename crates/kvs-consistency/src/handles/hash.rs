@@ -181,23 +181,10 @@ impl<V: Value> Hash<V> {
         Ok((fields.collect::<Result<_>>()?, page.next))
     }
 
-    /// Deletes the hash and returns the number of fields that it had. All fields disappear atomically. The remaining
-    /// rows of a large hash are then deleted 5,000 at a time.
-    ///
-    /// # Errors
-    /// [`Halfway`](DbaError::Halfway) if the hash is deleted but some of its rows remain.
+    /// Deletes the hash in one write, and returns how many fields it had. The garbage collector deletes the rows of a
+    /// large hash later.
     pub async fn clear(&self) -> Result<u64> {
-        let first: HashCleared = self.run(HashCommand::Clear { after: None }).await?;
-        let (mut after, entity) = (first.after, self.entity.without_command());
-        while after.is_some() {
-            let step = entity.run(Command::Hash(HashCommand::Clear { after })).await;
-            let step: HashCleared = step.map_err(|failure: Failure| DbaError::Halfway {
-                operation: "removing a hash",
-                source: Box::new(failure.into()),
-            })?;
-            after = step.after;
-        }
-        Ok(first.fields)
+        Ok(self.run::<HashCleared>(HashCommand::Clear { after: None }).await?.fields)
     }
 
     /// Changes the hash's expiry time if `condition` holds. Returns `false` if it doesn't, or if the hash doesn't

@@ -2,6 +2,8 @@
 
 use std::marker::PhantomData;
 
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::operation::Operation as _;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
 use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing};
@@ -232,6 +234,20 @@ where
     /// Removes all members and returns their number. This is one small write, regardless of the board's size.
     pub async fn clear(&self) -> Result<u64> {
         Ok(self.run(LeaderboardCommand::Clear).await?)
+    }
+
+    /// Changes when the whole leaderboard expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
+    /// the TTL. See [`Executor::expire`] for an example.
+    ///
+    /// # Errors
+    /// Fails on a cluster below feature level 2.
+    pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
+        self.entity.expire(LeaderboardCommand::TYPE, expiry, condition).await
+    }
+
+    /// Returns the leaderboard's TTL, or `None` if it doesn't exist.
+    pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
+        self.entity.lifetime(Some(LeaderboardCommand::TYPE)).await
     }
 
     /// Deletes the rows of cleared members and returns their number.

@@ -3,6 +3,7 @@
 mod directories;
 mod feed;
 mod hash;
+mod keys;
 mod leaderboard;
 mod register;
 mod registers;

@@ -9,10 +9,13 @@ use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 use kvs_collections::{Integers, RegisterError};
 use kvs_core::codec::{Bytes, Raw};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::header;
+use kvs_core::entity::operation::Operation as _;
 use kvs_core::{CallOptions, DbaError, Outcome, Result, Value};
 
 use crate::executor::{Entity, Executor};
-use crate::registry::{Command, Failure};
+use crate::protocol::KeyCommand;
+use crate::registry::{Command, DataType, Failure};
 
 impl Executor {
     /// Returns a handle to the register `name`, with a value of type `T`.
@@ -119,6 +122,50 @@ impl<T: Value> Register<T> {
     /// ```
     pub async fn set_until(&self, value: &T, condition: Condition, expiry: Expiry) -> Result<bool> {
         Ok(self.change(value, condition, expiry, false).await?.applied)
+    }
+
+    /// Like [`set_until`](Self::set_until), but also replaces a key of another Redis type, such as a hash, as Redis' `SET`
+    /// does. Feeds, sorted sets, leaderboards, tables and directories are never replaced.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::{Condition, Executor, Expiry};
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// kvs.hash::<u64>("goals").put("saka", &58).await?;
+    /// let goals = kvs.register::<u64>("goals");
+    /// assert!(goals.overwrite(&58, Condition::Always, Expiry::Never).await?);
+    /// assert_eq!(goals.get().await?, Some(58));
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Replacing another type fails on a cluster below feature level 2.
+    pub async fn overwrite(&self, value: &T, condition: Condition, expiry: Expiry) -> Result<bool> {
+        let must_exist = match condition {
+            Condition::Always => false,
+            Condition::IfPresent => true,
+            Condition::IfAbsent => {
+                return match self.set_until(value, condition, expiry).await {
+                    Err(DbaError::WrongType { .. }) => Ok(false),
+                    is_set => is_set,
+                };
+            }
+        };
+        let header = Bytes(header::encode_bytes(RegisterCommand::TYPE, &value.to_bytes()?)?);
+        let command = Command::Key(KeyCommand::Overwrite { header, must_exist, expiry });
+        let unsupported = match self.entity.run(command).await {
+            Err(failure) if failure.may_be_unsupported() => failure,
+            is_set => return Ok(is_set?),
+        };
+        match self.set_until(value, condition, expiry).await {
+            Err(DbaError::WrongType { found, .. }) if DataType::is_replaced_by_set(&found) => {
+                Err(unsupported.into())
+            }
+            is_set => is_set,
+        }
     }
 
     /// Like [`set_until`](Self::set_until), but also returns the previous value.

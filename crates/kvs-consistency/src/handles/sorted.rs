@@ -3,6 +3,8 @@
 use std::marker::PhantomData;
 use std::ops::{Bound, RangeBounds};
 
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::operation::Operation as _;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::{BoxStream, CallOptions, Order, Result, Value, stream};
 use kvs_sort::{Cleaned, SortedCommand, SortedPage};
@@ -185,6 +187,20 @@ where
     /// Removes all elements and returns their number. This is one small write, regardless of the set's size.
     pub async fn clear(&self) -> Result<u64> {
         self.run(SortedCommand::Clear).await
+    }
+
+    /// Changes when the whole set expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
+    /// the TTL. See [`Executor::expire`] for an example.
+    ///
+    /// # Errors
+    /// Fails on a cluster below feature level 2.
+    pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
+        self.entity.expire(SortedCommand::TYPE, expiry, condition).await
+    }
+
+    /// Returns the set's TTL, or `None` if it doesn't exist.
+    pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
+        self.entity.lifetime(Some(SortedCommand::TYPE)).await
     }
 
     /// Deletes the rows of cleared elements and returns their number.

@@ -1,12 +1,14 @@
 //! Dump and restore of entities of any type.
 
 use kvs_core::codec::Bytes;
+use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header;
+use kvs_core::entity::lifecycle::MARKER;
 use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 
 use crate::command::dump::FIRST_ROW;
 use crate::executor::{Entity, Executor, Paging};
-use crate::protocol::{EntityRows, WholeCommand};
+use crate::protocol::{EntityRows, KeyCommand, WholeCommand};
 use crate::registry::Command;
 
 /// The buffered rows are written when they reach either limit.
@@ -89,6 +91,11 @@ impl EntityLoader {
         }
         if self.header.is_none() || clustering.first().is_none_or(|first| *first < FIRST_ROW) {
             return Ok(());
+        }
+        if clustering == MARKER {
+            // Only feature level 2 understands the marker. This query fails below it, before anything is overwritten.
+            let query = Command::Key(KeyCommand::Lifetime { kind: None });
+            self.entity.run::<Option<Lifetime>>(query).await?;
         }
         let bytes = clustering.len() + value.len();
         if !self.rows.is_empty()

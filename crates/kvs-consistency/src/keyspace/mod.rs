@@ -1,7 +1,6 @@
-//! Operations on keys of any type: list, remove, dump and restore.
+//! Listing, dumping and restoring keys of any type. Deletion and expiry are in `handles/keys.rs`.
 
 mod dump;
 mod list;
-mod remove;
 
 pub use dump::EntityLoader;

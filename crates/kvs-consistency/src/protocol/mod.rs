@@ -3,11 +3,13 @@
 pub(crate) mod batch;
 mod changelog;
 mod dump;
+mod key;
 pub(crate) mod lease;
 pub(crate) mod transaction;
 
 pub use batch::Several;
 pub use changelog::{Follower, LedgerCommand, Mark, Marks};
 pub use dump::{EntityRows, WholeCommand};
+pub use key::KeyCommand;
 pub use lease::LeaseCommand;
 pub use transaction::{Together, Unchanged, Watched};

@@ -66,6 +66,7 @@ macro_rules! registry {
             pub(crate) fn leaves_garbage(&self) -> bool {
                 match self {
                     $($(Self::$variant(command) => <$operation>::leaves_garbage(command),)?)*
+                    Self::Key(_) | Self::Whole(_) => !self.is_query(),
                     _ => false,
                 }
             }
@@ -74,19 +75,6 @@ macro_rules! registry {
                 match self {
                     $($(Self::$variant(command) => <$operation>::is_header_only(command),)?)*
                     _ => false,
-                }
-            }
-
-            pub(crate) fn continuation(
-                &self,
-                reply: kvs_core::entity::operation::Output,
-            ) -> kvs_core::Result<(bool, Option<Self>)> {
-                match self {
-                    $($(Self::$variant(command) => {
-                        let (is_deleted, next) = <$operation>::continuation(command, reply)?;
-                        Ok((is_deleted, next.map(Self::$variant)))
-                    })?)*
-                    _ => Ok((reply.take()?, None)),
                 }
             }
 

@@ -76,6 +76,13 @@ impl Failure {
         matches!(self, Self::Dba(DbaError::Unsupported { on: OLDER_OWNER, .. }))
     }
 
+    /// Returns whether this may be the refusal of a command that needs a higher feature level. A client can't tell for
+    /// sure: a server of an earlier release reports a decoding error, and the wire format has no variant for
+    /// [`DbaError::Unsupported`]. Nothing was changed, so the caller can try older commands instead.
+    pub(crate) fn may_be_unsupported(&self) -> bool {
+        matches!(self, Self::Dba(error) if may_be_unsupported(error))
+    }
+
     /// Creates the failure for which [`is_unknown_command`](Self::is_unknown_command) is true.
     pub(crate) fn unknown_command() -> Self {
         DbaError::Unsupported { operation: "this command", on: OLDER_OWNER }.into()
@@ -108,6 +115,16 @@ impl Failure {
             _ => true,
         }
     }
+}
+
+/// See [`Failure::may_be_unsupported`].
+pub(crate) fn may_be_unsupported(error: &DbaError) -> bool {
+    matches!(
+        error,
+        DbaError::Unsupported { .. }
+            | DbaError::Decode { .. }
+            | DbaError::Ring { outcome: Outcome::NotApplied, is_retryable: false, .. }
+    )
 }
 
 impl From<OperationError> for Failure {

@@ -8,16 +8,20 @@
 
 mod dispatch;
 mod failure;
+#[cfg(test)]
+mod tests;
 mod wire_error;
 
 use futures_util::future::BoxFuture;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::Place;
+use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
 
-use crate::protocol::{LeaseCommand, LedgerCommand, Several, Together, WholeCommand};
+use crate::protocol::{KeyCommand, LeaseCommand, LedgerCommand, Several, Together, WholeCommand};
 use dispatch::registry;
 pub use failure::Failure;
+pub(crate) use failure::may_be_unsupported;
 pub(crate) use wire_error::WireError;
 
 registry! {
@@ -95,6 +99,8 @@ registry! {
     },
     /// Deletes all entities in the bucket that it is sent to, and returns `()`. Needs feature level 2.
     Flush,
+    /// Deletes, expires or overwrites an entity of any type. Needs feature level 2.
+    Key(KeyCommand),
 }
 
 /// What the type-independent code knows about a data type.
@@ -104,12 +110,13 @@ pub(crate) struct DataType {
     /// The oldest nodes that know the type. Default: feature level 2.
     pub(crate) since: Since,
     /// Whether `SET` may overwrite a key of this type, as it does for every Redis type. Default: no.
-    #[expect(dead_code, reason = "`SET` doesn't replace other types yet")]
     pub(crate) is_replaced_by_set: bool,
     /// Whether writes are recorded in the change log, for search indexes. Default: no.
     pub(crate) has_changelog: bool,
     /// Whether all of its data is in its own rows, so that it can be renamed, copied and overwritten. Default: yes.
     pub(crate) is_movable: bool,
+    /// [`Operation::LAYOUT`].
+    pub(crate) layout: Option<RowLayout>,
     /// [`Operation::lifecycle`], wrapped in a [`Command`].
     pub(crate) lifecycle: fn(LifecycleStep) -> Option<Command>,
     /// [`Operation::after_copy`].
@@ -120,6 +127,16 @@ impl DataType {
     /// Returns the type with this name, or `None` if it isn't registered.
     pub(crate) fn named(name: &str) -> Option<&'static Self> {
         Self::ALL.iter().find(|data_type| data_type.name == name)
+    }
+
+    /// Returns the row layout of the type with this name, if it is registered and has one.
+    pub(crate) fn layout_of(name: &str) -> Option<RowLayout> {
+        Self::named(name)?.layout
+    }
+
+    /// Returns whether `SET` may overwrite a key of the type with this name.
+    pub(crate) fn is_replaced_by_set(name: &str) -> bool {
+        Self::named(name).is_some_and(|data_type| data_type.is_replaced_by_set)
     }
 
     /// Returns the defaults for the type whose commands are `O`.
@@ -133,6 +150,7 @@ impl DataType {
             is_replaced_by_set: false,
             has_changelog: false,
             is_movable: true,
+            layout: O::LAYOUT,
             lifecycle: |step| O::lifecycle(step).map(O::into_command),
             after_copy: |context| Box::pin(async move { Ok(O::after_copy(context).await?) }),
         }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::codec::Bytes;
+use kvs_core::entity::operation::Since;
 use kvs_core::env::spawn;
 use kvs_core::limits::at_most;
 use kvs_core::{CallOptions, DbaError, Result, Value};
@@ -21,7 +22,7 @@ use tokio::sync::Mutex;
 use super::entities::Entities;
 use crate::protocol::lease::{Granted, LeaseCommand};
 use crate::protocol::transaction::{StepReply, Together, Unchanged, bytes};
-use crate::registry::Command;
+use crate::registry::{Command, Failure, may_be_unsupported};
 use crate::reply::Answer;
 use crate::transaction::{Names, OpenTransaction, failed, refused};
 
@@ -119,7 +120,17 @@ impl OpenTransaction for Remote {
             Some(_) => return Err(refused("the transaction has ended")),
             None => {}
         }
-        let ran = self.next(sent, name, &command).await;
+        let ran = match self.next(sent, name, &command).await {
+            // The owner keeps no state between steps without a lease, so the transaction can continue with older commands.
+            Err(error)
+                if self.lease.is_none()
+                    && command.since() >= Since::Level2
+                    && may_be_unsupported(&error) =>
+            {
+                return Ok(Failure::from(error).into());
+            }
+            ran => ran,
+        };
         if let Err(error) = &ran {
             *failed = Some(self::failed(error));
         } else if command.is_query() {

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvs_core::entity::operation::{Context, LifecycleStep};
-use kvs_core::entity::{Begun, Scope, Submitted, Turn, header, whole};
+use kvs_core::entity::operation::{Context, LifecycleStep, Since};
+use kvs_core::entity::{Begun, Rows, Scope, Submitted, Turn, lifecycle, header, whole};
 use kvs_core::env::Env;
 use kvs_core::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};
@@ -27,6 +27,8 @@ pub(crate) struct Open {
     /// The number and size of the buffered writes. A rewritten row counts once.
     ops: usize,
     bytes: usize,
+    /// Whether the store is at feature level 2.
+    is_upgraded: bool,
 }
 
 /// The result of beginning a transaction.
@@ -62,10 +64,10 @@ impl Open {
             Begun::Turn(turn) => turn,
             Begun::Done(result) => return Ok(Opened::Done(result)),
         };
-        let rows = store.rows();
+        let (rows, is_upgraded) = (store.rows(), store.supports(turn.name(), Since::Level2));
         let scope = |name: Arc<[u8]>| (name.clone(), Arc::new(Scope::new(name, rows.clone())));
         let scopes = names.into_iter().map(scope).collect();
-        let open = Self { turn, scopes, logged: Names::new(), ops: 0, bytes: 0 };
+        let open = Self { turn, scopes, logged: Names::new(), ops: 0, bytes: 0, is_upgraded };
         for (name, watched) in unchanged {
             let scope = open.scope(name)?.clone();
             if !store.is_unchanged(name, watched.number)
@@ -157,19 +159,35 @@ impl Open {
         env: &Env,
     ) -> Result<bool> {
         let (source, target) = (self.scope(from)?.clone(), self.scope(to)?.clone());
-        let Some(copy) = whole::copied(&*source, from).await? else { return Ok(false) };
-        if from != to {
-            // Logged whatever the type; the index checks it.
-            self.logged.insert(to.into());
-            let scope = Arc::new(Scope::new(to, target.clone()));
-            scope.add(whole::removed(&*target, to).await?);
-            scope.add(copy);
-            after_copy(scope.clone(), to, env).await?;
-            self.add(&target, scope.take())?;
-            if is_moved {
-                self.logged.insert(from.into());
-                self.add(&source, whole::removed(&*source, from).await?)?;
+        let source_rows = Rows::new(source.clone(), from);
+        let Some(header) = source_rows.header().await? else { return Ok(false) };
+        if from == to {
+            return Ok(true);
+        }
+        // Below feature level 2 no garbage may be left, so all rows of both entities must fit into the transaction.
+        let layout = DataType::layout_of(&header::kind(&header)?).filter(|_| self.is_upgraded);
+
+        // Log both names, whatever their types: a search index checks the type itself.
+        self.logged.insert(to.into());
+        let (copy, rows) = Rows::new(target.clone(), to).with_random(env.random.clone()).buffered();
+        match layout {
+            Some(layout) => lifecycle::copy(&source_rows, &header, layout, &rows).await?,
+            None => {
+                copy.add(whole::removed(&*target, to).await?);
+                copy.add(whole::copied(&*source, from).await?.unwrap_or_default());
             }
+        }
+        after_copy(copy.clone(), to, env).await?;
+        self.add(&target, copy.take())?;
+
+        if is_moved {
+            self.logged.insert(from.into());
+            let (removal, rows) = source_rows.buffered();
+            match layout {
+                Some(_) => lifecycle::delete(&rows).await?,
+                None => removal.add(whole::removed(&*source, from).await?),
+            }
+            self.add(&source, removal.take())?;
         }
         Ok(true)
     }

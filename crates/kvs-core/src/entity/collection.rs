@@ -45,7 +45,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::lifecycle::{RowLayout, prefix_range};
-use super::{Rows, header, ledger};
+use super::{Rows, changelog, header};
 use crate::batch::Batch;
 use crate::error::Result;
 
@@ -87,7 +87,7 @@ impl<S: CollectionState> Collection<S> {
     /// Returns an empty collection that isn't stored yet. Only the low [bytes](CollectionState::GENERATION_BYTES) of
     /// `generation` are used.
     pub fn new(generation: u64) -> Self {
-        const { assert!(header::OUTLASTING <= S::TAG && S::TAG < ledger::ROWS) };
+        const { assert!(header::OUTLASTING <= S::TAG && S::TAG < changelog::ROWS) };
         let generation = generation & (u64::MAX >> (64 - 8 * S::GENERATION_BYTES));
         Self { generation, len: 0, state: S::default(), expires_at_ms: None }
     }

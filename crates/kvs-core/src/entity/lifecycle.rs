@@ -41,9 +41,9 @@ use std::ops::{Bound, Range};
 
 use super::expiry::{Expiry, ExpiryCondition};
 use super::header::{self, OUTLASTING};
-use super::{Rows, ledger};
+use super::{Rows, changelog};
 use crate::batch::{Batch, Op};
-use crate::error::Result;
+use crate::error::{DbaError, Result};
 use crate::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use crate::scan::{Scan, prefix_end};
 
@@ -53,7 +53,7 @@ pub const MARKER: [u8; 1] = [0x01];
 /// The lower bound of the rows that a type may use, inclusive.
 const FIRST: u8 = 0x02;
 /// The upper bound of those rows, exclusive.
-const END: u8 = ledger::ROWS;
+const END: u8 = changelog::ROWS;
 /// The number of rows that are deleted together with the header, so that a small entity leaves no garbage.
 const DELETE_ROWS_MAX: usize = 128;
 /// The number of rows that one [`sweep`] deletes.
@@ -79,9 +79,10 @@ impl RowLayout {
     /// The layout of a type that has only a header.
     pub const HEADER_ONLY: Self = Self { live_rows: |_| Ok(no_rows()), with_generation: None };
 
-    /// Returns whether the entity with this header needs the garbage marker in order to expire.
+    /// Returns whether the entity with this header has a TTL, and rows that need the garbage marker once it expires.
     pub fn needs_marker(&self, header: &[u8]) -> Result<bool> {
-        Ok(is_below_collections(&(self.live_rows)(header)?.start))
+        let has_ttl = header::expires_at_ms(header).is_some();
+        Ok(has_ttl && is_below_collections(&(self.live_rows)(header)?.start))
     }
 }
 
@@ -136,7 +137,7 @@ pub async fn expire(
 /// This takes several writes, so `target` must be [buffered](Rows::buffered).
 ///
 /// # Errors
-/// [`Limit`](crate::DbaError::Limit) if the copy doesn't fit into one transaction.
+/// [`Limit`](DbaError::Limit) if the copy doesn't fit into one transaction.
 pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows) -> Result<()> {
     delete(target).await?;
     let from = (layout.live_rows)(header)?;
@@ -155,7 +156,7 @@ pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows
         (ops, bytes) = (ops + batch.len(), bytes + batch.bytes());
         at_most("operations in a transaction", ops, TRANSACTION_OPS_MAX)?;
         at_most("bytes in a transaction", bytes, BATCH_BYTES_MAX)?;
-        Ok::<_, crate::DbaError>(target.write(batch))
+        Ok::<_, DbaError>(target.write(batch))
     };
     // Garbage in the new live range would become visible.
     let mut next = Some(to.start.clone());
@@ -228,7 +229,7 @@ pub async fn sweep(
 
 /// Returns the batch that stores a header, with the marker if the entity's expiry would leave rows that need it.
 fn put_header(header: Vec<u8>, layout: RowLayout) -> Result<Batch> {
-    let needs_marker = header::expires_at_ms(&header).is_some() && layout.needs_marker(&header)?;
+    let needs_marker = layout.needs_marker(&header)?;
     let batch = Batch::new().put(header::CLUSTERING, header);
     Ok(if needs_marker { batch.put(MARKER, []) } else { batch })
 }

@@ -36,6 +36,7 @@
 //! |---|---|
 //! | empty | the [`header`]: the entity's type and that type's state |
 //! | `0x00` … | command results by id |
+//! | `0x01` | the [garbage marker](lifecycle#the-garbage-marker) |
 //! | `0x10` and up | the type's own rows |
 //! | `0x80` and up | rows that [may outlast](header::OUTLASTING) the entity |
 //! | `0xF0` and up | reserved for [change logs](changelog) |
@@ -43,15 +44,18 @@
 mod cache;
 mod cached_rows;
 pub mod changelog;
+mod collection;
 pub mod dump;
 pub mod expiry;
 pub mod header;
 pub mod history;
 mod hooks;
+pub mod lifecycle;
 mod local;
 mod names;
 pub mod operation;
 mod ranks;
+mod rows;
 mod scope;
 mod view;
 mod write_buffer;
@@ -76,11 +80,13 @@ pub use crate::lock::{Held, Locks};
 pub use crate::notify::{Changed, Changes, RemoteSubscription, SubscriptionUpdate, Watches};
 pub use crate::rank::{By, Part, Ranks};
 pub use cache::HeaderCache;
+pub use collection::{Collection, CollectionState};
 pub use history::RESULTS_KEPT;
 pub use hooks::{changes, lock, ranks};
 pub use local::{Loading, LocalEntities};
 pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
 pub use ranks::{Scanned, with_counts};
+pub use rows::{Rows, within};
 pub use scope::{Scope, lay_over};
 pub use view::View;
 

@@ -49,7 +49,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::{EntityStore, header};
+use super::lifecycle::RowLayout;
+use super::{EntityStore, Rows, header};
 use crate::batch::Batch;
 use crate::codec::Value;
 use crate::dba::Dba;
@@ -75,6 +76,10 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
     /// The type name that is stored in the entity's [`header`].
     const TYPE: &'static str;
 
+    /// Where the type keeps its rows. This is all that [deletion, expiry and garbage collection](super::lifecycle) need;
+    /// a type without a layout has none of them.
+    const LAYOUT: Option<RowLayout> = None;
+
     /// The error of a command: [`DbaError`], or [`OperationError`] for a type with errors of its own.
     type Error: From<DbaError>;
 
@@ -92,12 +97,6 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
     /// Returns the command that performs `step`, or `None` if this type has no such step.
     fn lifecycle(_step: LifecycleStep) -> Option<Self> {
         None
-    }
-
-    /// Interprets the reply to a [`Delete`](LifecycleStep::Delete) or [`Sweep`](LifecycleStep::Sweep) command. Returns whether it
-    /// deleted an entity, and the command to run next if rows remain. The default expects a `bool`.
-    fn continuation(&self, reply: Output) -> Result<(bool, Option<Self>)> {
-        Ok((reply.take()?, None))
     }
 
     /// Returns whether this command may leave rows for the garbage collector, now or when a TTL expires.
@@ -161,18 +160,16 @@ pub enum Since {
     Level2,
 }
 
-/// A step that deletion and garbage collection ask of a data type.
+/// An optional command of a type that removes items faster than it deletes their rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LifecycleStep {
     /// Removes all items in constant time and keeps the header. Replies with their number (`u64`).
+    /// Only deletion below feature level 2 uses it.
     Clear,
     /// Deletes a bounded number of rows of removed items. Replies with their number and whether more remain.
+    /// The garbage collector runs it.
     Cleanup,
-    /// Deletes the entity, header included. See [`Operation::continuation`].
-    Delete,
-    /// Deletes rows that [outlasted](header::OUTLASTING) a deleted or expired entity. See [`Operation::continuation`].
-    Sweep,
 }
 
 /// The entity that a command runs on.
@@ -193,6 +190,12 @@ impl<'a> Context<'a> {
     /// Creates the context for the entity `name` in `rows`.
     pub fn new(rows: Arc<dyn Dba>, name: &'a [u8], options: &'a CallOptions, env: &'a Env) -> Self {
         Self { rows, name, options, env }
+    }
+
+    /// Returns the entity's rows, with these options and this random source.
+    pub fn into_rows(self) -> Rows {
+        let rows = Rows::new(self.rows, self.name).with(self.options.clone());
+        rows.with_random(self.env.random.clone())
     }
 
     /// Implements [`Operation::apply`] for a header-only command: reads the header, runs the command and writes its batch.

@@ -3,13 +3,14 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::{Held, Scope, header};
+use super::{Scope, header};
 use crate::batch::{Batch, Op};
 use crate::codec::Value;
 use crate::dba::Dba;
 use crate::env::{Random, SystemRandom};
 use crate::error::Result;
 use crate::key::Key;
+use crate::lock::Held;
 use crate::options::CallOptions;
 use crate::page::Page;
 use crate::scan::{Range, Scan, prefix_end};
@@ -85,7 +86,7 @@ impl Rows {
 
     /// Locks the entity for a read-modify-write. Returns no guard inside a command, which holds the lock already.
     pub async fn lock(&self) -> Result<Option<Held>> {
-        super::alone(&*self.dba, &self.name, &self.options).await
+        super::lock(&*self.dba, &self.name, &self.options).await
     }
 
     /// Reads the [`header`]; `None` if the entity doesn't exist or has expired.

@@ -8,7 +8,8 @@ use super::{FileError, Files, Result};
 use crate::batch::Batch;
 use crate::codec::Value;
 use crate::dba::Dba;
-use crate::entity::header;
+use crate::entity::{Rows, header, lifecycle};
+use crate::error::{DbaError, Outcome};
 use crate::error::DbaError;
 use crate::key::Key;
 use crate::options::CallOptions;
@@ -39,6 +40,15 @@ impl Directory {
     pub(super) async fn ensure(&self) -> Result<()> {
         if self.exists().await? {
             return Ok(());
+        }
+        // A directory has no generation, so it would read the rows of a deleted entity as its own.
+        if lifecycle::has_marker(&Rows::new(self.rows.clone(), &self.name)).await? {
+            return Err(FileError::Dba(DbaError::Ring {
+                operation: "creating a directory",
+                reason: "a deleted key of this name is still being garbage-collected".to_owned(),
+                outcome: Outcome::NotApplied,
+                is_retryable: true,
+            }));
         }
         let key = Key::new(&*self.name, header::CLUSTERING);
         Ok(self.rows.put(&key, header::encode(Files::TYPE, &())?).await?)

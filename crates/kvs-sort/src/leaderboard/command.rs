@@ -2,6 +2,7 @@
 
 use kvs_core::DbaError;
 use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, Output, Since, page_items,
 };
@@ -131,6 +132,7 @@ impl LeaderboardCommand {
 
 impl Operation for LeaderboardCommand {
     const TYPE: &'static str = Leaderboard::<()>::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(Leaderboard::<()>::LAYOUT);
     type Error = LeaderboardError;
 
     fn access(&self) -> Access {

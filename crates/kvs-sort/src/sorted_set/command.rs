@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, Output, Since, page_items,
 };
@@ -80,6 +81,7 @@ impl SortedCommand {
 
 impl Operation for SortedCommand {
     const TYPE: &'static str = SortedSet::<()>::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(SortedSet::<()>::LAYOUT);
     type Error = DbaError;
 
     fn access(&self) -> Access {
@@ -110,8 +112,9 @@ impl Operation for SortedCommand {
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output> {
-        let Context { rows, name, options, .. } = context;
+        let Context { rows, name, options, env, .. } = context;
         let set = SortedSet::<OrderedBytes>::new(rows, name).with(options.clone());
+        let set = set.with_random(env.random.clone());
         Ok(match self {
             Self::Insert { element } => Output::new(set.insert(&element).await?),
             Self::InsertAll { elements } => Output::new(set.insert_all(&elements).await?),

@@ -1,6 +1,7 @@
 //! Table commands.
 
 use kvs_core::codec::{Bytes, JsonRecord};
+use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output};
 use kvs_core::{Result, Value};
 use serde::{Deserialize, Serialize};
@@ -119,8 +120,9 @@ impl TableCommand {
     }
 
     async fn run(self, context: Context<'_>) -> Result<Output, TableError> {
-        let Context { rows, name, options, .. } = context;
+        let Context { rows, name, options, env, .. } = context;
         let table = Table::new(rows, name).with(options.clone());
+        let table = table.with_random(env.random.clone());
         Ok(match self {
             Self::Declare { indexes } => Output::new(table.declare(&indexes).await?),
             Self::Put { records } => {
@@ -158,6 +160,7 @@ impl TableCommand {
 
 impl Operation for TableCommand {
     const TYPE: &'static str = Table::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(Table::LAYOUT);
     type Error = TableError;
 
     fn access(&self) -> Access {

@@ -6,6 +6,8 @@ mod versions;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::operation::Operation as _;
 use kvs_core::codec::ordered::KeyOf;
 use kvs_core::codec::{Bytes, JsonRecord, Record};
 use kvs_core::{CallOptions, Result, Value};
@@ -228,6 +230,20 @@ where
     /// indexes stay declared.
     pub async fn clear(&self) -> Result<u64, TableError> {
         self.run(TableCommand::Clear).await
+    }
+
+    /// Changes when the whole table expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
+    /// the TTL. Its declaration expires too, so the table must then be opened again. See [`Executor::expire`] for an example.
+    ///
+    /// # Errors
+    /// Fails on a cluster below feature level 2.
+    pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
+        self.entity.expire(TableCommand::TYPE, expiry, condition).await
+    }
+
+    /// Returns the table's TTL, or `None` if it doesn't exist.
+    pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
+        self.entity.lifetime(Some(TableCommand::TYPE)).await
     }
 
     /// Deletes the rows of cleared records and dropped indexes, and returns their number.

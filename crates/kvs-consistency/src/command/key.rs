@@ -1,0 +1,97 @@
+//! Runs a [`KeyCommand`] at the entity's owner. The logic is in [`lifecycle`]; this adds the type checks.
+
+use kvs_core::entity::expiry::Lifetime;
+use kvs_core::entity::header::{self, LOADING};
+use kvs_core::entity::operation::Context;
+use kvs_core::entity::{Rows, lifecycle};
+use kvs_core::{Batch, DbaError, Result};
+
+use crate::protocol::KeyCommand;
+use crate::registry::DataType;
+use crate::reply::Answer;
+
+impl KeyCommand {
+    pub(crate) async fn apply(self, context: Context<'_>) -> Result<Answer> {
+        let (now_ms, rows) = (context.env.clock.now_ms(), context.into_rows());
+        let stored = rows.header().await?;
+        let stored = stored.as_deref();
+        let expires_at_ms = stored.and_then(header::expires_at_ms);
+        Ok(match self {
+            Self::Delete => {
+                if let Some(header) = stored {
+                    delete(&rows, header::kind(header)?).await?;
+                }
+                Answer::value(stored.is_some())
+            }
+            Self::Expire { kind, expiry, condition } => {
+                let Some(header) = stored else { return Ok(Answer::value(false)) };
+                let found = check_type(&rows, header, kind)?;
+                let Some(layout) = DataType::layout_of(&found) else {
+                    // Such a key has no TTL to remove.
+                    if expiry.end_ms(None, || now_ms).is_none() {
+                        return Ok(Answer::value(condition.is_met(None, None)));
+                    }
+                    return Err(wrong_type(rows.name(), found, "a type that can expire"));
+                };
+                Answer::value(
+                    lifecycle::expire(&rows, header, layout, expiry, condition, now_ms).await?,
+                )
+            }
+            Self::Lifetime { kind } => {
+                stored.map(|header| check_type(&rows, header, kind)).transpose()?;
+                Answer::value(stored.map(|_| Lifetime::new(expires_at_ms, now_ms)))
+            }
+            Self::Overwrite { must_exist: true, .. } if stored.is_none() => Answer::value(false),
+            Self::Overwrite { header: new, expiry, .. } => {
+                let new_type = registered(&header::kind(&new.0)?)?;
+                if let Some(found) = stored.map(header::kind).transpose()?
+                    && !DataType::is_replaced_by_set(&found)
+                {
+                    return Err(wrong_type(rows.name(), found, new_type.name));
+                }
+                lifecycle::delete(&rows).await?;
+                let expires_at_ms = expiry.end_ms(expires_at_ms, || now_ms);
+                if expires_at_ms.is_none_or(|at_ms| at_ms > now_ms) {
+                    let new = header::with_expiry(new.0, expires_at_ms);
+                    rows.write(Batch::new().put(header::CLUSTERING, new)).await?;
+                }
+                Answer::value(true)
+            }
+        })
+    }
+}
+
+/// Deletes an existing entity of type `kind`. A type without a layout has data elsewhere, so it must be empty.
+async fn delete(rows: &Rows, kind: String) -> Result<()> {
+    if kind == LOADING || DataType::layout_of(&kind).is_some() {
+        return lifecycle::delete(rows).await;
+    }
+    if DataType::named(&kind).is_some() && header::vacate(rows.dba(), rows.name(), &kind).await? {
+        return Ok(());
+    }
+    Err(not_deletable(rows.name(), kind))
+}
+
+/// Returns the error for deleting a non-empty directory, or an entity of an unregistered type.
+pub(crate) fn not_deletable(name: &[u8], kind: String) -> DbaError {
+    wrong_type(name, kind, "a key that can be deleted as a whole")
+}
+
+/// Returns the type in `header`, and fails if it differs from `expected`.
+fn check_type(rows: &Rows, header: &[u8], expected: Option<String>) -> Result<String> {
+    let found = header::kind(header)?;
+    match expected {
+        Some(expected) if expected != found => {
+            Err(wrong_type(rows.name(), found, registered(&expected)?.name))
+        }
+        _ => Ok(found),
+    }
+}
+
+fn registered(kind: &str) -> Result<&'static DataType> {
+    DataType::named(kind).ok_or_else(|| DbaError::decode("command", "it names an unknown type"))
+}
+
+fn wrong_type(name: &[u8], found: String, expected: &'static str) -> DbaError {
+    DbaError::WrongType { name: name.escape_ascii().to_string(), found, expected }
+}

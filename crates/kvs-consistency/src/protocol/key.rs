@@ -1,0 +1,49 @@
+//! Commands on a key of any type.
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
+use serde::{Deserialize, Serialize};
+
+/// A command that works the same for every data type. Needs feature level 2.
+///
+/// ```
+/// use kvs_consistency::{Command, KeyCommand};
+///
+/// assert_eq!(Command::Key(KeyCommand::Delete).to_bytes()?, [1, 21, 0]);
+/// # Ok::<(), kvs_core::DbaError>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum KeyCommand {
+    /// Deletes the entity in one write, and returns whether it existed.
+    Delete,
+    /// Changes the entity's expiry, and returns whether it exists and the condition was met.
+    Expire {
+        /// The type that the entity must have, if any.
+        kind: Option<String>,
+        /// The new expiry.
+        expiry: Expiry,
+        /// The condition on the current expiry.
+        condition: ExpiryCondition,
+    },
+    /// Returns the entity's [`Lifetime`](crate::Lifetime), or `None` if it doesn't exist.
+    Lifetime {
+        /// The type that the entity must have, if any.
+        kind: Option<String>,
+    },
+    /// Replaces a key of any Redis type with an entity that has only a header, as `SET` does. Returns whether it did.
+    Overwrite {
+        /// The new header, without an expiry.
+        header: Bytes,
+        /// Whether to do nothing if the key doesn't exist.
+        must_exist: bool,
+        /// The new entity's expiry.
+        expiry: Expiry,
+    },
+}
+
+impl KeyCommand {
+    pub(crate) fn is_query(&self) -> bool {
+        matches!(self, Self::Lifetime { .. })
+    }
+}
