@@ -7,17 +7,18 @@ mod root {
         AROUND_MAX, Answer, COMMAND_BYTES_MAX, Command, Condition, Counter, Entities,
         EntityHandler, EntityLoader, EntityRegion, EntityRows, Executor, Expiry, ExpiryCondition,
         Failure, Feed, FeedCommand, FeedEntry, FeedPage, Follower, Hash, HashCleared, HashCommand,
-        HashPage, Integers, Leaderboard, LeaderboardCommand, LeaseCommand, LedgerCommand, Lifetime,
-        Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX, REGION, Register,
-        RegisterChange, RegisterCommand, RegisterError, Registers, Several, SortedCommand,
-        SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow, Together, Transaction,
-        Unchanged, Waiter, Watched, WholeCommand, apply, execute, start,
+        HashPage, Integers, KeyCommand, Leaderboard, LeaderboardCommand, LeaseCommand,
+        LedgerCommand, Lifetime, Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX,
+        REGION, Register, RegisterChange, RegisterCommand, RegisterError, Registers, Several,
+        SortedCommand, SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow, Together,
+        Transaction, Unchanged, Waiter, Watched, WholeCommand, apply, collect_garbage, execute,
+        start,
     };
 
     methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }
     variants! { Command {
         TypeOf, Feed, Sorted, Leaderboard, Register, Directory, Hold, At, Vacate, Watch, Together,
-        Become, Names, Table, Several, Hash, Ledger, Whole, Lease, Count, Flush, ..
+        Become, Names, Table, Several, Hash, Ledger, Whole, Lease, Count, Flush, Key, ..
     } }
     methods! { Command { from_bytes, is_query, to_bytes } }
     variants! { Condition { Always, IfAbsent, IfPresent } }

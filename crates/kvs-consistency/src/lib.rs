@@ -80,8 +80,8 @@ pub use handles::*;
 pub use keyspace::EntityLoader;
 pub use limits::COMMAND_BYTES_MAX;
 pub use protocol::{
-    EntityRows, Follower, KeyCommand, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together, Unchanged,
-    Watched, WholeCommand,
+    EntityRows, Follower, KeyCommand, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together,
+    Unchanged, Watched, WholeCommand,
 };
 pub use registry::{Command, Failure};
 pub use reply::Answer;

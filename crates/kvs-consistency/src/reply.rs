@@ -101,16 +101,6 @@ impl Answer {
         }
     }
 
-    /// Returns the value without choosing its type.
-    pub(crate) fn into_output(self) -> Result<Output, Failure> {
-        match self.0 {
-            Repr::Value(output) => Ok(output),
-            Repr::Failed(failure) => Err(*failure),
-            Repr::Bytes(bytes) if bytes.first() == Some(&VALUE) => Ok(Output::encoded(bytes)),
-            Repr::Bytes(bytes) => Err(decode_failure(&bytes)),
-        }
-    }
-
     /// Creates the reply of a command that succeeded.
     pub(crate) fn from_output(output: Output) -> Self {
         Self(Repr::Value(output))

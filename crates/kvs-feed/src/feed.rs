@@ -195,7 +195,8 @@ impl<T: Value> Feed<T> {
     /// Returns the next newer entry than `eid`, which doesn't have to exist.
     pub async fn prev(&self, eid: Eid) -> Result<Option<Entry<T>>> {
         let range = newer_than(&self.state().await?, eid);
-        let mut rows = self.rows.dba().stream(self.rows.name(), Scan::range(range).descending().limit(16));
+        let mut rows =
+            self.rows.dba().stream(self.rows.name(), Scan::range(range).descending().limit(16));
         while let Some(row) = stream::next(&mut rows).await {
             if let Some(entry) = entry::read(row?.as_ref())? {
                 return Ok(Some(entry));

@@ -227,7 +227,12 @@ impl Hash {
     }
 
     /// Changes the hash's expiry time and returns whether the condition was met.
-    async fn expire(&self, expiry: Expiry, condition: ExpiryCondition, now_ms: u64) -> Result<bool> {
+    async fn expire(
+        &self,
+        expiry: Expiry,
+        condition: ExpiryCondition,
+        now_ms: u64,
+    ) -> Result<bool> {
         let Some(stored) = self.rows.header().await? else { return Ok(false) };
         header::read_bytes(&stored, self.rows.name(), Self::TYPE)?;
         lifecycle::expire(&self.rows, &stored, Header::LAYOUT, expiry, condition, now_ms).await

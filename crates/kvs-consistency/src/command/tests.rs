@@ -286,6 +286,24 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
         (Command::Lease(LeaseCommand::Release { id: 300 }), vec![1, 18, 2, 0xAC, 2]),
         (Command::Count { place: Place { part: 300, after: vec![8] } }, vec![1, 19, 0xAC, 2, 1, 8]),
         (Command::Flush, vec![1, 20]),
+        (Command::Key(KeyCommand::Delete), vec![1, 21, 0]),
+        (
+            Command::Key(KeyCommand::Expire {
+                kind: Some("f".to_owned()),
+                expiry: Expiry::AtMs(300),
+                condition: ExpiryCondition::IfAny,
+            }),
+            vec![1, 21, 1, 1, 1, b'f', 3, 0xAC, 2, 2],
+        ),
+        (Command::Key(KeyCommand::Lifetime { kind: None }), vec![1, 21, 2, 0]),
+        (
+            Command::Key(KeyCommand::Overwrite {
+                header: field(),
+                must_exist: true,
+                expiry: Expiry::Kept,
+            }),
+            vec![1, 21, 3, 1, b'f', 1, 1],
+        ),
     ]
 }
 

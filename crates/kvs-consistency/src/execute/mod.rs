@@ -11,10 +11,10 @@ use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
 use tokio::task::coop::consume_budget;
 
-use crate::{changelog, gc};
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::transaction;
+use crate::{changelog, gc};
 
 /// Runs a command on the entity `name`, whose rows are in `scope`. Returns the encoded value that the command
 /// documents.

@@ -2,9 +2,9 @@
 
 use std::marker::PhantomData;
 
+use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::codec::Bytes;
 use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
 use kvs_feed::{Cleaned, Eid, Entry, FeedCommand, FeedEntry, FeedPage};

@@ -24,7 +24,7 @@ impl Executor {
     /// the rows later. A new feed of the same name starts at id 1.
     ///
     /// Below feature level 2, a feed, sorted set, leaderboard or table is emptied at once, but the call then deletes its
-    /// rows and frees the name only if nothing was added in between. 
+    /// rows and frees the name only if nothing was added in between.
     ///
     /// The call is safe to repeat, and ignores a command id in `options`.
     ///
@@ -34,9 +34,7 @@ impl Executor {
     pub async fn remove(&self, name: impl Into<Vec<u8>>, options: &CallOptions) -> Result<bool> {
         let entity = self.entity(name).with(options.clone()).without_command();
         match entity.run(Command::Key(KeyCommand::Delete)).await {
-            Err(failure) if failure.may_be_unsupported() => {
-                Box::pin(remove_in_steps(entity)).await
-            }
+            Err(failure) if failure.may_be_unsupported() => Box::pin(remove_in_steps(entity)).await,
             deleted => Ok(deleted?),
         }
     }

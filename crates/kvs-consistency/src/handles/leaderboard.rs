@@ -2,9 +2,9 @@
 
 use std::marker::PhantomData;
 
+use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
 use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing};
 use serde::Serialize;

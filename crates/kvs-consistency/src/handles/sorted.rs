@@ -3,9 +3,9 @@
 use std::marker::PhantomData;
 use std::ops::{Bound, RangeBounds};
 
+use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::{BoxStream, CallOptions, Order, Result, Value, stream};
 use kvs_sort::{Cleaned, SortedCommand, SortedPage};
 use serde::Serialize;

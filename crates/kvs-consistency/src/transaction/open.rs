@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvs_core::entity::operation::{Context, LifecycleStep, Since};
-use kvs_core::entity::{Begun, Rows, Scope, Submitted, Turn, lifecycle, header, whole};
+use kvs_core::entity::{Begun, Rows, Scope, Submitted, Turn, header, lifecycle, whole};
 use kvs_core::env::Env;
 use kvs_core::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result};

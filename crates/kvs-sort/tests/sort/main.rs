@@ -2,17 +2,18 @@
 
 #![cfg(test)]
 
-mod concurrent_reads;
+mod batches;
 mod clear;
+mod concurrent_reads;
+mod concurrent_writes;
 mod costs;
 mod counts;
+mod expiry;
 mod format;
 mod leaderboard;
 mod limits;
-mod batches;
 mod migration;
 mod observed;
-mod concurrent_writes;
 mod sorted_set;
 mod table;
 mod types;

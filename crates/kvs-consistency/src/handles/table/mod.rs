@@ -6,10 +6,10 @@ mod versions;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
-use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
-use kvs_core::entity::operation::Operation as _;
 use kvs_core::codec::ordered::KeyOf;
 use kvs_core::codec::{Bytes, JsonRecord, Record};
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::entity::operation::Operation as _;
 use kvs_core::{CallOptions, Result, Value};
 use kvs_sort::Cleaned;
 use kvs_sort::table::{

@@ -1,10 +1,10 @@
 //! Expiry: `EXPIRE`, `TTL`, `PERSIST` and their variants, and the parsing of `EX`, `PX`, `EXAT` and `PXAT`.
 //!
-//! Only strings and hashes expire. Keys of other types report that they have no TTL.
+//! Every type can expire except directories, which report that they have no TTL.
 
 use std::time::Duration;
 
-use kvs::{DbaError, Expiry, ExpiryCondition, Hash, Lifetime, Raw, Register};
+use kvs::{DbaError, Expiry, ExpiryCondition, Lifetime, Raw, Register};
 
 use crate::frontend::RedisStrings;
 use crate::resp::client::Call;
@@ -14,7 +14,7 @@ use crate::resp::commands::spec::Flag::*;
 use crate::resp::commands::spec::{Command, Group, run};
 
 use crate::resp::commands::util::args::{Options, args, args_and_options};
-use crate::resp::commands::{CommandResult, ErrorReply, Request, hash};
+use crate::resp::commands::{CommandResult, ErrorReply, Request};
 use crate::resp::request::decimal;
 
 /// The largest TTL. Its expiry time will fit the signed 64-bit integer that clients read for another 500 years.
@@ -122,7 +122,7 @@ async fn expire_with(
     let time = decimal(&time).ok_or_else(ErrorReply::integer)?;
     let expiry = unit.expiry(time).ok_or_else(|| invalid(command))?;
     let condition = condition(&mut options)?;
-    let changed = set_expiry(call, key, expiry, condition).await??;
+    let changed = set_expiry(call, key, expiry, condition).await?;
     call.reply.integer(changed.into());
     Ok(())
 }
@@ -154,30 +154,26 @@ fn condition(options: &mut Options) -> Result<ExpiryCondition, ErrorReply> {
     }
 }
 
-/// Sets the expiry of a string or hash.
+/// Sets the expiry of a key of any type. Tries a string first, because its commands need only the header.
 async fn set_expiry(
     call: &Call,
     key: Vec<u8>,
     expiry: Expiry,
     condition: ExpiryCondition,
-) -> Result<Result<bool, DbaError>, ErrorReply> {
-    let changed = register(call, key.clone())?.expire(expiry, condition).await;
-    Ok(match is_hash(&changed) {
-        true => hash::hash(call, key).expire(expiry, condition).await,
-        false => changed,
+) -> Result<bool, ErrorReply> {
+    Ok(match register(call, key.clone())?.expire(expiry, condition).await {
+        Err(DbaError::WrongType { .. }) => {
+            Box::pin(call.entities().expire(key, expiry, condition, &call.options())).await?
+        }
+        changed => changed?,
     })
-}
-
-/// Returns whether a string operation failed because the key holds a hash.
-fn is_hash<T>(result: &Result<T, DbaError>) -> bool {
-    matches!(result, Err(DbaError::WrongType { found, .. }) if found == Hash::<Raw>::TYPE)
 }
 
 /// `PERSIST key`
 async fn persist(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "persist")?;
     let persisted = set_expiry(call, key, Expiry::Never, ExpiryCondition::IfAny).await?;
-    call.reply.integer(or_if_wrong_type(persisted, false)?.into());
+    call.reply.integer(persisted.into());
     Ok(())
 }
 
@@ -219,12 +215,13 @@ async fn reply_lifetime(
     time: fn(Lifetime) -> Option<u64>,
 ) -> CommandResult {
     let [_, key] = args(request, command)?;
-    let no_ttl = Lifetime { end_ms: None, left: None };
-    let mut lifetime = register(call, key.clone())?.lifetime().await;
-    if is_hash(&lifetime) {
-        lifetime = hash::hash(call, key).lifetime().await;
-    }
-    match or_if_wrong_type(lifetime, Some(no_ttl))? {
+    let lifetime = match register(call, key.clone())?.lifetime().await {
+        Err(DbaError::WrongType { .. }) => {
+            Box::pin(call.entities().lifetime(key, &call.options())).await?
+        }
+        lifetime => lifetime?,
+    };
+    match lifetime {
         None => call.reply.integer(-2),
         Some(lifetime) => match time(lifetime) {
             None => call.reply.integer(-1),
@@ -232,14 +229,6 @@ async fn reply_lifetime(
         },
     }
     Ok(())
-}
-
-/// Substitutes `other` if the key has a type that can't expire.
-fn or_if_wrong_type<T>(found: Result<T, DbaError>, other: T) -> Result<T, DbaError> {
-    match found {
-        Err(DbaError::WrongType { .. }) => Ok(other),
-        found => found,
-    }
 }
 
 #[rustfmt::skip]

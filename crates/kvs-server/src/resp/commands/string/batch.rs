@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt};
 use kvs::entities::Executor;
-use kvs::{BoxStream, CallOptions, DbaError, Raw, Registers};
+use kvs::{BoxStream, CallOptions, Condition, DbaError, Expiry, Raw, Registers};
 
 use crate::frontend::RedisStrings;
 use crate::resp::client::Call;
@@ -49,7 +49,7 @@ impl Strings {
         }
     }
 
-    /// Sets each key.
+    /// Sets each key, and replaces keys of other Redis types.
     pub(crate) fn set(
         self,
         values: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -59,7 +59,17 @@ impl Strings {
                 this.server.records.put(&key, value).await
             })),
             RedisStrings::Entity => {
-                self.registers().set(values.into_iter().map(|(key, value)| (key, Raw(value))))
+                let copies = values.iter().map(|(key, value)| (key.clone(), Raw(value.clone())));
+                let results = self.registers().set(copies)?.zip(stream::iter(values));
+                Ok(Box::pin(results.then(move |(result, (key, value))| {
+                    let this = self.clone();
+                    async move {
+                        let Err(DbaError::WrongType { .. }) = result else { return result };
+                        let register = this.entities().register(key).with(this.options.clone());
+                        register.overwrite(&Raw(value), Condition::Always, Expiry::Never).await?;
+                        Ok(())
+                    }
+                })))
             }
         }
     }

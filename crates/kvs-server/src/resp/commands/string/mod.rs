@@ -87,15 +87,27 @@ async fn set(call: &mut Call, request: Request) -> CommandResult {
         call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
         return Ok(());
     }
-    let is_set = match register.set_until(&Raw(value), condition, expiry).await {
-        Err(DbaError::WrongType { .. }) if condition == Condition::IfAbsent => false,
-        is_set => is_set.map_err(of_text)?,
-    };
-    match is_set {
+    match set_or_overwrite(&register, &Raw(value), condition, expiry).await.map_err(of_text)? {
         true => call.reply.simple("OK"),
         false => call.reply.null(),
     }
     Ok(())
+}
+
+/// Sets a string, and replaces a key of another Redis type. Returns whether `condition` was met.
+async fn set_or_overwrite(
+    register: &Register<Raw>,
+    value: &Raw,
+    condition: Condition,
+    expiry: Expiry,
+) -> Result<bool, DbaError> {
+    match register.set_until(value, condition, expiry).await {
+        // The rare case takes a slower command, whose future is boxed to keep this one small.
+        Err(DbaError::WrongType { .. }) => {
+            Box::pin(register.overwrite(value, condition, expiry)).await
+        }
+        is_set => is_set,
+    }
 }
 
 /// Returns how a `SET` request uses its key: only the `GET` option exposes the old value.
@@ -224,7 +236,7 @@ async fn set_with_ttl(
     if call.server.strings == RedisStrings::Ring {
         return rows::put_until(call, key, None, value, Some(expiry)).await;
     }
-    register(call, key).set_until(&Raw(value), Condition::Always, expiry).await?;
+    set_or_overwrite(&register(call, key), &Raw(value), Condition::Always, expiry).await?;
     call.reply.simple("OK");
     Ok(())
 }
