@@ -1,8 +1,7 @@
 //! Feeds: lists of typed entries, newest first.
 //!
-//! A feed keeps events in the order in which they happened: the matches of a team, the posts of a
-//! player, the moves of a game. Entries are numbered 1, 2, 3, … as they are added. A number is never
-//! used again, and reading begins with the newest entry.
+//! A feed stores events in the order in which they happened: a team's matches, a player's posts, the moves of a game.
+//! Entries get the ids 1, 2, 3, … as they are added. A feed never reuses an id, and reads start at the newest entry.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -21,7 +20,7 @@
 //! # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 //! ```
 //!
-//! The type is part of the handle, so one feed doesn't mix entries:
+//! The entry type is part of the handle, so the compiler rejects other values:
 //!
 //! ```compile_fail,E0308
 //! # use kvs_feed::Feed;
@@ -32,25 +31,25 @@
 //! ```
 //!
 //! # How it is stored
-//! A feed is an [entity](kvs_core::entity); its name is the partition.
+//! A feed is an [entity](kvs_core::entity), and its name is the partition key.
 //!
 //! | clustering key | value |
 //! |---|---|
-//! | empty | header: type `feed`, last number, length, floor |
+//! | empty | header: type `feed`, last id, length, floor |
 //! | `0x10`, 2⁶⁴ − 1 − eid | the entry; empty if an earlier release removed it |
-//! | `0x11`, eid | a mark: the entry was removed and waits for [`cleanup`](Feed::cleanup) |
+//! | `0x11`, eid | a removal mark, until [`cleanup`](Feed::cleanup) |
 //!
-//! The keys contain the numbers counted down, so *newest first* is a forward scan. That is the faster
-//! direction in an LSM tree: RocksDB scans backward at about 0.6 of the speed. The neighbour of an entry
-//! is one step of a scan away, so no links are stored that could go stale. Entries at or below the
-//! *floor* count as removed, even while their rows are there. So [`clear`](Feed::clear) is one small
-//! write, however long the feed is.
+//! Keys contain the ids in descending order, so *newest first* is a forward scan. That is the faster direction in an
+//! LSM tree: RocksDB scans backward at about 0.6 of the speed. An entry's neighbour is the next row of a scan, so no
+//! links are stored. Entries at or below the *floor* count as removed even while their rows exist, which makes
+//! [`clear`](Feed::clear) one small write, whatever the length. Deleting or expiring a whole feed works as for all
+//! types; see [`kvs_core::entity::lifecycle`].
 //!
 //! # One writer at a time
-//! Every change is one atomic batch, but it reads before it writes. So two changes of one feed must not
-//! overlap. The handles on one [`Store`](kvs_core::Store) make sure of that, and so does
-//! [`entity::run`](kvs_core::entity::run). Over another [`Dba`](kvs_core::Dba) the caller has to.
-//! Applications use `kvs::Feed`, which any number of tasks and nodes may change.
+//! Every write is one atomic batch, but it is a read-modify-write, so two writes to one feed must not overlap. Handles
+//! on one [`Store`](kvs_core::Store) ensure that with a lock, and so does [`entity::run`](kvs_core::entity::run). A
+//! cluster's record store refuses these writes, and over a custom [`Dba`](kvs_core::Dba) the caller must serialize
+//! them. Applications should use `kvs::Feed`, which any number of tasks and nodes can write through.
 
 mod cleanup;
 mod command;

@@ -1,13 +1,12 @@
 //! Sorted sets, leaderboards, and tables with indexes.
 //!
-//! Games and sports keep asking the same questions. Who leads? Where do I stand? Who is just ahead
-//! of me? Which matches are on this week? Each question is about an order that changes all the time, and
-//! is too long to sort again for every answer. Three types keep such orders in any store of
-//! [`kvs-core`](kvs_core):
+//! Who leads? What is my rank, and who is just ahead of me? Which matches are on this week? Each question is about an
+//! order that changes all the time and is too large to sort for every query. This crate has three types that maintain
+//! such orders in any [`kvs-core`](kvs_core) store:
 //!
-//! - [`SortedSet`]: elements in the natural order of their type. Ranges, first, last.
-//! - [`Leaderboard`]: members by score. Ranks, the top, the neighbourhood of a member.
-//! - [`Table`](table::Table): records by key, and in the orders of any of their fields.
+//! - [`SortedSet`]: elements in the natural order of their type, with range queries.
+//! - [`Leaderboard`]: members ordered by score, with ranks, the top entries and a member's neighbours.
+//! - [`Table`](table::Table): records with a primary key and secondary indexes.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -41,34 +40,31 @@
 //! ```
 //!
 //! # An ordered set from an ordered store
-//! The rows of a partition are ordered by the bytes of their keys. So a set is sorted if its elements
-//! are written in bytes that [sort as the elements do](kvs_core::codec::ordered): an element is a
-//! row, a range of elements is a scan, and nothing is ever moved. Inserting in ascending order costs no
-//! more than in random order, unlike in a search tree that isn't balanced.
+//! A store sorts the rows of a partition by the bytes of their keys. Elements are encoded so that their [bytes sort as
+//! they do](kvs_core::codec::ordered). So an element is a row, a range of elements is a scan, and nothing is ever
+//! rebalanced. Ascending insertions cost no more than random ones.
 //!
-//! A leaderboard is two such sets: a row for each member holds its score, and the pairs of score
-//! and member, highest score first, are the lines of the table. A new score takes one line out and
-//! puts another one in.
+//! A leaderboard consists of two such sets. One row per member stores its score, and the *entries*, pairs of score and
+//! member, are sorted by descending score. A new score removes one entry and inserts another.
 //!
 //! # Ranks
-//! Order alone doesn't tell how many lines are above a given one: they would have to be counted. There are two
-//! ways not to, and the store decides which one a table takes.
+//! Sorted rows alone give a rank only by counting all entries above. There are two ways to avoid that, and the store
+//! determines which one a leaderboard uses.
 //!
-//! **The store keeps count.** Where one process alone writes, as in an embedded store, each line is a row, and
-//! counts in memory say [where it stands](kvs_core::entity::Ranks). They take some two bytes for each line of the
-//! tables that are in use. The counts of larger *blocks* are stored: a block has up to some 4,000 lines, or a 256th of a
-//! table of more than a million. So a new score is four small writes. Up to
-//! 1,000 lines are not even rows: they are made of the scores, and are in memory while somebody asks for them.
+//! **Index rows with counts.** If a single process writes, as in an embedded store, each entry is a row, and [counts in
+//! memory](kvs_core::entity::Ranks) give its rank. They take about two bytes per entry of the leaderboards in use. The
+//! counts of larger *blocks* are also stored. A block has up to about 4,000 entries, or 1/256 of a leaderboard with
+//! more than a million. So a new score is four small writes. A leaderboard of up to 1,000 entries has no index rows:
+//! its order is derived from the scores, and cached while it is in use.
 //!
-//! **The table tells.** On a cluster any replica may be asked, or become the next writer. There the
-//! table is an *indexable skip list* (Pugh, 1990). Its lines are in *nodes* of some 16 lines (Golovin,
-//! 2010), and each node is a row. The level above holds the first line of each node, with the number of
-//! lines from there to the next node, in nodes of some 16 again; and so on. The rank of a line is found
-//! on the way down from the top level, by adding up the numbers to the left of the way. With a million
-//! members that takes six small reads. A hash of a line, under a secret seed, decides whether a node begins with
-//! that line. So neither the order of changes nor anybody's choice of names makes the table slow.
+//! **A skip list.** On a cluster, any replica may serve reads or become the next writer, so the ranking is an
+//! *indexable skip list* (Pugh, 1990). Its entries are grouped into *nodes* of about 16 (Golovin, 2010), and each node
+//! is a row. The level above has the first entry of each node, and the number of entries up to the next node, again in
+//! nodes of about 16, and so on. A rank is the sum of the numbers left of the search path. With a million members, that
+//! takes six small reads. A hash of the entry under a secret seed decides whether it starts a node, so neither the
+//! order of writes nor an attacker's choice of names can unbalance the list.
 //!
-//! A table in nodes whose store keeps count moves: each change takes 500 lines along, until all are rows.
+//! A skip list in a store with counts is migrated to index rows, 500 entries per write.
 //!
 //! # Costs
 //! | operation | reads | writes |
@@ -81,24 +77,24 @@
 //! | [`Leaderboard::set`], [`add`](Leaderboard::add), [`remove`](Leaderboard::remove) | 2 to 5 rows | 1 to 6 rows |
 //! | [`set_all`](Leaderboard::set_all) of *k* | *k* + 4 rows at most | *k* to 3*k* + 3 rows |
 //! | [`score`](Leaderboard::score) | 2 rows | – |
-//! | [`rank`](Leaderboard::rank) | 2 rows, and often a few lines | – |
-//! | [`at`](Leaderboard::at), [`top`](Leaderboard::top), [`around`](Leaderboard::around), [`standings`](Leaderboard::standings) | 1 or 2 rows, and the lines around that are not in memory | – |
+//! | [`rank`](Leaderboard::rank) | 2 rows, and often a few entries | – |
+//! | [`at`](Leaderboard::at), [`top`](Leaderboard::top), [`around`](Leaderboard::around), [`standings`](Leaderboard::standings) | 1 or 2 rows, and nearby entries that aren't cached | – |
 //! | `len`, `is_empty` | 1 row | – |
 //! | `clear` | 1 row | 1 row |
 //! | `cleanup` of *k* rows | *k* + 1 rows | *k* + 1 rows |
 //!
-//! The first question for a rank or a line in a block reads that block. A change that finds a block too long reads half
-//! of it, to cut it.
+//! The first query for a rank or an entry in a block reads that block. A write that finds a block too large reads half
+//! of it in order to split it.
 //!
-//! A table in nodes has *walks*: a small read for each level, 1 + log₁₆ *n* of them with *n* members. A
-//! rank is one walk, a new score two and the nodes that have changed.
+//! A skip list search costs one small read per level, which is 1 + log₁₆ *n* for *n* members. A rank is one search. A
+//! new score is two searches, and a write of the changed nodes.
 //!
-//! All that a change writes is one atomic batch.
+//! Every write is one atomic batch.
 //!
 //! # One writer at a time
-//! A set is an [entity](kvs_core::entity): the rows of one partition, under the set's name. A change
-//! reads before it writes, so two at once would undo each other's counting. Therefore changes through the
-//! handles on one [`Store`](kvs_core::Store) wait for each other. Reads need not wait.
+//! A set is an [entity](kvs_core::entity): the rows of the partition with the set's name. Every write is a
+//! read-modify-write, so overlapping writes would corrupt the counts. Handles on one [`Store`](kvs_core::Store)
+//! therefore serialize their writes with a lock. Reads don't take it.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -114,13 +110,12 @@
 //! # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 //! ```
 //!
-//! Another [`Dba`](kvs_core::Dba) may have no [locks](kvs_core::Dba::locks), as the records of a cluster have
-//! none. There the caller makes changes wait for each other. Applications use `kvs::SortedSet` and
-//! `kvs::Leaderboard`, which any number of tasks and nodes may change.
+//! Another [`Dba`](kvs_core::Dba) may have no locks. A cluster's record store refuses these writes, and over a custom
+//! one the caller must serialize them. Applications should use `kvs::SortedSet` and `kvs::Leaderboard`, which any
+//! number of tasks and nodes can write through.
 //!
-//! Inside [`entity::run`](kvs_core::entity::run) the store makes one command wait for the other. A
-//! command may make several changes, which are applied together. A command with an id is applied once,
-//! however often it is sent.
+//! Inside [`entity::run`](kvs_core::entity::run), the store serializes whole commands. A command may make several
+//! changes, which are applied atomically. A command with an id is applied once, however often it is sent.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -150,20 +145,20 @@
 //! # How it is stored
 //! | clustering key | value |
 //! |---|---|
-//! | empty | header: type `sorted` or `leaderboard`, generation, length; what the table is made of |
+//! | empty | header: type `sorted` or `leaderboard`, generation, length, how the ranking is stored |
 //! | `0x10`, generation, element | empty |
-//! | `0x10`, generation | counts of the blocks of lines that are rows |
+//! | `0x10`, generation | checkpoint: the counts of the blocks of index rows |
 //! | `0x10`, generation, `00`, member | its score |
-//! | `0x10`, generation, `01`, level, line | node of a table in nodes: the one that begins with this line |
-//! | `0x10`, generation, `02`, line | empty: a line that is a row |
-//! | `0x10`, generation, `FF` | the lines that came and went since those counts |
+//! | `0x10`, generation, `01`, level, entry | the skip list node that starts with this entry |
+//! | `0x10`, generation, `02`, entry | empty: an index row |
+//! | `0x10`, generation, `FF` | journal: the entries inserted and removed since the checkpoint |
 //!
-//! `clear` begins the next *generation*, which is one small write, however many rows there are. `cleanup`
-//! deletes the rows of earlier generations, a bounded number at a time.
+//! `clear` starts the next *generation*, which is one small write, whatever the number of rows. `cleanup` deletes the
+//! rows of earlier generations in bounded steps. Deleting or expiring a whole entity works the same for all types; see
+//! [`kvs_core::entity::lifecycle`].
 
 mod generation;
 mod leaderboard;
-mod rows;
 mod skip_list;
 mod sorted_set;
 pub mod table;

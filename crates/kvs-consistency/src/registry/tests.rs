@@ -9,7 +9,7 @@ use futures_util::TryStreamExt;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::{LocalEntities, header};
 use kvs_core::env::{Env, ManualClock};
-use kvs_core::file::{Files, Source};
+use kvs_core::file::{Files, source};
 use kvs_core::{CallOptions, Dba, DbaError, Key, RowKind, Scan, Store};
 use kvs_feed::Eid;
 use kvs_sort::table::Indexes;
@@ -85,8 +85,7 @@ impl Fixture {
                 }
                 "directory" => {
                     for n in each() {
-                        let empty = Source::from(Vec::new());
-                        self.files(name).put(&n.to_string(), empty).await.unwrap();
+                        self.files(name).put(&n.to_string(), source::bytes(b"")).await.unwrap();
                     }
                 }
                 kind => panic!("the registered type {kind} has no sample"),

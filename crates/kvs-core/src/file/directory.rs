@@ -10,7 +10,7 @@ use crate::codec::Value;
 use crate::dba::Dba;
 use crate::entity::{Rows, header, lifecycle};
 use crate::error::DbaError;
-use crate::error::{DbaError, Outcome};
+use crate::error::Outcome;
 use crate::key::Key;
 use crate::options::CallOptions;
 use crate::page::RowRef;

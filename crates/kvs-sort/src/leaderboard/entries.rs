@@ -1,8 +1,7 @@
 //! A ranking whose ranks the store computes.
 
-use kvs_core::entity::{self, By, Part, Rows, Scanned};
+use kvs_core::entity::{self, By, Part, Ranks, Rows, Scanned};
 use kvs_core::{Batch, Op, Order, Result};
-
 
 /// The entries of a leaderboard, [counted](kvs_core::entity::Ranks) by the store. Each entry is an index row without a
 /// value. A small leaderboard has no index rows, and the store sorts its member rows instead.

@@ -1,13 +1,13 @@
 //! The leaderboard.
 
 mod command;
-mod write;
-mod error;
 mod entries;
+mod error;
+mod queries;
 mod ranking;
 mod standing;
 mod state;
-mod queries;
+mod write;
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -24,33 +24,29 @@ use standing::encode_member;
 use state::State;
 
 pub use command::{AROUND_MAX, LeaderboardCommand};
-pub use write::MEMBERS_AT_ONCE_MAX;
 pub use error::LeaderboardError;
 pub use standing::{MEMBER_BYTES_MAX, Standing};
+pub use write::MEMBERS_AT_ONCE_MAX;
 
-/// A finite score for each member, and the table that they make: highest score first.
+/// Members with finite scores, ranked from the highest score down.
 ///
-/// Members with equal scores stand in ascending order of their
-/// [ordered bytes](kvs_core::codec::ordered), which is the order that `#[derive(Ord)]` gives. Ranks
-/// are 1, 2, 3, … in the order of the table, so members with equal scores have different ranks, as
-/// with Redis' `ZREVRANK` (where ties stand in descending order). -0 counts as 0.
+/// Members with equal scores sort by their ascending [ordered encoding](kvs_core::codec::ordered), which matches
+/// `#[derive(Ord)]`. Ranks are 1, 2, 3, … in that order, so ties get different ranks, as with Redis' `ZREVRANK` (which
+/// sorts ties in descending order). -0 counts as 0.
 ///
-/// The handle is cheap and holds nothing of the table; a leaderboard that no score was set in is
-/// empty. Every method fails with [`WrongType`](kvs_core::DbaError::WrongType) if the name belongs to an
-/// entity of another type. The type of the members is the handle's and not stored: open a
-/// leaderboard with the type it was written with. A name has 1 to 1,024 bytes, a member at most
-/// [`MEMBER_BYTES_MAX`].
+/// The handle is cheap and caches nothing. A leaderboard that doesn't exist, or has expired, reads as empty. Every
+/// method fails with [`WrongType`](kvs_core::DbaError::WrongType) if the name belongs to an entity of another type. The
+/// member type isn't stored, so open a leaderboard with the type that it was written with. A name has 1 to 1,024 bytes,
+/// and a member at most [`MEMBER_BYTES_MAX`].
 ///
-/// For an application `kvs::Leaderboard` is the handle to take (from `Kvs::leaderboard`): any number of
-/// tasks, and nodes of a cluster, may change the same table through it. Changes through this one wait for
-/// each other only within one [`Store`](kvs_core::Store); see the [front page](crate#one-writer-at-a-time).
-/// If they overlapped elsewhere, later ones may find that the table contradicts itself, and fail with
-/// [`Decode`](kvs_core::DbaError::Decode). A change is one atomic batch, so
-/// one that failed changed nothing, or, if its error's [outcome](kvs_core::DbaError::outcome) is unknown, all
-/// or nothing.
+/// Applications should use `kvs::Leaderboard` (from `Kvs::leaderboard`), which any number of tasks and cluster nodes
+/// can write through. This handle serializes writes only within one [`Store`](kvs_core::Store); see
+/// [concurrency](crate#one-writer-at-a-time). Writes that overlap in any other way can corrupt the ranking, and later
+/// calls then fail with [`Decode`](kvs_core::DbaError::Decode). Every write is one atomic batch: after an error nothing
+/// has changed, or, if the [outcome](kvs_core::DbaError::outcome) is unknown, either all or nothing.
 ///
-/// Reads may run beside a writer. One that makes several calls may then see a part of the changes
-/// made meanwhile: a rank is off by no more than their number.
+/// Reads don't wait for writers. A read that takes several steps may see some concurrent changes and miss others, so a
+/// rank is off by at most their number.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -86,7 +82,7 @@ impl<M> Leaderboard<M>
 where
     M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
-    /// The type in the header of a leaderboard.
+    /// The type name in a leaderboard's header.
     pub const TYPE: &'static str = "leaderboard";
 
     /// Where a leaderboard keeps its rows.
@@ -101,37 +97,37 @@ where
         }),
     };
 
-    /// The leaderboard `name` in `dba`.
+    /// Returns a handle to the leaderboard `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
         Self { rows: Rows::new(dba, name.as_ref()), members: PhantomData }
     }
 
-    /// The same leaderboard, with other options for its calls.
+    /// Sets the options of this handle's calls.
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { rows: self.rows.with(options), ..self }
     }
 
-    /// The same leaderboard, with another source for the seed that a new table draws when its first
-    /// score is set. Who can foresee the seed can choose members that make it slow.
+    /// Sets the random source for a new leaderboard's skip list seed and generation. An attacker who can predict the
+    /// seed can choose members that make the leaderboard slow.
     #[must_use]
     pub fn with_random(self, random: Arc<dyn Random>) -> Self {
         Self { rows: self.rows.with_random(random), ..self }
     }
 
-    /// The score of a member; `None` if it has none. Two small reads.
+    /// Returns a member's score, if it has one. Costs two small reads.
     pub async fn score(&self, member: &M) -> Result<Option<f64>> {
         let member = encode_member(member)?;
         let Some(state) = self.state().await? else { return Ok(None) };
         self.stored(&state, &member).await
     }
 
-    /// How many members there are. One small read.
+    /// Returns the number of members. Costs one small read.
     pub async fn len(&self) -> Result<u64> {
         Ok(self.state().await?.map_or(0, |state| state.representation.len()))
     }
 
-    /// Whether there are no members. One small read.
+    /// Returns whether the leaderboard has no members. Costs one small read.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
     }
@@ -141,7 +137,7 @@ where
         Ok(found.map(|(Versioned(state), expires_at_ms)| State { expires_at_ms, ..state }))
     }
 
-    /// The score of a member of the board with this stored state.
+    /// Reads a member's score; `None` also if the leaderboard doesn't exist.
     async fn score_in(&self, stored: Option<&State>, member: &[u8]) -> Result<Option<f64>> {
         match stored {
             Some(state) => self.stored(state, member).await,
@@ -149,7 +145,7 @@ where
         }
     }
 
-    /// The score in a member's row.
+    /// Reads the score in a member's row.
     async fn stored(&self, state: &State, member: &[u8]) -> Result<Option<f64>> {
         let value = self.rows.get(state.row(member)).await?;
         value.map(|value| f64::from_bytes(&value)).transpose()

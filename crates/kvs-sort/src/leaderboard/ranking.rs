@@ -111,7 +111,9 @@ impl<'a> Ranking<'a> {
     pub(super) async fn select(&mut self, position: u64) -> Result<Option<Vec<u8>>> {
         match self {
             Self::SkipList(nodes) | Self::Migrating { nodes, .. } => nodes.select(position).await,
-            Self::IndexRows { entries, .. } | Self::Derived { entries, .. } => entries.select(position).await,
+            Self::IndexRows { entries, .. } | Self::Derived { entries, .. } => {
+                entries.select(position).await
+            }
         }
     }
 
@@ -124,7 +126,9 @@ impl<'a> Ranking<'a> {
         n: usize,
     ) -> Result<Option<Vec<Vec<u8>>>> {
         match self {
-            Self::SkipList(nodes) | Self::Migrating { nodes, .. } => nodes.beyond(key, order, n).await,
+            Self::SkipList(nodes) | Self::Migrating { nodes, .. } => {
+                nodes.beyond(key, order, n).await
+            }
             Self::IndexRows { entries, .. } | Self::Derived { entries, .. } => {
                 entries.beyond(key, order, n).await.map(Some)
             }
@@ -135,11 +139,7 @@ impl<'a> Ranking<'a> {
 /// Fails unless the skip list changed. It has an entry exactly if the member has that score, so an insertion or removal
 /// is never a no-op.
 fn expect_changed(changed: bool) -> Result<()> {
-    if changed {
-        Ok(())
-    } else {
-        Err(corrupt("the ranking doesn't match the scores"))
-    }
+    if changed { Ok(()) } else { Err(corrupt("the ranking doesn't match the scores")) }
 }
 
 fn corrupt(detail: &str) -> DbaError {

@@ -9,8 +9,8 @@ use super::entries::Entries;
 use super::ranking::Ranking;
 use super::standing::key;
 use crate::generation::Generation;
-use kvs_core::entity::Rows;
 use crate::skip_list::{Shape, SkipList};
+use kvs_core::entity::Rows;
 
 /// The byte after the generation in a member row's key.
 const MEMBERS: u8 = 0x00;
@@ -109,7 +109,11 @@ impl Schema for StateV2 {
     type Previous = StateV1;
 
     fn migrate(StateV1 { generation, representation }: StateV1) -> Self {
-        Self(State { generation, representation: Representation::SkipList(representation), expires_at_ms: None })
+        Self(State {
+            generation,
+            representation: Representation::SkipList(representation),
+            expires_at_ms: None,
+        })
     }
 }
 
@@ -126,9 +130,10 @@ impl State {
     /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn header(&self, kind: &'static str) -> Result<Vec<u8>> {
         let header = match self.representation {
-            Representation::SkipList(representation) => {
-                header::encode(kind, &StateV1 { generation: self.generation.clone(), representation })
-            }
+            Representation::SkipList(representation) => header::encode(
+                kind,
+                &StateV1 { generation: self.generation.clone(), representation },
+            ),
             Representation::IndexRows { .. } => header::encode(kind, &Versioned(self.clone())),
             _ => header::encode(kind, &Versioned(StateV2(self.clone()))),
         };
@@ -154,7 +159,9 @@ impl State {
 
     /// Returns whether the leaderboard has neither members nor rows to clean up, so that its header can be deleted.
     pub(super) fn is_deletable(&self) -> bool {
-        self.representation.len() == 0 && !self.representation.has_nodes() && self.generation.is_swept()
+        self.representation.len() == 0
+            && !self.representation.has_nodes()
+            && self.generation.is_swept()
     }
 
     /// Opens the ranking.
@@ -178,10 +185,15 @@ impl State {
     }
 
     /// Opens the ranking for a write in a store that computes ranks. A large ranking is converted to index rows.
-    pub(super) async fn ranking_for_counted_write<'a>(&self, rows: &'a Rows) -> Result<Ranking<'a>> {
+    pub(super) async fn ranking_for_counted_write<'a>(
+        &self,
+        rows: &'a Rows,
+    ) -> Result<Ranking<'a>> {
         let len = self.representation.len();
         let representation = match &self.representation {
-            Representation::SkipList(_) if len <= DERIVED_MAX => Representation::Derived { len, has_nodes: len > 0 },
+            Representation::SkipList(_) if len <= DERIVED_MAX => {
+                Representation::Derived { len, has_nodes: len > 0 }
+            }
             Representation::SkipList(shape) => Representation::Migrating(*shape, Vec::new()),
             representation => representation.clone(),
         };
@@ -197,10 +209,15 @@ impl State {
 
     /// Opens the ranking for a write in a store that doesn't compute ranks. A restored leaderboard without a stored
     /// ranking gets a skip list.
-    pub(super) async fn ranking_for_uncounted_write<'a>(&self, rows: &'a Rows, random: u64) -> Result<Ranking<'a>> {
+    pub(super) async fn ranking_for_uncounted_write<'a>(
+        &self,
+        rows: &'a Rows,
+        random: u64,
+    ) -> Result<Ranking<'a>> {
         match self.ranking(rows) {
             Ranking::Derived { entries, has_nodes: false } => {
-                let mut nodes = Ranking::SkipList(SkipList::new(rows, self.nodes(), Shape::new(random)));
+                let mut nodes =
+                    Ranking::SkipList(SkipList::new(rows, self.nodes(), Shape::new(random)));
                 for line in entries.all().await? {
                     nodes.insert(&line).await?;
                 }

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::ranking::Ranking;
 use super::standing::{checked, encode_member, key};
-use super::state::{State, Representation};
+use super::state::{Representation, State};
 use super::{Leaderboard, LeaderboardError};
 use crate::generation::{Cleaned, Generation, cleanup_rows};
 use crate::skip_list::Shape;
@@ -133,7 +133,9 @@ where
         if removed > 0 {
             state.generation.advance();
             state.representation = match (&state.representation, entity::ranks(self.rows.dba())) {
-                (Representation::SkipList(shape), None) => Representation::SkipList(shape.emptied()),
+                (Representation::SkipList(shape), None) => {
+                    Representation::SkipList(shape.emptied())
+                }
                 _ => self.empty_representation(),
             };
             self.write(&state, Batch::new().making_room()).await?;

@@ -12,7 +12,8 @@ use kvs_core::entity::{Rows, header, within};
 use kvs_core::env::Random;
 use kvs_core::limits::{CLUSTERING_BYTES_MAX, at_most};
 use kvs_core::{
-    Batch, BoxStream, CallOptions, Dba, DbaError, Op, Order, Page, Range, Result, RowRef, Scan, stream,
+    Batch, BoxStream, CallOptions, Dba, DbaError, Op, Order, Page, Range, Result, RowRef, Scan,
+    stream,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -21,27 +22,25 @@ pub use command::{SortedCommand, SortedPage};
 
 use crate::generation::{Cleaned, Generation, PREFIX_BYTES_MAX, strip};
 
-/// The longest element of a [`SortedSet`], in bytes of its ordered encoding.
+/// The maximum length of a [`SortedSet`] element, in bytes of its ordered encoding.
 pub const ELEMENT_BYTES_MAX: usize = CLUSTERING_BYTES_MAX - PREFIX_BYTES_MAX;
 
-/// The most elements that [`SortedSet::insert_all`] takes.
+/// The maximum number of elements in one [`SortedSet::insert_all`].
 pub const ELEMENTS_AT_ONCE_MAX: usize = 5_000;
 
 /// A set of elements of type `T`, in the natural order of the type.
 ///
-/// Natural is the order that `#[derive(Ord)]` gives: that of the elements'
-/// [ordered bytes](kvs_core::codec::ordered). A hand-written `Ord` that orders otherwise is not
-/// heeded.
+/// Elements sort by their [ordered encoding](kvs_core::codec::ordered), which matches `#[derive(Ord)]`. A hand-written
+/// `Ord` is ignored.
 ///
-/// The handle is cheap and holds nothing of the set; a set that nothing was inserted into is empty.
-/// Every method fails with [`WrongType`](DbaError::WrongType) if the name belongs to an entity of
-/// another type. The type of the elements is the handle's and not stored: open a set with the type
-/// it was written with. A name has 1 to 1,024 bytes, an element at most [`ELEMENT_BYTES_MAX`].
+/// The handle is cheap and caches nothing. A set that doesn't exist, or has expired, reads as empty. Every method fails
+/// with [`WrongType`](DbaError::WrongType) if the name belongs to an entity of another type. The element type isn't
+/// stored, so open a set with the type that it was written with. A name has 1 to 1,024 bytes, and an element at most
+/// [`ELEMENT_BYTES_MAX`].
 ///
-/// For an application `kvs::SortedSet` is the handle to take. Changes through this one wait for each other
-/// only within one [`Store`](kvs_core::Store): see the [front page](crate#one-writer-at-a-time). A change
-/// is one atomic batch, so one that failed changed nothing, or, if its error's
-/// [outcome](DbaError::outcome) is unknown, all or nothing. Doing it again is harmless.
+/// Applications should use `kvs::SortedSet`. This handle serializes writes only within one [`Store`](kvs_core::Store);
+/// see [concurrency](crate#one-writer-at-a-time). Every write is one atomic batch: after an error nothing has changed,
+/// or, if the [outcome](DbaError::outcome) is unknown, either all or nothing. Writes are idempotent.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -63,7 +62,7 @@ pub const ELEMENTS_AT_ONCE_MAX: usize = 5_000;
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
 ///
-/// A set of one type takes no element of another:
+/// The element type is checked at compile time:
 ///
 /// ```compile_fail,E0308
 /// # async fn example(scorers: kvs_sort::SortedSet<String>) {
@@ -82,7 +81,7 @@ impl<T> Clone for SortedSet<T> {
     }
 }
 
-/// What a set knows of itself.
+/// The state in a sorted set's header.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct State {
     generation: Generation,
@@ -92,12 +91,12 @@ struct State {
 }
 
 impl State {
-    /// The key of an element's row.
+    /// Returns the key of an element's row.
     fn row(&self, element: &[u8]) -> Vec<u8> {
         [&self.generation.prefix(), element].concat()
     }
 
-    /// Whether there is nothing to know of the set any more.
+    /// Returns whether the set has neither elements nor rows to clean up, so that its header can be deleted.
     fn is_deletable(&self) -> bool {
         self.len == 0 && self.generation.is_swept()
     }
@@ -107,7 +106,7 @@ impl<T> SortedSet<T>
 where
     T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
 {
-    /// The type in the header of a sorted set.
+    /// The type name in a sorted set's header.
     pub const TYPE: &'static str = "sorted";
 
     /// Where a sorted set keeps its rows.
@@ -119,12 +118,12 @@ where
         }),
     };
 
-    /// The set `name` in `dba`.
+    /// Returns a handle to the set `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
         Self { rows: Rows::new(dba, name.as_ref()), elements: PhantomData }
     }
 
-    /// The same set, with other options for its calls.
+    /// Sets the options of this handle's calls.
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { rows: self.rows.with(options), ..self }
@@ -136,10 +135,9 @@ where
         Self { rows: self.rows.with_random(random), ..self }
     }
 
-    /// Adds an element; `false` if it was there, and nothing is written then.
+    /// Inserts an element, and returns whether it is new. Writes nothing if it isn't.
     ///
-    /// Two small reads and a batch of two rows, whatever the size of the set and the order of the
-    /// insertions.
+    /// Costs two small reads and a batch of two rows, whatever the size of the set and the order of insertions.
     pub async fn insert(&self, element: &T) -> Result<bool> {
         let element = checked(ordered::to_key(element)?)?;
         let _guard = self.rows.lock().await?;
@@ -153,11 +151,11 @@ where
         Ok(true)
     }
 
-    /// Adds elements, and gives how many of them were not there. One small read and one for each element, and a
-    /// batch of as many rows as are new and one more: all are added, or none.
+    /// Inserts elements atomically, and returns the number of new ones. Costs one small read for the header and one per
+    /// element, and a batch of the header and the new elements.
     ///
     /// # Errors
-    /// [`Limit`](DbaError::Limit) if there are more than [`ELEMENTS_AT_ONCE_MAX`].
+    /// [`Limit`](DbaError::Limit) for more than [`ELEMENTS_AT_ONCE_MAX`] elements.
     pub async fn insert_all(&self, elements: &[T]) -> Result<u64> {
         at_most("elements at once", elements.len(), ELEMENTS_AT_ONCE_MAX)?;
         let mut wanted =
@@ -181,9 +179,9 @@ where
         Ok(added)
     }
 
-    /// Removes an element; `false` if it was not there. Costs what [`insert`](Self::insert) does.
+    /// Removes an element, and returns whether it existed. Costs the same as [`insert`](Self::insert).
     ///
-    /// Without the last one the name is free for any type, unless a [`clear`](Self::clear) left rows behind.
+    /// Removing the last element deletes the set, unless rows from a [`clear`](Self::clear) still await cleanup.
     pub async fn remove(&self, element: &T) -> Result<bool> {
         let element = encode(element)?;
         let _guard = self.rows.lock().await?;
@@ -198,62 +196,60 @@ where
         Ok(true)
     }
 
-    /// Whether an element is in the set. Two small reads.
+    /// Returns whether the set contains an element. Costs two small reads.
     pub async fn contains(&self, element: &T) -> Result<bool> {
         let element = encode(element)?;
         let Some(state) = self.state().await? else { return Ok(false) };
         Ok(self.rows.get(state.row(&element)).await?.is_some())
     }
 
-    /// How many elements there are. One small read.
+    /// Returns the number of elements. Costs one small read.
     pub async fn len(&self) -> Result<u64> {
         Ok(self.state().await?.unwrap_or_default().len)
     }
 
-    /// Whether there are no elements. One small read.
+    /// Returns whether the set has no elements. Costs one small read.
     pub async fn is_empty(&self) -> Result<bool> {
         Ok(self.len().await? == 0)
     }
 
-    /// The least element. A small read and a scan of one row.
+    /// Returns the smallest element. Costs one small read and a scan of one row.
     pub async fn first(&self) -> Result<Option<T>> {
         stream::next(&mut self.stream(.., Order::Ascending, Scan::all().limit(1))).await.transpose()
     }
 
-    /// The greatest element. A small read and a scan of one row.
+    /// Returns the largest element. Costs one small read and a scan of one row.
     pub async fn last(&self) -> Result<Option<T>> {
         stream::next(&mut self.stream(.., Order::Descending, Scan::all().limit(1)))
             .await
             .transpose()
     }
 
-    /// All elements in ascending order.
+    /// Streams all elements in ascending order.
     ///
-    /// The stream is lazy: it holds one page of at most 1,024 elements, which shows the set as it was when the
-    /// page was read.
+    /// The stream is lazy and reads pages of at most 1,024 elements. Each page shows the set at the time it is read.
     pub fn flatten(&self) -> BoxStream<'static, T> {
         self.range(..)
     }
 
-    /// All elements in descending order, as lazily.
+    /// Lazily streams all elements in descending order.
     pub fn descending(&self) -> BoxStream<'static, T> {
         self.range_descending(..)
     }
 
-    /// The elements within `bounds` in ascending order, as lazily. Bounds the wrong way round hold
-    /// nothing.
+    /// Lazily streams the elements within `bounds` in ascending order. Inverted bounds select nothing.
     pub fn range(&self, bounds: impl RangeBounds<T>) -> BoxStream<'static, T> {
         self.stream(bounds, Order::Ascending, Scan::all().short())
     }
 
-    /// The elements within `bounds` in descending order, as lazily.
+    /// Lazily streams the elements within `bounds` in descending order.
     pub fn range_descending(&self, bounds: impl RangeBounds<T>) -> BoxStream<'static, T> {
         self.stream(bounds, Order::Descending, Scan::all().short())
     }
 
-    /// Removes all elements and gives their number. One small write, however many there are.
+    /// Removes all elements and returns their number. Costs one small write, whatever the size.
     ///
-    /// Their rows stay until a [`cleanup`](Self::cleanup), and so does the name's type.
+    /// Their rows remain until a [`cleanup`](Self::cleanup), and the name keeps its type until then.
     pub async fn clear(&self) -> Result<u64> {
         let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(0) };
@@ -265,11 +261,10 @@ where
         Ok(removed)
     }
 
-    /// Deletes up to `limit` of the rows that [`clear`](Self::clear) left behind, and says whether
-    /// there are more: call it until there are not. Nothing changes for readers.
+    /// Deletes up to `limit` rows that [`clear`](Self::clear) left behind. Call it until the result reports no more
+    /// rows. Readers see no change.
     ///
-    /// One batch. `limit` is at least 1; more than [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX)
-    /// counts as that many.
+    /// Writes one batch. `limit` must be at least 1, and is capped at [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX).
     pub async fn cleanup(&self, limit: usize) -> Result<Cleaned> {
         let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(Cleaned::default()) };

@@ -10,10 +10,10 @@ use kvs_core::codec::JsonRecord;
 use kvs_core::{Batch, Result, Scan, Value as _};
 use serde::{Deserialize, Serialize};
 
-use super::write::{PendingWrite, object};
 use super::index::terms;
 use super::key::TableKey;
 use super::state::{Stage, State};
+use super::write::{PendingWrite, object};
 use super::{Table, TableError};
 use crate::generation::{Cleaned, cleanup_rows};
 use kvs_core::entity::within;
@@ -119,7 +119,8 @@ impl PendingWrite {
                     if index.on.is_unique
                         && let Some(other) = self.other(index.number, &term, &key).await?
                     {
-                        let problem = format!("the records {other} and {key} have the same indexed values");
+                        let problem =
+                            format!("the records {other} and {key} have the same indexed values");
                         return Ok(Err(problem));
                     }
                     let row = self.state.term(index.number, &term, key.bytes());

@@ -6,11 +6,11 @@ use kvs_core::codec::{Bytes, JsonRecord};
 use kvs_core::{Result, RowRef, Scan, Value as _};
 use serde::{Deserialize, Serialize};
 
-use super::write::object;
 use super::find::skip_terms;
 use super::index::terms;
 use super::key::TableKey;
 use super::state::{Index, RowKey, Stage, State};
+use super::write::object;
 use super::{Table, TableError};
 use kvs_core::entity::within;
 
@@ -67,7 +67,9 @@ impl Table {
                     checked.terms += 1;
                     self.check_term(&state, index, term_and_key).await?
                 }
-                None => Some(format!("the row {} doesn't belong to a table", suffix.escape_ascii())),
+                None => {
+                    Some(format!("the row {} doesn't belong to a table", suffix.escape_ascii()))
+                }
             };
             checked.problems.extend(problem.filter(|_| checked.problems.len() < PROBLEMS_MAX));
         }

@@ -129,7 +129,8 @@ impl Find {
         }
         let at = |rest: &[u8]| [&prefix[..], rest].concat();
         // The exclusive upper bound of the keys with this suffix.
-        let prefix_bound = |rest: &[u8]| prefix_end(&at(rest)).map_or(Bound::Unbounded, Bound::Excluded);
+        let prefix_bound =
+            |rest: &[u8]| prefix_end(&at(rest)).map_or(Bound::Unbounded, Bound::Excluded);
         let kind = |bound: &Bound<Bytes>| match bound {
             Bound::Included(term) | Bound::Excluded(term) => term::kind(&term.0),
             Bound::Unbounded => None,
@@ -196,7 +197,8 @@ impl Table {
             let (key, record) = match index {
                 None => (suffix, row.value.to_vec()),
                 Some(_) => {
-                    let key = skip_terms(suffix, find.index.len()).ok_or_else(dangling_index_row)?;
+                    let key =
+                        skip_terms(suffix, find.index.len()).ok_or_else(dangling_index_row)?;
                     let record = self.rows.get(state.record(key)).await?;
                     (key, record.ok_or_else(dangling_index_row)?)
                 }

@@ -17,9 +17,9 @@ use kvs_core::{Batch, Op, Result, Scan};
 use serde::{Deserialize, Serialize};
 
 use super::build::{BUILD_RECORDS, Built};
-use super::write::PendingWrite;
 use super::key::TableKey;
 use super::state::{Stage, State};
+use super::write::PendingWrite;
 use super::{Table, TableError};
 use crate::generation::CLEANUP_ROWS_MAX;
 use kvs_core::entity::within;
@@ -136,7 +136,8 @@ impl Table {
             return Ok(());
         }
         let acknowledged = (Bound::Unbounded, Bound::Included(last.bytes().to_vec()));
-        let acknowledged = Scan::range(within(&state.terms(number), acknowledged)).limit(CLEANUP_ROWS_MAX);
+        let acknowledged =
+            Scan::range(within(&state.terms(number), acknowledged)).limit(CLEANUP_ROWS_MAX);
         let page = self.rows.scan(&acknowledged).await?;
         let mut batch = Batch::new();
         for row in page.rows() {

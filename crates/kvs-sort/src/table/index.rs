@@ -21,7 +21,8 @@ const INDEX_PREFIX_BYTES: usize = 1 + size_of::<u32>();
 
 /// The maximum size of a record's terms in one index plus its key, in bytes. A number takes 11 bytes, and a string its
 /// length plus 3.
-pub const TERM_AND_KEY_BYTES_MAX: usize = CLUSTERING_BYTES_MAX - PREFIX_BYTES_MAX - INDEX_PREFIX_BYTES;
+pub const TERM_AND_KEY_BYTES_MAX: usize =
+    CLUSTERING_BYTES_MAX - PREFIX_BYTES_MAX - INDEX_PREFIX_BYTES;
 
 /// The indexes of a table, declared by field names.
 ///

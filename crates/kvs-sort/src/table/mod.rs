@@ -5,11 +5,10 @@
 //! row of an index     term │ key │ (nothing)
 //! ```
 //!
-//! A record is JSON, so whoever has the turn on the table can derive its terms by the names of fields, whatever program
-//! puts it. All rows that a change needs are one batch: the rows of an index are always what the records say.
+//! Records are JSON, so the table's owner can extract the indexed fields by name, whichever client wrote the record. A
+//! record and its index rows are written in one batch, so the indexes always match the records.
 
 mod build;
-mod write;
 mod check;
 mod command;
 mod error;
@@ -20,6 +19,7 @@ mod key;
 mod state;
 mod term;
 mod versions;
+mod write;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,7 +35,6 @@ use crate::generation::{Cleaned, Generation};
 use state::State;
 
 pub use build::{BUILD_RECORDS, Built};
-pub use write::RECORDS_AT_ONCE_MAX;
 pub use check::{Checked, PROBLEMS_MAX};
 pub use command::TableCommand;
 pub use error::TableError;
@@ -44,12 +43,13 @@ pub use follow::{Changes, FOLLOWERS_MAX};
 pub use index::{INDEX_FIELDS_MAX, INDEXES_MAX, IndexOn, Indexes, TERM_AND_KEY_BYTES_MAX};
 pub use key::TableKey;
 pub use versions::{Digest, Replacement};
+pub use write::RECORDS_AT_ONCE_MAX;
 
-/// A table: records by key, which indexes find by their fields.
+/// A table: records with a primary key and secondary indexes.
 ///
-/// Keys and records are encoded here. For an application `kvs::Table` is the handle to take, which knows their types.
-/// A table has to be [declared](Self::declare) before anything is put. Changes through the handles on one
-/// [`Store`](kvs_core::Store) wait for each other; see the [front page](crate#one-writer-at-a-time).
+/// This handle takes encoded keys and records. Applications should use `kvs::Table`, which is typed. A table must be
+/// [declared](Self::declare) before the first write. Handles on one [`Store`](kvs_core::Store) serialize their writes;
+/// see [concurrency](crate#one-writer-at-a-time).
 ///
 /// ```
 /// use std::sync::Arc;
@@ -77,13 +77,13 @@ pub struct Table {
     rows: Rows,
 }
 
-/// What a table is.
+/// A table's declaration and record counts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TableInfo {
-    /// How many records there are of each schema version.
+    /// The number of records per schema version.
     pub versions: BTreeMap<u32, u64>,
-    /// The fields of a record that are its key, if that was declared.
+    /// The fields that form a record's key, if declared.
     pub key: Vec<String>,
     /// The indexes.
     pub indexes: Vec<IndexInfo>,
@@ -93,36 +93,36 @@ pub struct TableInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct IndexInfo {
-    /// The names of its fields.
+    /// The names of the indexed fields.
     pub fields: Vec<String>,
-    /// Whether no two records have the same terms in it.
+    /// Whether the indexed values must be unique.
     pub is_unique: bool,
-    /// Whether it has all records; if not, it can't be asked yet.
+    /// Whether the index is completely built. Until then it can't be queried.
     pub is_ready: bool,
 }
 
 impl TableInfo {
-    /// How many records there are.
+    /// Returns the number of records.
     pub fn len(&self) -> u64 {
         self.versions.values().sum()
     }
 
-    /// The newest schema version that a record has; 1 if there are none.
+    /// Returns the newest schema version of any record; 1 for an empty table.
     pub fn newest_version(&self) -> u32 {
         self.versions.keys().next_back().copied().unwrap_or(1)
     }
 
-    /// Whether there are no records.
+    /// Returns whether the table has no records.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Whether all indexes have all records.
+    /// Returns whether all indexes are completely built.
     pub fn is_ready(&self) -> bool {
         self.indexes.iter().all(|index| index.is_ready)
     }
 
-    /// Whether the table has all of these indexes, and they have all records.
+    /// Returns whether all of these indexes exist and are completely built.
     pub fn has_ready(&self, indexes: &Indexes) -> bool {
         let ready = |on: &IndexOn| {
             self.indexes.iter().any(|index| index.is_ready && index.fields == on.fields)
@@ -132,7 +132,7 @@ impl TableInfo {
 }
 
 impl Table {
-    /// The type in the header of a table.
+    /// The type name in a table's header.
     pub const TYPE: &'static str = "table";
 
     /// Where a table keeps its rows.
@@ -145,12 +145,12 @@ impl Table {
         }),
     };
 
-    /// The table `name` in `dba`.
+    /// Returns a handle to the table `name` in `dba`.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
         Self { rows: Rows::new(dba, name.as_ref()) }
     }
 
-    /// The same table, with other options for its calls.
+    /// Sets the options of this handle's calls.
     #[must_use]
     pub fn with(self, options: CallOptions) -> Self {
         Self { rows: self.rows.with(options) }
@@ -162,11 +162,11 @@ impl Table {
         Self { rows: self.rows.with_random(random) }
     }
 
-    /// Makes the table if it isn't there, and adds those of the indexes that it doesn't have. Others stay. An index
-    /// that is added to records has to be [built](Self::build).
+    /// Creates the table if it doesn't exist, and adds the missing indexes. Other indexes are kept. An index that is
+    /// added to a non-empty table must then be [built](Self::build).
     ///
     /// # Errors
-    /// [`Declaration`](TableError::Declaration) if the table can't have these indexes, or has one of them otherwise.
+    /// [`Declaration`](TableError::Declaration) if the indexes are invalid, or conflict with existing ones.
     pub async fn declare(&self, indexes: &Indexes) -> Result<TableInfo, TableError> {
         let refused = |problem| TableError::Declaration { name: self.name(), problem };
         if let Some(problem) = indexes.problem() {
@@ -199,22 +199,23 @@ impl Table {
         Ok(state.info())
     }
 
-    /// What the table is. One small read.
+    /// Returns the table's declaration and record counts. Costs one small read.
     ///
     /// # Errors
-    /// [`NoTable`](TableError::NoTable) if there is none.
+    /// [`NoTable`](TableError::NoTable) if the table doesn't exist.
     pub async fn info(&self) -> Result<TableInfo, TableError> {
         Ok(self.state().await?.info())
     }
 
-    /// The record with this key. Two small reads.
+    /// Returns the record with this key. Costs two small reads.
     pub async fn get(&self, key: &TableKey) -> Result<Option<JsonRecord>, TableError> {
         let row = self.state().await?.record(key.bytes());
         let record = self.rows.get(row).await?;
         Ok(record.map(|record| JsonRecord::from_bytes(&record)).transpose()?)
     }
 
-    /// Deletes all records, and gives their number. One small write, however many there are. Indexes stay declared.
+    /// Deletes all records and returns their number. Costs one small write, whatever the size. The indexes stay
+    /// declared.
     pub async fn clear(&self) -> Result<u64, TableError> {
         let _guard = self.rows.lock().await?;
         let mut state = self.state().await?;
@@ -224,10 +225,10 @@ impl Table {
         Ok(removed)
     }
 
-    /// Deletes up to `limit` of the rows that [`clear`](Self::clear) and dropped indexes left behind, and says whether
-    /// there are more: call it until there are not. Nothing changes for readers.
+    /// Deletes up to `limit` rows that [`clear`](Self::clear) and dropped indexes left behind. Call it until the result
+    /// reports no more rows. Readers see no change.
     ///
-    /// One batch. `limit` is at least 1; more than [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX) counts as that many.
+    /// Writes one batch. `limit` must be at least 1, and is capped at [`CLEANUP_ROWS_MAX`](crate::CLEANUP_ROWS_MAX).
     pub async fn cleanup(&self, limit: usize) -> Result<Cleaned, TableError> {
         let _guard = self.rows.lock().await?;
         let before = self.state().await?;

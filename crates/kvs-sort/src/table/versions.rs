@@ -8,9 +8,9 @@ use kvs_core::{Scan, Value as _};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::write::RECORDS_AT_ONCE_MAX;
 use super::find::FoundRecords;
 use super::key::TableKey;
+use super::write::RECORDS_AT_ONCE_MAX;
 use super::{Table, TableError};
 use kvs_core::entity::within;
 
