@@ -11,7 +11,7 @@ use kvs_core::env::Env;
 use kvs_rng::coordinator::{Layouts, PeerError, Peers};
 use kvs_rng::hash::Hashing;
 use kvs_rng::identity::{ClusterId, Incarnation, NodeId};
-use kvs_rng::layout::{Change, Layout, Member, VIRTUAL_NODES_DEFAULT};
+use kvs_rng::layout::{Change, Layout, Level, Member, VIRTUAL_NODES_DEFAULT};
 use kvs_rng::log::{Logs, Start};
 use kvs_sharding::{Config, Sharding};
 use tokio::time::{sleep, timeout};
@@ -92,6 +92,10 @@ impl Cluster {
 
     /// Starts a cluster with a replication factor of three.
     pub(crate) async fn seeded(nodes: u16, seed: u64) -> Arc<Self> {
+        Self::at_level(nodes, seed, Level::LATEST).await
+    }
+
+    pub(crate) async fn at_level(nodes: u16, seed: u64, level: Level) -> Arc<Self> {
         let (env, _) = Env::manual(1_700_000_000_000, seed);
         let ids: Vec<_> = (0..nodes).map(|_| NodeId::new(&env)).collect();
         let member = |n: u16| {
@@ -102,7 +106,7 @@ impl Cluster {
         let hashing = Hashing::new(32, 16).unwrap();
         let found = Layout::found(cluster, "t", hashing, VIRTUAL_NODES_DEFAULT, quorum, member(0));
         let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
-        let layout = Arc::new((1..nodes).fold(found.unwrap(), join));
+        let layout = Arc::new((1..nodes).fold(found.unwrap().with_level(level), join));
         let (nodes, cut, calls) = (Mutex::default(), Mutex::default(), Mutex::default());
         let links = Arc::new(Links { nodes, layout, cut, calls });
         let mut entities = Vec::new();

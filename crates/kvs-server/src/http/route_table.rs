@@ -204,6 +204,19 @@ fn entity_routes() -> Vec<Route> {
         Route::get("/v1/names/{name}", "Returns the type of an entity", names::get)
             .example_url("/v1/names/match%2F7")
             .example_response(200, r#"{"name":"match/7","type":"feed"}"#),
+        Route::put("/v1/names/{name}/ttl", "Makes an entity of any type expire", names::expire)
+            .with(&[
+                ("for", "string", "the TTL, e.g. 30s, 12h or 7d"),
+                ("at_ms", "integer", "the expiry time in Unix milliseconds, instead of a TTL"),
+            ])
+            .example_url("/v1/names/match%2F7/ttl?for=7d"),
+        Route::delete("/v1/names/{name}/ttl", "Removes the TTL of an entity", names::persist)
+            .example_url("/v1/names/match%2F7/ttl"),
+        Route::get("/v1/names/{name}/ttl", "Returns the TTL and the expiry time of an entity in milliseconds, or nulls", names::ttl)
+            .example_url("/v1/names/match%2F7/ttl")
+            .example_response(200, r#"{"ttl_ms":null,"expires_at_ms":null}"#),
+        Route::delete("/v1/names/{name}", "Deletes an entity of any type", names::delete)
+            .example_url("/v1/names/match%2F7"),
     ]
 }
 

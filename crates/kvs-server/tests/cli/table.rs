@@ -46,7 +46,10 @@ fn play(run: impl Fn(&[&str]) -> Ended) {
         ),
         ("table query players name=Ann", ""),
         ("table query players --limit 1", "id  name  rating  team\n 7  Saka      87  Arsenal\n"),
-        ("table index players team --unique", "! 1 the records 7 and 9 are the same in it"),
+        (
+            "table index players team --unique",
+            "! 1 the records 7 and 9 have the same indexed values",
+        ),
         ("table create players --index name", "! 1 it has the index name (unique)"),
         ("table put players twice.json", "! 1 record 8: 7 has the same name"),
         (

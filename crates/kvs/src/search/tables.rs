@@ -43,7 +43,13 @@ impl Source for Tables {
         match self.ask::<bool>(table, TableCommand::Unfollow { index }).await {
             // Clean up even if already unsubscribed: an earlier call may have stopped halfway.
             Ok(_) => self.clean(table).await,
-            Err(Failure::Table(TableError::NoTable { .. })) => Ok(()),
+            // The table was deleted or has expired, and another type may have its name.
+            Err(
+                Failure::Table(
+                    TableError::NoTable { .. } | TableError::Dba(DbaError::WrongType { .. }),
+                )
+                | Failure::Dba(DbaError::WrongType { .. }),
+            ) => Ok(()),
             Err(failure) => Err(other(failure)),
         }
     }
@@ -59,7 +65,7 @@ impl Source for Tables {
                 Err(Failure::Table(TableError::NoIndex { .. })) => return Ok(None),
                 Err(Failure::Table(TableError::NoTable { .. })) => {
                     let problem = format!(
-                        "the index follows the table {table:?}, which was deleted; drop the index, or create the table again"
+                        "the index follows the table {table:?}, which was deleted or has expired; drop the index, or create the table again"
                     );
                     let outcome = Outcome::NotApplied;
                     return Err(SearchError::Elsewhere { problem, outcome, is_retryable: false });

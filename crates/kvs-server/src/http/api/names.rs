@@ -1,12 +1,13 @@
-//! `/v1/names`: lists entities and their types.
+//! `/v1/names`: lists, expires and deletes entities of any type.
 
-use kvs::EntityName;
 use kvs::entities::Place;
+use kvs::{CallOptions, EntityName, Expiry, ExpiryCondition};
 use serde_json::{Value, json};
 
+use crate::common::period::Period;
 use crate::http::cursor::Cursor;
 use crate::http::request::{Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, json};
+use crate::http::response::{ApiError, ApiResult, json, no_content};
 
 /// The number of names per read from the store.
 const PAGE: u32 = 1_024;
@@ -58,6 +59,53 @@ fn decode_cursor(Cursor(bytes): Cursor) -> Result<Place, ApiError> {
 pub(in crate::http) async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
     match kvs.type_of(&name).await? {
         Some(kind) => json(json!({ "name": name, "type": kind })),
-        None => Err(ApiError::not_found(format!("there is no entity named {name:?}"))),
+        None => Err(not_found(&name)),
     }
+}
+
+/// Deletes an entity.
+pub(in crate::http) async fn delete(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+    match kvs.entities().remove(&*name, &CallOptions::default()).await? {
+        true => no_content(),
+        false => Err(not_found(&name)),
+    }
+}
+
+/// Returns an entity's TTL.
+pub(in crate::http) async fn ttl(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+    let lifetime = kvs.entities().lifetime(&*name, &CallOptions::default()).await?;
+    let lifetime = lifetime.ok_or_else(|| not_found(&name))?;
+    let ttl_ms = lifetime.left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
+    json(json!({ "ttl_ms": ttl_ms, "expires_at_ms": lifetime.end_ms }))
+}
+
+/// Sets an entity's TTL or expiry time.
+pub(in crate::http) async fn expire(
+    store: Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult {
+    let expiry = match (parameters.parse("for")?, parameters.parse("at_ms")?) {
+        (Some(Period(ttl)), None) => Expiry::After(ttl),
+        (None, Some(at_ms)) => Expiry::AtMs(at_ms),
+        _ => return Err(ApiError::bad_request("give either for or at_ms")),
+    };
+    set_expiry(store, &name, expiry).await
+}
+
+/// Removes an entity's TTL, if it has one.
+pub(in crate::http) async fn persist(store: Store, Path(name): Path<String>) -> ApiResult {
+    set_expiry(store, &name, Expiry::Never).await
+}
+
+async fn set_expiry(Store(kvs): Store, name: &str, expiry: Expiry) -> ApiResult {
+    let options = CallOptions::default();
+    match kvs.entities().expire(name, expiry, ExpiryCondition::Always, &options).await? {
+        true => no_content(),
+        false => Err(not_found(name)),
+    }
+}
+
+fn not_found(name: &str) -> ApiError {
+    ApiError::not_found(format!("there is no entity named {name:?}"))
 }

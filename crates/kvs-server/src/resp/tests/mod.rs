@@ -10,6 +10,7 @@ mod ft;
 #[cfg(feature = "search")]
 mod ft_grammar;
 mod keyspace;
+mod lifecycle;
 mod limits;
 mod multi_key;
 mod nodes;

@@ -6,7 +6,7 @@ use super::*;
 async fn definite_failures_are_not_reported_as_unknown() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.answers("HSET g f v\r\nHSET h f v\r\nSET a old\r\nFILE.PUT directory f v\r\n").await;
+    raw.answers("FEED.ADD g v\r\nFEED.ADD h v\r\nSET a old\r\nFILE.PUT directory f v\r\n").await;
     let long = "k".repeat(1_025);
     for (request, reply, value) in [
         (format!("MSET a new {long} v"), "-ERR ", "old"),
