@@ -7,7 +7,7 @@ use kvs_collections::{Integers, RegisterError};
 use kvs_core::codec::{Bytes, Raw};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation;
-use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value, stream};
+use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
 
 use super::register::EXPIRING;
 use crate::executor::{Entity, Executor, Paging};
