@@ -1,4 +1,4 @@
-//! What the parts of a node that talk to others are given: the other nodes, and the layouts.
+//! Traits for calling other nodes and for reading the layout.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +9,10 @@ use thiserror::Error;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
-/// The other nodes.
+/// RPC to the other nodes.
 #[async_trait]
 pub trait Peers: Send + Sync + 'static {
-    /// Runs a request at `to`, by the part of that node which knows `method`, and gives its answer. Takes no
-    /// longer than `deadline`.
+    /// Calls `method` on the node `to`, and returns its reply. Takes no longer than `deadline`.
     async fn call(
         &self,
         to: NodeId,
@@ -22,33 +21,41 @@ pub trait Peers: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<Vec<u8>, PeerError>;
 
-    /// Whether `node` seems to be up: a preference, never a promise.
+    /// Returns whether `node` appears to be up. This is only a routing hint.
     fn is_up(&self, node: NodeId) -> bool;
 
     /// Returns the protocol version negotiated on the latest connection to `node`, or `None` if there was none.
     fn protocol(&self, _node: NodeId) -> Option<u16> {
         None
     }
+
+    /// Checks that `node` can decode log entries that write to several entities. Called only at the base feature level.
+    ///
+    /// # Errors
+    /// The node may run the first release, which can't.
+    async fn check_supports_transactions(&self, _node: NodeId) -> Result<(), PeerError> {
+        Ok(())
+    }
 }
 
-/// A request got no answer.
+/// A request got no reply.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{reason}")]
 pub struct PeerError {
-    /// Whether it may have been executed. If not it is safe to send it again, also elsewhere.
+    /// Whether the request may have been executed. If not, it is safe to retry on any node.
     pub sent: bool,
-    /// What happened.
+    /// A description of the failure.
     pub reason: String,
 }
 
-/// The layouts that a node knows of.
+/// A node's source of layouts.
 #[async_trait]
 pub trait Layouts: Send + Sync + 'static {
-    /// The newest layout here; `None` before the node is part of a ring.
+    /// Returns the current layout, or `None` before the node has joined a ring.
     fn current(&self) -> Option<Arc<Layout>>;
 
-    /// Asks `from`, which has shown a newer layout, for it. When it returns, [`current`] is newer, or
-    /// it could not be had.
+    /// Fetches the layout from `from`, which has reported a newer one. On return, [`current`] is newer unless the fetch
+    /// failed.
     ///
     /// [`current`]: Self::current
     async fn fetch_newer(&self, from: NodeId);

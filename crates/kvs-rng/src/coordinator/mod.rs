@@ -113,7 +113,7 @@ struct Inner {
     gather_timeout: Duration,
     in_flight: InFlight,
     meters: Meters,
-    pace: Throttle,
+    throttle: Throttle,
     /// Wakes the replay of hints.
     seen_up: Notify,
     /// Wakes who reads buckets that move here.
@@ -145,7 +145,7 @@ impl Coordinator {
             gather_timeout,
             in_flight: InFlight::default(),
             meters: Meters::default(),
-            pace: Throttle::default(),
+            throttle: Throttle::default(),
             seen_up: Notify::new(),
             layout_changed: Notify::new(),
             received: Mutex::default(),
@@ -157,7 +157,7 @@ impl Coordinator {
     /// Takes over at most so many bytes a second of buckets that move here or differ; 0 for as many as there are. What is
     /// to be repaired after a loss comes as fast as it can.
     pub fn limit_transfers(&self, bytes: u64) {
-        self.inner.pace.set(bytes);
+        self.inner.throttle.set(bytes);
     }
 
     /// The node it belongs to.

@@ -222,15 +222,15 @@ impl Coordinator {
         match reason {
             Reason::Recovery => {}
             _ if is_joint => {
-                self.inner.pace.reserve(bytes);
+                self.inner.throttle.reserve(bytes);
             }
-            _ => self.inner.pace.acquire(bytes).await,
+            _ => self.inner.throttle.acquire(bytes).await,
         }
         let stay = self.stay(bucket, layout.records_since(bucket)).await?;
         let began = Instant::now();
         let stored = self.replica().store_under(stay, bucket, items).await?;
         if reason != Reason::Recovery && !is_joint {
-            self.inner.pace.back_off(began.elapsed()).await;
+            self.inner.throttle.back_off(began.elapsed()).await;
         }
         // Of some keys there may have been older versions.
         let newer = count.saturating_sub(stored.more.len()).max(1);

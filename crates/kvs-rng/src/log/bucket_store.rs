@@ -1,4 +1,4 @@
-//! The logs as one of the bucket_stores of a node: that of entities.
+//! Implements [`BucketStore`] for entities.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -1,30 +1,30 @@
-//! What the logs of a node have done.
+//! Statistics of a node's logs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// What the logs of a node have done since it started.
+/// Statistics of a node's logs since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogCounters {
-    /// Commands that were committed here, at their owner.
+    /// Commands that this node committed as the owner.
     pub commands: u64,
-    /// Round trips to a majority in which they were: all that waits when one begins shares it.
+    /// Replication rounds that committed them. All waiting commands share a round.
     pub rounds: u64,
-    /// Times that this node tried to become the owner of a bucket.
+    /// Take-overs that this node attempted.
     pub take_overs: u64,
-    /// Reads at their owner that a majority confirmed; many share a round.
+    /// Reads that a majority confirmed for this owner. Many share a round.
     pub reads_confirmed: u64,
-    /// Reads of sessions that were answered from this node's own rows.
+    /// Session reads that this node served from its own rows.
     pub reads_here: u64,
-    /// Requests to other nodes; many buckets share one.
+    /// Requests to other nodes. Many buckets share one.
     pub calls: u64,
-    /// Writes to disk; many buckets share one.
+    /// Disk writes. Many buckets share one.
     pub writes: u64,
-    /// Bytes of rows that came from owners, as this node lacked them and the log no longer had them.
+    /// Bytes of snapshot rows that this node received from owners.
     pub received_bytes: u64,
 }
 
-/// Counts.
+/// The live values behind [`LogCounters`].
 #[derive(Default)]
 pub(crate) struct Counters {
     commands: AtomicU64,
@@ -57,7 +57,7 @@ impl Counters {
         self.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// All counters, with the requests and writes that others count.
+    /// Returns all counters. `calls` and `writes` come from the outbox and the writer.
     pub(crate) fn read(&self, calls: u64, writes: u64) -> LogCounters {
         LogCounters {
             commands: self.commands.load(Ordering::Relaxed),

@@ -1,4 +1,4 @@
-//! What a bucket's log consists of: epochs, positions, entries.
+//! Epochs, positions and entries: the elements of a bucket's log.
 
 use std::fmt;
 
@@ -6,23 +6,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::{Incarnation, NodeId};
 
-/// One time in which one node owned the bucket, or tried to.
+/// One period in which a node owned a bucket, or tried to. It corresponds to a Raft term.
 ///
-/// No epoch is ever used twice: a node counts up beyond all epochs that it knows, and if it forgets one
-/// in a crash then its next start has another incarnation. Ordered by counter first, so that any node can
-/// go beyond any epoch.
+/// An epoch is never reused. A node picks a counter above all that it knows, and if a crash makes it forget one, its
+/// next incarnation differs. Epochs are ordered by counter first, so any node can outbid any epoch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch {
-    /// Counts up with every take-over.
+    /// Incremented by every take-over.
     pub counter: u64,
     /// The owner.
     pub node: NodeId,
-    /// The owner's start.
+    /// The owner's incarnation.
     pub incarnation: Incarnation,
 }
 
 impl Epoch {
-    /// Before all epochs: nobody owns the bucket.
+    /// Returns the lowest epoch, in which the bucket has no owner.
     pub fn none() -> Self {
         Self { counter: 0, node: NodeId::from_bytes([0; 16]), incarnation: Incarnation(0) }
     }
@@ -46,25 +45,25 @@ impl fmt::Debug for Epoch {
     }
 }
 
-/// A place in a log: who put the entry there, and which one it is.
+/// The epoch and index of a log entry.
 ///
-/// Two logs that hold an entry of the same position are the same up to there. Ordered by epoch first: of
-/// two tails the greater one is of the later owner, whatever their lengths.
+/// Two logs with an entry at the same position are identical up to that entry. Positions are ordered by epoch first, so
+/// the log of the later owner is more up to date, whatever its length.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {
-    /// Under which the entry was first appended.
+    /// The epoch in which the entry was first appended.
     pub epoch: Epoch,
-    /// Counts the entries of the log from 1. Zero: before all of them.
+    /// The entry's index, starting at 1. Zero is before the first entry.
     pub seq: u64,
 }
 
 impl Position {
-    /// The position `seq` of `epoch`.
+    /// Creates a position.
     pub fn new(epoch: Epoch, seq: u64) -> Self {
         Self { epoch, seq }
     }
 
-    /// Before the first entry.
+    /// Returns the position before the first entry.
     pub fn start() -> Self {
         Self::default()
     }
@@ -79,28 +78,28 @@ impl fmt::Debug for Position {
 /// One entry of a log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Entry<P> {
-    /// Of the [`Voters`](super::core::Voters) that its epoch is owned by.
+    /// The layout version of the epoch's [`Voters`](super::core::Voters).
     pub layout: u64,
-    /// Its place.
+    /// The entry's position.
     pub position: Position,
-    /// The place of the entry before it.
+    /// The previous entry's position.
     pub prev: Position,
-    /// What is to be done; nothing in the entry that ends a take-over.
+    /// The command's writes, or `None` for the no-op entry that completes a take-over.
     pub payload: Option<P>,
 }
 
 impl<P: Payload> Entry<P> {
-    /// About how many bytes it takes.
+    /// Returns the entry's approximate size in bytes.
     pub fn size(&self) -> usize {
         ENTRY_OVERHEAD + self.payload.as_ref().map_or(0, P::size)
     }
 }
 
-/// What an entry takes besides its payload, roughly.
+/// The approximate size of an entry, excluding its payload.
 const ENTRY_OVERHEAD: usize = 128;
 
-/// What the protocol has to know of what it carries.
+/// The contents of a log entry, which are opaque to the protocol.
 pub trait Payload: Clone + fmt::Debug + PartialEq {
-    /// About how many bytes it takes, in memory and in a message.
+    /// Returns the approximate size in bytes, in memory and in a message.
     fn size(&self) -> usize;
 }

@@ -1,4 +1,4 @@
-//! What can go wrong with a command, as callers are told.
+//! The errors that commands return.
 
 use kvs_core::{DbaError, Outcome};
 
@@ -7,17 +7,17 @@ use crate::layout::Saver;
 
 const COMMAND: &str = "command";
 
-/// This node can't do it; another one may.
-pub(super) fn elsewhere(reason: &str) -> DbaError {
-    ring(format!("this node can't: {reason}"), Outcome::NotApplied)
+/// This node can't serve the request, but another node may.
+pub(super) fn unavailable(reason: &str) -> DbaError {
+    ring(format!("this node can't serve the request: {reason}"), Outcome::NotApplied)
 }
 
 /// A backup blocks writes.
-pub(super) fn saved(saver: &Saver) -> DbaError {
+pub(super) fn writes_blocked(saver: &Saver) -> DbaError {
     DbaError::WritesBlocked { by: saver.name.clone() }
 }
 
-/// Too much waits at the bucket's owner.
+/// The bucket's owner is overloaded.
 pub(super) fn busy(what: &str) -> DbaError {
     ring(format!("the owner of the bucket is busy: {what}"), Outcome::NotApplied)
 }
@@ -41,7 +41,7 @@ pub(super) fn no_majority(voters: usize, what: &'static str, outcome: Outcome) -
     }
 }
 
-/// It may or may not have been committed.
+/// The owner lost the bucket while the command was in flight.
 pub(super) fn lost(outcome: Outcome) -> DbaError {
     ring("the owner of the bucket changed".to_owned(), outcome)
 }

@@ -10,7 +10,7 @@ use kvs_core::env::Background;
 use tokio::time::{sleep, timeout};
 
 use super::error::NodeError;
-use super::layouts::Published;
+use super::layouts::LayoutManager;
 use super::seeds::Seeds;
 use crate::consensus::{Consensus, ProposeError};
 use crate::identity::NodeId;
@@ -31,7 +31,7 @@ const RESOLVE_PAUSE: Duration = Duration::from_secs(5);
 pub(super) async fn find_others(
     mut seeds: Seeds,
     membership: Arc<Membership>,
-    layouts: Arc<Published>,
+    layouts: Arc<LayoutManager>,
     me: NodeId,
 ) {
     let mut seen = membership.subscribe();
@@ -52,7 +52,7 @@ pub(super) async fn find_others(
 /// determine data placement.
 pub(super) struct Announcement {
     pub(super) consensus: Arc<Consensus>,
-    pub(super) layouts: Arc<Published>,
+    pub(super) layouts: Arc<LayoutManager>,
     pub(super) me: Member,
 }
 

@@ -17,7 +17,7 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::freeze::{EMPTY, freeze};
-use super::link::Line;
+use super::link::PeerClient;
 use super::methods::{self, faults};
 use super::service::Dispatcher;
 use crate::consensus::{Admission, Denial};
@@ -35,7 +35,7 @@ const IDENTIFY_ATTEMPTS: usize = 2;
 
 /// Decides whether a layout change needs a rebalance, and rejects changes that would make the ring unavailable.
 pub(super) struct AdmissionControl {
-    pub(super) line: Line,
+    pub(super) client: PeerClient,
     /// Weak, to avoid a reference cycle through the consensus.
     pub(super) dispatcher: Weak<Dispatcher>,
     pub(super) node: NodeId,
@@ -101,7 +101,7 @@ impl AdmissionControl {
             return freeze(&dispatcher, false, &request).await.map_err(|fault| fault.to_string());
         }
         let how = (Channel::Control, methods::FREEZE);
-        let call = self.line.call(member.id, member.address, how, request, ASK_TIMEOUT);
+        let call = self.client.call(member.id, member.address, how, request, ASK_TIMEOUT);
         call.await.map_err(|error| error.to_string())
     }
 
@@ -113,7 +113,7 @@ impl AdmissionControl {
     ) -> Vec<Result<Vec<u8>, CallError>> {
         let how = (Channel::Control, methods::ARRIVALS);
         let probes =
-            members.map(|it| self.line.call(it.id, it.address, how, Vec::new(), ASK_TIMEOUT));
+            members.map(|it| self.client.call(it.id, it.address, how, Vec::new(), ASK_TIMEOUT));
         join_all(probes).await
     }
 
@@ -134,7 +134,7 @@ impl AdmissionControl {
 
     /// Defers replacing `old` with `member` if gossip has seen `old` at another address.
     fn check_not_moved(&self, old: NodeId, member: &Member) -> Result<(), Denial> {
-        match self.line.address(old) {
+        match self.client.address(old) {
             Some(address) if address != member.address => Err(Denial::NotNow(format!(
                 "node {old} has moved from {} to {address}, and hasn't announced that yet",
                 member.address
@@ -148,7 +148,7 @@ impl AdmissionControl {
         let (id, address) = (member.id, member.address);
         let mut last = String::new();
         for _ in 0..IDENTIFY_ATTEMPTS {
-            let found = match timeout(IDENTIFY_TIMEOUT, self.line.transport.look(address)).await {
+            let found = match timeout(IDENTIFY_TIMEOUT, self.client.transport.look(address)).await {
                 Ok(Ok(peer)) => peer.node,
                 Ok(Err(ConnectError::Handshake(
                     HandshakeError::Refused(refusal) | HandshakeError::RefusedByPeer(refusal),
@@ -227,9 +227,13 @@ pub(super) fn check_quorum_possible(layout: &Layout, change: &Change) -> Result<
 
 /// Creates the admission checks that the consensus runs on the leader.
 pub(super) fn admission(
-    line: &Line,
+    client: &PeerClient,
     dispatcher: &Arc<Dispatcher>,
     node: NodeId,
 ) -> Arc<dyn Admission> {
-    Arc::new(AdmissionControl { line: line.clone(), dispatcher: Arc::downgrade(dispatcher), node })
+    Arc::new(AdmissionControl {
+        client: client.clone(),
+        dispatcher: Arc::downgrade(dispatcher),
+        node,
+    })
 }

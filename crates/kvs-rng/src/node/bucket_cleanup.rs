@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::layouts::Published;
+use super::layouts::LayoutManager;
 use crate::bucket_store::{BucketStoreError, BucketStores};
 use crate::identity::NodeId;
 use crate::layout::Layout;
@@ -15,7 +15,7 @@ use crate::peers::Layouts;
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// Runs the cleanup until the node stops.
-pub(super) async fn remove(node: NodeId, layouts: Arc<Published>, bucket_stores: BucketStores) {
+pub(super) async fn remove(node: NodeId, layouts: Arc<LayoutManager>, bucket_stores: BucketStores) {
     let mut cleaned_version = 0;
     loop {
         sleep(PERIOD).await;
@@ -41,7 +41,7 @@ pub(super) async fn remove(node: NodeId, layouts: Arc<Published>, bucket_stores:
 /// Returns whether the cleanup for this layout is complete.
 async fn remove_once(
     node: NodeId,
-    layouts: &Published,
+    layouts: &LayoutManager,
     layout: &Layout,
     bucket_stores: &BucketStores,
 ) -> Result<bool, BucketStoreError> {

@@ -8,10 +8,13 @@
 //! that they run a later release. Once the layout records such a feature, the handshake rejects the first release, and
 //! none of the checks here run again.
 
-use super::admission::AdmissionControl;
+use super::admission::{ASK_TIMEOUT, AdmissionControl};
 use super::methods::faults;
 use crate::consensus::Denial;
+use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Level, Member};
+use crate::log::READS_GROUPS;
+use crate::peers::{PeerError, Peers};
 use crate::transport::CallError;
 
 /// The protocol version of the first release.
@@ -37,6 +40,34 @@ pub(super) fn protocol_min(layout: &Layout) -> u16 {
         Level::BASE => SECOND_RELEASE,
         _ => LEVEL_2,
     }
+}
+
+/// Rejects a log entry that writes to several entities if the replica `node` may run the first release.
+///
+/// A replica that is down, and that this node hasn't connected to since it started, is assumed to run a later release.
+/// Otherwise transactions would fail during any outage. If the assumption is wrong, the replica can't accept the entry
+/// until it is upgraded.
+pub(super) async fn check_supports_transactions(
+    peers: &dyn Peers,
+    layout: &Layout,
+    node: NodeId,
+) -> Result<(), PeerError> {
+    if !allows_first_release(layout) {
+        return Ok(());
+    }
+    match peers.protocol(node) {
+        Some(SECOND_RELEASE..) => return Ok(()),
+        None if !peers.is_up(node) => return Ok(()),
+        // The node may have been upgraded since the last handshake.
+        _ => {}
+    }
+    let reply = peers.call(node, READS_GROUPS, Vec::new(), ASK_TIMEOUT).await;
+    reply.map(drop).map_err(|error| PeerError {
+        sent: false,
+        reason: format!(
+            "replica {node} may run an older release that doesn't support transactions: upgrade that node first ({error})"
+        ),
+    })
 }
 
 impl AdmissionControl {
@@ -80,5 +111,81 @@ impl AdmissionControl {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use async_trait::async_trait;
+
+    use super::*;
+    use crate::hash::Hashing;
+    use crate::identity::ClusterId;
+    use crate::layout::Quorum;
+
+    const NODE: NodeId = NodeId::from_bytes([1; 16]);
+
+    fn layout(level: Level, hashing: Hashing) -> Layout {
+        let member = Member::new(NODE, "ada", ([127, 0, 0, 1], 1).into());
+        let cluster = ClusterId::from_bytes([1; 16]);
+        let layout = Layout::found(cluster, "test", hashing, 8, Quorum::default(), member);
+        layout.unwrap().with_level(level)
+    }
+
+    /// A replica with the protocol version of its last handshake, and the version that it runs now if it is up.
+    struct Replica(Option<u16>, Option<u16>);
+
+    #[async_trait]
+    impl Peers for Replica {
+        async fn call(
+            &self,
+            _: NodeId,
+            _: u16,
+            _: Vec<u8>,
+            _: Duration,
+        ) -> Result<Vec<u8>, PeerError> {
+            match self.1 {
+                Some(SECOND_RELEASE..) => Ok(Vec::new()),
+                _ => Err(PeerError { sent: false, reason: "no reply".to_owned() }),
+            }
+        }
+
+        fn is_up(&self, _: NodeId) -> bool {
+            self.1.is_some()
+        }
+
+        fn protocol(&self, _: NodeId) -> Option<u16> {
+            self.0
+        }
+    }
+
+    #[test]
+    fn the_handshake_accepts_the_releases_that_can_decode_the_layout() {
+        let (tags, no_tags) = (Hashing::default(), Hashing::default().without_groups());
+        assert_eq!(protocol_min(&layout(Level::BASE, no_tags)), 1);
+        assert_eq!(protocol_min(&layout(Level::BASE, tags)), 5);
+        assert_eq!(protocol_min(&layout(Level::V2, no_tags)), 6);
+    }
+
+    #[tokio::test]
+    async fn transactions_wait_for_a_replica_of_the_first_release() {
+        let no_tags = Hashing::default().without_groups();
+        let (base, upgraded) = (layout(Level::BASE, no_tags), layout(Level::V2, no_tags));
+        for (last_seen, running, is_allowed) in [
+            (None, Some(1), false),
+            (Some(1), Some(1), false),
+            (Some(1), None, false),
+            (Some(1), Some(6), true),
+            (None, Some(5), true),
+            (Some(5), None, true),
+            (None, None, true),
+        ] {
+            let replica = Replica(last_seen, running);
+            let checked = check_supports_transactions(&replica, &base, NODE).await;
+            assert_eq!(checked.is_ok(), is_allowed, "{last_seen:?} {running:?}");
+            assert!(check_supports_transactions(&replica, &upgraded, NODE).await.is_ok());
+        }
     }
 }

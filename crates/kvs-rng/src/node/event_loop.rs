@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::compat;
-use super::layouts::Published;
+use super::layouts::LayoutManager;
 use super::peer_incarnations::PeerIncarnations;
 use crate::bucket_store::BucketStores;
 use crate::identity::NodeId;
@@ -25,7 +25,7 @@ pub(super) async fn run(
     node: NodeId,
     transport: Transport,
     membership: Arc<Membership>,
-    layouts: Arc<Published>,
+    layouts: Arc<LayoutManager>,
     bucket_stores: BucketStores,
     incarnations: Arc<PeerIncarnations>,
 ) {

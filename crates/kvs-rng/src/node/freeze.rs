@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::layouts::Published;
+use super::layouts::LayoutManager;
 use super::methods::{faults, not_ready};
 use super::service::{Dispatcher, started};
 use crate::bucket_store::{BucketStoreError, BucketStores};
@@ -79,7 +79,7 @@ fn release(bucket_stores: &BucketStores, frozen: &mut Option<Freeze>) {
 pub(super) async fn watch(
     dispatcher: Arc<Dispatcher>,
     consensus: Arc<Consensus>,
-    layouts: Arc<Published>,
+    layouts: Arc<LayoutManager>,
     bucket_stores: BucketStores,
 ) {
     loop {

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 
 use super::compat;
 use super::gc_messages::{GcReply, GcRequest, GcResponse};
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::methods;
 use super::service::Dispatcher;
 use crate::consensus::Consensus;
@@ -54,10 +54,10 @@ impl Default for CollectionPace {
 /// The background task that drives GC.
 pub(super) struct GarbageCollector {
     pub(super) id: NodeId,
-    pub(super) line: Line,
+    pub(super) client: PeerClient,
     pub(super) dispatcher: Arc<Dispatcher>,
     pub(super) consensus: Arc<Consensus>,
-    pub(super) layouts: Arc<Published>,
+    pub(super) layouts: Arc<LayoutManager>,
     pub(super) pace: CollectionPace,
     /// The write counters of the last GC. They remain valid for members that are down now.
     pub(super) marks: VersionVector,
@@ -176,7 +176,7 @@ impl GarbageCollector {
         }
         let how = (Channel::Control, methods::COLLECTION);
         let body = methods::encode(&request).ok()?;
-        let call = self.line.call(member.id, member.address, how, body, ASK_TIMEOUT);
+        let call = self.client.call(member.id, member.address, how, body, ASK_TIMEOUT);
         methods::decode(&call.await.ok()?).ok()
     }
 }

@@ -35,7 +35,7 @@ const NAME: &[u8] = b"node/entered";
 const VERSION: u8 = 1;
 
 /// Tracks the newest committed layout, and the layout that this node has applied.
-pub(super) struct Published {
+pub(super) struct LayoutManager {
     consensus: Arc<Consensus>,
     newest: watch::Receiver<Option<Arc<Layout>>>,
     entered: watch::Sender<Option<Arc<Layout>>>,
@@ -51,7 +51,7 @@ pub(super) struct Published {
     joint_duration: Histogram,
 }
 
-impl Published {
+impl LayoutManager {
     /// Starts with the newest stored layout. Call [`begin`](Self::begin) to apply it.
     pub(super) fn new(consensus: Arc<Consensus>, replica: Replica, store: &Store) -> Self {
         let newest = consensus.layout();
@@ -300,7 +300,7 @@ fn key() -> Vec<u8> {
 }
 
 #[async_trait]
-impl Layouts for Published {
+impl Layouts for LayoutManager {
     fn current(&self) -> Option<Arc<Layout>> {
         self.entered.borrow().clone()
     }

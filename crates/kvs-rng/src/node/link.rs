@@ -1,4 +1,4 @@
-//! The way to other nodes: what the parts of a node need, over one transport.
+//! Adapts the transport to the traits through which the node's components call other nodes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,28 +7,27 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::watch;
 
-use super::{methods, relay};
+use super::{compat, methods, relay};
 use crate::consensus::{self, LinkError};
 use crate::coordinator::message;
 use crate::identity::NodeId;
 use crate::membership::{Members, Membership};
-use crate::peers::{PeerError, Peers};
+use crate::peers::{Layouts, PeerError, Peers};
 use crate::transport::{CallError, Channel, Fault, Target, Transport};
 
-/// Requests to other nodes, wherever they are by now: gossip knows where one has moved to before the
-/// layout says so.
+/// Calls other nodes by id. It prefers the address from gossip, which learns of a new address before the layout does.
 #[derive(Clone)]
-pub(super) struct Line {
+pub(super) struct PeerClient {
     pub(super) transport: Transport,
     seen: watch::Receiver<Arc<Members>>,
 }
 
-impl Line {
+impl PeerClient {
     pub(super) fn new(transport: &Transport, membership: &Membership) -> Self {
         Self { transport: transport.clone(), seen: membership.subscribe() }
     }
 
-    /// Where a node says that it is, if it seems to be up.
+    /// Returns a node's address according to gossip, or `None` if it appears to be down.
     pub(super) fn address(&self, node: NodeId) -> Option<SocketAddr> {
         self.seen.borrow().get(&node).map(|seen| seen.address)
     }
@@ -54,8 +53,8 @@ impl Line {
     }
 }
 
-/// Carries the requests of the consensus.
-pub(super) struct Link(pub(super) Line);
+/// Carries the layout's Raft messages.
+pub(super) struct Link(pub(super) PeerClient);
 
 #[async_trait]
 impl consensus::Link for Link {
@@ -81,8 +80,8 @@ impl consensus::Link for Link {
     }
 }
 
-/// Whether a request to a bucket_store may have been carried out. One that is refused as a whole was not: the node is starting,
-/// or its release doesn't know the request.
+/// Returns whether a request to a bucket store may have been executed. An ordinary fault means that it was not, for
+/// example because the node is starting or doesn't know the method.
 fn may_have_run(error: &CallError) -> bool {
     match error {
         CallError::NotSent { .. } => false,
@@ -91,10 +90,10 @@ fn may_have_run(error: &CallError) -> bool {
     }
 }
 
-/// Carries the requests of coordinators to replicas.
+/// Carries the requests of coordinators and logs to other replicas.
 pub(super) struct Replicas {
-    pub(super) line: Line,
-    pub(super) layouts: Arc<super::layouts::Published>,
+    pub(super) client: PeerClient,
+    pub(super) layouts: Arc<super::layouts::LayoutManager>,
 }
 
 #[async_trait]
@@ -113,16 +112,23 @@ impl Peers for Replicas {
             message::PAGE | message::DIGESTS | message::SUMS | message::ROWS_BUT => Channel::Bulk,
             _ => Channel::Control,
         };
-        let answer = self.line.call(to, address, (channel, method), body, deadline).await;
+        let answer = self.client.call(to, address, (channel, method), body, deadline).await;
         answer.map_err(|error| PeerError { sent: may_have_run(&error), reason: error.to_string() })
     }
 
     fn is_up(&self, node: NodeId) -> bool {
-        self.line.address(node).is_some()
+        self.client.address(node).is_some()
     }
 
     fn protocol(&self, node: NodeId) -> Option<u16> {
-        self.line.transport.protocol(node)
+        self.client.transport.protocol(node)
+    }
+
+    async fn check_supports_transactions(&self, node: NodeId) -> Result<(), PeerError> {
+        match self.layouts.current() {
+            Some(layout) => compat::check_supports_transactions(self, &layout, node).await,
+            None => Ok(()),
+        }
     }
 }
 
@@ -132,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_has_refused_may_be_asked_elsewhere() {
+    fn a_rejected_request_may_be_retried_elsewhere() {
         let to = ([127, 0, 0, 1], 1).into();
         let of = |code| CallError::Fault { to, fault: Fault::new(code, "") };
         for code in [faults::NOT_READY, faults::NO_METHOD, faults::REFUSED] {

@@ -116,7 +116,7 @@ pub struct Node {
     transport: Transport,
     membership: Arc<Membership>,
     consensus: Arc<Consensus>,
-    layouts: Arc<layouts::Published>,
+    layouts: Arc<layouts::LayoutManager>,
     replica: Replica,
     ring: Ring,
     logs: Logs,

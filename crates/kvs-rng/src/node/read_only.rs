@@ -15,8 +15,8 @@ use futures_util::future::{join, join_all, try_join_all};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::admission::ASK_TIMEOUT;
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::methods;
 use super::service::{Dispatcher, started};
 use super::{Node, refused};
@@ -66,9 +66,9 @@ impl Node {
     /// [`ProposeError::NotNow`] if a member doesn't block writes in time, in which case writes resume.
     pub async fn stop_writes(&self, id: u64, saver: &str) -> Result<(), ProposeError> {
         let layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
-        let line = &Line::new(&self.transport, &self.membership);
+        let client = &PeerClient::new(&self.transport, &self.membership);
         let asked = self.others(&layout).map(|member| async move {
-            let answer = ask(line, member, ASK_TIMEOUT).await;
+            let answer = ask(client, member, ASK_TIMEOUT).await;
             (!matches!(answer, Ok(_) | Err(CallError::Fault { .. }))).then_some(member.id)
         });
         let absent: BTreeSet<NodeId> = join_all(asked).await.into_iter().flatten().collect();
@@ -85,7 +85,7 @@ impl Node {
             stopped.saver().is_some_and(|saver| saver.absent.contains(&member.id))
         };
         let others = self.others(&stopped).filter(|member| !is_absent(member));
-        let others = try_join_all(others.map(|it| wait_until_blocked(line, it, version, until)));
+        let others = try_join_all(others.map(|it| wait_until_blocked(client, it, version, until)));
         let here = async {
             self.layouts.reach(version).await;
             writes_ended(&self.bucket_stores).await;
@@ -133,9 +133,9 @@ impl Node {
 }
 
 /// Asks a member for its layout version. See [`methods::STOPPED`].
-async fn ask(line: &Line, member: &Member, deadline: Duration) -> Result<u64, CallError> {
+async fn ask(client: &PeerClient, member: &Member, deadline: Duration) -> Result<u64, CallError> {
     let how = (Channel::Control, methods::STOPPED);
-    let answer = line.call(member.id, member.address, how, Vec::new(), deadline).await?;
+    let answer = client.call(member.id, member.address, how, Vec::new(), deadline).await?;
     // Treat an invalid reply as version 0, which no caller waits for.
     Ok(methods::decode(&answer).unwrap_or_default())
 }
@@ -175,14 +175,14 @@ fn has_majorities(layout: &Layout, absent: &BTreeSet<NodeId>) -> bool {
 /// # Errors
 /// The member's name, on timeout.
 async fn wait_until_blocked(
-    line: &Line,
+    client: &PeerClient,
     member: &Member,
     version: u64,
     until: Instant,
 ) -> Result<(), String> {
     loop {
         let left = until.saturating_duration_since(Instant::now());
-        match ask(line, member, left).await {
+        match ask(client, member, left).await {
             Ok(entered) if entered >= version => return Ok(()),
             _ if left <= PAUSE => return Err(member.name.clone()),
             _ => sleep(PAUSE).await,
@@ -194,7 +194,7 @@ async fn wait_until_blocked(
 pub(super) async fn watch(
     node: NodeId,
     consensus: Arc<Consensus>,
-    layouts: Arc<Published>,
+    layouts: Arc<LayoutManager>,
     silence_max: Duration,
 ) {
     let mut seen: Option<(u64, Instant)> = None;

@@ -10,8 +10,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::methods;
 use super::service::Dispatcher;
 use crate::consensus::{Consensus, ProposeError};
@@ -44,10 +44,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The background task that drives a rebalance.
 pub(super) struct Rebalancer {
     pub(super) id: NodeId,
-    pub(super) line: Line,
+    pub(super) client: PeerClient,
     pub(super) dispatcher: Arc<Dispatcher>,
     pub(super) consensus: Arc<Consensus>,
-    pub(super) layouts: Arc<Published>,
+    pub(super) layouts: Arc<LayoutManager>,
     pub(super) logs: Logs,
 }
 
@@ -137,7 +137,7 @@ impl Rebalancer {
             return Arrivals::of(&self.dispatcher).await.ok();
         }
         let how = (Channel::Control, methods::ARRIVALS);
-        let call = self.line.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT);
+        let call = self.client.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT);
         methods::decode(&call.await.ok()?).ok()
     }
 

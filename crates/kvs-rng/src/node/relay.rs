@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::methods::{self, faults};
 use super::service::{Dispatcher, started};
 use crate::bytes::Bytes;
@@ -105,8 +105,8 @@ fn outcome(
 
 /// Forwards the requests of other nodes.
 pub(super) struct Relay {
-    pub(super) line: Line,
-    pub(super) layouts: Arc<Published>,
+    pub(super) client: PeerClient,
+    pub(super) layouts: Arc<LayoutManager>,
 }
 
 impl Relay {
@@ -115,13 +115,14 @@ impl Relay {
         let Request { to, method, deadline_ms, body } =
             methods::decode(&request).map_err(refused)?;
         drop(request);
-        let address = self.line.address(to).or_else(|| self.layouts.address(to));
+        let address = self.client.address(to).or_else(|| self.layouts.address(to));
         let address = address.ok_or_else(|| refused(format!("{to} is not a member")))?;
         let target = Target { id: Some(to), address };
         let Peer { node, incarnation, address, channel, .. } = *origin;
         let forwarded = methods::encode(&Forwarded { node, incarnation, address, method, body })?;
         let deadline = Duration::from_millis(deadline_ms).min(DEADLINE_MAX);
-        let call = self.line.transport.call(target, channel, methods::RELAYED, forwarded, deadline);
+        let call =
+            self.client.transport.call(target, channel, methods::RELAYED, forwarded, deadline);
         let reply = match call.await {
             Ok(answer) => Reply::Answer(Bytes(answer)),
             Err(CallError::Fault { fault: Fault { code, message }, .. }) => {

@@ -33,9 +33,9 @@ impl AdmissionControl {
         // Applying the change reports an unknown member.
         let Some(gone) = layout.member(node) else { return Ok(()) };
         // Use a new connection, since the pool backs off after a failure.
-        let address = self.line.address(node).unwrap_or(gone.address);
+        let address = self.client.address(node).unwrap_or(gone.address);
         let answers = node == self.node
-            || timeout(ASK_TIMEOUT, self.line.transport.look(address))
+            || timeout(ASK_TIMEOUT, self.client.transport.look(address))
                 .await
                 .is_ok_and(|peer| peer.is_ok_and(|peer| peer.node == node));
         if answers {
@@ -89,7 +89,7 @@ impl AdmissionControl {
                 .is_some_and(|dispatcher| is_whole(&dispatcher).unwrap_or(false)));
         }
         let how = (Channel::Control, methods::WHOLE);
-        let call = self.line.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT);
+        let call = self.client.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT);
         Ok(methods::decode(&call.await?).unwrap_or(false))
     }
 }

@@ -24,8 +24,8 @@ use metrics::gauge;
 use tokio::time::sleep;
 
 use super::gc_messages::{GcReply, GcRequest, GcResponse};
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::methods;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Level, Member};
@@ -149,8 +149,8 @@ impl Clock for RingClock {
 pub(super) struct ClockMonitor {
     pub(super) id: NodeId,
     pub(super) clock: Arc<RingClock>,
-    pub(super) line: Line,
-    pub(super) layouts: Arc<Published>,
+    pub(super) client: PeerClient,
+    pub(super) layouts: Arc<LayoutManager>,
     /// The members whose skew has been logged.
     pub(super) skewed: BTreeSet<NodeId>,
 }
@@ -178,7 +178,7 @@ impl ClockMonitor {
         let members = layout.members();
         let others = members.range(self.id..).chain(members.range(..self.id));
         let others = others.filter(|(id, _)| **id != self.id).map(|(_, member)| member);
-        let asked = others.filter(|it| asks_down_members || self.line.address(it.id).is_some());
+        let asked = others.filter(|it| asks_down_members || self.client.address(it.id).is_some());
         let this = &*self;
         let answers = asked.take(CLOCKS_MAX - 1).map(|member| async move {
             Some((member.id, this.read(member, layout.level()).await?))
@@ -200,7 +200,7 @@ impl ClockMonitor {
     async fn read(&self, member: &Member, level: Level) -> Option<Reading> {
         let call = |method, body| {
             let how = (Channel::Control, method);
-            self.line.call(member.id, member.address, how, body, ROUND_TRIP_MAX)
+            self.client.call(member.id, member.address, how, body, ROUND_TRIP_MAX)
         };
         let asked = self.clock.since_boot();
         let time_ms = if level >= Level::V2 {

@@ -10,8 +10,8 @@ use futures_util::future::join_all;
 use metrics::gauge;
 use tokio::time::{Instant, sleep};
 
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::service::Dispatcher;
 use super::{methods, relay};
 use crate::identity::NodeId;
@@ -34,9 +34,9 @@ type Located = (NodeId, SocketAddr);
 /// Keeps the transport's relays up to date.
 pub(super) struct RouteFinder {
     pub(super) id: NodeId,
-    pub(super) line: Line,
+    pub(super) client: PeerClient,
     pub(super) dispatcher: Arc<Dispatcher>,
-    pub(super) layouts: Arc<Published>,
+    pub(super) layouts: Arc<LayoutManager>,
 }
 
 /// Tracks how long a member has been reached through a relay.
@@ -57,7 +57,7 @@ impl RouteFinder {
                 false => BTreeMap::new(),
             };
             self.report(&layout, &relays, &mut detours);
-            self.line.transport.set_relays(relays);
+            self.client.transport.set_relays(relays);
             if let Some(logs) = self.dispatcher.logs.get() {
                 logs.set_isolated(self.is_isolated(&layout));
             }
@@ -67,13 +67,13 @@ impl RouteFinder {
     /// Returns the other members that are up.
     fn others(&self, layout: &Layout) -> Vec<Located> {
         let others = layout.members().keys().filter(|id| **id != self.id);
-        others.filter_map(|id| Some((*id, self.line.address(*id)?))).collect()
+        others.filter_map(|id| Some((*id, self.client.address(*id)?))).collect()
     }
 
     /// Returns whether this node needs other replicas, and can connect to none of those that are up.
     fn is_isolated(&self, layout: &Layout) -> bool {
         let others = self.others(layout);
-        let has_failed = |(_, address): &Located| self.line.transport.has_failed(*address);
+        let has_failed = |(_, address): &Located| self.client.transport.has_failed(*address);
         layout.quorum().n > 1 && !others.is_empty() && others.iter().all(has_failed)
     }
 
@@ -81,7 +81,8 @@ impl RouteFinder {
     async fn relays(&self, layout: &Layout, round: usize) -> BTreeMap<NodeId, Target> {
         let up = self.others(layout).into_iter();
         let (cut, mut direct): (Vec<_>, Vec<_>) = up.partition(|(id, address)| {
-            self.line.transport.has_failed(*address) || self.line.transport.relay_to(*id).is_some()
+            self.client.transport.has_failed(*address)
+                || self.client.transport.relay_to(*id).is_some()
         });
         // The next round tries other candidates.
         let first = round.wrapping_mul(CANDIDATES_MAX).checked_rem(direct.len()).unwrap_or(0);
@@ -95,7 +96,7 @@ impl RouteFinder {
 
     /// Returns the relay for `member`, or `None` if it needs none or no relay can reach it.
     async fn find(&self, member: Located, candidates: &[Target]) -> Option<Target> {
-        let (transport, (id, address)) = (&self.line.transport, member);
+        let (transport, (id, address)) = (&self.client.transport, member);
         if transport.peer(address, Channel::Control, PROBE_TIMEOUT).await.is_ok() {
             return None;
         }
@@ -114,7 +115,7 @@ impl RouteFinder {
 
     async fn probe(&self, relay: Target, member: Located) -> Result<Vec<u8>, CallError> {
         let how = (Channel::Control, methods::CLOCK);
-        relay::call(&self.line.transport, relay, member, how, Vec::new(), PROBE_TIMEOUT).await
+        relay::call(&self.client.transport, relay, member, how, Vec::new(), PROBE_TIMEOUT).await
     }
 
     fn report(

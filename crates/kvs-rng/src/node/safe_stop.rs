@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::Node;
-use super::link::Line;
+use super::link::PeerClient;
 use super::methods;
 use super::service::{Dispatcher, started};
 use crate::bucket_store::BucketStores;
@@ -143,9 +143,9 @@ impl Node {
                 Backlog::of(&self.bucket_stores, &self.logs, self.ring.coordinator()).await,
             );
         }
-        let line = Line::new(&self.transport, &self.membership);
-        let (address, how) = (line.address(member.id)?, (Channel::Control, methods::BACKLOG));
-        let answer = line.call(member.id, address, how, Vec::new(), ASK_TIMEOUT).await;
+        let client = PeerClient::new(&self.transport, &self.membership);
+        let (address, how) = (client.address(member.id)?, (Channel::Control, methods::BACKLOG));
+        let answer = client.call(member.id, address, how, Vec::new(), ASK_TIMEOUT).await;
         methods::decode(&answer.ok()?).ok()
     }
 }

@@ -15,7 +15,7 @@ use kvs_core::Key;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use super::link::Line;
+use super::link::PeerClient;
 use super::methods::{self, faults};
 use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
@@ -83,7 +83,7 @@ fn decode_reply(bytes: &[u8]) -> Result<Option<LastWrite>, String> {
 
 /// The stale-directory check, with the peers that have not answered yet.
 pub(super) struct StaleDirectoryCheck {
-    line: Line,
+    client: PeerClient,
     replica: Replica,
     incarnations: Arc<PeerIncarnations>,
     own: OwnIncarnations,
@@ -93,7 +93,7 @@ pub(super) struct StaleDirectoryCheck {
 impl StaleDirectoryCheck {
     /// Prepares to ask all other members of `layout`.
     pub(super) fn new(
-        line: &Line,
+        client: &PeerClient,
         replica: &Replica,
         incarnations: &Arc<PeerIncarnations>,
         own: OwnIncarnations,
@@ -101,7 +101,7 @@ impl StaleDirectoryCheck {
     ) -> Self {
         let others = layout.members().values().filter(|member| member.id != replica.node());
         Self {
-            line: line.clone(),
+            client: client.clone(),
             replica: replica.clone(),
             incarnations: incarnations.clone(),
             own,
@@ -144,7 +144,7 @@ impl StaleDirectoryCheck {
         let (channel, method) = (Channel::Control, methods::LAST_WRITE);
         let request = self.own.encode().map_err(|error| error.to_string())?;
         let (id, address) = (member.id, member.address);
-        let call = self.line.call(id, address, (channel, method), request, ASK_TIMEOUT);
+        let call = self.client.call(id, address, (channel, method), request, ASK_TIMEOUT);
         match call.await {
             Ok(answer) => decode_reply(&answer),
             Err(CallError::Fault { fault, .. }) if fault.code == faults::OLD_FOLDER => {

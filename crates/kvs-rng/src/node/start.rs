@@ -15,8 +15,8 @@ use super::gc::GarbageCollector;
 use super::health::Health;
 use super::identity::Identity;
 use super::join::Joiner;
-use super::layouts::Published;
-use super::link::{Line, Link, Replicas};
+use super::layouts::LayoutManager;
+use super::link::{Link, PeerClient, Replicas};
 use super::own_incarnations::OwnIncarnations;
 use super::peer_incarnations::PeerIncarnations;
 use super::rebalancer::Rebalancer;
@@ -109,22 +109,22 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     )
     .await?;
     let membership = Arc::new(membership);
-    let line = Line::new(&transport, &membership);
+    let client = PeerClient::new(&transport, &membership);
     let consensus = Consensus::start_on(
         consensus::Disk::new(store).with_patience(config.disk_patience),
         id,
-        Arc::new(Link(line.clone())),
-        admission::admission(&line, &dispatcher, id),
+        Arc::new(Link(client.clone())),
+        admission::admission(&client, &dispatcher, id),
         &config.env,
         config.consensus.clone(),
     )
     .await?;
     let consensus = Arc::new(consensus);
-    let layouts = Arc::new(Published::new(consensus.clone(), replica.clone(), store));
+    let layouts = Arc::new(LayoutManager::new(consensus.clone(), replica.clone(), store));
     // These are the only calls that set them.
     let _ = dispatcher.consensus.set(consensus.clone());
     let _ = dispatcher.clock.set(ring_clock.clone());
-    let _ = dispatcher.relay.set(Relay { line: line.clone(), layouts: layouts.clone() });
+    let _ = dispatcher.relay.set(Relay { client: client.clone(), layouts: layouts.clone() });
     let _ = dispatcher.replica.set(replica.clone());
     let _ = dispatcher.incarnations.set(incarnations.clone());
 
@@ -136,7 +136,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let seeds = || Seeds::new(config.join.clone(), config.network.clone());
     let routes = RouteFinder {
         id,
-        line: line.clone(),
+        client: client.clone(),
         dispatcher: dispatcher.clone(),
         layouts: layouts.clone(),
     };
@@ -146,7 +146,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         let finding = address_change::find_others(seeds(), membership.clone(), layouts.clone(), id);
         background.push(Background::run(finding));
     }
-    let peers = Arc::new(Replicas { line: line.clone(), layouts: layouts.clone() });
+    let peers = Arc::new(Replicas { client: client.clone(), layouts: layouts.clone() });
     let hints = Hints::open(store).await?;
     let coordinator = Coordinator::new(
         id,
@@ -161,7 +161,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let own = OwnIncarnations::begin(store, identity.incarnation, &config.env).await?;
     let mut stale_check = layouts
         .current()
-        .map(|layout| StaleDirectoryCheck::new(&line, &replica, &incarnations, own, &layout));
+        .map(|layout| StaleDirectoryCheck::new(&client, &replica, &incarnations, own, &layout));
     if let Some(stale_check) = &mut stale_check {
         stale_check.ask().await;
     }
@@ -182,7 +182,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
         node: id,
         store: store.clone(),
         env: config.env.clone(),
-        line: line.clone(),
+        client: client.clone(),
         layouts: layouts.clone(),
         replica: replica.clone(),
         logs: logs.clone(),
@@ -192,7 +192,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     let _ = dispatcher.snapshots.set(snapshots.clone());
     let rebalancer = Rebalancer {
         id,
-        line: line.clone(),
+        client: client.clone(),
         dispatcher: dispatcher.clone(),
         consensus: consensus.clone(),
         layouts: layouts.clone(),
@@ -200,7 +200,7 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     };
     let collector = GarbageCollector {
         id,
-        line: line.clone(),
+        client: client.clone(),
         dispatcher: dispatcher.clone(),
         consensus: consensus.clone(),
         layouts: layouts.clone(),
@@ -275,7 +275,8 @@ pub(super) async fn start(store: &Store, mut config: NodeConfig) -> Result<Node,
     }
 
     let skewed = BTreeSet::new();
-    let mut clocks = ClockMonitor { id, clock: ring_clock, line, layouts: layouts.clone(), skewed };
+    let mut clocks =
+        ClockMonitor { id, clock: ring_clock, client, layouts: layouts.clone(), skewed };
     clocks.start(&layout).await;
     background.push(Background::run(clocks.run()));
 
@@ -317,7 +318,7 @@ async fn open_logs(
     identity: &Identity,
     replica: &Replica,
     peers: Arc<Replicas>,
-    layouts: Arc<Published>,
+    layouts: Arc<LayoutManager>,
 ) -> Result<Logs, NodeError> {
     let replica = replica.clone();
     // A replica that is catching up still has every write that it acknowledged.

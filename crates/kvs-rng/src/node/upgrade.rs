@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::admission::ASK_TIMEOUT;
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::methods::{self, faults};
 use super::{CHANGE_TIMEOUT, ENTER_MAX, Node, refused};
 use crate::consensus::{Consensus, ProposeError};
@@ -75,12 +75,12 @@ impl Node {
     /// # Errors
     /// [`ProposeError::Refused`] if a member is down or runs an older release; others if there is no consensus.
     pub async fn upgrade(&self) -> Result<Arc<Layout>, ProposeError> {
-        let line = Line::new(&self.transport, &self.membership);
+        let client = PeerClient::new(&self.transport, &self.membership);
         let mut layout = self.layout().ok_or_else(|| refused("there is no layout yet"))?;
         for _ in 0..ATTEMPTS_MAX {
             if layout.level() < Level::LATEST {
                 let others = layout.members().values().filter(|member| member.id != self.id);
-                try_join_all(others.map(|member| check_supports_latest(&line, member))).await?;
+                try_join_all(others.map(|member| check_supports_latest(&client, member))).await?;
                 layout = match self.consensus.upgrade(layout.version(), CHANGE_TIMEOUT).await {
                     Err(ProposeError::Refused { layout: Some(newer), .. }) if newer != layout => {
                         newer
@@ -101,7 +101,7 @@ impl Node {
     /// example.
     pub async fn releases(&self) -> BTreeMap<NodeId, Release> {
         let Some(layout) = self.layout() else { return BTreeMap::new() };
-        let line = &Line::new(&self.transport, &self.membership);
+        let client = &PeerClient::new(&self.transport, &self.membership);
         let up = &self.membership.members();
         let cached = &self.releases.lock().clone();
         let others = layout.members().values().filter(|member| member.id != self.id);
@@ -109,7 +109,7 @@ impl Node {
             let incarnation = up.get(&member.id)?.incarnation;
             let release = match cached.get(&member.id) {
                 Some((asked, release)) if *asked == incarnation => release.clone(),
-                _ => ask(line, member).await.ok()?,
+                _ => ask(client, member).await.ok()?,
             };
             Some((member.id, (incarnation, release)))
         });
@@ -120,9 +120,9 @@ impl Node {
     }
 }
 
-async fn check_supports_latest(line: &Line, member: &Member) -> Result<(), ProposeError> {
+async fn check_supports_latest(client: &PeerClient, member: &Member) -> Result<(), ProposeError> {
     let name = &member.name;
-    match ask(line, member).await {
+    match ask(client, member).await {
         Ok(release) if release.level >= Level::LATEST => Ok(()),
         Ok(Release { level, .. }) => Err(refused(format!(
             "{name} runs a release that only supports feature level {level}: upgrade that node first"
@@ -135,9 +135,9 @@ async fn check_supports_latest(line: &Line, member: &Member) -> Result<(), Propo
     }
 }
 
-async fn ask(line: &Line, member: &Member) -> Result<Release, String> {
+async fn ask(client: &PeerClient, member: &Member) -> Result<Release, String> {
     let how = (Channel::Control, methods::RELEASE);
-    match line.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT).await {
+    match client.call(member.id, member.address, how, Vec::new(), ASK_TIMEOUT).await {
         Ok(answer) => methods::decode(&answer).map_err(|error| error.to_string()),
         Err(CallError::Fault { fault, .. }) if fault.code == faults::NO_METHOD => {
             Ok(Release::without_levels())
@@ -150,7 +150,7 @@ async fn ask(line: &Line, member: &Member) -> Result<Release, String> {
 pub(super) async fn upgrade_if_only_member(
     node: NodeId,
     consensus: &Consensus,
-    layouts: &Published,
+    layouts: &LayoutManager,
 ) {
     let Some(layout) = layouts.current() else { return };
     if layout.level() == Level::LATEST || !layout.members().keys().eq([&node]) {
@@ -163,7 +163,7 @@ pub(super) async fn upgrade_if_only_member(
 }
 
 /// Repeats [`upgrade_if_only_member`] until the ring is at the latest level.
-pub(super) async fn watch(node: NodeId, consensus: Arc<Consensus>, layouts: Arc<Published>) {
+pub(super) async fn watch(node: NodeId, consensus: Arc<Consensus>, layouts: Arc<LayoutManager>) {
     while layouts.current().is_none_or(|layout| layout.level() < Level::LATEST) {
         sleep(CHECK_PERIOD).await;
         upgrade_if_only_member(node, &consensus, &layouts).await;

@@ -268,7 +268,7 @@ fn an_owner_without_room_leaves_its_entities_to_others() {
     let ballast = disk.fill();
     add(50_000, 10);
     let full = cluster[2].log();
-    assert!(full.contains("can't be written"), "nothing of it in the log:\n{full}");
+    assert!(full.contains("can't write its logs"), "nothing of it in the log:\n{full}");
 
     std::fs::remove_file(ballast).unwrap();
     if cluster[2].runs() {

@@ -1,35 +1,34 @@
-//! What is committed, on its way among the rows.
+//! Checkpoints: applying committed entries to the stored rows.
 //!
-//! It is in the log already, on disk and in memory, and all reads see it there. So the rows may follow
-//! later: once it is many bytes, when the bucket is at rest, or before its entries are trimmed. Then each row
-//! is written once, however often it was changed since; and the log needs one row for each command. After a
-//! crash the owner tells again what is committed. (A checkpoint, as in Haerder and Reuter, *Principles of
-//! Transaction-Oriented Database Recovery*, 1983.)
+//! Committed writes are in the log, on disk and in memory, and reads see them there. So they are applied lazily: once
+//! they are large, when the bucket is idle, or before their entries are trimmed. Each row is then written once, however
+//! often it changed, and a command costs only its log entry. After a crash, the owner sends the commit index again.
+//! (See Haerder and Reuter, *Principles of Transaction-Oriented Database Recovery*, 1983.)
 //!
-//! A bucket without other replicas commits whatever is on this disk, and has nobody to send entries to. Those that it has
-//! all the same, as when the store has to wait, are not stored: their writes go among the rows
-//! [at once](State::apply_at_once).
+//! In a single-replica bucket, whatever is on disk is committed, and no entries need to be sent. If such a bucket
+//! appends entries anyway, for example because the store would block, they are not stored: their writes are [applied
+//! immediately](State::apply_at_once).
 
 use super::State;
 use crate::log::disk::writes::Writes;
 use crate::log::entry::{Entry, Position};
 
-/// More bytes than this don't wait.
+/// More unapplied bytes than this trigger a checkpoint.
 const BYTES_MAX: usize = 16 << 10;
 
-/// What the next checkpoint puts among the rows.
+/// The committed writes that the next checkpoint applies.
 #[derive(Default)]
 pub(crate) struct Checkpoint {
-    /// In the order of their entries.
+    /// In log order.
     apply: Vec<Writes>,
     bytes: usize,
     has_flush: bool,
-    /// The last entry that is committed.
+    /// The commit index.
     upto: u64,
 }
 
 impl State {
-    /// All entries up to `upto` are committed. Gives how many commands that are new.
+    /// Advances the commit index to `upto`, and returns the number of newly committed commands.
     pub(crate) fn commit(&mut self, upto: u64) -> usize {
         let next = &mut self.checkpoint;
         let mut commands = 0;
@@ -46,17 +45,17 @@ impl State {
         commands
     }
 
-    /// Whether something is committed that is not on its way among the rows.
+    /// Returns whether any committed entry is not in a checkpoint yet.
     pub(crate) fn wants_checkpoint(&self) -> bool {
         self.checkpoint.upto > self.head.commit
     }
 
-    /// Whether it should not wait: it is large, or has a flush, which commands wait for.
+    /// Returns whether the checkpoint is urgent: it is large, or contains a flush that commands are waiting for.
     pub(crate) fn needs_checkpoint(&self) -> bool {
         self.checkpoint.bytes > BYTES_MAX || self.checkpoint.has_flush
     }
 
-    /// Moves the head to all that is committed, and gives what has to be written with it.
+    /// Advances the head to the commit index, and returns the writes to store together with it.
     pub(crate) fn take_checkpoint(&mut self) -> Vec<Writes> {
         let Checkpoint { apply, upto, .. } = std::mem::take(&mut self.checkpoint);
         self.head.commit = upto;
@@ -72,7 +71,7 @@ impl State {
         apply
     }
 
-    /// Moves the floor of what is stored to `floor`, if that is beyond it. Gives the entries that are to go.
+    /// Raises the stored floor to `floor`, and returns the range of entries to delete.
     pub(crate) fn trim(&mut self, floor: Position) -> Option<(u64, u64)> {
         let before = self.head.floor.seq;
         (floor.seq > before).then(|| {
@@ -81,7 +80,8 @@ impl State {
         })
     }
 
-    /// What `entries` write, if that goes among the rows at once: no entry is stored, and none has to be.
+    /// Returns the writes of `entries` if they can be applied without storing an entry. That needs a single replica and
+    /// an empty stored log.
     pub(crate) fn apply_at_once(&mut self, entries: &[Entry<Writes>]) -> Option<Vec<Writes>> {
         let last = entries.last()?.position;
         if self.head.floor.seq < self.last || !self.core.is_alone() {

@@ -1,4 +1,4 @@
-//! One bucket's log at this node: its core, and what is on its way around it.
+//! The in-memory state of one bucket's log: its state machine, and its in-flight writes and requests.
 
 mod checkpoint;
 mod overlay;
@@ -28,34 +28,35 @@ pub(crate) use checkpoint::Checkpoint;
 pub(crate) use overlay::Overlay;
 pub(crate) use unlogged::Unlogged;
 pub use usage::HELD_BYTES_MAX;
-pub(crate) use usage::{HeldByAll, HeldByOne};
+pub(crate) use usage::{LogUsage, NodeUsage};
 
-/// A bucket that has been used since the node started.
+/// The log of a bucket that has been used since the node started.
 pub(crate) struct BucketLog {
     pub(crate) id: Bucket,
     state: Mutex<State>,
     pub(crate) progress: WatchCell<Progress>,
-    /// Whether the core serves, and is a majority by itself. Commands ask without the lock, which a write to disk may hold.
+    /// Whether this node is the serving owner and a majority on its own. Commands read it without the lock, which a
+    /// disk write may hold.
     is_majority: AtomicBool,
-    /// Whether the core [commits by writing](Core::commits_by_writing), for the same.
-    is_at_rest: AtomicBool,
-    /// The hash of the last entity whose turn a command found taken.
+    /// A lock-free copy of [`Core::commits_by_writing`].
+    is_idle: AtomicBool,
+    /// The hash of the last entity whose lock was contended.
     contended: AtomicU64,
-    /// Commands that wait here for their turn or their outcome.
+    /// The number of commands that are waiting for a lock or an outcome.
     pub(crate) commands: AtomicUsize,
-    /// Who was asked last whether it owns the bucket, when, and what it said.
-    pub(crate) said: tokio::sync::Mutex<Option<(NodeId, Instant, bool)>>,
-    /// Ends a long pause between ticks.
+    /// The last ownership probe: the node that was asked, the time, and its reply.
+    pub(crate) last_probe: tokio::sync::Mutex<Option<(NodeId, Instant, bool)>>,
+    /// Wakes the ticker from a long pause.
     pub(crate) wake: Notify,
 }
 
-/// What others wait for.
+/// The state changes that other tasks wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) role: Role,
-    /// The last changes of the core that are on disk.
+    /// The number of the core's last change that is on disk.
     pub(crate) persisted: u64,
-    /// The last entry that is among the rows on disk.
+    /// The last entry that is applied to the stored rows.
     pub(crate) applied: u64,
     /// The generation of the rows.
     pub(crate) generation: u8,
@@ -63,75 +64,76 @@ pub(crate) struct Progress {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Somebody else owns it, or nobody.
+    /// Another node owns the bucket, or none does.
     Replica {
-        /// Under this epoch this node was last refused.
+        /// The epoch that last rejected this node.
         refused_by: Option<Epoch>,
     },
-    /// A take-over has begun.
+    /// A take-over is in progress.
     Trying,
-    /// This node owns it. Its rows are up to date once the entry `ready` is among them.
+    /// This node owns the bucket. Its rows are up to date once the entry `ready` is applied.
     Serving { epoch: Epoch, ready: u64 },
-    /// A write of it failed: what is on disk has to be read again.
+    /// A disk write failed, so the log must be reloaded.
     Dead,
 }
 
-/// Behind the lock.
+/// The state that the bucket's lock protects.
 pub(crate) struct State {
     pub(crate) core: Core<Writes>,
     pub(crate) voters: Voters,
-    /// As it is on disk once everything issued is.
+    /// The head as it will be on disk once all issued changes are written.
     pub(crate) head: Head,
-    /// The last entry that is on disk then.
+    /// The last entry on disk at that point.
     pub(crate) last: u64,
-    /// Entries that aren't committed, with what they are to write.
+    /// The uncommitted entries and their writes.
     pub(crate) pending: VecDeque<(u64, Option<Writes>)>,
     pub(crate) overlay: Overlay,
-    /// What was noted last of whether something may have been lost.
+    /// Whether the bucket was last recorded as being in doubt.
     pub(crate) is_in_doubt: bool,
     pub(crate) checkpoint: Checkpoint,
-    /// While it takes part in a transaction with other buckets: what is to be written together with them.
-    pub(crate) aside: Option<Vec<Changes>>,
-    /// The last changes of the core that were issued.
+    /// During a cross-bucket transaction, collects the changes that must share a write with those of the other buckets.
+    pub(crate) deferred: Option<Vec<Changes>>,
+    /// The number of the core's last change that was passed to the writer.
     pub(crate) issued: u64,
     pub(crate) next_ticket: u64,
     pub(crate) waiting: BTreeMap<u64, Waiting>,
-    /// Bytes of the writes that are waited for.
+    /// The total size of the writes that are waiting for an outcome.
     pub(crate) bytes: usize,
-    pub(crate) held: HeldByOne,
-    /// The last floor that this node, as the owner, made sure to send to all replicas.
+    pub(crate) usage: LogUsage,
+    /// The last floor that this node, as the owner, announced to all replicas.
     pub(crate) announced_floor: u64,
     pub(crate) unlogged: Unlogged,
-    /// Who was asked something and has not answered yet, and when.
+    /// The nodes with an outstanding request, and when it was sent.
     pub(crate) asked: BTreeMap<NodeId, Instant>,
-    /// A task ticks.
+    /// Whether a ticker task is running.
     pub(crate) ticking: bool,
-    /// It is in a long pause.
-    pub(crate) is_resting: bool,
-    /// Who can own the bucket, when this node can't, as long as no other one has tried since.
+    /// Whether that task is in a long pause.
+    pub(crate) is_sleeping: bool,
+    /// The replica to defer to while this node is too far behind to own the bucket. Cleared when another node tries to
+    /// take over.
     pub(crate) holder: Option<NodeId>,
-    /// When this node took it from an owner that was slow.
+    /// When this node took the bucket from a slow owner.
     pub(crate) taken: Option<Instant>,
 }
 
-/// Somebody waits for an outcome.
+/// A caller that is waiting for an outcome.
 pub(crate) struct Waiting {
-    pub(crate) answer: oneshot::Sender<Result<Answer, Outcome>>,
+    pub(crate) answer: oneshot::Sender<Result<Completion, Outcome>>,
     pub(crate) bytes: usize,
     pub(crate) since: Instant,
 }
 
-/// What came of a ticket.
+/// The successful outcome of a ticket.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Answer {
-    /// It is committed here.
+pub(crate) enum Completion {
+    /// The command is committed at this position.
     Done(Position),
-    /// What was read may be answered.
+    /// A majority has confirmed the read.
     Confirmed,
 }
 
 impl Progress {
-    /// Under which epoch this node owns the bucket, if it does and its rows are up to date.
+    /// Returns the epoch if this node owns the bucket and its rows are up to date.
     pub(crate) fn serving(&self) -> Option<Epoch> {
         match self.role {
             Role::Serving { epoch, ready } if self.applied >= ready => Some(epoch),
@@ -155,17 +157,17 @@ impl BucketLog {
             overlay: Overlay::default(),
             is_in_doubt: head.doubt.is_some(),
             checkpoint: Checkpoint::default(),
-            aside: None,
+            deferred: None,
             issued: 0,
             next_ticket: 1,
             waiting: BTreeMap::new(),
             bytes: 0,
-            held: HeldByOne::default(),
+            usage: LogUsage::default(),
             announced_floor: 0,
             unlogged: Unlogged::default(),
             asked: BTreeMap::new(),
             ticking: false,
-            is_resting: false,
+            is_sleeping: false,
             holder: None,
             taken: None,
         };
@@ -180,10 +182,10 @@ impl BucketLog {
             state: Mutex::new(state),
             progress: WatchCell::new(progress),
             is_majority: AtomicBool::new(false),
-            is_at_rest: AtomicBool::new(false),
+            is_idle: AtomicBool::new(false),
             contended: AtomicU64::new(0),
             commands: AtomicUsize::new(0),
-            said: tokio::sync::Mutex::default(),
+            last_probe: tokio::sync::Mutex::default(),
             wake: Notify::new(),
         }
     }
@@ -200,27 +202,27 @@ impl BucketLog {
         self.now().role == Role::Dead
     }
 
-    /// Whether this node owns the bucket, and nobody else votes on it.
+    /// Returns whether this node owns the bucket and is its only voter.
     pub(crate) fn serves_alone(&self) -> bool {
         self.is_majority.load(Ordering::SeqCst) && matches!(self.now().role, Role::Serving { .. })
     }
 
-    /// Whether writes can go past the log, as far as that is known without the lock.
-    pub(crate) fn seems_at_rest(&self) -> bool {
-        self.is_at_rest.load(Ordering::Relaxed)
+    /// Returns whether writes can probably bypass the log, without taking the lock.
+    pub(crate) fn seems_idle(&self) -> bool {
+        self.is_idle.load(Ordering::Relaxed)
     }
 
-    /// Notes that a command has found the turn of `entity` taken, and tells whether the last one here that did so was of the
-    /// same entity. Once may be chance.
+    /// Records that the lock of `entity` was contended, and returns whether the previous contention was on the same
+    /// entity. A single collision may be chance.
     pub(crate) fn contend(&self, entity: &[u8]) -> bool {
         let entity = xxh3_64(entity);
         self.contended.swap(entity, Ordering::Relaxed) == entity
     }
 
-    /// To be called after each event of the core, before anything is done that it asks for.
+    /// Updates the lock-free flags. Call it after each event, before executing the core's actions.
     pub(crate) fn stepped(&self, state: &State) {
         self.is_majority.store(state.core.confirms_alone(0), Ordering::SeqCst);
-        self.is_at_rest.store(state.core.commits_by_writing(), Ordering::Relaxed);
+        self.is_idle.store(state.core.commits_by_writing(), Ordering::Relaxed);
     }
 
     pub(crate) fn set_role(&self, role: Role) {
@@ -229,11 +231,11 @@ impl BucketLog {
 }
 
 impl State {
-    /// Names an outcome to wait for.
+    /// Allocates a ticket, and returns it with the receiver of its outcome.
     pub(crate) fn wait(
         &mut self,
         bytes: usize,
-    ) -> (u64, oneshot::Receiver<Result<Answer, Outcome>>) {
+    ) -> (u64, oneshot::Receiver<Result<Completion, Outcome>>) {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let (answer, outcome) = oneshot::channel();
@@ -242,19 +244,19 @@ impl State {
         (ticket, outcome)
     }
 
-    pub(crate) fn answer(&mut self, ticket: u64, answer: Result<Answer, Outcome>) {
+    pub(crate) fn answer(&mut self, ticket: u64, answer: Result<Completion, Outcome>) {
         let Some(waiting) = self.waiting.remove(&ticket) else { return };
         self.bytes = self.bytes.saturating_sub(waiting.bytes);
-        // Who no longer waits needs no answer.
+        // The caller may have stopped waiting.
         let _ = waiting.answer.send(answer);
     }
 
-    /// How long the oldest command or read has been waiting for a majority.
+    /// Returns how long the oldest command or read has been waiting for a majority.
     pub(crate) fn longest_wait(&self) -> Duration {
         self.waiting.values().next().map_or(Duration::ZERO, |oldest| oldest.since.elapsed())
     }
 
-    /// The outcome of everything that is waited for can't be known.
+    /// Fails all waiting callers with an unknown outcome.
     pub(crate) fn lose_all(&mut self) {
         while let Some((ticket, _)) = self.waiting.first_key_value() {
             let ticket = *ticket;
@@ -263,7 +265,7 @@ impl State {
         self.overlay.clear();
     }
 
-    /// Lays over the rows what isn't among them yet, from the log.
+    /// Rebuilds the overlay from the uncommitted entries.
     pub(crate) fn fill_overlay(&mut self) -> kvs_core::Result<()> {
         self.overlay.clear();
         for (seq, writes) in &self.pending {

@@ -1,4 +1,4 @@
-//! Writes that are on their way: appended, and not yet among the rows.
+//! Writes that are appended to the log, but not yet applied to the stored rows.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -7,23 +7,21 @@ use kvs_core::entity::{HeaderCache, header};
 
 use crate::log::disk::writes::{Writes, Written};
 
-/// Over the committed rows of a bucket: what the owner has appended since, so that the next command of
-/// an entity sees what the one before it wrote.
+/// The owner's unapplied writes. Commands read through it, so each sees the writes of the previous one.
 ///
-/// Writes come and go in the order of their entries. A write that is known to be among the rows is
-/// [dropped](Self::drop_to); when the owner is deposed all of them are.
+/// Writes are added and [dropped](Self::drop_to) in log order. All are dropped when the owner is deposed.
 #[derive(Default)]
 pub(crate) struct Overlay {
     entities: HashMap<Vec<u8>, Rows>,
-    /// What lies there, by the entries that wrote it.
+    /// The writes in log order.
     order: VecDeque<(u64, Writes)>,
 }
 
-/// Rows with the last seq that wrote them.
+/// An entity's rows, each with the last seq that wrote it.
 type Rows = BTreeMap<Vec<u8>, (u64, Option<Vec<u8>>)>;
 
 impl Overlay {
-    /// Lays the writes of the entry `seq` over those before.
+    /// Adds the writes of entry `seq`.
     pub(crate) fn add(&mut self, seq: u64, writes: &Writes) -> Result<()> {
         for part in writes.parts() {
             let entity = part.entity()?;
@@ -39,8 +37,8 @@ impl Overlay {
         Ok(())
     }
 
-    /// Drops the writes of all entries up to this one, which are committed and among the rows. Headers that no later
-    /// entry replaces are kept.
+    /// Drops the writes up to entry `seq`, which are committed and applied. Headers that no later entry overwrites move
+    /// to the cache.
     pub(crate) fn drop_to(&mut self, seq: u64, headers: &HeaderCache) -> Result<()> {
         while let Some((oldest, writes)) = self.order.pop_front_if(|(at, _)| *at <= seq) {
             for part in writes.parts() {
@@ -69,12 +67,12 @@ impl Overlay {
         *self = Self::default();
     }
 
-    /// What lies over a row: `None` if nothing does, `Some(None)` if it was removed.
+    /// Returns `None` if the overlay doesn't contain the row, and `Some(None)` if the row is deleted.
     pub(crate) fn get(&self, entity: &[u8], clustering: &[u8]) -> Option<Option<Vec<u8>>> {
         Some(self.entities.get(entity)?.get(clustering)?.1.clone())
     }
 
-    /// All that lies over an entity's rows.
+    /// Returns all of an entity's rows in the overlay.
     pub(crate) fn of(&self, entity: &[u8]) -> Written {
         let rows = self.entities.get(entity).into_iter().flatten();
         rows.map(|(key, (_, value))| (key.clone(), value.clone())).collect()

@@ -19,8 +19,8 @@ const fn budget(limits: &Limits) -> usize {
     limits.held_bytes.saturating_mul(2)
 }
 
-/// All logs of the node.
-pub(crate) struct HeldByAll {
+/// The total size of the node's logs.
+pub(crate) struct NodeUsage {
     budget: usize,
     bytes: AtomicUsize,
     /// Bytes appended since the last sweep began.
@@ -28,15 +28,15 @@ pub(crate) struct HeldByAll {
     is_sweeping: AtomicBool,
 }
 
-/// One log: the sizes of its entries.
+/// The size of each entry in one log.
 #[derive(Default)]
-pub(crate) struct HeldByOne {
+pub(crate) struct LogUsage {
     entries: VecDeque<(u64, usize)>,
     bytes: usize,
 }
 
-impl HeldByOne {
-    pub(crate) fn add(&mut self, all: &HeldByAll, entry: &Entry<Writes>) {
+impl LogUsage {
+    pub(crate) fn add(&mut self, all: &NodeUsage, entry: &Entry<Writes>) {
         let size = entry.size();
         self.entries.push_back((entry.position.seq, size));
         self.bytes += size;
@@ -44,13 +44,13 @@ impl HeldByOne {
         all.appended.fetch_add(size, Ordering::Relaxed);
     }
 
-    pub(crate) fn cut(&mut self, all: &HeldByAll, after: u64) {
+    pub(crate) fn cut(&mut self, all: &NodeUsage, after: u64) {
         while let Some((_, size)) = self.entries.pop_back_if(|(seq, _)| *seq > after) {
             self.take(all, size);
         }
     }
 
-    pub(crate) fn trim(&mut self, all: &HeldByAll, upto: u64) {
+    pub(crate) fn trim(&mut self, all: &NodeUsage, upto: u64) {
         while let Some((_, size)) = self.entries.pop_front_if(|(seq, _)| *seq <= upto) {
             self.take(all, size);
         }
@@ -61,13 +61,13 @@ impl HeldByOne {
         self.bytes
     }
 
-    fn take(&mut self, all: &HeldByAll, size: usize) {
+    fn take(&mut self, all: &NodeUsage, size: usize) {
         self.bytes -= size;
         all.bytes.fetch_sub(size, Ordering::Relaxed);
     }
 }
 
-impl HeldByAll {
+impl NodeUsage {
     pub(crate) fn new(limits: &Limits) -> Self {
         let (bytes, appended, is_sweeping) = Default::default();
         Self { budget: budget(limits), bytes, appended, is_sweeping }
@@ -77,7 +77,7 @@ impl HeldByAll {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the logs could exceed the budget before the next sweep.
+    /// Returns whether the logs could exceed the budget before the next sweep.
     pub(crate) fn is_tight(&self) -> bool {
         self.bytes() > self.budget - self.budget / SWEEPS_PER_BUDGET
     }
@@ -86,7 +86,8 @@ impl HeldByAll {
         self.bytes() > self.budget
     }
 
-    /// Whether a sweep is due and none is running. If so, the caller runs it and then calls [`swept`](Self::swept).
+    /// Returns whether a sweep is due and none is running. If so, the caller runs it and then calls
+    /// [`swept`](Self::swept).
     pub(crate) fn begin_sweep(&self) -> bool {
         let begins = self.appended.load(Ordering::Relaxed) > self.budget / SWEEPS_PER_BUDGET
             && !self.is_sweeping.swap(true, Ordering::AcqRel);

@@ -1,23 +1,23 @@
-//! Taking a bucket over: promises of a majority, the highest tail, one entry of one's own.
+//! The take-over: collect promises from a majority, adopt the most up-to-date log, and append a no-op entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Changes, Core, Message, Owner, Role, chain};
+use super::{Action, Changes, Core, Message, Owner, Role, is_chain};
 use crate::identity::NodeId;
 use crate::log::entry::{Entry, Epoch, Payload, Position};
 
-/// A take-over under way.
+/// The state of a take-over in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Candidate<P> {
     pub(super) epoch: Epoch,
-    /// Who has promised what, this node among them once that is on disk.
+    /// The promises so far. This node's own is added once it is on disk.
     promises: BTreeMap<NodeId, Promise>,
-    /// To whom a request is under way.
+    /// The nodes with an outstanding request.
     pub(super) asked: BTreeSet<NodeId>,
     adopting: Option<Adopting<P>>,
 }
 
-/// What a voter holds.
+/// The state of a voter's log when it promised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Promise {
     pub(super) tail: Position,
@@ -26,41 +26,41 @@ pub(super) struct Promise {
     pub(super) doubted: bool,
 }
 
-/// The highest tail, which another node has, on its way here.
+/// The fetch of a more up-to-date log from another node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Adopting<P> {
     holder: NodeId,
     tail: Position,
-    /// A committed entry that both logs hold, from where the holder's goes on.
+    /// A committed entry that both logs contain. The fetch starts after it.
     start: Position,
     entries: Vec<Entry<P>>,
     bytes: usize,
 }
 
 impl<P> Candidate<P> {
-    /// The last entry that it has fetched.
+    /// Returns the seq of the last fetched entry.
     pub(super) fn fetched(&self) -> u64 {
         self.adopting.as_ref().map_or(0, |adopting| adopting.end().seq)
     }
 }
 
 impl<P> Adopting<P> {
-    /// The last entry that is here.
+    /// Returns the position of the last fetched entry.
     fn end(&self) -> Position {
         self.entries.last().map_or(self.start, |entry| entry.position)
     }
 }
 
 impl<P: Payload> Core<P> {
-    /// Begins to take the bucket over, under an epoch beyond all that were heard of. Tickets stay: the
-    /// log that is adopted says what became of them.
+    /// Starts a take-over, with an epoch higher than any seen so far. Pending tickets are kept, since the adopted log
+    /// decides their outcome.
     pub(super) fn take_over(&mut self, actions: &mut Vec<Action<P>>) {
         self.drop_reads(actions);
         if !self.voters.votes(self.me) || self.is_bound(self.me) {
             return self.deposed(None, actions);
         }
         let epoch = Epoch {
-            counter: self.heard.max(self.log.promised).counter.saturating_add(1),
+            counter: self.highest_seen.max(self.log.promised).counter.saturating_add(1),
             node: self.me,
             incarnation: self.incarnation,
         };
@@ -81,7 +81,7 @@ impl<P: Payload> Core<P> {
         self.count_own_when_persisted(epoch, actions);
     }
 
-    /// Sends what is not under way: promises are asked for, or entries fetched.
+    /// Requests the missing promises or the next entries, unless a request is outstanding.
     pub(super) fn ask(&mut self, actions: &mut Vec<Action<P>>) {
         let Role::Candidate(candidate) = &mut self.role else { return };
         let epoch = candidate.epoch;
@@ -101,7 +101,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// `from` has promised the epoch; or this node itself has, on disk.
+    /// Handles a promise from `from`, or this node's own persisted promise.
     pub(super) fn on_promised(
         &mut self,
         from: NodeId,
@@ -121,8 +121,9 @@ impl<P: Payload> Core<P> {
         }
         let promises = &candidate.promises;
         let is_enough = promises.contains_key(&self.me)
-            && (self.is_majority(|node| promises.get(&node).is_some_and(|held| !held.doubted))
-                || self.voters.all().iter().all(|node| promises.contains_key(node)));
+            && (self.is_majority(|node| {
+                promises.get(&node).is_some_and(|promise_state| !promise_state.doubted)
+            }) || self.voters.all().iter().all(|node| promises.contains_key(node)));
         if !is_enough {
             return;
         }
@@ -132,18 +133,18 @@ impl<P: Payload> Core<P> {
         };
         let own = self.log.tail();
         let mut best = (self.me, own);
-        for (node, held) in promises {
-            if self.rules.highest_tail && rank(held.tail) > rank(best.1) {
-                best = (*node, held.tail);
+        for (node, promise_state) in promises {
+            if self.rules.highest_tail && rank(promise_state.tail) > rank(best.1) {
+                best = (*node, promise_state.tail);
             }
         }
         let (holder, tail) = best;
         if holder == self.me {
             return self.adopt(Vec::new(), actions);
         }
-        // After a start this node may know of less that is committed than it holds. What the holder has
-        // trimmed is, and is the same here if the last of it is.
-        let trimmed = promises.get(&holder).map(|held| held.floor);
+        // After a restart, this node may hold more committed entries than it knows of. The holder's trimmed entries are
+        // committed, so if this log contains the last of them, it matches up to there.
+        let trimmed = promises.get(&holder).map(|promise_state| promise_state.floor);
         let shared = trimmed.filter(|floor| self.log.holds(*floor)).unwrap_or_default();
         let start = shared.max(self.log.committed());
         let Role::Candidate(candidate) = &mut self.role else { return };
@@ -153,7 +154,7 @@ impl<P: Payload> Core<P> {
         self.ask(actions);
     }
 
-    /// `from` sends entries of the tail that is being adopted.
+    /// Handles a page of the log that is being adopted.
     pub(super) fn on_entries(
         &mut self,
         from: NodeId,
@@ -166,7 +167,7 @@ impl<P: Payload> Core<P> {
         let Some(adopting) = &mut candidate.adopting else { return };
         let is_next =
             candidate.epoch == epoch && adopting.holder == from && adopting.end() == after;
-        if !is_next || entries.is_empty() || !chain(after, &entries) {
+        if !is_next || entries.is_empty() || !is_chain(after, &entries) {
             return;
         }
         candidate.asked.remove(&from);
@@ -182,7 +183,7 @@ impl<P: Payload> Core<P> {
         self.ask(actions);
     }
 
-    /// `from` has trimmed what was to be fetched.
+    /// Handles the reply that the requested entries are trimmed.
     pub(super) fn on_gone(&mut self, from: NodeId, epoch: Epoch, actions: &mut Vec<Action<P>>) {
         let Role::Candidate(candidate) = &self.role else { return };
         let is_holder = candidate.adopting.as_ref().is_some_and(|it| it.holder == from);
@@ -196,9 +197,11 @@ impl<P: Payload> Core<P> {
         self.deposed(None, actions);
     }
 
-    /// Makes `entries`, which follow a committed one, the end of this log, instead of what else
-    /// follows there; none means that this log is the one. It is one write: a tail must never become
-    /// lower than it was promised to be. Then it appends the entry that ends the take-over.
+    /// Replaces the end of this log with `entries`, which follow a committed entry, and appends the no-op entry.
+    /// `entries` is empty if this log is already the most up to date.
+    ///
+    /// All of it is one write, so that a crash can't leave the log less up to date than this node reported in a
+    /// promise.
     fn adopt(&mut self, entries: Vec<Entry<P>>, actions: &mut Vec<Action<P>>) {
         let Role::Candidate(candidate) = &mut self.role else { return };
         let epoch = candidate.epoch;
@@ -208,8 +211,8 @@ impl<P: Payload> Core<P> {
         if let Some(index) = differs {
             let append: Vec<_> = entries.into_iter().skip(index).collect();
             if let Some(first) = append.first() {
-                let is_taken = self.log.position(first.position.seq).is_some();
-                changes.cut_after = is_taken.then_some(first.position.seq.saturating_sub(1));
+                let conflicts = self.log.position(first.position.seq).is_some();
+                changes.cut_after = conflicts.then_some(first.position.seq.saturating_sub(1));
             }
             changes.append = append;
         }
@@ -217,14 +220,15 @@ impl<P: Payload> Core<P> {
         let first = Position::new(epoch, tail.seq.saturating_add(1));
         let layout = self.voters.layout;
         changes.append.push(Entry { layout, position: first, prev: tail, payload: None });
-        // What this node may have lost, the others have just told.
+        // The adopted log contains whatever this node may have lost.
         changes.doubt = self.log.doubt.map(|_| None);
         self.persist(changes, actions);
         let replicas = self.voters.replicas();
         self.role = Role::Owner(Owner::new(epoch, first.seq, self.me, replicas, |node| {
-            let held = promises.get(&node)?;
-            let shared = held.commit.seq.max(self.log.floor.seq.min(held.tail.seq));
-            Some(if self.log.holds(held.tail) { held.tail.seq } else { shared })
+            let promise_state = promises.get(&node)?;
+            let shared =
+                promise_state.commit.seq.max(self.log.floor.seq.min(promise_state.tail.seq));
+            Some(if self.log.holds(promise_state.tail) { promise_state.tail.seq } else { shared })
         }));
         self.count_own_when_persisted(epoch, actions);
         if !self.rules.own_entry_first {

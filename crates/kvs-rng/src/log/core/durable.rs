@@ -1,23 +1,23 @@
-//! What a core has on disk, and how that changes.
+//! A core's persistent state, and changes to it.
 
 use std::collections::VecDeque;
 
 use crate::log::entry::{Entry, Epoch, Position};
 
-/// What a core has on disk. The bucket's rows are those as of `commit`.
+/// A core's persistent state. The bucket's rows reflect the entries up to `commit`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Durable<P> {
-    /// The highest epoch that was promised or accepted: no lower one is accepted any more.
+    /// The highest epoch that was promised or accepted. Lower ones are rejected.
     pub promised: Epoch,
-    /// The highest layout under which anything was promised or accepted.
+    /// The highest layout version under which a request was accepted.
     pub layout: u64,
-    /// What was acknowledged under epochs up to this one may have been lost.
+    /// Entries that were acknowledged in epochs up to this one may have been lost.
     pub doubt: Option<Epoch>,
-    /// The last entry that was trimmed. It was committed, and its effects are in the rows.
+    /// The last trimmed entry. It was committed and applied.
     pub floor: Position,
     /// The entries after `floor`, without gaps.
     pub entries: VecDeque<Entry<P>>,
-    /// All entries up to this one are committed; at least `floor.seq`.
+    /// The commit index, which is at least `floor.seq`.
     pub commit: u64,
 }
 
@@ -34,7 +34,7 @@ impl<P> Default for Durable<P> {
     }
 }
 
-/// One atomic change of a [`Durable`]: the fields are applied from the first to the last.
+/// One atomic change to a [`Durable`]. The fields are applied in order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Changes<P> {
     /// The new `promised`.
@@ -43,27 +43,27 @@ pub struct Changes<P> {
     pub layout: Option<u64>,
     /// The new `doubt`.
     pub doubt: Option<Option<Epoch>>,
-    /// A page of rows that came with the message that led here: to be kept aside, or put in place.
+    /// The snapshot page that arrived with the triggering message, to be staged or installed.
     pub install: Option<Install>,
-    /// Entries after this one are removed. They were never committed.
+    /// Truncates the entries after this seq. They were never committed.
     pub cut_after: Option<u64>,
-    /// Entries at the end of the log.
+    /// Entries to append.
     pub append: Vec<Entry<P>>,
-    /// The new `commit`: the writes of the entries up to it go into the rows, in order.
+    /// The new `commit`. The entries up to it are applied to the rows, in order.
     pub commit: Option<u64>,
-    /// The new `floor`: entries up to it are removed. They are committed, and their writes among the rows.
+    /// The new `floor`. The entries up to it are committed and applied, and are deleted.
     pub trim: Option<Position>,
 }
 
-/// What happens to a page of a snapshot's rows.
+/// Describes an incoming snapshot page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Install {
-    /// The rows are those after this entry.
+    /// The log position that the rows reflect.
     pub position: Position,
-    /// Page 0 begins anew: rows kept aside from an earlier try are removed.
+    /// The page number. Page 0 discards the rows that an earlier attempt staged.
     pub page: u64,
-    /// All pages are there: the bucket's rows are replaced by those kept aside and this page, the log's
-    /// entries are removed, and `floor` and `commit` become `position`; all of it at once.
+    /// Whether this page completes the snapshot. If so, one atomic write replaces the bucket's rows with the staged
+    /// ones, deletes all entries, and sets `floor` and `commit` to `position`.
     pub last: bool,
 }
 
@@ -83,12 +83,12 @@ impl<P> Default for Changes<P> {
 }
 
 impl<P> Changes<P> {
-    /// Whether there are none.
+    /// Returns whether there are no changes.
     pub fn is_empty(&self) -> bool {
         self.keep_head() && self.cut_after.is_none() && self.append.is_empty()
     }
 
-    /// Whether they are about entries that aren't committed, if anything.
+    /// Returns whether the changes affect only uncommitted entries.
     pub fn keep_head(&self) -> bool {
         self.promised.is_none()
             && self.layout.is_none()
@@ -108,7 +108,7 @@ pub(crate) fn release_capacity<T>(queue: &mut VecDeque<T>) {
 }
 
 impl<P: Clone> Durable<P> {
-    /// Makes `changes`, as a disk has to.
+    /// Applies `changes`. Storage must have the same effect.
     pub fn apply(&mut self, changes: &Changes<P>) {
         if let Some(epoch) = changes.promised {
             self.promised = epoch;
@@ -140,41 +140,41 @@ impl<P: Clone> Durable<P> {
         }
     }
 
-    /// What stays once the log is dropped, at a node that goes by `layout`: whoever goes by an older one gets nothing from
-    /// here any more.
+    /// Returns the state that remains when a node using `layout` deletes the log. It still rejects older epochs and
+    /// layouts.
     #[must_use]
     pub fn dropped(&self, layout: u64) -> Self {
         let layout = self.layout.max(layout);
         Self { promised: self.promised, layout, ..Self::default() }
     }
 
-    /// Whether it never held an entry.
+    /// Returns whether the log has never had an entry.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.floor == Position::start() && self.commit == 0
     }
 
-    /// The position of the last entry.
+    /// Returns the position of the last entry.
     pub fn tail(&self) -> Position {
         self.entries.back().map_or(self.floor, |entry| entry.position)
     }
 
-    /// Where the entry `seq` is, if there is one; 0 if it is trimmed.
+    /// Returns the index of entry `seq` in `entries`, or 0 if it is trimmed.
     fn index(&self, seq: u64) -> usize {
         let index = seq.saturating_sub(self.floor.seq.saturating_add(1));
         usize::try_from(index).unwrap_or(usize::MAX)
     }
 
-    /// The entry `seq`, if it is held.
+    /// Returns entry `seq`, if it is in the log.
     pub fn entry(&self, seq: u64) -> Option<&Entry<P>> {
         if seq <= self.floor.seq { None } else { self.entries.get(self.index(seq)) }
     }
 
-    /// The entries from `seq` on.
+    /// Iterates over the entries from `seq` on.
     pub fn entries_from(&self, seq: u64) -> impl Iterator<Item = &Entry<P>> {
         self.entries.range(self.index(seq).min(self.entries.len())..)
     }
 
-    /// The position of the entry `seq`, if it is held or is the last one trimmed.
+    /// Returns the position of entry `seq`, if it is in the log or is the floor.
     pub fn position(&self, seq: u64) -> Option<Position> {
         if seq == self.floor.seq {
             return Some(self.floor);
@@ -182,12 +182,12 @@ impl<P: Clone> Durable<P> {
         self.entry(seq).map(|entry| entry.position)
     }
 
-    /// Whether the log holds the entry of `position`, or held it before it was trimmed.
+    /// Returns whether `position` is in the log or is the floor.
     pub fn holds(&self, position: Position) -> bool {
         self.position(position.seq) == Some(position)
     }
 
-    /// The position of the last entry known to be committed.
+    /// Returns the position of the last entry known to be committed.
     pub fn committed(&self) -> Position {
         self.position(self.commit).unwrap_or(self.floor)
     }

@@ -1,4 +1,4 @@
-//! What a core is told, and what it wants done.
+//! The inputs and outputs of a core.
 
 use std::time::Duration;
 
@@ -8,153 +8,154 @@ use super::{Changes, Message, Voters};
 use crate::identity::NodeId;
 use crate::log::entry::{Epoch, Position};
 
-/// Something that happened.
+/// An input to a core.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event<P> {
-    /// A message came.
+    /// A message arrived.
     Message {
-        /// From this node.
+        /// The sender.
         from: NodeId,
         /// The message.
         message: Message<P>,
     },
-    /// A request to this node got no answer; it is repeated at the next tick. Must be told, or an owner
-    /// waits for the answer for good.
+    /// A request got no reply, and will be retransmitted on the next tick. The driver must report this, or the owner
+    /// waits forever.
     Unanswered {
-        /// To whom it went.
+        /// The request's recipient.
         to: NodeId,
     },
-    /// The snapshot for this node can't go on. Another one begins at the next tick.
+    /// A snapshot transfer was aborted. A new one starts on the next tick.
     GivenUp {
-        /// For whom it was.
+        /// The snapshot's recipient.
         to: NodeId,
     },
-    /// This node is to own the bucket. At an owner: under a new epoch.
+    /// Starts a take-over. An existing owner starts a new epoch.
     TakeOver,
-    /// Append these, in order. Answered by `Done` or `Lost`.
+    /// Appends commands, in order. The result is `Done` or `Lost`.
     Submit {
-        /// Names the answer.
+        /// Identifies the result.
         ticket: u64,
-        /// At least one.
+        /// The commands; at least one.
         payloads: Vec<P>,
     },
-    /// Find out whether this node still owns the bucket. Answered by `Confirmed` or `Lost`.
+    /// Confirms that this node still owns the bucket. The result is `Confirmed` or `Lost`.
     Confirm {
-        /// Names the answer.
+        /// Identifies the result.
         ticket: u64,
-        /// The answer comes after this entry is committed, too; 0 if that doesn't matter.
+        /// An entry that must also be committed first, or 0 for none.
         upto: u64,
     },
-    /// The changes of all `Persist`s up to this number are on disk, as safe as they were to be.
+    /// All `Persist` actions up to this number are on disk, and synced if they required it.
     Persisted {
-        /// The highest such number.
+        /// The highest completed number.
         upto: u64,
     },
-    /// Stop owning the bucket, or trying to.
+    /// Gives up the ownership or the take-over.
     StepDown,
-    /// Some time has passed; see [`Core::wants_tick`](super::Core::wants_tick).
+    /// A timer tick; see [`Core::wants_tick`](super::Core::wants_tick).
     Tick,
-    /// Too much is held on this node: trim all that is committed, whoever may need it still.
+    /// Trims all committed entries, even those that a replica still needs, because the node's logs are too large.
     Trim,
     /// The layout has changed.
     Voters(Voters),
-    /// What this node has acknowledged may be gone from its disk: it lost power, and did not sync each
-    /// write; or what another one had, whose place it takes. Told once, first of all after the start.
+    /// This node may have lost acknowledged entries: it lost power with unsynced writes, or it replaces another node.
+    /// Sent once, as the first event after startup.
     Doubt,
-    /// No other replica holds anything of this log, as all of them said after the doubt came up.
+    /// All other replicas have reported, after the doubt arose, that their logs are empty.
     NothingLost,
-    /// It is this time, by a clock that never goes back. Only leases need to know.
+    /// The current time on a monotonic clock. Only leases need it.
     Time(Duration),
 }
 
-/// Something to be done. Actions are to be carried out in order.
+/// An output of a core. The driver must execute actions in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action<P> {
-    /// Send it; that it may get lost is expected.
+    /// Send a message. It may be lost.
     Send {
-        /// To this node.
+        /// The recipient.
         to: NodeId,
         /// The message.
         message: Message<P>,
     },
-    /// Write it to disk, all or nothing, in the order of the numbers, and then tell `Persisted`.
+    /// Write changes to disk atomically and in order, and then report `Persisted`.
     Persist {
-        /// Counts from 1.
+        /// The write's sequence number, starting at 1.
         number: u64,
-        /// What is to be written.
+        /// The changes.
         changes: Changes<P>,
-        /// Sync to disk before `Persisted`, whatever the durability of writes is: it has a promise.
+        /// Whether to sync before reporting `Persisted`, whatever the durability setting. Promises need this.
         sync: bool,
     },
-    /// All entries up to this one are committed: their writes go among the rows, in order. That may reach
-    /// the disk at any time, also after later `Persist`s, but not after one that trims these entries. What
-    /// isn't there after a crash is told again.
+    /// The commit index has advanced: apply the entries to the rows, in order. The write may be delayed past later
+    /// `Persist` actions, but not past one that trims these entries. If a crash loses it, the action is repeated.
     Commit {
-        /// The last one.
+        /// The new commit index.
         upto: u64,
     },
-    /// Send a page of the bucket's rows with `Message::Install`. With the last one the replica has the rows as of
-    /// its `position`. A page that is asked for the first time is as of the last entry committed: between the
-    /// `Persist`s before and after. Asked for again, it has to be the same. What can't be sent is
-    /// [given up](Event::GivenUp).
+    /// Send a page of the bucket's rows with `Message::Install`. After the last page, the replica has the rows as of
+    /// that page's `position`.
+    ///
+    /// A new page reflects the commit index at this point in the sequence of `Persist` actions. A retransmitted page
+    /// must be identical. If a page can't be sent, report [`Event::GivenUp`].
     Page {
-        /// To this node.
+        /// The recipient.
         to: NodeId,
-        /// For the message.
+        /// The message's epoch.
         epoch: Epoch,
-        /// For the message.
+        /// The message's layout version.
         layout: u64,
-        /// The rows as of here.
+        /// The log position that the page reflects.
         position: Position,
-        /// Which page, from 0.
+        /// The page number, starting at 0.
         page: u64,
-        /// All pages are as of the same position, and asked for as such. Else each brings what has changed since
-        /// the one before.
+        /// Whether all pages reflect the same position. Otherwise each page includes the changes since the previous
+        /// one.
         is_fixed: bool,
     },
-    /// The node owns the bucket: commands may be submitted, on top of the rows as of the log's tail. Comes
-    /// again, under another epoch, after another take-over of the same owner, between which and this it
-    /// takes nothing; entries that weren't committed may then be gone, and their tickets are answered.
+    /// The node owns the bucket, and commands may be submitted against the state at the end of the log.
+    ///
+    /// If the owner starts a new epoch, it accepts no commands until this action is repeated. Uncommitted entries may
+    /// be gone by then, and their tickets have a result.
     Serving {
-        /// Since when.
+        /// The owner's epoch.
         epoch: Epoch,
     },
-    /// The node owns the bucket no longer, or has given up to try. Follows `Serving` or `TakeOver`.
+    /// The node has lost the ownership, or abandoned its take-over. Follows `Serving` or `TakeOver`.
     Deposed {
-        /// The epoch that it was refused for, if it was.
+        /// The higher epoch that caused this, if any.
         by: Option<Epoch>,
     },
-    /// A take-over was given up: this node has missed what is trimmed elsewhere. `holder` can own the
-    /// bucket, and will then bring this node up to date. Comes before `Deposed`.
+    /// The take-over was abandoned, because this node lacks entries that were trimmed elsewhere. `holder` can own the
+    /// bucket, and will then bring this node up to date. Precedes `Deposed`.
     Behind {
-        /// Who has it.
+        /// The replica with the most up-to-date log.
         holder: NodeId,
     },
-    /// Another node knows a newer layout. Comes before `Deposed`, if that follows.
+    /// Another node has a newer layout. Precedes `Deposed`, if there is one.
     Outdated {
-        /// Its version.
+        /// The newer layout's version.
         layout: u64,
     },
-    /// What was submitted is committed.
+    /// The submitted commands are committed.
     Done {
-        /// The event's.
+        /// The event's ticket.
         ticket: u64,
-        /// Of the last entry.
+        /// The position of the last command.
         position: Position,
     },
-    /// What was submitted can't be followed any further, or what was read can't be confirmed.
+    /// The submitted commands can no longer be tracked, or the read can't be confirmed.
     Lost {
-        /// The event's.
+        /// The event's ticket.
         ticket: u64,
-        /// `NotApplied` only if no part of it is ever committed; always so for `Confirm`.
+        /// `NotApplied` only if none of the commands will ever be committed. Always `NotApplied` for `Confirm`.
         outcome: Outcome,
     },
-    /// When the event came, this node owned the bucket: a read of the state as of `commit`, or later,
-    /// sees all that was answered before the event.
+    /// This node owned the bucket when it got the `Confirm` event. A read at `commit` or later sees every command that
+    /// was acknowledged before that event.
     Confirmed {
-        /// The event's.
+        /// The event's ticket.
         ticket: u64,
-        /// The last committed entry.
+        /// The commit index.
         commit: u64,
     },
 }

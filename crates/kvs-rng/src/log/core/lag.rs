@@ -5,8 +5,8 @@ use super::{Core, Role};
 use crate::log::entry::{Epoch, Payload};
 
 impl<P: Payload> Core<P> {
-    /// A number that changes whenever this node gets closer to a majority: a candidate fetches entries, or a voter
-    /// acknowledges a snapshot page or entries that it had missed.
+    /// Returns a number that changes whenever this node gets closer to a majority: a candidate fetches entries, or a
+    /// voter acknowledges a snapshot page or entries that it had missed.
     ///
     /// Uncommitted commands don't count, or one live replica out of four would keep a minority's owner in place.
     pub(crate) fn transfer_mark(&self) -> u64 {
@@ -21,17 +21,17 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Whether a voter holds part of a snapshot, which a new epoch would have to send again.
+    /// Returns whether a voter has part of a snapshot, which a new epoch would have to send again.
     pub(crate) fn is_mid_snapshot(&self) -> bool {
         self.voting_peers().any(|peer| peer.pages() > 0)
     }
 
-    /// Whether this node owns the log, and a voter doesn't answer or needs a snapshot.
+    /// Returns whether this node owns the log, and a voter is unresponsive or needs a snapshot.
     pub(crate) fn has_lagging_voter(&self) -> bool {
         self.voting_peers().any(|peer| peer.is_silent || peer.snapshot.is_some())
     }
 
-    /// Whether this replica has everything that the owner of `epoch` has committed, which is up to `commit`.
+    /// Returns whether this replica has everything up to `commit`, the commit index of the owner of `epoch`.
     pub(crate) fn has_reached(&self, epoch: Epoch, commit: u64) -> bool {
         self.log.tail().epoch >= epoch && self.log.commit >= commit
     }
@@ -39,7 +39,7 @@ impl<P: Payload> Core<P> {
     /// Makes the next tick send the commit index and the floor to every replica.
     pub(crate) fn announce(&mut self) {
         if let Role::Owner(owner) = &mut self.role {
-            owner.peers.values_mut().for_each(|peer| peer.told = 0);
+            owner.peers.values_mut().for_each(|peer| peer.sent_commit = 0);
         }
     }
 

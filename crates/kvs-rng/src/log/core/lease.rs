@@ -1,17 +1,16 @@
-//! Leases: reads at the owner without a round.
+//! Read leases, which let the owner serve reads without a confirmation round.
 //!
-//! A round shows that nobody else owned the bucket when it began. A *lease* says so ahead of time: a
-//! replica that grants one promises to promise nobody else the bucket for a while (Gray and Cheriton,
-//! *Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency*, 1989). Who has
-//! the leases of a majority, itself among them, is the only owner until they run out: any other needs
-//! the promise of one that has granted, or its own, with which it would cease to be the owner.
+//! A confirmation round shows that no other node owned the bucket when the round started. A *lease* guarantees that in
+//! advance: a replica that grants one makes no promise to another node until it expires (Gray and Cheriton, *Leases: An
+//! Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency*, 1989). An owner with leases from a
+//! majority, including itself, stays the only owner until they expire. Any other candidate needs a promise from a
+//! replica that granted one, or from the owner, which would depose it.
 //!
-//! It is the one thing here that rests on time: not on what clocks show, but on how fast they run. The
-//! owner counts a lease from when it asked for it, the replica from when it granted it, which is later;
-//! and the owner takes a tenth less than it was granted, for clocks that run apart.
+//! This is the only part of the protocol that depends on time, and it depends only on clock rates. The owner measures a
+//! lease from its request, and the replica from the later grant. The owner also subtracts 10% for clock drift.
 //!
-//! Each replica says for how long it grants, and may grant nothing at all. So it makes no difference to
-//! safety whether all nodes are set to the same.
+//! Each replica states the duration that it grants, which may be zero. So safety doesn't depend on all nodes having the
+//! same setting.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,42 +19,41 @@ use super::{Action, Core, Message, Role};
 use crate::identity::NodeId;
 use crate::log::entry::{Epoch, Payload};
 
-/// Of a lease the owner gives up one part in so many, for clocks that run at different speeds.
+/// The owner subtracts 1/`DRIFT` of each lease for clock drift.
 const DRIFT: u32 = 10;
 
-/// What this node has promised an owner: no other gets a promise before the time has come.
+/// The lease that this node has granted. It makes no promise to another node before `until`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Granted {
-    /// Whose it is; no owner's: nobody is promised anything.
+    /// The leaseholder's epoch. With `Epoch::none()`, no node gets a promise.
     epoch: Epoch,
     until: Duration,
 }
 
-/// What an owner has been promised.
+/// The leases that an owner holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Lease {
-    /// Counts the times that it asked, and when it did last.
+    /// The number and the time of the last request.
     number: u64,
     asked: Duration,
-    /// Until when each of the others grants it, by this node's clock.
+    /// When each replica's lease expires, by this node's clock.
     until: BTreeMap<NodeId, Duration>,
 }
 
 impl<P: Payload> Core<P> {
-    /// The same, right after a start: until this time it may still be bound by leases that it granted
-    /// before, and can't know of.
+    /// Makes a new core refuse all promises until `time`, because it may have granted leases before the restart.
     #[must_use]
     pub fn bound_until(mut self, time: Duration) -> Self {
         self.granted = Granted { epoch: Epoch::none(), until: time };
         self
     }
 
-    /// It is this time.
+    /// Advances the clock.
     pub(super) fn on_time(&mut self, now: Duration) {
         self.now = self.now.max(now);
     }
 
-    /// For how long this node must not promise the bucket to `node`, by a lease of another.
+    /// Returns how long a lease for another node prevents a promise to `node`.
     fn bound(&self, node: NodeId) -> Duration {
         let Granted { epoch, until } = self.granted;
         let is_other = epoch.node != node && self.rules.leases;
@@ -66,13 +64,13 @@ impl<P: Payload> Core<P> {
         !self.bound(node).is_zero()
     }
 
-    /// Tells `to`, who wants to own the bucket, that it is leased.
+    /// Tells the candidate `to` that the bucket is leased.
     pub(super) fn refuse_leased(&self, to: NodeId, epoch: Epoch, actions: &mut Vec<Action<P>>) {
         let millis = millis(self.bound(to));
         actions.push(Action::Send { to, message: Message::Leased { epoch, millis } });
     }
 
-    /// `from` can't promise the bucket now; it is asked again.
+    /// Handles the reply that `from` can't promise yet. The request is retried.
     pub(super) fn on_leased(&mut self, from: NodeId, epoch: Epoch) {
         if let Role::Candidate(candidate) = &mut self.role
             && candidate.epoch == epoch
@@ -81,7 +79,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// An owner wants a lease.
+    /// Handles an owner's lease request.
     pub(super) fn on_lease(
         &mut self,
         from: NodeId,
@@ -100,10 +98,10 @@ impl<P: Payload> Core<P> {
         self.answer(from, Message::Granted { epoch, number, millis: millis(lease) }, actions);
     }
 
-    /// `from` has granted a lease.
+    /// Handles a grant from `from`.
     pub(super) fn on_granted(&mut self, from: NodeId, epoch: Epoch, number: u64, millis: u64) {
         let Role::Owner(owner) = &mut self.role else { return };
-        // An answer to an earlier question would be counted from too late a time.
+        // Ignore grants for earlier requests, which would be measured from too late a time.
         if owner.epoch != epoch || owner.lease.number != number {
             return;
         }
@@ -113,14 +111,14 @@ impl<P: Payload> Core<P> {
         *before = until.max(*before);
     }
 
-    /// Whether this node, which owns the bucket, is sure to be the only one for as long as `ahead`.
+    /// Returns whether this owner's leases from a majority are valid for at least `ahead`.
     pub(super) fn has_lease(&self, ahead: Duration) -> bool {
         let Role::Owner(owner) = &self.role else { return false };
         let granted = |node| owner.lease.until.get(&node).is_some_and(|it| self.now + ahead < *it);
         !self.limits.lease.is_zero() && self.is_majority(|node| node == self.me || granted(node))
     }
 
-    /// Asks for leases if there is need of them before long, and nobody has just been asked.
+    /// Requests leases if they are about to expire, unless it has just done so.
     pub(super) fn ask_lease(&mut self, actions: &mut Vec<Action<P>>) {
         let lease = self.limits.lease;
         if lease.is_zero() || self.has_lease(lease / 2) {

@@ -1,29 +1,28 @@
-//! How much a core holds and sends.
+//! Limits on a core's log and messages.
 
 use std::time::Duration;
 
-/// Bounds of one core. Sizes are those that [`Payload::size`](crate::log::Payload::size) gives.
+/// The limits of one core. Sizes are measured with [`Payload::size`](crate::log::Payload::size).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// Bytes of entries in one message, more only if a single entry is larger.
+    /// The maximum size of the entries in one message. A larger entry is sent by itself.
     pub message_bytes: usize,
-    /// Bytes of entries that an owner has appended and not yet committed; beyond that it takes nothing
-    /// more.
+    /// The size of uncommitted entries above which the owner rejects commands.
     pub uncommitted_bytes: usize,
-    /// Reads that wait for a round.
+    /// The maximum number of reads that wait for confirmation.
     pub reads: usize,
-    /// Bytes of entries that are held for a replica that lags behind; beyond that it needs a snapshot.
+    /// The size of the entries that are kept for a lagging replica. Beyond it, the replica needs a snapshot.
     pub held_bytes: usize,
-    /// What could be trimmed is, once it is this many entries …
+    /// The log is trimmed once this many entries are no longer needed.
     pub trim_entries: u64,
-    /// … or the log holds this many bytes.
+    /// The log is also trimmed once it has this many bytes.
     pub trim_bytes: usize,
-    /// For how long leases are granted, and whether they are asked for; zero: neither.
+    /// The duration of granted leases. Zero neither grants nor requests leases.
     pub lease: Duration,
 }
 
 impl Limits {
-    /// Those of the product.
+    /// The production limits.
     pub const DEFAULT: Self = Self {
         message_bytes: 1024 * 1024,
         uncommitted_bytes: 16 * 1024 * 1024,

@@ -1,23 +1,23 @@
-//! What cores say to each other.
+//! The protocol's messages.
 
 use serde::{Deserialize, Serialize};
 
 use crate::log::entry::{Entry, Epoch, Position};
 
-/// A request or an answer between two cores of one bucket.
+/// A request or a reply between two replicas of a bucket.
 ///
-/// Each may be lost, late, repeated or overtaken by others. `layout` is that of the sender's
+/// Messages may be lost, delayed, duplicated or reordered. `layout` is the version of the sender's
 /// [`Voters`](super::Voters).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Message<P> {
-    /// Wants to own the bucket. Answered by `Promised`, `Refused` or `Leased`.
+    /// Asks for a promise, like Raft's `RequestVote`. The reply is `Promised`, `Refused` or `Leased`.
     Prepare {
-        /// Under which.
+        /// The candidate's epoch.
         epoch: Epoch,
-        /// Which voters it asks.
+        /// The candidate's layout version.
         layout: u64,
     },
-    /// Nothing of a lower epoch is accepted any more; and this is what is held.
+    /// The replica will reject all lower epochs, and reports the state of its log.
     Promised {
         /// The epoch of the request.
         epoch: Epoch,
@@ -25,132 +25,132 @@ pub enum Message<P> {
         tail: Position,
         /// The last entry known to be committed.
         commit: Position,
-        /// The last entry that was trimmed.
+        /// The last trimmed entry.
         floor: Position,
-        /// What was held before may have been lost: counts only if every voter answers.
+        /// Whether the replica may have lost entries. Its promise then counts only if all voters reply.
         doubted: bool,
     },
-    /// The request came under an epoch or a layout that is over. Nothing was done.
+    /// The request's epoch or layout is outdated. Nothing changed.
     Refused {
         /// The epoch of the request.
         epoch: Epoch,
-        /// The highest that was promised: its node is the present owner, or wants to be.
+        /// The highest promised epoch, whose node is the current owner or a candidate.
         promised: Epoch,
-        /// The newest layout that was heard of.
+        /// The newest layout version that the replica knows.
         layout: u64,
     },
-    /// The entries after `prev`, maybe none. Answered by `Appended`, `Mismatch` or `Refused`.
+    /// Replicates zero or more entries, like Raft's `AppendEntries`. The reply is `Appended`, `Mismatch` or `Refused`.
     Append {
-        /// The owner's.
+        /// The owner's epoch.
         epoch: Epoch,
-        /// Which voters it counts.
+        /// The owner's layout version.
         layout: u64,
-        /// The latest read round; the answer repeats it.
+        /// The latest read round, which the reply echoes.
         round: u64,
         /// The entry before the first of `entries`.
         prev: Position,
-        /// In order, without gaps.
+        /// Consecutive entries.
         entries: Vec<Entry<P>>,
-        /// All up to here is committed.
+        /// The owner's commit index.
         commit: u64,
-        /// All up to here may be trimmed.
+        /// The entries up to this one may be trimmed.
         floor: u64,
     },
-    /// The log is the owner's up to `upto`, and on disk.
+    /// The replica's log matches the owner's up to `upto`, and is on disk.
     Appended {
         /// The epoch of the request.
         epoch: Epoch,
         /// The round of the request.
         round: u64,
-        /// The last entry of the request; or `prev`, if it had none.
+        /// The request's last entry, or its `prev` if it had none.
         upto: Position,
     },
-    /// `prev` isn't held. The epoch is accepted.
+    /// The replica accepts the epoch, but its log doesn't contain `prev`.
     Mismatch {
         /// The epoch of the request.
         epoch: Epoch,
         /// The round of the request.
         round: u64,
-        /// The last entry held.
+        /// The replica's last entry.
         tail: Position,
         /// The last entry known to be committed.
         commit: Position,
     },
-    /// Wants the entries after `after`, to take the log over. Answered by `Entries`, `Gone` or `Refused`.
+    /// Fetches entries during a take-over. The reply is `Entries`, `Gone` or `Refused`.
     Fetch {
-        /// The epoch that was promised.
+        /// The candidate's epoch, which the replica has promised.
         epoch: Epoch,
-        /// A committed entry, or one that `Entries` brought.
+        /// The position to continue after: a committed entry, or the last one fetched.
         after: Position,
     },
-    /// The entries after `after`, from the first.
+    /// The next entries after `after`.
     Entries {
         /// The epoch of the request.
         epoch: Epoch,
-        /// That of the request.
+        /// The position from the request.
         after: Position,
-        /// In order, without gaps.
+        /// Consecutive entries.
         entries: Vec<Entry<P>>,
     },
-    /// The entries wanted are trimmed.
+    /// The requested entries are trimmed.
     Gone {
         /// The epoch of the request.
         epoch: Epoch,
-        /// The last entry that was trimmed.
+        /// The last trimmed entry.
         floor: Position,
     },
-    /// A page of the bucket's rows as of `position`; the rows travel beside it. Answered by `Installed`
-    /// or `Refused`.
+    /// A snapshot page, like Raft's `InstallSnapshot`. The rows are sent alongside the message. The reply is
+    /// `Installed` or `Refused`.
     Install {
-        /// The owner's.
+        /// The owner's epoch.
         epoch: Epoch,
-        /// Which voters it counts.
+        /// The owner's layout version.
         layout: u64,
-        /// A committed entry: the rows are those after it.
+        /// The committed position that the rows reflect.
         position: Position,
-        /// Counts from 0.
+        /// The page number, starting at 0.
         page: u64,
-        /// There are no more.
+        /// Whether this is the last page.
         last: bool,
     },
-    /// What is there of the rows as of `position`.
+    /// Acknowledges a snapshot page.
     Installed {
         /// The epoch of the request.
         epoch: Epoch,
-        /// That of the request.
+        /// The position from the request.
         position: Position,
-        /// The page that is wanted next; `None` once all is in place.
+        /// The next page that the replica needs, or `None` if the snapshot is installed.
         next: Option<u64>,
     },
-    /// Wants a lease. Answered by `Granted` or `Refused`.
+    /// Requests a lease. The reply is `Granted` or `Refused`.
     Lease {
-        /// The owner's.
+        /// The owner's epoch.
         epoch: Epoch,
-        /// Which voters it counts.
+        /// The owner's layout version.
         layout: u64,
-        /// Counts the times that it asked.
+        /// The request's sequence number.
         number: u64,
     },
-    /// No other node is promised anything for a while.
+    /// The replica will make no promise to another node until the lease expires.
     Granted {
         /// The epoch of the request.
         epoch: Epoch,
-        /// The request's.
+        /// The sequence number of the request.
         number: u64,
-        /// How long that is, from now on; zero: this node grants no leases.
+        /// The lease's duration from now, or zero if the replica grants no leases.
         millis: u64,
     },
-    /// Another answer to `Prepare`: nothing was promised, for the bucket is leased.
+    /// A reply to `Prepare`: the replica made no promise, because the bucket is leased.
     Leased {
         /// The epoch of the request.
         epoch: Epoch,
-        /// For how long it is, at most.
+        /// The longest that the lease may still last.
         millis: u64,
     },
 }
 
 impl<P> Message<P> {
-    /// The epoch under which it was said; for an answer, that of the request.
+    /// Returns the message's epoch. A reply has the epoch of its request.
     pub fn epoch(&self) -> Epoch {
         match self {
             Self::Prepare { epoch, .. }
@@ -170,7 +170,7 @@ impl<P> Message<P> {
         }
     }
 
-    /// The layout under which it was said, if it is a request that tells whose answers count.
+    /// Returns the sender's layout version, for the requests that carry one.
     pub fn layout(&self) -> Option<u64> {
         match self {
             Self::Prepare { layout, .. }
@@ -181,14 +181,16 @@ impl<P> Message<P> {
         }
     }
 
-    /// The refusal of a request under an older layout than `since`, the one with which a node that has promised `promised`
-    /// knows the voters as they are. It goes by that alone: what its log says of layouts may be gone with the log.
+    /// Returns a refusal if this request's layout is older than `since`, the version in which the bucket's voters last
+    /// changed. `promised` is the receiver's promise.
+    ///
+    /// The check uses the node's layout rather than the log's, because the log may have been deleted.
     pub fn refused_since(&self, since: u64, promised: Epoch) -> Option<Self> {
         let is_old = self.layout().is_some_and(|theirs| theirs < since);
         is_old.then(|| Self::Refused { epoch: self.epoch(), promised, layout: since })
     }
 
-    /// Whether it is a request; else it is an answer to one.
+    /// Returns whether this is a request rather than a reply.
     pub fn is_request(&self) -> bool {
         matches!(
             self,

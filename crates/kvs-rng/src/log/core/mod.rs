@@ -1,9 +1,8 @@
-//! The protocol of a bucket's log, without disk, network or time.
+//! The replication protocol, as a state machine without disk, network or clock access.
 //!
-//! A [`Core`] is one bucket at one node. It is told what happens ([`Event`]) and says what is to be done
-//! about it ([`Action`]); it does nothing by itself, and the same events always lead to the same actions.
-//! So a test, a simulation and a model checker can lead it anywhere, and a node's driver only has to
-//! connect it to the disk, the network and the clock.
+//! A [`Core`] is one bucket's log on one node. It takes [`Event`]s and returns [`Action`]s, deterministically. Tests,
+//! the simulation and the model checker can therefore drive it into any state, and the node's driver only connects it
+//! to the disk, the network and the clock.
 //!
 //! ```text
 //!                take over              promises of a majority,
@@ -14,23 +13,21 @@
 //!        └─────────────────────────────────────────────────────────┴──────────────────────────────┘
 //! ```
 //!
-//! # What the driver owes the core
-//! - `Persist`s reach the disk in order, each whole or not at all, and synced if they say so. After a
-//!   crash the core begins with what is there. An answer that rests on a write waits for it by itself.
-//! - The incarnation is higher at every start, and a node whose disk is gone has another id.
-//! - A node that lost power, and doesn't sync each write, tells [`Event::Doubt`] at its start, and again
-//!   at each start until that is on disk.
-//! - Messages may be lost, late, repeated and reordered. A request that surely gets no answer is told as
-//!   `Unanswered`, or its peer gets nothing more.
-//! - With leases ([`Limits::lease`]), the time is told before any other event, by a clock that never goes back
-//!   and runs on while the machine sleeps; and a core that is started anew is told until when the one
-//!   before it may have been bound ([`Core::bound_until`]).
-//! - When to take over, and how long to wait before the next try, is up to the driver: at random, or two
-//!   candidates may go on refusing each other. A refusal names the one who has the higher epoch.
+//! # The driver's obligations
+//! - Write `Persist` actions in order, each atomically, and sync those that require it. After a crash, start the core
+//!   from what is on disk. The core itself delays each reply that depends on a write.
+//! - Increase the incarnation on every start, and use a new node id after a disk is lost.
+//! - After a power loss with unsynced writes, send [`Event::Doubt`] on every start until it has been persisted.
+//! - Report `Unanswered` for a request that will get no reply, or that peer is sent nothing more. Messages may be lost,
+//!   delayed, duplicated and reordered.
+//! - With leases ([`Limits::lease`]), send the time before every other event, from a monotonic clock that keeps running
+//!   during suspend. Tell a restarted core how long its earlier leases may last ([`Core::bound_until`]).
+//! - Decide when to take over, and back off randomly between attempts, or two candidates may depose each other forever.
+//!   A refusal names the node with the higher epoch.
 //!
-//! # What it doesn't hold
-//! The rows, and the snapshots of them; the results of commands. Of time it knows what it is told
-//! ([`Event::Time`]), and only leases need that.
+//! # What the core doesn't store
+//! It stores no rows, snapshots or command results. It knows the time only from [`Event::Time`], which only leases
+//! need.
 
 mod candidate;
 mod durable;
@@ -61,7 +58,7 @@ use candidate::{Candidate, Promise};
 use lease::Granted;
 use owner::{Owner, Ticket};
 use replica::{Appending, Staging};
-use writes::{Then, Writes};
+use writes::{Deferred, Writes};
 
 pub(crate) use durable::release_capacity;
 pub use durable::{Changes, Durable, Install};
@@ -72,7 +69,7 @@ pub use rules::Rules;
 pub(crate) use trim::Keep;
 pub use voters::Voters;
 
-/// One bucket at one node.
+/// The protocol state of one bucket on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Core<P> {
     me: NodeId,
@@ -80,23 +77,23 @@ pub struct Core<P> {
     rules: Rules,
     limits: Limits,
     voters: Voters,
-    /// As it will be on disk once all that was asked for is done.
+    /// The log as it will be on disk once all pending writes finish.
     log: Durable<P>,
-    /// Bytes of the log's entries, and of those that aren't committed.
+    /// The size of all entries, and of the uncommitted ones.
     bytes: usize,
     uncommitted: usize,
     writes: Writes<P>,
-    /// The highest epoch heard of.
-    heard: Epoch,
+    /// The highest epoch seen so far.
+    highest_seen: Epoch,
     role: Role<P>,
     tickets: VecDeque<Ticket>,
     staging: Option<Staging>,
-    /// The time, as far as it was told, and the lease that it has granted.
+    /// The last reported time, and the lease that this node has granted.
     now: Duration,
     granted: Granted,
 }
 
-/// What a node is to the bucket, besides a replica.
+/// This node's role in the bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Role<P> {
     Replica,
@@ -105,8 +102,8 @@ enum Role<P> {
 }
 
 impl<P: Payload> Core<P> {
-    /// The core of a node that has just started, with what is on its disk. The incarnation must be
-    /// higher than at any start before.
+    /// Creates the core of a starting node from its stored state. The incarnation must be higher than on any earlier
+    /// start.
     pub fn new(me: NodeId, incarnation: Incarnation, durable: Durable<P>, voters: Voters) -> Self {
         let size = |from: u64| durable.entries_from(from).map(Entry::size).sum();
         let (bytes, uncommitted) = (size(0), size(durable.commit.saturating_add(1)));
@@ -118,7 +115,7 @@ impl<P: Payload> Core<P> {
             voters,
             bytes,
             uncommitted,
-            heard: durable.promised,
+            highest_seen: durable.promised,
             log: durable,
             writes: Writes::default(),
             role: Role::Replica,
@@ -129,7 +126,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// The same with other rules.
+    /// Replaces the safety rules.
     #[cfg(any(test, feature = "model"))]
     #[must_use]
     pub fn with_rules(mut self, rules: Rules) -> Self {
@@ -137,14 +134,14 @@ impl<P: Payload> Core<P> {
         self
     }
 
-    /// The same with other limits.
+    /// Replaces the limits.
     #[must_use]
     pub fn with_limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// Takes an event; what is to be done about it goes to the end of `actions`.
+    /// Processes an event, and appends the resulting actions to `actions`.
     pub fn handle(&mut self, event: Event<P>, actions: &mut Vec<Action<P>>) {
         match event {
             Event::Message { from, message } => self.on_message(from, message, actions),
@@ -162,7 +159,7 @@ impl<P: Payload> Core<P> {
             Event::Tick => match self.role {
                 Role::Replica => {}
                 Role::Candidate(_) => self.ask(actions),
-                Role::Owner(_) => self.send_late(actions),
+                Role::Owner(_) => self.send_updates(actions),
             },
             Event::Trim => self.trim_for(Keep::Nobody, actions),
             Event::Voters(voters) => self.on_voters(voters, actions),
@@ -213,7 +210,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// A request of `epoch` was refused by `from`.
+    /// Handles the refusal of a request from `epoch`.
     fn on_refused(
         &mut self,
         from: NodeId,
@@ -222,12 +219,12 @@ impl<P: Payload> Core<P> {
         layout: u64,
         actions: &mut Vec<Action<P>>,
     ) {
-        self.heard = self.heard.max(promised);
+        self.highest_seen = self.highest_seen.max(promised);
         if self.epoch() != Some(epoch) {
             return;
         }
         if layout > self.voters.layout {
-            // With that layout this node takes over again, and what was submitted goes on.
+            // With the new layout, this node takes over again, and its pending commands continue.
             self.on_unanswered(from);
             actions.push(Action::Outdated { layout });
         }
@@ -240,8 +237,8 @@ impl<P: Payload> Core<P> {
         self.writes.persisted(upto);
         while let Some(then) = self.writes.next() {
             match then {
-                Then::Send(to, message) => actions.push(Action::Send { to, message }),
-                Then::Own(epoch, seq) => self.on_own(epoch, seq, actions),
+                Deferred::Send(to, message) => actions.push(Action::Send { to, message }),
+                Deferred::Own(epoch, seq) => self.on_own(epoch, seq, actions),
             }
         }
     }
@@ -253,12 +250,12 @@ impl<P: Payload> Core<P> {
         let is_same = voters.same_sets(&self.voters);
         self.voters = voters;
         if !is_same && !matches!(self.role, Role::Replica) {
-            // An epoch has one set of voters: its promises come from those who count its entries.
+            // An epoch has one set of voters, for both its promises and its commits.
             self.take_over(actions);
         }
     }
 
-    /// This node's promise of `epoch`, and its log up to `seq`, are on its disk.
+    /// Handles the persistence of this node's own promise of `epoch`, and of its log up to `seq`.
     fn on_own(&mut self, epoch: Epoch, seq: u64, actions: &mut Vec<Action<P>>) {
         match &mut self.role {
             Role::Candidate(candidate) if candidate.epoch == epoch => {
@@ -276,13 +273,13 @@ impl<P: Payload> Core<P> {
     fn count_own_when_persisted(&mut self, epoch: Epoch, actions: &mut Vec<Action<P>>) {
         let seq = self.log.tail().seq;
         if self.rules.persisted_self {
-            self.writes.after(Then::Own(epoch, seq));
+            self.writes.after(Deferred::Own(epoch, seq));
         } else {
             self.on_own(epoch, seq, actions);
         }
     }
 
-    /// Ends a take-over or an ownership.
+    /// Ends a take-over or an ownership, and becomes a plain replica.
     fn deposed(&mut self, by: Option<Epoch>, actions: &mut Vec<Action<P>>) {
         self.drop_reads(actions);
         self.drop_tickets(actions);
@@ -290,18 +287,18 @@ impl<P: Payload> Core<P> {
         actions.push(Action::Deposed { by });
     }
 
-    /// Makes `changes`, here and on disk.
+    /// Applies `changes` in memory, and requests that they be persisted.
     fn persist(&mut self, mut changes: Changes<P>, actions: &mut Vec<Action<P>>) {
         if changes.is_empty() {
             return;
         }
-        let counts = changes.cut_after.is_some()
+        let needs_recount = changes.cut_after.is_some()
             || changes.trim.is_some()
             || changes.install.is_some_and(|install| install.last);
         let size: usize = changes.append.iter().map(Entry::size).sum();
         let before = self.log.commit;
         self.log.apply(&changes);
-        if counts {
+        if needs_recount {
             self.bytes = self.size(0);
             self.uncommitted = self.size(self.log.commit.saturating_add(1));
         } else {
@@ -311,7 +308,7 @@ impl<P: Payload> Core<P> {
             self.bytes += size;
             self.uncommitted = (self.uncommitted + size).saturating_sub(committed);
         }
-        // Nothing rests on what is committed being on disk: an owner tells it again.
+        // The commit index need not be durable, since the owner sends it again.
         let commit = changes.commit.take();
         if !changes.is_empty() {
             self.writes.persist(changes, actions);
@@ -321,21 +318,21 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Bytes of the entries from `seq` on.
+    /// Returns the size of the entries from `seq` on.
     fn size(&self, seq: u64) -> usize {
         self.log.entries_from(seq).map(Entry::size).sum()
     }
 
-    /// Sends an answer that rests on what is to be on disk.
+    /// Sends a reply once all pending writes are on disk.
     fn answer(&mut self, to: NodeId, message: Message<P>, actions: &mut Vec<Action<P>>) {
         if self.writes.is_idle() || !self.rules.persisted_answers {
             actions.push(Action::Send { to, message });
         } else {
-            self.writes.after(Then::Send(to, message));
+            self.writes.after(Deferred::Send(to, message));
         }
     }
 
-    /// The entries from `seq` on that fit into a message.
+    /// Returns as many entries from `seq` on as fit in a message.
     fn page(&self, seq: u64) -> Vec<Entry<P>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
@@ -356,7 +353,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// The epoch under which this node owns the bucket, or tries to.
+    /// Returns this node's epoch if it is the owner or a candidate.
     pub fn epoch(&self) -> Option<Epoch> {
         match &self.role {
             Role::Replica => None,
@@ -365,7 +362,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// The epoch that this node serves under, if it owns the bucket and takes commands.
+    /// Returns this node's epoch if it is the owner and accepts commands.
     pub fn serving(&self) -> Option<Epoch> {
         match &self.role {
             Role::Owner(owner) if owner.is_serving => Some(owner.epoch),
@@ -373,17 +370,17 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Whether a tick would do something: a request got no answer, or a replica was not told what is
-    /// committed. While it is false, the bucket costs nothing.
+    /// Returns whether a tick would do anything, such as retransmit a request or send the commit index. While this is
+    /// false, the bucket costs nothing.
     pub fn wants_tick(&self) -> bool {
         match &self.role {
             Role::Replica => false,
             Role::Candidate(_) => true,
-            Role::Owner(owner) => owner.peers.values().any(|peer| self.is_late(owner, peer)),
+            Role::Owner(owner) => owner.peers.values().any(|peer| self.needs_update(owner, peer)),
         }
     }
 
-    /// Whether a request to `node` is under way.
+    /// Returns whether a request to `node` is outstanding.
     pub fn awaits(&self, node: NodeId) -> bool {
         match &self.role {
             Role::Replica => false,
@@ -392,7 +389,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Whether this node is the owner, and a replica gave no answer to its last request.
+    /// Returns whether this node is the owner, and some replica didn't answer its last request.
     pub fn misses_answers(&self) -> bool {
         match &self.role {
             Role::Replica | Role::Candidate(_) => false,
@@ -400,8 +397,8 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// The layout under which this node, as the owner, has committed an entry: a stage of a change that
-    /// may end.
+    /// Returns the layout version under which this owner has committed an entry. That stage of a membership change may
+    /// end.
     pub fn settled(&self) -> Option<u64> {
         match &self.role {
             Role::Owner(_) if !self.rules.stages_committed => Some(self.voters.layout),
@@ -410,7 +407,8 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Whether this node owns the bucket under `layout`, has committed an entry under it, and `node` holds that, too.
+    /// Returns whether this node owns the bucket under `layout`, and has committed an entry under it that `node` also
+    /// has.
     pub fn has_settled(&self, layout: u64, node: NodeId) -> bool {
         let Role::Owner(owner) = &self.role else { return false };
         let holds = |peer: &peer::Peer| peer.matched >= owner.first();
@@ -419,36 +417,36 @@ impl<P: Payload> Core<P> {
             && (node == self.me || owner.peers.get(&node).is_some_and(holds))
     }
 
-    /// What is on disk, or will be once all that was asked for is done.
+    /// Returns the log as it will be on disk once all pending writes finish.
     pub fn log(&self) -> &Durable<P> {
         &self.log
     }
 
-    /// The entry `seq`, if it is in the log.
+    /// Returns entry `seq`, if it is in the log.
     pub fn entry(&self, seq: u64) -> Option<&Entry<P>> {
         self.log.entry(seq)
     }
 
-    /// Whose acknowledgements count.
+    /// Returns the bucket's voters and learners.
     pub fn voters(&self) -> &Voters {
         &self.voters
     }
 
-    /// To whom a request is under way, or would be after a tick.
+    /// Returns the nodes that have an outstanding request, or would get one on the next tick.
     #[cfg(any(test, feature = "model"))]
     fn outstanding(&self) -> Vec<NodeId> {
         match &self.role {
             Role::Replica => Vec::new(),
             Role::Candidate(candidate) => candidate.asked.iter().copied().collect(),
             Role::Owner(owner) => {
-                let late = |peer: &peer::Peer| peer.is_busy || self.is_late(owner, peer);
+                let late = |peer: &peer::Peer| peer.is_busy || self.needs_update(owner, peer);
                 let peers = owner.peers.iter().filter(|(_, peer)| late(peer));
                 peers.map(|(node, _)| *node).collect()
             }
         }
     }
 
-    /// Up to where `node`'s log is known to be this owner's: for a learner, how far it is.
+    /// Returns the seq up to which the log of `node` is known to match this owner's.
     pub fn matched(&self, node: NodeId) -> Option<u64> {
         match &self.role {
             Role::Owner(owner) => owner.peers.get(&node).map(|peer| peer.matched),
@@ -457,8 +455,8 @@ impl<P: Payload> Core<P> {
     }
 }
 
-/// Whether `entries` follow `prev` and each other.
-fn chain<P>(prev: Position, entries: &[Entry<P>]) -> bool {
+/// Returns whether `entries` form an unbroken chain after `prev`.
+fn is_chain<P>(prev: Position, entries: &[Entry<P>]) -> bool {
     let mut prev = prev;
     entries.iter().all(|entry| {
         let follows = entry.prev == prev

@@ -1,4 +1,4 @@
-//! Owning a bucket: replicating its log, committing, and telling so.
+//! The owner's role: replicating entries, committing them, and confirming reads.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -11,17 +11,17 @@ use super::{Action, Changes, Core, Message, Role, Voters};
 use crate::identity::NodeId;
 use crate::log::entry::{Entry, Epoch, Payload, Position};
 
-/// A node that has the promises of a majority.
+/// The state of a node that has promises from a majority.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Owner {
     pub(super) epoch: Epoch,
-    /// The entry that ended the take-over; commands are taken once it is committed.
+    /// The seq of the take-over's no-op entry. Commands are accepted once it is committed.
     first: u64,
     pub(super) is_serving: bool,
-    /// This node's own log is on disk up to here.
+    /// The seq up to which this node's own log is on disk.
     persisted: u64,
     pub(super) peers: BTreeMap<NodeId, Peer>,
-    /// The latest read round, and whether it has gone out to anybody.
+    /// The latest read round, and whether it has been sent to any replica.
     pub(super) round: u64,
     round_is_out: bool,
     reads: VecDeque<Read>,
@@ -29,7 +29,7 @@ pub(super) struct Owner {
     pub(super) settled: Option<u64>,
 }
 
-/// A read that waits for a round.
+/// A read that is waiting for a confirmation round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Read {
     ticket: u64,
@@ -37,7 +37,7 @@ struct Read {
     upto: u64,
 }
 
-/// A command, or some, on the way to being committed.
+/// A batch of commands that is waiting to be committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Ticket {
     ticket: u64,
@@ -46,9 +46,8 @@ pub(super) struct Ticket {
 }
 
 impl Owner {
-    /// The owner `me` under `epoch`, whose own first entry is `first`. `held` says up to where another
-    /// replica's log is the same, as far as it has said; the others are supposed to lack nothing before
-    /// `first`.
+    /// Creates the owner of `epoch`, whose no-op entry is `first`. `held` returns how far a replica's log matches, if
+    /// the replica has promised. Other replicas are assumed to have everything before `first`.
     pub(super) fn new(
         epoch: Epoch,
         first: u64,
@@ -72,12 +71,12 @@ impl Owner {
         }
     }
 
-    /// The entry that ended the take-over.
+    /// Returns the seq of the take-over's no-op entry.
     pub(super) fn first(&self) -> u64 {
         self.first
     }
 
-    /// This node's own log is on disk up to `seq`.
+    /// Records that this node's own log is on disk up to `seq`.
     pub(super) fn persisted(&mut self, seq: u64) {
         self.persisted = self.persisted.max(seq);
     }
@@ -132,7 +131,7 @@ impl<P: Payload> Core<P> {
         }
         if self.has_lease(Duration::ZERO) {
             self.ask_lease(actions);
-            // Round zero was confirmed by all, ever.
+            // Round zero always counts as confirmed.
             return self.read(Read { ticket, round: 0, upto }, actions);
         }
         let Role::Owner(owner) = &mut self.role else { return };
@@ -146,34 +145,34 @@ impl<P: Payload> Core<P> {
         self.read(Read { ticket, round, upto }, actions);
     }
 
-    /// Whether reads that have seen the entries up to `upto` count without a round: nobody else votes, and all of
-    /// these entries are committed.
+    /// Returns whether a read of the entries up to `upto` needs no round, because this node is the only voter and the
+    /// entries are committed.
     pub fn confirms_alone(&self, upto: u64) -> bool {
         self.serving().is_some()
             && upto <= self.log.commit
             && self.is_majority(|node| node == self.me)
     }
 
-    /// Whether more may be submitted.
+    /// Returns whether more commands may be submitted.
     pub fn has_room(&self) -> bool {
         self.uncommitted <= self.limits.uncommitted_bytes
     }
 
-    /// Whether this node serves the bucket and nobody else gets its entries.
+    /// Returns whether this node serves the bucket and is its only replica.
     pub fn is_alone(&self) -> bool {
         let Voters { old, new: None, learners, .. } = &self.voters else { return false };
         self.serving().is_some() && old[..] == [self.me] && learners.is_empty()
     }
 
-    /// Whether whatever this node writes to the bucket's rows is committed by that: it is [alone](Self::is_alone), and
-    /// nothing else is under way.
+    /// Returns whether a direct write to the rows counts as committed: this node is the [only replica](Self::is_alone),
+    /// and nothing is in flight.
     pub fn commits_by_writing(&self) -> bool {
         self.is_alone() && self.writes.is_idle() && self.log.commit == self.log.tail().seq
     }
 
-    /// A command's writes are among the rows on disk, without an entry. It takes the place of one that was appended,
-    /// committed and trimmed: so who joins later gets the rows. To be told only of an owner that
-    /// [commits so](Self::commits_by_writing).
+    /// Records a command that was written directly to the rows. It counts as an entry that was appended, committed and
+    /// trimmed, so a replica that joins later gets a snapshot. Call this only if
+    /// [`commits_by_writing`](Self::commits_by_writing) is true.
     pub fn wrote(&mut self) -> Position {
         let before = self.log.tail();
         let epoch = self.serving().unwrap_or(before.epoch);
@@ -190,7 +189,7 @@ impl<P: Payload> Core<P> {
         self.confirm_reads(actions);
     }
 
-    /// Answers the reads whose round a majority has confirmed.
+    /// Completes the reads whose round a majority has confirmed.
     fn confirm_reads(&mut self, actions: &mut Vec<Action<P>>) {
         let Role::Owner(owner) = &self.role else { return };
         if owner.reads.is_empty() {
@@ -216,7 +215,7 @@ impl<P: Payload> Core<P> {
         });
     }
 
-    /// Reads that can't be confirmed any more.
+    /// Fails all waiting reads.
     pub(super) fn drop_reads(&mut self, actions: &mut Vec<Action<P>>) {
         let Role::Owner(owner) = &mut self.role else { return };
         for Read { ticket, .. } in std::mem::take(&mut owner.reads) {
@@ -224,7 +223,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Commands that can't be followed any further.
+    /// Fails all waiting commands with an unknown outcome.
     pub(super) fn drop_tickets(&mut self, actions: &mut Vec<Action<P>>) {
         let outcome = match self.rules.unknown_outcomes {
             true => Outcome::Unknown,
@@ -266,7 +265,7 @@ impl<P: Payload> Core<P> {
         let Some(peer) = self.peer(from, epoch) else { return };
         peer.answered();
         peer.round = peer.round.max(round);
-        // One that has dropped its log holds less than it did.
+        // A replica that deleted its log may have less than it acknowledged.
         peer.matched = peer.matched.min(held);
         peer.next = held.saturating_add(1);
         self.progress(actions);
@@ -287,7 +286,7 @@ impl<P: Payload> Core<P> {
             return;
         }
         match next {
-            // Once more, or a late answer.
+            // A duplicate or delayed reply.
             Some(next) if next <= page && next != 0 => return,
             Some(0) => {
                 peer.snapshot = None;
@@ -306,7 +305,7 @@ impl<P: Payload> Core<P> {
         self.progress(actions);
     }
 
-    /// The peer `from`, if this node is the owner under `epoch`.
+    /// Returns the state of the peer `from`, if this node is the owner of `epoch`.
     fn peer(&mut self, from: NodeId, epoch: Epoch) -> Option<&mut Peer> {
         match &mut self.role {
             Role::Owner(owner) if owner.epoch == epoch => owner.peers.get_mut(&from),
@@ -314,7 +313,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// After an acknowledgement: commits, answers, trims, and sends what has come up.
+    /// Runs after an acknowledgement: commits entries, confirms reads, trims the log, and sends what is queued.
     pub(super) fn progress(&mut self, actions: &mut Vec<Action<P>>) {
         self.advance_commit(actions);
         self.confirm_reads(actions);
@@ -322,7 +321,7 @@ impl<P: Payload> Core<P> {
         self.send_all(actions);
     }
 
-    /// Up to where `node`'s log is known to be the owner's.
+    /// Returns the seq up to which the log of `node` is known to match the owner's.
     fn reached(&self, owner: &Owner, node: NodeId) -> u64 {
         if node != self.me {
             return owner.peers.get(&node).map_or(0, |peer| peer.matched);
@@ -330,7 +329,7 @@ impl<P: Payload> Core<P> {
         if self.rules.persisted_self { owner.persisted } else { self.log.tail().seq }
     }
 
-    /// Commits what a majority holds.
+    /// Commits the entries that a majority has.
     fn advance_commit(&mut self, actions: &mut Vec<Action<P>>) {
         let Role::Owner(owner) = &self.role else { return };
         let epoch = owner.epoch;
@@ -363,8 +362,8 @@ impl<P: Payload> Core<P> {
         actions.push(Action::Serving { epoch: owner.epoch });
     }
 
-    /// Answers the commands whose places in the log are committed: by themselves, or by what a take-over
-    /// has put in their places.
+    /// Completes the tickets whose seqs are committed, either with their own entries or with those of a later
+    /// take-over.
     fn resolve(&mut self, commit: u64, actions: &mut Vec<Action<P>>) {
         while let Some(front) = self.tickets.front().copied() {
             if front.last.seq > commit {
@@ -382,7 +381,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Sends to every replica what it needs, unless it has a request to answer.
+    /// Sends new entries and read rounds to every responsive replica without an outstanding request.
     pub(super) fn send_all(&mut self, actions: &mut Vec<Action<P>>) {
         self.send_where(actions, |core, owner, peer| {
             let is_wanted = peer.next <= core.log.tail().seq || peer.round < owner.round;
@@ -390,15 +389,16 @@ impl<P: Payload> Core<P> {
         });
     }
 
-    /// Also tells what is committed, to those who haven't heard it with anything else.
-    pub(super) fn send_late(&mut self, actions: &mut Vec<Action<P>>) {
-        self.send_where(actions, |core, owner, peer| core.is_late(owner, peer));
+    /// Also retransmits, and sends the commit index to the replicas that lack it.
+    pub(super) fn send_updates(&mut self, actions: &mut Vec<Action<P>>) {
+        self.send_where(actions, |core, owner, peer| core.needs_update(owner, peer));
     }
 
-    /// Whether a peer lacks something that no request under way brings it.
-    pub(super) fn is_late(&self, owner: &Owner, peer: &Peer) -> bool {
+    /// Returns whether a peer is missing something and has no outstanding request.
+    pub(super) fn needs_update(&self, owner: &Owner, peer: &Peer) -> bool {
         let (tail, commit) = (self.log.tail().seq, self.log.commit);
-        !peer.is_busy && (peer.matched < tail || peer.told < commit || peer.round < owner.round)
+        !peer.is_busy
+            && (peer.matched < tail || peer.sent_commit < commit || peer.round < owner.round)
     }
 
     fn send_where(
@@ -418,7 +418,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// Sends `to` the entries that are next, or a page of a snapshot if they are trimmed.
+    /// Sends `to` its next entries, or a snapshot page if they are trimmed.
     fn send(&mut self, to: NodeId, actions: &mut Vec<Action<P>>) {
         let Role::Owner(owner) = &self.role else { return };
         let Some(peer) = owner.peers.get(&to) else { return };
@@ -447,12 +447,12 @@ impl<P: Payload> Core<P> {
         peer.is_busy = true;
         peer.snapshot = snapshot;
         if snapshot.is_none() {
-            peer.told = commit;
+            peer.sent_commit = commit;
             owner.round_is_out = true;
         }
     }
 
-    /// A request to `to` got no answer.
+    /// Handles a request to `to` that got no reply.
     pub(super) fn on_unanswered(&mut self, to: NodeId) {
         match &mut self.role {
             Role::Replica => {}
@@ -463,13 +463,13 @@ impl<P: Payload> Core<P> {
                 if let Some(peer) = owner.peers.get_mut(&to) {
                     peer.is_busy = false;
                     peer.is_silent = true;
-                    peer.told = 0;
+                    peer.sent_commit = 0;
                 }
             }
         }
     }
 
-    /// The snapshot for `to` can't go on.
+    /// Handles an aborted snapshot transfer to `to`.
     pub(super) fn on_given_up(&mut self, to: NodeId) {
         self.on_unanswered(to);
         let Role::Owner(owner) = &mut self.role else { return };

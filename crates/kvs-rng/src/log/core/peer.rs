@@ -1,31 +1,32 @@
-//! What an owner knows of another replica.
+//! The owner's replication state for one replica.
 
 use crate::log::entry::Position;
 
-/// What an owner knows of another replica.
+/// The owner's view of another replica.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Peer {
-    /// Its log is the owner's up to here, and on its disk.
+    /// The replica's log matches the owner's up to this seq, and is on disk.
     pub(super) matched: u64,
-    /// The entry that it is sent next.
+    /// The next entry to send.
     pub(super) next: u64,
-    /// A request is under way: all that comes up meanwhile goes with the next one.
+    /// Whether a request is outstanding. New entries wait for the next one.
     pub(super) is_busy: bool,
-    /// It didn't answer: it is asked again at the next tick.
+    /// Whether the last request got no reply. It is retransmitted on the next tick.
     pub(super) is_silent: bool,
-    /// The latest read round that it has confirmed.
+    /// The latest read round that the replica has confirmed.
     pub(super) round: u64,
-    /// What it was told of the commit index.
-    pub(super) told: u64,
-    /// The snapshot that it gets, and the page that is next.
+    /// The last commit index sent to the replica.
+    pub(super) sent_commit: u64,
+    /// The position and next page of the snapshot that is being sent.
     pub(super) snapshot: Option<(Position, u64)>,
-    /// All pages of it are as of one position. A replica of the first release begins anew if that moves, as any other
-    /// does that was started anew: so each is tried after the other.
+    /// Whether all pages of the snapshot reflect one position, as the first release requires. Such a replica asks for
+    /// page 0 again if the position changes, but so does any replica that has restarted. The owner therefore alternates
+    /// between the two modes.
     pub(super) is_fixed: bool,
 }
 
 impl Peer {
-    /// A replica that is supposed to hold all up to `held`.
+    /// Creates the state of a replica that is assumed to have all entries up to `held`.
     pub(super) fn new(held: u64) -> Self {
         let next = held.saturating_add(1);
         Self {
@@ -34,24 +35,24 @@ impl Peer {
             is_busy: false,
             is_silent: false,
             round: 0,
-            told: 0,
+            sent_commit: 0,
             snapshot: None,
             is_fixed: false,
         }
     }
 
-    /// How many pages of its snapshot it has acknowledged.
+    /// Returns how many snapshot pages the replica has acknowledged.
     pub(super) fn pages(&self) -> u64 {
         self.snapshot.map_or(0, |(_, next)| next)
     }
 
-    /// It has answered.
+    /// Records a reply.
     pub(super) fn answered(&mut self) {
         self.is_busy = false;
         self.is_silent = false;
     }
 
-    /// It holds all up to `seq`.
+    /// Records that the replica has all entries up to `seq`.
     pub(super) fn holds(&mut self, seq: u64) {
         self.matched = self.matched.max(seq);
         self.next = self.next.max(self.matched.saturating_add(1));

@@ -1,11 +1,11 @@
-//! Answering an owner, or who wants to be it.
+//! The replica's role: handling requests from owners and candidates.
 
 use super::candidate::Promise;
-use super::{Action, Changes, Core, Install, Message, chain};
+use super::{Action, Changes, Core, Install, Message, is_chain};
 use crate::identity::NodeId;
 use crate::log::entry::{Entry, Epoch, Payload, Position};
 
-/// A snapshot that comes in.
+/// The progress of an incoming snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Staging {
     epoch: Epoch,
@@ -13,7 +13,7 @@ pub(super) struct Staging {
     next: u64,
 }
 
-/// The fields of [`Message::Append`] beside epoch and layout.
+/// The fields of [`Message::Append`] other than epoch and layout.
 pub(super) struct Appending<P> {
     pub(super) round: u64,
     pub(super) prev: Position,
@@ -23,8 +23,8 @@ pub(super) struct Appending<P> {
 }
 
 impl<P: Payload> Core<P> {
-    /// Whether a request under `epoch` and `layout` is accepted; else it was refused. The changes are
-    /// what accepting it means: a promise.
+    /// Checks a request's epoch and layout. Returns the promise that accepting it implies, or sends a refusal and
+    /// returns `None`.
     pub(super) fn admit(
         &mut self,
         from: NodeId,
@@ -32,15 +32,15 @@ impl<P: Payload> Core<P> {
         layout: u64,
         actions: &mut Vec<Action<P>>,
     ) -> Option<Changes<P>> {
-        let is_over = self.rules.promises && epoch < self.log.promised;
-        let is_old = self.rules.newest_layout && layout < self.log.layout;
-        if is_over || is_old {
+        let is_outdated_epoch = self.rules.promises && epoch < self.log.promised;
+        let is_outdated_layout = self.rules.newest_layout && layout < self.log.layout;
+        if is_outdated_epoch || is_outdated_layout {
             let (promised, layout) = (self.log.promised, self.log.layout);
             let message = Message::Refused { epoch, promised, layout };
             actions.push(Action::Send { to: from, message });
             return None;
         }
-        self.heard = self.heard.max(epoch);
+        self.highest_seen = self.highest_seen.max(epoch);
         if self.epoch().is_some_and(|own| own < epoch) {
             self.deposed(Some(epoch), actions);
         }
@@ -51,7 +51,7 @@ impl<P: Payload> Core<P> {
         })
     }
 
-    /// What this node tells of itself in a take-over.
+    /// Returns the state of this log, for a promise.
     pub(super) fn promise(&self) -> Promise {
         Promise {
             tail: self.log.tail(),
@@ -86,16 +86,16 @@ impl<P: Payload> Core<P> {
         actions: &mut Vec<Action<P>>,
     ) {
         let Appending { round, prev, mut entries, commit, floor } = append;
-        if !chain(prev, &entries) {
+        if !is_chain(prev, &entries) {
             return;
         }
         let Some(mut changes) = self.admit(from, epoch, layout, actions) else { return };
         let upto = entries.last().map_or(prev, |entry| entry.position);
-        // What was trimmed was committed: the owner holds the same there.
+        // Trimmed entries were committed, so they match the owner's.
         entries.retain(|entry| entry.position.seq > self.log.floor.seq);
         let prev = entries.first().map_or(upto, |entry| entry.prev);
-        let knows_nothing = self.log.tail() == Position::start();
-        if !self.rules.joiner_data && knows_nothing && prev != Position::start() {
+        let is_empty = self.log.tail() == Position::start();
+        if !self.rules.joiner_data && is_empty && prev != Position::start() {
             self.persist(Changes { trim: Some(prev), ..Changes::default() }, actions);
         } else if !self.matches(prev) {
             self.persist(changes, actions);
@@ -110,11 +110,11 @@ impl<P: Payload> Core<P> {
         if let Some(first) = changes.append.first() {
             let seq = first.position.seq;
             if seq <= self.log.commit {
-                // What is committed never changes. An owner that says otherwise is none.
+                // Committed entries never change, so ignore an owner that contradicts them.
                 return;
             }
-            let is_taken = self.log.position(seq).is_some();
-            changes.cut_after = is_taken.then_some(seq.saturating_sub(1));
+            let conflicts = self.log.position(seq).is_some();
+            changes.cut_after = conflicts.then_some(seq.saturating_sub(1));
         }
         let commit = if self.rules.told_commit { commit.min(upto.seq) } else { upto.seq };
         if commit > self.log.commit {
@@ -128,14 +128,14 @@ impl<P: Payload> Core<P> {
         self.answer(from, Message::Appended { epoch, round, upto }, actions);
     }
 
-    /// Whether this node lacks nothing any more once it holds the owner's log up to `upto`. An entry of
-    /// the owner's own epoch follows all that was committed before it was chosen, and it was chosen
-    /// without this node; an older entry may be far from the end.
+    /// Returns whether matching the owner's log up to `upto` proves that this node lacks nothing. An entry from the
+    /// owner's own epoch follows everything that was committed before its take-over, which didn't rely on this node. An
+    /// older entry may be far from the end.
     fn ends_doubt(&self, upto: Position, owner: Epoch) -> bool {
         upto.epoch == owner && self.log.doubt.is_some_and(|doubt| owner > doubt)
     }
 
-    /// Whether what follows `prev` at the owner may be put behind it here.
+    /// Returns whether the entries after `prev` may be appended to this log.
     fn matches(&self, prev: Position) -> bool {
         if prev.seq < self.log.floor.seq {
             return true;
@@ -185,13 +185,13 @@ impl<P: Payload> Core<P> {
         }
         let begun = self.staging.filter(|it| it.epoch == epoch);
         if begun.is_some_and(|it| it.position > position) {
-            // It was overtaken by a later page.
+            // A later page has overtaken this one.
             return self.persist(changes, actions);
         }
         let expected = if page == 0 { 0 } else { begun.map_or(0, |it| it.next) };
         if page != expected {
             self.persist(changes, actions);
-            // Pages before it are missing, or it is here.
+            // Either earlier pages are missing, or this one is a duplicate.
             let next = if page > expected { 0 } else { expected };
             return self.answer(from, installed(Some(next)), actions);
         }
@@ -205,17 +205,18 @@ impl<P: Payload> Core<P> {
         self.answer(from, installed((!last).then_some(next)), actions);
     }
 
-    /// This node may have lost what it acknowledged. It begins an epoch of its own, in which nobody
-    /// serves, so that what comes from the owners until now is refused; an entry of a later epoch comes
-    /// from an owner that a majority of others has brought up to date. A node that took the place of
-    /// another one knows none of the epochs until now. But it is sent nothing under those: an owner whose
-    /// voters change begins a new one.
+    /// Handles the possible loss of acknowledged entries.
+    ///
+    /// The node starts an epoch of its own, in which no node serves, so that it rejects all earlier owners. An entry
+    /// from a later epoch then comes from an owner that a majority of other replicas has brought up to date. A
+    /// replacement node knows none of the earlier epochs, but is sent nothing under them, because a change of voters
+    /// starts a new epoch.
     pub(super) fn on_doubt(&mut self, actions: &mut Vec<Action<P>>) {
         if !self.rules.doubts {
             return;
         }
         let epoch = Epoch {
-            counter: self.heard.max(self.log.promised).counter.saturating_add(1),
+            counter: self.highest_seen.max(self.log.promised).counter.saturating_add(1),
             node: self.me,
             incarnation: self.incarnation,
         };
@@ -224,8 +225,7 @@ impl<P: Payload> Core<P> {
             actions,
         );
     }
-    /// All other replicas have been asked, and none holds anything of this log: if this one neither does,
-    /// nothing was ever committed.
+    /// Resolves the doubt if this log is empty like all others, since then nothing was ever committed.
     pub(super) fn on_nothing_lost(&mut self, actions: &mut Vec<Action<P>>) {
         if self.log.is_empty() && self.log.doubt.is_some() {
             self.persist(Changes { doubt: Some(None), ..Changes::default() }, actions);

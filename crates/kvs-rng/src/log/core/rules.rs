@@ -1,56 +1,55 @@
-//! The rules that make the protocol safe, each with a switch.
+//! Switches for the protocol's safety rules.
 
-/// Which rules hold. In the product all of them do: there is no way to say otherwise without the
-/// feature `model`, which is for the model, the simulation and tests. They show of each rule that
-/// something goes wrong without it.
+/// The safety rules that are enabled. In production all of them are. Only the `model` feature can disable one, so that
+/// the model checker, the simulation and tests can show what fails without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Rules {
-    /// A replica accepts nothing of an epoch below the one that it promised.
+    /// A replica rejects epochs below the one that it promised.
     pub promises: bool,
-    /// A replica answers once what it answers is on disk.
+    /// A replica persists its state before it replies.
     pub persisted_answers: bool,
-    /// An owner counts itself once its own entries are on disk.
+    /// An owner counts itself only for entries on its own disk.
     pub persisted_self: bool,
-    /// A take-over goes on from the highest tail of a majority, not from the node's own.
+    /// A take-over adopts the most up-to-date log of a majority, not the candidate's own.
     pub highest_tail: bool,
-    /// The highest tail is that of the highest epoch, not that of the longest log.
+    /// Logs are compared by epoch first, then by length.
     pub epoch_before_length: bool,
-    /// Before anything is answered under an epoch, an entry of that epoch is committed; older ones are
-    /// only committed with it.
+    /// An owner commits an entry of its own epoch before it serves. Older entries are committed only through that
+    /// entry.
     pub own_entry_first: bool,
-    /// An entry is appended only behind the very entry that it followed at the owner.
+    /// An entry is appended only after its exact predecessor, by epoch and seq.
     pub matching_prev: bool,
-    /// A replica takes for committed what the owner says is, not all that it holds.
+    /// A replica commits only up to the owner's commit index.
     pub told_commit: bool,
-    /// A read is answered after a majority has confirmed the epoch.
+    /// A read is served only after a majority has confirmed the epoch.
     pub read_rounds: bool,
-    /// What was submitted to an owner that was deposed, or stepped down, is reported as unknown.
+    /// An owner that is deposed or steps down reports its pending commands as unknown.
     pub unknown_outcomes: bool,
     /// While a replica set changes, majorities of both sets are needed.
     pub joint_majorities: bool,
-    /// A replica refuses what comes under an older layout than it has accepted anything under.
+    /// A replica rejects requests with an older layout than one that it has accepted.
     pub newest_layout: bool,
-    /// A node refuses what comes under an older layout than its own, also if it has dropped its log since. Kept by
-    /// whoever leads the core.
+    /// A node rejects requests with an older layout than its own, even if it has deleted its log. The driver enforces
+    /// this.
     pub own_layout: bool,
-    /// A stage of a change ends after an entry was committed under it.
+    /// A stage of a membership change ends only after an entry is committed under it.
     pub stages_committed: bool,
-    /// A joiner's acknowledgement says that it holds all that came before, too.
+    /// A new replica acknowledges an entry only if it also has all earlier ones.
     pub joiner_data: bool,
-    /// A replica that may have lost what it acknowledged votes in no take-over until it has caught up.
+    /// A replica that may have lost acknowledged entries doesn't vote until it has caught up.
     pub doubts: bool,
-    /// A replica that has granted a lease promises nothing to others until that has run out.
+    /// A replica that has granted a lease makes no promise to another node until it expires.
     pub leases: bool,
-    /// A replica that is started anew keeps to leases that it may have granted before. Kept by whoever starts
-    /// it; the core itself has forgotten.
+    /// A restarted replica honours the leases that it may have granted. The driver enforces this, since the core has
+    /// forgotten them.
     pub leases_outlast_starts: bool,
-    /// A node that comes back with an empty disk is another node, and has no vote. Kept by whoever names
-    /// nodes; the core itself can't see it.
+    /// A node with an empty disk gets a new id, and doesn't inherit its old vote. The node enforces this, outside the
+    /// core.
     pub new_identity: bool,
 }
 
 impl Rules {
-    /// All of them.
+    /// All rules enabled.
     pub const ALL: Self = Self {
         promises: true,
         persisted_answers: true,

@@ -1,4 +1,4 @@
-//! Trimming committed entries from the log.
+//! Trims committed entries from the log.
 //!
 //! Trimming is always safe. It only decides whether a lagging replica catches up from the log or needs a snapshot.
 
@@ -11,7 +11,7 @@ use crate::log::entry::Payload;
 pub(crate) enum Keep {
     /// All of them. Only the owner knows what they need, so other replicas trim nothing.
     All,
-    /// Those that answer. A replica that isn't the owner keeps nothing for others.
+    /// Those that are responsive. A replica that isn't the owner keeps nothing for others.
     Responsive,
     /// None.
     Nobody,
@@ -23,7 +23,7 @@ impl<P: Payload> Core<P> {
         self.trim(self.trimmable(keep), actions);
     }
 
-    /// Whether this node owns the log and holds entries that no replica needs.
+    /// Returns whether this node owns the log and has entries that no replica needs.
     pub(crate) fn has_spare_entries(&self) -> bool {
         self.trimmable(Keep::All) > self.log.floor.seq
     }
@@ -51,7 +51,7 @@ impl<P: Payload> Core<P> {
         }
     }
 
-    /// The last entry that can be trimmed.
+    /// Returns the last entry that can be trimmed.
     fn trimmable(&self, keep: Keep) -> u64 {
         let owner = match &self.role {
             Role::Owner(owner) => owner,
@@ -67,7 +67,8 @@ impl<P: Payload> Core<P> {
         kept.filter_map(|peer| self.needs_after(peer)).fold(self.log.commit, u64::min)
     }
 
-    /// The entry after which `peer` needs the log. An absent replica that will start with a snapshot needs none of it.
+    /// Returns the seq after which `peer` needs the log. An unresponsive replica that will start with a snapshot needs
+    /// none of it.
     fn needs_after(&self, peer: &Peer) -> Option<u64> {
         match peer.snapshot {
             Some((_, 0)) if peer.is_silent && !peer.is_fixed => None,

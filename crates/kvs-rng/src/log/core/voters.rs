@@ -1,12 +1,12 @@
-//! Whose acknowledgements count.
+//! A bucket's voters and learners.
 
 use std::collections::BTreeSet;
 
 use crate::identity::NodeId;
 
-/// The replicas of a bucket, by the layout.
+/// A bucket's replicas according to the layout.
 ///
-/// A replica set changes in stages; each is another value of this type, with a higher `layout`:
+/// A replica set changes in stages. Each stage is a new value of this type, with a higher `layout`:
 ///
 /// | stage | `old` | `new` | `learners` |
 /// |---|---|---|---|
@@ -15,28 +15,27 @@ use crate::identity::NodeId;
 /// | joint | A B C | A B D | – |
 /// | settled | A B D | – | – |
 ///
-/// The layout may go on to the next stage once [`Core::settled`](super::Core::settled) of an owner says
-/// that an entry was committed under the present one.
+/// The layout may advance to the next stage once an owner's [`Core::settled`](super::Core::settled) shows that an entry
+/// was committed under the current one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Voters {
-    /// The version of the layout that made these the voters; versions that leave them alone need not
-    /// be told.
+    /// The layout version that introduced these voters. The core needn't see versions that don't change them.
     pub layout: u64,
-    /// A majority of these is needed.
+    /// The voters. A quorum needs a majority of them.
     pub old: Vec<NodeId>,
-    /// And a majority of these, while the set changes.
+    /// The second set of voters in the joint stage. A quorum needs a majority of them too.
     pub new: Option<Vec<NodeId>>,
-    /// Get all that is committed and count for nothing.
+    /// The replicas that receive entries but don't vote.
     pub learners: Vec<NodeId>,
 }
 
 impl Voters {
-    /// The settled set `nodes`.
+    /// Creates a stable set of voters.
     pub fn new(layout: u64, nodes: impl IntoIterator<Item = NodeId>) -> Self {
         Self { layout, old: nodes.into_iter().collect(), new: None, learners: Vec::new() }
     }
 
-    /// The stage in which majorities of both sets are needed.
+    /// Creates the joint stage, which needs majorities of both sets.
     pub fn joint(
         layout: u64,
         old: impl IntoIterator<Item = NodeId>,
@@ -46,29 +45,29 @@ impl Voters {
         Self { layout, old: old.into_iter().collect(), new, learners: Vec::new() }
     }
 
-    /// Whether `node`'s acknowledgement counts.
+    /// Returns whether `node` is a voter.
     pub fn votes(&self, node: NodeId) -> bool {
         self.old.contains(&node) || self.new.as_ref().is_some_and(|new| new.contains(&node))
     }
 
-    /// All who vote; who is in both sets comes twice.
+    /// Iterates over the voters. A node in both sets appears twice.
     pub fn iter(&self) -> impl Iterator<Item = NodeId> {
         self.old.iter().chain(self.new.iter().flatten()).copied()
     }
 
-    /// All who vote, each once, in order.
+    /// Returns the distinct voters.
     pub fn all(&self) -> BTreeSet<NodeId> {
         self.iter().collect()
     }
 
-    /// All who get entries: voters and learners.
+    /// Returns all voters and learners.
     pub fn replicas(&self) -> BTreeSet<NodeId> {
         let mut replicas = self.all();
         replicas.extend(&self.learners);
         replicas
     }
 
-    /// Whether those for whom `has` is true are a majority of each set.
+    /// Returns whether the nodes for which `has` is true are a majority of each set.
     pub fn majority(&self, has: impl Fn(NodeId) -> bool) -> bool {
         let of = |set: &[NodeId]| {
             let count = set.iter().filter(|node| has(**node)).count();
@@ -77,7 +76,7 @@ impl Voters {
         of(&self.old) && self.new.as_deref().is_none_or(of)
     }
 
-    /// Whether both have the same replicas in the same roles.
+    /// Returns whether both have the same replicas in the same roles.
     pub fn same_sets(&self, other: &Self) -> bool {
         self.old == other.old && self.new == other.new && self.learners == other.learners
     }

@@ -1,4 +1,4 @@
-//! What waits for the disk.
+//! Tracks a core's pending disk writes.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -7,25 +7,25 @@ use super::{Action, Changes, Message};
 use crate::identity::NodeId;
 use crate::log::entry::Epoch;
 
-/// Numbers the writes, and holds back what may only happen after them.
+/// Numbers the writes, and defers the effects that depend on them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Writes<P> {
     issued: u64,
     done: u64,
-    waiting: VecDeque<(u64, Then<P>)>,
+    waiting: VecDeque<(u64, Deferred<P>)>,
 }
 
-/// What happens once a write is on disk.
+/// An effect that waits for a write.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Then<P> {
-    /// The answer goes out.
+pub(super) enum Deferred<P> {
+    /// Send a reply.
     Send(NodeId, Message<P>),
-    /// This node's promise of the epoch, and its log up to `seq`, count.
+    /// Count this node's own promise of the epoch, and its log up to the seq.
     Own(Epoch, u64),
 }
 
-/// Only what lies ahead counts, not how many writes there have been: the model takes two states for one
-/// if their hashes are the same.
+/// Hashes only the pending writes, not their absolute numbers, so that the model checker treats equivalent states as
+/// one.
 impl<P: Hash> Hash for Writes<P> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.issued - self.done).hash(state);
@@ -42,7 +42,7 @@ impl<P> Default for Writes<P> {
 }
 
 impl<P> Writes<P> {
-    /// Wants `changes` on disk.
+    /// Requests that `changes` be written.
     pub(super) fn persist(&mut self, changes: Changes<P>, actions: &mut Vec<Action<P>>) {
         self.issued += 1;
         let sync =
@@ -50,23 +50,23 @@ impl<P> Writes<P> {
         actions.push(Action::Persist { number: self.issued, changes, sync });
     }
 
-    /// Whether all is on disk.
+    /// Returns whether no write is pending.
     pub(super) fn is_idle(&self) -> bool {
         self.done == self.issued
     }
 
-    /// `then` happens once all that was issued so far is on disk; something must be on its way.
-    pub(super) fn after(&mut self, then: Then<P>) {
+    /// Defers `then` until all writes so far are on disk. A write must be pending.
+    pub(super) fn after(&mut self, then: Deferred<P>) {
         self.waiting.push_back((self.issued, then));
     }
 
-    /// All up to `upto` is on disk.
+    /// Records that the writes up to `upto` are on disk.
     pub(super) fn persisted(&mut self, upto: u64) {
         self.done = self.done.max(upto.min(self.issued));
     }
 
-    /// What may happen now.
-    pub(super) fn next(&mut self) -> Option<Then<P>> {
+    /// Returns the next effect whose write has finished.
+    pub(super) fn next(&mut self) -> Option<Deferred<P>> {
         let (number, _) = self.waiting.front()?;
         if *number > self.done {
             return None;

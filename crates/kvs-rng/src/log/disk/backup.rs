@@ -15,24 +15,24 @@ use super::rows;
 use crate::hash::Bucket;
 use crate::log::{Entry, Logs, Position, Writes, error};
 
-/// The most rows of a page. A page also ends once it has `PAGE_BYTES`.
+/// The maximum number of rows in a page. A page also ends once it has `PAGE_BYTES`.
 const PAGE_ROWS: usize = 10_000;
 const PAGE_BYTES: usize = 1 << 20;
 const ENTRY: &str = "entry of a log";
 
 impl Logs {
-    /// Whether this node may have lost entries of the bucket that it acknowledged.
+    /// Returns whether this node may have lost entries of the bucket that it acknowledged.
     pub(crate) fn may_have_lost(&self, bucket: Bucket) -> bool {
         self.driver.buckets.doubts.is_in_doubt(bucket)
     }
 
-    /// The position of the last entry of a bucket's log in a snapshot.
+    /// Returns the last position of a bucket's log in a snapshot.
     pub(crate) async fn tail_in(snapshot: &EngineSnapshot, bucket: Bucket) -> Result<Position> {
         StoredBucket::open(snapshot, bucket).await?.tail().await
     }
 
-    /// A bucket's rows in a snapshot as of the entry `upto`, from after the key `after`; and the key after which the
-    /// next page starts.
+    /// Reads a page of a bucket's rows in a snapshot as of entry `upto`, starting after the key `after`. Also returns
+    /// the key after which the next page starts.
     pub(crate) async fn page_in(
         snapshot: &EngineSnapshot,
         bucket: Bucket,
@@ -69,7 +69,9 @@ impl<'a> StoredBucket<'a> {
         after: Option<&[u8]>,
     ) -> Result<(Vec<StoredRow>, Option<Vec<u8>>)> {
         if !self.can_serve(upto).await? {
-            return Err(error::elsewhere("its snapshot has another state of the bucket's log"));
+            return Err(error::unavailable(
+                "its snapshot has a different state of the bucket's log",
+            ));
         }
         let Unapplied { rows: changed, is_flushed } = self.unapplied(upto.seq, after).await?;
         let range = rows::bucket_range(self.bucket, self.head.generation, after);
@@ -98,7 +100,7 @@ impl<'a> StoredBucket<'a> {
         Ok((rows, end))
     }
 
-    /// Whether the log holds this position, and the rows have no later entry applied.
+    /// Returns whether the log contains this position, and no later entry is applied to the rows.
     async fn can_serve(&self, upto: Position) -> Result<bool> {
         if self.head.commit > upto.seq {
             return Ok(false);
@@ -110,7 +112,7 @@ impl<'a> StoredBucket<'a> {
         Ok(entry.map(|entry| position(&entry)).transpose()? == Some(upto))
     }
 
-    /// What the entries up to `upto` do to the rows after the key `after`.
+    /// Returns the effect of the entries up to `upto` on the rows after the key `after`.
     async fn unapplied(&self, upto: u64, after: Option<&[u8]>) -> Result<Unapplied> {
         let (mut unapplied, mut applied) = (Unapplied::default(), self.head.commit);
         while applied < upto {
@@ -118,7 +120,7 @@ impl<'a> StoredBucket<'a> {
             let range = (start, Bound::Included(format::entry_key(self.bucket, upto)));
             let found = self.snapshot.scan(range, Order::Ascending, PAGE_ROWS, PAGE_BYTES).await?;
             if found.is_empty() {
-                return Err(error::elsewhere("entries are missing from its snapshot"));
+                return Err(error::unavailable("entries are missing from its snapshot"));
             }
             for row in found {
                 let entry: Entry<Writes> = format::decode(ENTRY, &row.value)?;
@@ -144,7 +146,7 @@ impl<'a> StoredBucket<'a> {
 /// The effect of log entries that the stored rows lack.
 #[derive(Default)]
 struct Unapplied {
-    /// Envelopes by stored key. That of a deleted row is empty.
+    /// Envelopes by stored key. A deleted row has an empty envelope.
     rows: BTreeMap<Vec<u8>, Vec<u8>>,
     /// All stored rows are deleted.
     is_flushed: bool,
@@ -207,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn rows_are_those_of_the_position_that_is_asked_for() {
+    async fn rows_reflect_the_requested_position() {
         let large = vec![b'3'; PAGE_BYTES];
         let writes = |batch| Writes::new(b"cup", &batch).unwrap();
         let snapshot = snapshot(vec![

@@ -1,4 +1,4 @@
-//! What is to be written of one bucket.
+//! A pending disk write for one bucket.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,35 +13,35 @@ use crate::log::bucket::BucketLog;
 use crate::log::core::Install;
 use crate::log::entry::Entry;
 
-/// What a change takes beside its rows, roughly.
+/// The approximate size of a change, excluding its rows.
 const OVERHEAD: usize = 256;
 
 /// One atomic change of one bucket.
 pub(crate) struct Changes {
     pub(crate) bucket: Arc<BucketLog>,
-    /// By which the core knows it; 0 if it doesn't.
+    /// The core's number for this change; 0 if it didn't come from the core.
     pub(crate) number: u64,
     pub(crate) sync: bool,
-    /// The head from here on, and whether it differs from the one before.
+    /// The head after this change, and whether it differs from the previous one.
     pub(crate) head: Head,
     pub(crate) is_head_new: bool,
-    /// Whether it has to be on disk. Where no entry is, and nobody else has any, an older one says as much.
+    /// Whether the head must be stored. A single-replica bucket without entries can keep an older one.
     pub(crate) is_head_stored: bool,
-    /// Entries to be removed first: those after the first number, up to the second.
+    /// The range `(after, upto]` of entries to delete before appending.
     pub(crate) cut: Option<(u64, u64)>,
     pub(crate) append: Vec<Entry<Writes>>,
-    /// What is newly committed, in order.
+    /// The newly committed writes, in log order.
     pub(crate) apply: Vec<Writes>,
-    /// Entries to be removed last.
+    /// The range of entries to delete after applying.
     pub(crate) trim: Option<(u64, u64)>,
     pub(crate) install: Option<(Install, Vec<StoredRow>)>,
-    /// Whether a disk with hardly any room left should take it: all but entries that take more room, and the rows of
-    /// snapshots. What is only moved from the log to the rows makes room there.
+    /// Whether to accept the change on a nearly full disk. That holds for everything except snapshot pages and entries
+    /// that add data. A checkpoint qualifies, because it allows the log to be trimmed.
     pub(crate) makes_room: bool,
 }
 
 impl Changes {
-    /// No change but perhaps that of the head.
+    /// Returns a change that writes only the head.
     pub(crate) fn new(bucket: &Arc<BucketLog>, head: Head) -> Self {
         Self {
             bucket: bucket.clone(),
@@ -67,18 +67,18 @@ impl Changes {
         rows.sum::<usize>() + page.sum::<usize>() + OVERHEAD
     }
 
-    /// The generation that a snapshot's pages are laid down as.
+    /// Returns the generation that a snapshot's page is written to.
     pub(crate) fn other_generation(&self, install: &Install) -> u8 {
-        // The last page makes it the one that counts.
+        // The last page makes that generation the live one.
         if install.last { self.head.generation } else { self.head.spare_generation() }
     }
 
-    /// Whether it applies a flush: the head names a new generation, which starts empty.
+    /// Returns whether the change applies a flush. The head then names a new, empty generation.
     pub(crate) fn is_flush(&self) -> bool {
         self.apply.first().is_some_and(Writes::is_flush)
     }
 
-    /// Whether it changes which generations of the bucket are in use, or starts to fill the spare one.
+    /// Returns whether the change switches the bucket's generations, or starts to fill the spare one.
     pub(crate) fn changes_generations(&self) -> bool {
         self.is_flush() || self.begins_or_ends_snapshot()
     }
@@ -87,7 +87,7 @@ impl Changes {
         self.install.as_ref().is_some_and(|(install, _)| install.page == 0 || install.last)
     }
 
-    /// The rows that are to be applied, each as it was written last.
+    /// Returns the rows to apply, with the last value of each.
     pub(crate) fn rows(&self) -> Result<Rows<'_>> {
         let mut rows = Rows::new();
         for part in self.apply.iter().flat_map(Writes::parts) {
@@ -99,7 +99,7 @@ impl Changes {
         Ok(rows)
     }
 
-    /// Adds all but the head.
+    /// Adds everything except the head to `writes`.
     pub(crate) fn add_to(&self, writes: &mut WriteSet) -> Result<()> {
         let bucket = self.bucket.id;
         let remove = |writes: &mut WriteSet, range: Option<(u64, u64)>| {
@@ -112,7 +112,7 @@ impl Changes {
             let generation = self.other_generation(install);
             for row in page {
                 let key = rows::in_generation(bucket, generation, &row.key);
-                // No envelope is empty: the row was removed since an earlier page.
+                // A real envelope is never empty, so this row was deleted after an earlier page.
                 writes.stored(&key, Some(&row.value[..]).filter(|value| !value.is_empty()));
             }
         }
@@ -139,5 +139,5 @@ impl Changes {
     }
 }
 
-/// Values by entity and clustering key; `None` where a row is removed.
+/// Values by entity and clustering key; `None` for a deleted row.
 pub(crate) type Rows<'a> = BTreeMap<(&'a [u8], &'a [u8]), Option<&'a [u8]>>;

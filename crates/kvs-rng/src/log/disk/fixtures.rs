@@ -1,4 +1,4 @@
-//! What the tests of these modules share.
+//! Shared test fixtures.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::identity::{Incarnation, NodeId};
 use crate::log::bucket::BucketLog;
 use crate::log::core::{Core, Durable, Voters};
 
-/// The empty log of a bucket with one replica.
+/// Returns the empty log of a single-replica bucket.
 pub(super) fn bucket(id: u32) -> Arc<BucketLog> {
     let node = NodeId::from_bytes([1; 16]);
     let voters = Voters::new(1, [node]);

@@ -1,4 +1,4 @@
-//! Bucket logs as they are stored.
+//! The storage format of bucket logs.
 
 use std::ops::Bound;
 
@@ -13,15 +13,15 @@ use crate::log::disk::writes::Writes;
 use crate::log::entry::{Entry, Epoch, Position};
 
 const VERSION: u8 = 1;
-/// Heads that are read at a time.
+/// The page size for scanning heads.
 const PAGE_ROWS: usize = 1_000;
 const PAGE_BYTES: usize = 1 << 20;
 const KIND: u8 = RowKind::Log as u8;
-/// Behind the kind; `0x00` is the log of layouts.
+/// The key byte after the row kind. `0x00` belongs to the layout's log.
 const ENTRY: u8 = 0x01;
 const HEAD: u8 = 0x02;
 
-/// What is on disk of a bucket's log beside its entries. Version 1.
+/// The persistent state of a bucket's log, other than its entries. Version 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Head {
     pub(crate) promised: Epoch,
@@ -32,23 +32,23 @@ pub(crate) struct Head {
     /// The live generation of the bucket's rows. A snapshot switches to the [spare](Self::spare_generation) one, and a
     /// flush adds 2.
     pub(crate) generation: u8,
-    /// How many losses the node had had when this was written: if it has had more since, this bucket may
-    /// miss something.
+    /// The node's loss counter when this head was written. If the counter is higher now, the bucket may have lost
+    /// entries.
     pub(crate) losses: u64,
 }
 
 impl Head {
-    /// Whether nothing was trimmed or committed here. There may be entries.
+    /// Returns whether nothing was ever trimmed or committed. The log may still have entries.
     pub(crate) fn is_empty(&self) -> bool {
         self.floor == Position::start() && self.commit == 0
     }
 
-    /// The generation that a snapshot is written to: 0 or 1. A flush during the transfer doesn't change it.
+    /// Returns the generation that a snapshot is written to: 0 or 1. A flush during the transfer doesn't change it.
     pub(crate) fn spare_generation(&self) -> u8 {
         1 - (self.generation & 1)
     }
 
-    /// What a core starts from.
+    /// Returns the state from which a core starts.
     pub(crate) fn durable(
         &self,
         entries: impl IntoIterator<Item = Entry<Writes>>,
@@ -64,39 +64,39 @@ impl Head {
     }
 }
 
-/// Where an entry is.
+/// Returns the key of an entry.
 pub(crate) fn entry_key(bucket: Bucket, seq: u64) -> Vec<u8> {
     let bucket = bucket.0.to_be_bytes();
     [&[KIND, ENTRY], bucket.as_slice(), &seq.to_be_bytes()].concat()
 }
 
-/// All entries of a bucket behind `seq`.
+/// Returns the key range of a bucket's entries after `seq`.
 pub(crate) fn entries_after(bucket: Bucket, seq: u64) -> Range {
     let start = Bound::Excluded(entry_key(bucket, seq));
     (start, Bound::Included(entry_key(bucket, u64::MAX)))
 }
 
-/// Where the head of a bucket's log is.
+/// Returns the key of a bucket's head.
 pub(crate) fn head_key(bucket: Bucket) -> Vec<u8> {
     [&[KIND, HEAD], bucket.0.to_be_bytes().as_slice()].concat()
 }
 
-/// Where it is for how long the node has granted leases.
+/// Returns the key of the node's lease duration.
 pub(crate) fn lease_key() -> Vec<u8> {
     [&[RowKind::Meta as u8], b"log/lease".as_slice()].concat()
 }
 
-/// Where the node's losses are.
+/// Returns the key of the node's loss counter.
 pub(crate) fn losses_key() -> Vec<u8> {
     [&[RowKind::Meta as u8], b"log/losses".as_slice()].concat()
 }
 
-/// All entries of all buckets.
+/// Returns the key range of all entries of all buckets.
 pub(crate) fn all_entries() -> Range {
     (Bound::Included(vec![KIND, ENTRY]), Bound::Excluded(vec![KIND, HEAD]))
 }
 
-/// The heads of all buckets behind one.
+/// Returns the key range of the heads after `bucket`.
 fn heads_after(bucket: Option<Bucket>) -> Range {
     let start = match bucket {
         Some(bucket) => Bound::Excluded(head_key(bucket)),
@@ -105,12 +105,12 @@ fn heads_after(bucket: Option<Bucket>) -> Range {
     (start, Bound::Excluded(vec![KIND, HEAD + 1]))
 }
 
-/// The head of a bucket, if it has one.
+/// Reads a bucket's head, if it has one.
 pub(crate) async fn head(raw: &StoredRows, bucket: Bucket) -> Result<Option<Head>> {
     raw.get(head_key(bucket)).await?.map(|bytes| decode("head of a log", &bytes)).transpose()
 }
 
-/// The heads of all buckets that have one.
+/// Reads all stored heads.
 pub(crate) async fn heads(raw: &StoredRows) -> Result<Vec<(Bucket, Head)>> {
     let mut heads = Vec::new();
     loop {
@@ -125,30 +125,30 @@ pub(crate) async fn heads(raw: &StoredRows) -> Result<Vec<(Bucket, Head)>> {
     }
 }
 
-/// Whose head is at a key.
+/// Extracts the bucket from a head's key.
 fn head_bucket(key: &[u8]) -> Result<Bucket> {
     let bucket = match key {
         [KIND, HEAD, bucket @ ..] => <[u8; 4]>::try_from(bucket).ok(),
         _ => None,
     };
     let bucket = bucket.map(|bucket| Bucket(u32::from_be_bytes(bucket)));
-    bucket.ok_or_else(|| DbaError::decode("head of a log", "its key is not that of a head"))
+    bucket.ok_or_else(|| DbaError::decode("head of a log", "invalid key"))
 }
 
-/// Room that is given at first.
+/// The initial buffer capacity.
 const USUAL_BYTES: usize = 256;
 
-/// A version, then postcard.
+/// Encodes a value as a version byte followed by postcard.
 pub(crate) fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<u8>> {
     encode_as(VERSION, what, value)
 }
 
-/// Reads that back, exactly.
+/// Decodes the output of [`encode`], and rejects trailing bytes.
 pub(crate) fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T> {
     decode_as(VERSION, what, bytes)
 }
 
-/// The same as another version.
+/// Like [`encode`], with an explicit version.
 pub(crate) fn encode_as<T: Serialize>(
     version: u8,
     what: &'static str,
@@ -160,7 +160,7 @@ pub(crate) fn encode_as<T: Serialize>(
     bytes.map_err(|error| DbaError::encode(what, error))
 }
 
-/// Reads that back, exactly.
+/// Like [`decode`], with an explicit version.
 pub(crate) fn decode_as<T: DeserializeOwned>(
     version: u8,
     what: &'static str,
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_formats_are_held_still_and_read_exactly() {
+    fn the_formats_are_stable_and_strict() {
         let bucket = Bucket(0x0102_0304);
         assert_eq!(entry_key(bucket, 5), [5, 1, 1, 2, 3, 4, 0, 0, 0, 0, 0, 0, 0, 5]);
         assert_eq!(head_key(bucket), [5, 2, 1, 2, 3, 4]);

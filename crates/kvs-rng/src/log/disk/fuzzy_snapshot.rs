@@ -1,10 +1,9 @@
-//! Snapshots for replicas, of rows that go on changing while they are sent.
+//! Sends a bucket's snapshot to a replica while the rows keep changing.
 //!
-//! A page has the next rows in the order of their keys, as they are when they are read; and what was written since the
-//! page before to those that have gone already. So with the last one, which has only such changes or was read while
-//! nothing was written, a replica has the rows as of that page. Neither old values are kept aside nor the log from the
-//! beginning on, however large the bucket is and however much is written to it. (A fuzzy dump, as in Gray and Reuter,
-//! *Transaction Processing*, 1992.)
+//! Each page contains the next rows in key order, with their current values, plus the changes since the previous page
+//! to rows that were already sent. The last page has only such changes, or was read while there were no writes, so the
+//! replica ends up with the rows as of that page. The owner keeps neither old values nor old log entries, whatever the
+//! bucket's size and write rate. (This is a fuzzy dump; see Gray and Reuter, *Transaction Processing*, 1992.)
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,19 +15,19 @@ use tokio::time::Instant;
 
 use super::changes::Changes;
 use super::rows;
-use super::snapshot::{IDLE_MAX, OVERHEAD, PAGE_BYTES, PAGE_ROWS, Page, REPLICAS_MAX, REST};
+use super::snapshot::{IDLE_AFTER, IDLE_MAX, OVERHEAD, PAGE_BYTES, PAGE_ROWS, Page, REPLICAS_MAX};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
 
-/// The most that was written and has to go again, of all snapshots together. Beyond that the largest one is given up,
-/// and begun anew: its replica takes longer over a page than so much takes to be written.
+/// The limit on buffered changes for all snapshots together. Beyond it, the largest snapshot is aborted and restarted,
+/// since its replica can't keep up with the writes.
 const WRITTEN_BYTES_MAX: usize = 64 << 20;
-/// So much of it goes with one page, more only if a single row is larger; then that goes alone.
+/// The limit on buffered changes in one page. A larger row is sent in a page of its own.
 const WRITTEN_PAGE_BYTES: usize = 4 << 20;
 
-/// All that are being sent.
+/// The snapshots that are being sent.
 pub(crate) struct FuzzySnapshots {
     rows: StoredRows,
     running: Mutex<BTreeMap<(Bucket, NodeId), Snapshot>>,
@@ -36,18 +35,18 @@ pub(crate) struct FuzzySnapshots {
 
 struct Snapshot {
     generation: u8,
-    /// The newest page, and the entry as of which it is.
+    /// The current page's number, and the log position that it reflects.
     number: u64,
     position: Position,
-    /// What was written to rows that had gone before it, and whether that is all that a replica lacks.
+    /// This page's changes to rows that were already sent, and whether they complete the snapshot.
     changes: Vec<StoredRow>,
-    is_whole: bool,
-    /// All of it, once it is made.
+    is_complete: bool,
+    /// The finished page, kept for retransmission.
     page: Option<Page>,
-    /// The last row that was read, and whether there is none behind it.
+    /// The key of the last scanned row, and whether the scan is complete.
     end: Option<Vec<u8>>,
-    is_read: bool,
-    /// What was written since, by the rows' own stored keys; nothing where a row was removed.
+    is_scanned: bool,
+    /// The changes since the current page, by inner key. A deleted row has an empty value.
     written: BTreeMap<Vec<u8>, Vec<u8>>,
     written_bytes: usize,
     used: Instant,
@@ -64,10 +63,10 @@ impl Snapshot {
             number: 0,
             position,
             changes: Vec::new(),
-            is_whole: false,
+            is_complete: false,
             page: None,
             end: None,
-            is_read: false,
+            is_scanned: false,
             written: BTreeMap::new(),
             written_bytes: 0,
             used: Instant::now(),
@@ -81,12 +80,12 @@ impl Snapshot {
         }
     }
 
-    /// Goes on to the next page, which is as of `position`.
-    fn turn(&mut self, position: Position) {
-        if !self.is_read {
-            // What lies behind is still to be read.
-            let is_gone = |key: &Vec<u8>| self.end.as_ref().is_some_and(|end| key <= end);
-            self.written.retain(|key, _| is_gone(key));
+    /// Advances to the next page, which reflects `position`.
+    fn advance(&mut self, position: Position) {
+        if !self.is_scanned {
+            // The scan will pick up changes beyond its cursor.
+            let was_sent = |key: &Vec<u8>| self.end.as_ref().is_some_and(|end| key <= end);
+            self.written.retain(|key, _| was_sent(key));
             self.written_bytes = self.written.iter().map(|(key, value)| size(key, value)).sum();
         }
         let mut bytes = 0;
@@ -101,19 +100,18 @@ impl Snapshot {
             self.changes.push(StoredRow { key, value });
         }
         self.written_bytes -= bytes;
-        self.is_whole = self.is_read && self.written.is_empty();
+        self.is_complete = self.is_scanned && self.written.is_empty();
         (self.number, self.position, self.page) = (self.number + 1, position, None);
     }
 
-    /// Whether rows are to be read for this page.
+    /// Returns whether this page scans more rows.
     fn reads(&self) -> bool {
         let bytes: usize = self.changes.iter().map(|row| size(&row.key, &row.value)).sum();
-        !self.is_read && bytes <= WRITTEN_PAGE_BYTES
+        !self.is_scanned && bytes <= WRITTEN_PAGE_BYTES
     }
 }
 
 impl FuzzySnapshots {
-    /// Those of what `rows` holds.
     pub(crate) fn new(rows: StoredRows) -> Self {
         Self { rows, running: Mutex::default() }
     }
@@ -122,21 +120,21 @@ impl FuzzySnapshots {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether this page has begun.
+    /// Returns whether this page has been started.
     pub(crate) fn has(&self, of: Bucket, to: NodeId, position: Position, number: u64) -> bool {
         let running = self.lock();
         running.get(&(of, to)).is_some_and(|it| (it.position, it.number) == (position, number))
     }
 
-    /// Whether the page before this one is the newest: this one waits for its turn.
+    /// Returns whether `number` directly follows the current page.
     pub(crate) fn is_next(&self, of: Bucket, to: NodeId, number: u64) -> bool {
         self.lock().get(&(of, to)).is_some_and(|it| it.number + 1 == number)
     }
 
-    /// Begins the next page, or with page 0 a snapshot. The bucket's rows on disk are those of `position`.
+    /// Starts the next page, or a new snapshot for page 0. The bucket's stored rows must reflect `position`.
     ///
-    /// A new snapshot may take the slot of an idle one. A page may be on its way to a node for as long as `backlog`
-    /// says, and its snapshot isn't idle then.
+    /// A new snapshot may take the slot of an idle one. A snapshot doesn't count as idle while its page may still be in
+    /// transit, which `backlog` estimates.
     pub(crate) fn begin(
         &self,
         bucket: &BucketLog,
@@ -148,8 +146,8 @@ impl FuzzySnapshots {
         let (mut running, of) = (self.lock(), (bucket.id, to));
         if number > 0 {
             match running.get_mut(&of) {
-                Some(it) if it.number + 1 == number && it.page.is_some() => it.turn(position),
-                // Asked for twice.
+                Some(it) if it.number + 1 == number && it.page.is_some() => it.advance(position),
+                // A duplicate request.
                 Some(it) if (it.number, it.position) == (number, position) => {}
                 _ => drop(running.remove(&of)),
             }
@@ -157,9 +155,10 @@ impl FuzzySnapshots {
         }
         running.remove(&of);
         if running.len() >= REPLICAS_MAX {
-            let resting =
-                running.iter().filter(|((_, to), it)| it.used.elapsed() >= REST + backlog(*to));
-            let oldest = resting.min_by_key(|(_, it)| it.used).map(|(of, _)| *of);
+            let idle = running
+                .iter()
+                .filter(|((_, to), it)| it.used.elapsed() >= IDLE_AFTER + backlog(*to));
+            let oldest = idle.min_by_key(|(_, it)| it.used).map(|(of, _)| *of);
             if oldest.and_then(|oldest| running.remove(&oldest)).is_none() {
                 return;
             }
@@ -167,14 +166,14 @@ impl FuzzySnapshots {
         running.insert(of, Snapshot::new(bucket.now().generation, position));
     }
 
-    /// The page that has begun is made at `turn`: until then the snapshot doesn't rest.
-    pub(crate) fn wait(&self, of: Bucket, to: NodeId, turn: Instant) {
+    /// Records that the throttle delays the current page until `send_at`, so that the snapshot doesn't count as idle.
+    pub(crate) fn wait(&self, of: Bucket, to: NodeId, send_at: Instant) {
         if let Some(it) = self.lock().get_mut(&(of, to)) {
-            it.used = turn;
+            it.used = send_at;
         }
     }
 
-    /// The replica has all up to `position`: a snapshot whose last page is as of that is over.
+    /// Finishes the snapshot if the replica has acknowledged its last page, which reflects `position`.
     pub(crate) fn arrived(&self, of: Bucket, to: NodeId, position: Position) {
         let mut running = self.lock();
         if running.get(&(of, to)).is_some_and(|it| it.position == position) {
@@ -182,12 +181,12 @@ impl FuzzySnapshots {
         }
     }
 
-    /// Ends all of a bucket, whose rows go.
+    /// Aborts all snapshots of a bucket whose rows are being deleted.
     pub(crate) fn end(&self, bucket: Bucket) {
         self.lock().retain(|(of, _), _| *of != bucket);
     }
 
-    /// Takes note of what is about to be written.
+    /// Buffers the rows that `changes` is about to write.
     pub(crate) fn note(&self, changes: &Changes) -> Result<()> {
         let bucket = changes.bucket.id;
         let mut running = self.lock();
@@ -212,7 +211,7 @@ impl FuzzySnapshots {
         Ok(())
     }
 
-    /// The page that has [begun](Self::begin); `None` if there is no such snapshot any more.
+    /// Returns the page that was [started](Self::begin), or `None` if its snapshot was aborted.
     pub(crate) async fn page(
         &self,
         bucket: &BucketLog,
@@ -221,13 +220,13 @@ impl FuzzySnapshots {
         number: u64,
     ) -> Result<Option<Page>> {
         let of = (bucket.id, to);
-        let is_it = |it: &&mut Snapshot| {
+        let is_current = |it: &&mut Snapshot| {
             (it.position, it.number) == (position, number)
                 && it.generation == bucket.now().generation
         };
         let (range, reads) = {
             let mut running = self.lock();
-            let Some(it) = running.get_mut(&of).filter(is_it) else { return Ok(None) };
+            let Some(it) = running.get_mut(&of).filter(is_current) else { return Ok(None) };
             it.used = Instant::now();
             if let Some(page) = &it.page {
                 return Ok(Some(page.clone()));
@@ -241,16 +240,16 @@ impl FuzzySnapshots {
         let bytes: usize = found.iter().map(|row| row.key.len() + row.value.len()).sum();
 
         let mut running = self.lock();
-        let Some(it) = running.get_mut(&of).filter(is_it) else { return Ok(None) };
+        let Some(it) = running.get_mut(&of).filter(is_current) else { return Ok(None) };
         if let Some(page) = &it.page {
-            // Asked for twice. Both have to be the same.
+            // A concurrent duplicate request has built the page, and both must get the same one.
             return Ok(Some(page.clone()));
         }
-        let mut is_last = it.is_whole;
+        let mut is_last = it.is_complete;
         if reads {
             it.end = found.last().map(|row| rows::inner(&row.key).to_vec()).or(it.end.take());
-            it.is_read = found.len() < PAGE_ROWS && bytes < PAGE_BYTES;
-            is_last = it.is_read && it.written.is_empty();
+            it.is_scanned = found.len() < PAGE_ROWS && bytes < PAGE_BYTES;
+            is_last = it.is_scanned && it.written.is_empty();
         }
         let mut page = std::mem::take(&mut it.changes);
         let found = found.into_iter();
@@ -260,7 +259,7 @@ impl FuzzySnapshots {
         Ok(Some(page))
     }
 
-    /// Gives up the snapshot for `to`, if some pages of it were made.
+    /// Aborts the snapshot for `to` if it has reached page number `pages`.
     #[cfg(test)]
     pub(crate) fn give_up(&self, of: Bucket, to: NodeId, pages: u64) -> bool {
         let mut running = self.lock();

@@ -1,4 +1,4 @@
-//! What the logs of a node have on disk: the formats, the one writer, and the rows as of one entry.
+//! Log storage: the formats, the writer that all buckets share, and snapshots.
 
 mod backup;
 mod changes;
@@ -13,5 +13,5 @@ mod writer;
 pub(crate) mod writes;
 
 pub(crate) use changes::Changes;
-pub(crate) use snapshot::For;
+pub(crate) use snapshot::Consumer;
 pub(crate) use writer::{Work, Writer, WrittenBucket};

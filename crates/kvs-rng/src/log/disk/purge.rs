@@ -1,4 +1,4 @@
-//! Deleting the generations of rows that flushes have left behind.
+//! Deletes the row generations that flushes leave behind.
 //!
 //! The stored head of a bucket says which generations are in use: the live one, and the spare one for snapshots. All
 //! others are garbage, so the purger keeps no state of its own and resumes after a restart.
@@ -19,7 +19,7 @@ use crate::bucket_store::delete_page;
 use crate::hash::Bucket;
 use crate::log::driver::Driver;
 
-/// The pause before a pass, in which the flush of the other buckets finishes, and the pause after an error.
+/// The delay before a pass, which lets the other buckets finish their flush, and the delay after an error.
 const DELAY: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(10);
 
@@ -32,14 +32,14 @@ pub(crate) struct Purger {
 }
 
 impl Purger {
-    /// To be held while changing which generations of a bucket are in use.
+    /// Blocks the purger. Hold the guard while changing which generations of a bucket are in use.
     pub(crate) async fn pause(&self) -> MutexGuard<'_, ()> {
         self.deleting.lock().await
     }
 }
 
 impl Driver {
-    /// Has the unused generations of all buckets deleted in the background.
+    /// Starts deleting the unused generations of all buckets in the background.
     pub(crate) fn purge(self: &Arc<Self>) {
         if self.writer.purger.requests.fetch_add(1, Ordering::AcqRel) > 0 {
             return;
@@ -85,7 +85,7 @@ impl Driver {
     async fn purge_page(&self, id: Bucket, head: &Head, range: Range) -> Result<Option<Vec<u8>>> {
         let _deleting = self.writer.purger.pause().await;
         let stored = format::head(&self.rows, id).await?.map(|head| head.generation);
-        // Readers use the old generation for a moment after the head is stored.
+        // Readers keep using the old generation briefly after the head is stored.
         let read = self.buckets.get(id).map_or(head.generation, |bucket| bucket.now().generation);
         if self.participation.is_closed() || stored != Some(read) || read != head.generation {
             return Ok(None);
@@ -94,7 +94,7 @@ impl Driver {
     }
 }
 
-/// The rows of a bucket's generations that are neither live nor spare.
+/// Returns the key ranges of a bucket's generations that are neither live nor spare.
 fn unused(id: Bucket, head: &Head) -> Vec<Range> {
     let used = [head.generation, head.spare_generation()];
     let unused: Vec<u8> = (0..=u8::MAX).filter(|generation| !used.contains(generation)).collect();

@@ -1,4 +1,7 @@
-//! The committed rows of entities, as they are stored.
+//! The storage format of committed entity rows.
+//!
+//! A row's key is a prefix with its bucket and generation, followed by its *inner key*, which identifies the entity and
+//! the row.
 
 use std::ops::{Bound, RangeInclusive};
 
@@ -13,7 +16,7 @@ use kvs_core::{Key, Page, Range, Result, ResumeToken, RowKind, Scan, prefix_end}
 
 use crate::hash::{Bucket, Hashing};
 
-/// Bytes before the stored key of the row: kind, bucket and generation.
+/// The length of the prefix: kind, bucket and generation.
 pub(crate) const PREFIX: usize = 6;
 
 fn prefix(bucket: Bucket, generation: u8) -> [u8; PREFIX] {
@@ -21,7 +24,7 @@ fn prefix(bucket: Bucket, generation: u8) -> [u8; PREFIX] {
     [RowKind::Entity as u8, a, b, c, d, generation]
 }
 
-/// Where a row of an entity is: the bucket in front, as with replicas, so that a bucket is a range.
+/// Returns the full key of a row. The bucket comes first, as for records, so that a bucket is one key range.
 pub(crate) fn key(bucket: Bucket, generation: u8, entity: &[u8], clustering: &[u8]) -> Vec<u8> {
     let mut stored = Vec::with_capacity(PREFIX + entity.len() + clustering.len() + 3);
     stored.extend_from_slice(&prefix(bucket, generation));
@@ -29,7 +32,7 @@ pub(crate) fn key(bucket: Bucket, generation: u8, entity: &[u8], clustering: &[u
     stored
 }
 
-/// Adds a row to `writes`, in its envelope; `None` removes it.
+/// Adds a row and its envelope to `writes`; `None` deletes the row.
 pub(crate) fn write(
     writes: &mut WriteSet,
     bucket: Bucket,
@@ -42,7 +45,7 @@ pub(crate) fn write(
     writes.row_behind(&prefix, RowKind::Entity, entity, clustering, value);
 }
 
-/// The row's own stored key and its envelope, which is empty if the row is removed.
+/// Returns a row's inner key and its envelope, which is empty for a deleted row.
 pub(crate) fn inner_row(
     entity: &[u8],
     clustering: &[u8],
@@ -52,23 +55,23 @@ pub(crate) fn inner_row(
     (stored_key::encode(RowKind::Entity, entity, clustering), envelope.unwrap_or_default())
 }
 
-/// The same row in a generation.
+/// Returns the full key for an inner key.
 pub(crate) fn in_generation(bucket: Bucket, generation: u8, inner: &[u8]) -> Vec<u8> {
     [&prefix(bucket, generation)[..], inner].concat()
 }
 
-/// The row's own stored key, the same in every generation and bucket.
+/// Returns the inner key, which is the same in every generation and bucket.
 pub(crate) fn inner(stored: &[u8]) -> &[u8] {
     stored.get(PREFIX..).unwrap_or_default()
 }
 
-/// All rows of all entities.
+/// Returns the key range of all entity rows.
 pub(crate) fn everything() -> Range {
     let start = [RowKind::Entity as u8];
     (Bound::Included(start.to_vec()), prefix_end(&start).map_or(Bound::Unbounded, Bound::Excluded))
 }
 
-/// All rows of a generation of a bucket behind a row's own stored key.
+/// Returns the key range of a bucket's generation, starting after the inner key `after`.
 pub(crate) fn bucket_range(bucket: Bucket, generation: u8, after: Option<&[u8]>) -> Range {
     let prefix = prefix(bucket, generation);
     let start = match after {
@@ -78,13 +81,13 @@ pub(crate) fn bucket_range(bucket: Bucket, generation: u8, after: Option<&[u8]>)
     (start, prefix_end(&prefix).map_or(Bound::Unbounded, Bound::Excluded))
 }
 
-/// All rows of some generations of a bucket.
+/// Returns the key range of several generations of a bucket.
 pub(crate) fn generations(bucket: Bucket, generations: RangeInclusive<u8>) -> Range {
     let (first, last) = generations.into_inner();
     (bucket_range(bucket, first, None).0, bucket_range(bucket, last, None).1)
 }
 
-/// The headers of a bucket's entities whose names begin with `prefix` and come after `after`.
+/// Reads the headers of a bucket's entities whose names start with `prefix` and sort after `after`.
 pub(crate) async fn heads(
     raw: &StoredRows,
     bucket: Bucket,
@@ -99,15 +102,14 @@ pub(crate) async fn heads(
     raw.heads((stored(start), stored(end)), PREFIX, limit).await
 }
 
-/// Whether a row's own stored key belongs to an entity of the bucket; a page from elsewhere may hold
-/// anything.
-pub(crate) fn is_of(bucket: Bucket, inner: &[u8], hashing: Hashing) -> bool {
+/// Returns whether an inner key is valid and belongs to the bucket. Snapshot pages from other nodes are untrusted.
+pub(crate) fn belongs_to(bucket: Bucket, inner: &[u8], hashing: Hashing) -> bool {
     stored_key::decode(inner).is_ok_and(|(kind, key)| {
         kind == RowKind::Entity && key.check().is_ok() && hashing.bucket(key.partition()) == bucket
     })
 }
 
-/// A row of one generation of a bucket.
+/// Reads a row from one generation of a bucket.
 pub(crate) async fn get(
     raw: &StoredRows,
     clock: &dyn Clock,
@@ -121,7 +123,7 @@ pub(crate) async fn get(
     Ok((!envelope.is_expired(|| clock.now_ms())).then(|| envelope.payload.to_vec()))
 }
 
-/// A page of a partition in one generation of its bucket.
+/// Reads a page of a partition from one generation of its bucket.
 pub(crate) async fn scan(
     raw: &StoredRows,
     clock: &dyn Clock,
@@ -140,11 +142,11 @@ pub(crate) async fn scan(
     let (start, end) = stored_key::partition_range(RowKind::Entity, partition, &range);
     let stored = |bound: Bound<Vec<u8>>| bound.map(|inner| [&front[..], &inner].concat());
     let (order, limit) = (scan.ordering(), scan.page_rows());
-    // One row more, to know whether there is another page.
+    // Read one extra row to find out whether another page follows.
     let range = (stored(start), stored(end));
     let found =
         raw.scan_partition(stored_partition, range, order, limit + 1, PAGE_BYTES_MAX).await?;
-    // Rows may have been left out for their bytes, too.
+    // The byte limit may also have cut the scan short.
     let bytes: usize = found.iter().map(|row| row.key.len() + row.value.len()).sum();
     let may_have_more = found.len() > limit || bytes >= PAGE_BYTES_MAX;
     let mut page = Page::default();

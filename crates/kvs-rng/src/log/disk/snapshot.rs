@@ -1,8 +1,10 @@
-//! Rows as of one entry: an entity's, for who reads it page by page; or a bucket's, for a replica of the first release
-//! that has missed what was trimmed. Others get [fuzzy](super::fuzzy_snapshot) ones.
+//! Copy-on-write snapshots of the rows at one log position.
 //!
-//! The rows go on changing while their pages are read. So what a write is about to replace is kept
-//! aside first (copy on write), and a page is made of the rows as they are and of what was kept.
+//! They serve paged reads of an entity, and bucket transfers to replicas of the first release. Other replicas get a
+//! [fuzzy snapshot](super::fuzzy_snapshot).
+//!
+//! The rows keep changing while their pages are read. So the writer saves a row's old value before it overwrites the
+//! row, and each page combines the current rows with the saved values.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -22,123 +24,129 @@ use crate::log::entry::Position;
 
 /// A page ends once it has this many bytes.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
-/// Most rows of a page.
+/// The maximum number of rows in a page.
 pub(super) const PAGE_ROWS: usize = 10_000;
-/// A snapshot for which more than this would have to be kept aside is given up, and begun anew.
-const KEPT_BYTES_MAX: usize = 64 << 20;
-/// What a row that is kept aside takes beside its bytes, roughly.
+/// A snapshot whose saved values exceed this size is aborted, and has to be restarted.
+const SAVED_BYTES_MAX: usize = 64 << 20;
+/// The approximate memory overhead of a saved row.
 pub(super) const OVERHEAD: usize = 64;
-/// A snapshot of which no page was wanted for so long is over.
+/// A snapshot expires after this long without a read.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(60);
-/// Most snapshots for replicas at once; others begin when one is over, or rests.
+/// The maximum number of concurrent snapshots for replicas. A further one starts when another finishes or becomes idle.
 pub(super) const REPLICAS_MAX: usize = 16;
-/// A snapshot for a replica rests if no page of it was wanted for so long.
-pub(super) const REST: Duration = Duration::from_secs(2);
-/// Most for readers; for more the one that was used least lately ends.
+/// A replica's snapshot is idle after this long without a read.
+pub(super) const IDLE_AFTER: Duration = Duration::from_secs(2);
+/// The maximum number of snapshots for readers. Beyond it, the least recently used one is evicted.
 const READERS_MAX: usize = 1_024;
-/// The most that is kept aside for all readers together; beyond that one ends, too.
+/// The limit on saved values for all readers together. Beyond it, the least recently used snapshot is evicted.
 const READERS_BYTES_MAX: usize = 256 << 20;
 
-/// Whom a snapshot is for.
+/// The consumer of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum For {
+pub(crate) enum Consumer {
     Replica(NodeId),
-    /// Named by a number.
+    /// A paged read, identified by a number.
     Reader(u64),
 }
 
-impl For {
+impl Consumer {
     fn is_reader(self) -> bool {
         matches!(self, Self::Reader(_))
     }
 }
 
-/// All snapshots that are being read.
+/// The active copy-on-write snapshots.
 pub(crate) struct Snapshots {
     rows: StoredRows,
-    running: Mutex<BTreeMap<(Bucket, For), Snapshot>>,
+    running: Mutex<BTreeMap<(Bucket, Consumer), Snapshot>>,
 }
 
 struct Snapshot {
     position: Position,
     generation: u8,
-    /// With which the rows' own stored keys begin.
+    /// The prefix of the inner keys that the snapshot covers.
     prefix: Vec<u8>,
-    /// What was replaced since, by the rows' own stored keys; `None`: there was no such row.
-    kept: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    kept_bytes: usize,
-    /// The last key of each page that was made.
+    /// The old values of overwritten rows, by inner key. `None` means that the row didn't exist.
+    saved: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    saved_bytes: usize,
+    /// The last key of each page so far.
     ends: Vec<Vec<u8>>,
     used: Instant,
 }
 
 impl Snapshot {
-    /// Whether a row is to be kept that is about to be replaced.
+    /// Returns whether a row's value must be saved before it is overwritten.
     fn wants(&self, inner: &[u8]) -> bool {
-        inner.starts_with(&self.prefix) && !self.kept.contains_key(inner)
+        inner.starts_with(&self.prefix) && !self.saved.contains_key(inner)
     }
 }
 
-/// Ends the snapshot that was used least lately, of those for some; `false` if it was used within `rest`.
-fn end_one(
-    running: &mut BTreeMap<(Bucket, For), Snapshot>,
-    of: impl Fn(For) -> bool,
-    rest: Duration,
+/// Evicts the least recently used snapshot whose consumer matches `of`. Returns `false` if none has been idle for
+/// `idle`.
+fn evict_one(
+    running: &mut BTreeMap<(Bucket, Consumer), Snapshot>,
+    of: impl Fn(Consumer) -> bool,
+    idle: Duration,
 ) -> bool {
-    let some = running.iter().filter(|((_, to), it)| of(*to) && it.used.elapsed() >= rest);
+    let some = running.iter().filter(|((_, to), it)| of(*to) && it.used.elapsed() >= idle);
     let oldest = some.min_by_key(|(_, it)| it.used).map(|(key, _)| *key);
     oldest.and_then(|oldest| running.remove(&oldest)).is_some()
 }
 
-/// Rows by their own stored keys, and whether they are the last.
+/// Rows by inner key, and whether this is the last page.
 pub(crate) type Page = (Vec<StoredRow>, bool);
 
 impl Snapshots {
-    /// Those of what `rows` holds.
     pub(crate) fn new(rows: StoredRows) -> Self {
         Self { rows, running: Mutex::default() }
     }
 
-    /// Begins one of the rows whose own stored keys begin with `prefix`, in place of an earlier one for the
-    /// same. There is none if there are too many others.
-    pub(crate) fn begin(&self, bucket: &BucketLog, to: For, position: Position, prefix: Vec<u8>) {
+    /// Starts a snapshot of the rows whose inner keys start with `prefix`, replacing the consumer's previous one. Does
+    /// nothing if there are too many snapshots and none can be evicted.
+    pub(crate) fn begin(
+        &self,
+        bucket: &BucketLog,
+        to: Consumer,
+        position: Position,
+        prefix: Vec<u8>,
+    ) {
         let generation = bucket.now().generation;
         let snapshot = Snapshot {
             position,
             generation,
             prefix,
-            kept: BTreeMap::new(),
-            kept_bytes: 0,
+            saved: BTreeMap::new(),
+            saved_bytes: 0,
             ends: Vec::new(),
             used: Instant::now(),
         };
         let mut running = self.lock();
         running.remove(&(bucket.id, to));
-        let is_alike = |other: For| other.is_reader() == to.is_reader();
-        let (most, rest) =
-            if to.is_reader() { (READERS_MAX, Duration::ZERO) } else { (REPLICAS_MAX, REST) };
-        let others = running.keys().filter(|(_, other)| is_alike(*other)).count();
-        if others < most || end_one(&mut running, is_alike, rest) {
+        let is_same_kind = |other: Consumer| other.is_reader() == to.is_reader();
+        let (limit, idle) =
+            if to.is_reader() { (READERS_MAX, Duration::ZERO) } else { (REPLICAS_MAX, IDLE_AFTER) };
+        let others = running.keys().filter(|(_, other)| is_same_kind(*other)).count();
+        if others < limit || evict_one(&mut running, is_same_kind, idle) {
             running.insert((bucket.id, to), snapshot);
         }
     }
 
-    /// Ends all of a bucket, whose rows go.
+    /// Aborts all snapshots of a bucket whose rows are being deleted.
     pub(crate) fn end(&self, bucket: Bucket) {
         self.lock().retain(|(of, _), _| *of != bucket);
     }
 
-    /// Whether there is one for this replica.
+    /// Returns whether this replica has a snapshot at `position`.
     pub(crate) fn has(&self, of: Bucket, to: NodeId, position: Position) -> bool {
         let running = self.lock();
-        running.get(&(of, For::Replica(to))).is_some_and(|it| it.position == position)
+        running.get(&(of, Consumer::Replica(to))).is_some_and(|it| it.position == position)
     }
 
-    /// Keeps what `changes` are about to replace.
+    /// Saves the values that `changes` is about to overwrite.
     pub(crate) async fn keep(&self, changes: &Changes) -> Result<()> {
         let bucket = changes.bucket.id;
         if changes.install.as_ref().is_some_and(|(install, _)| install.last) {
-            // The rows that they read are about to be replaced, all of them.
+            // An installed snapshot is about to replace all the rows that these readers use.
             self.lock().retain(|(of, to), _| *of != bucket || !to.is_reader());
         }
         if changes.apply.is_empty() || !self.is_running(bucket) {
@@ -149,13 +157,13 @@ impl Snapshots {
             let inner = rows::inner(&key).to_vec();
             if self.wants(bucket, &inner) {
                 let before = self.rows.get(key).await?;
-                self.put_aside(bucket, &inner, before.as_ref());
+                self.save_row(bucket, &inner, before.as_ref());
             }
         }
         Ok(())
     }
 
-    /// Whether there is one of this bucket.
+    /// Returns whether the bucket has an active snapshot.
     pub(crate) fn is_running(&self, bucket: Bucket) -> bool {
         let mut running = self.lock();
         running.retain(|_, it| it.used.elapsed() < IDLE_MAX);
@@ -166,41 +174,41 @@ impl Snapshots {
         self.lock().iter().any(|((of, _), it)| *of == bucket && it.wants(inner))
     }
 
-    fn put_aside(&self, bucket: Bucket, inner: &[u8], before: Option<&Vec<u8>>) {
+    fn save_row(&self, bucket: Bucket, inner: &[u8], before: Option<&Vec<u8>>) {
         let mut running = self.lock();
         running.retain(|(of, _), it| {
             if *of == bucket && it.wants(inner) {
-                it.kept_bytes += inner.len() + before.map_or(0, Vec::len) + OVERHEAD;
-                it.kept.insert(inner.to_vec(), before.cloned());
+                it.saved_bytes += inner.len() + before.map_or(0, Vec::len) + OVERHEAD;
+                it.saved.insert(inner.to_vec(), before.cloned());
             }
-            it.kept_bytes <= KEPT_BYTES_MAX
+            it.saved_bytes <= SAVED_BYTES_MAX
         });
         let readers = running.iter().filter(|((_, to), _)| to.is_reader());
-        if readers.map(|(_, it)| it.kept_bytes).sum::<usize>() > READERS_BYTES_MAX {
-            end_one(&mut running, For::is_reader, Duration::ZERO);
+        if readers.map(|(_, it)| it.saved_bytes).sum::<usize>() > READERS_BYTES_MAX {
+            evict_one(&mut running, Consumer::is_reader, Duration::ZERO);
         }
     }
 
-    /// Keeps a row aside for a reader that has just begun, as some go by themselves once they are over. It is `now`,
-    /// unless it was replaced since then; one that is over by now was none.
+    /// Saves a row for a new reader, because the engine drops expired rows without going through the writer. The row's
+    /// value is `now`, unless an older one is already saved. A row that has already expired is saved as absent.
     pub(crate) fn keep_for(
         &self,
         bucket: Bucket,
         reader: u64,
         (inner, now): (Vec<u8>, Option<Vec<u8>>),
-        is_over: impl FnOnce(&[u8]) -> bool,
+        is_expired: impl FnOnce(&[u8]) -> bool,
     ) {
         let mut running = self.lock();
-        let Some(it) = running.get_mut(&(bucket, For::Reader(reader))) else { return };
+        let Some(it) = running.get_mut(&(bucket, Consumer::Reader(reader))) else { return };
         if it.wants(&inner) {
-            it.kept_bytes += inner.len() + now.as_ref().map_or(0, Vec::len) + OVERHEAD;
+            it.saved_bytes += inner.len() + now.as_ref().map_or(0, Vec::len) + OVERHEAD;
         }
-        let row = it.kept.entry(inner).or_insert(now);
-        row.take_if(|row| is_over(row));
+        let row = it.saved.entry(inner).or_insert(now);
+        row.take_if(|row| is_expired(row));
     }
 
-    /// What was replaced of `range` since the snapshot for `reader` began, by the rows' own stored keys:
-    /// `None` where there was no row. Nothing at all if that is known no longer.
+    /// Returns the saved values in `range` by inner key, with `None` for rows that didn't exist. Returns `None` if the
+    /// reader's snapshot is gone.
     pub(crate) fn replaced(
         &self,
         bucket: &BucketLog,
@@ -208,14 +216,14 @@ impl Snapshots {
         range: Range,
     ) -> Option<BTreeMap<Vec<u8>, Option<Vec<u8>>>> {
         let mut running = self.lock();
-        let it = running.get_mut(&(bucket.id, For::Reader(reader)))?;
+        let it = running.get_mut(&(bucket.id, Consumer::Reader(reader)))?;
         it.used = Instant::now();
-        let rows = it.kept.range::<Vec<u8>, _>(range);
+        let rows = it.saved.range::<Vec<u8>, _>(range);
         let rows = rows.map(|(key, value)| (key.clone(), value.clone())).collect();
         (bucket.now().generation == it.generation).then_some(rows)
     }
 
-    /// A page of the snapshot of `position` for `to`; `None` if there is no such snapshot any more.
+    /// Returns a page of the snapshot at `position` for `to`, or `None` if that snapshot is gone.
     pub(crate) async fn page(
         &self,
         bucket: &BucketLog,
@@ -223,21 +231,21 @@ impl Snapshots {
         position: Position,
         page: u64,
     ) -> Result<Option<Page>> {
-        let place = usize::try_from(page).unwrap_or(usize::MAX);
+        let index = usize::try_from(page).unwrap_or(usize::MAX);
         let (generation, after, known_end) = {
             let mut running = self.lock();
-            let Some(it) = running.get_mut(&(bucket.id, For::Replica(to))) else {
+            let Some(it) = running.get_mut(&(bucket.id, Consumer::Replica(to))) else {
                 return Ok(None);
             };
-            if it.position != position || place > it.ends.len() {
+            if it.position != position || index > it.ends.len() {
                 return Ok(None);
             }
             it.used = Instant::now();
-            let before = place.checked_sub(1).and_then(|before| it.ends.get(before).cloned());
-            (it.generation, before, it.ends.get(place).cloned())
+            let before = index.checked_sub(1).and_then(|before| it.ends.get(before).cloned());
+            (it.generation, before, it.ends.get(index).cloned())
         };
         let mut range = rows::bucket_range(bucket.id, generation, after.as_deref());
-        // A page that is sent again ends where it ended before: the next one may be there already.
+        // A retransmitted page must end at the same key, since the replica may already have the next one.
         let (most_rows, most_bytes) = match &known_end {
             Some(end) => {
                 range.1 = Bound::Included(rows::in_generation(bucket.id, generation, end));
@@ -255,12 +263,14 @@ impl Snapshots {
         let mut page: BTreeMap<Vec<u8>, Vec<u8>> =
             now.map(|row| (rows::inner(&row.key).to_vec(), row.value)).collect();
         let mut running = self.lock();
-        let Some(it) = running.get_mut(&(bucket.id, For::Replica(to))) else { return Ok(None) };
+        let Some(it) = running.get_mut(&(bucket.id, Consumer::Replica(to))) else {
+            return Ok(None);
+        };
         if it.position != position || bucket.now().generation != generation {
             return Ok(None);
         }
-        // What was kept lies over what is there: it is what was there before.
-        for (key, before) in &it.kept {
+        // Saved values take precedence over the current rows.
+        for (key, before) in &it.saved {
             let is_in = after.as_ref().is_none_or(|after| key > after)
                 && end.as_ref().is_none_or(|end| key <= end);
             match before {
@@ -270,7 +280,7 @@ impl Snapshots {
             }
         }
         if let Some(end) = end
-            && place == it.ends.len()
+            && index == it.ends.len()
         {
             it.ends.push(end);
         }
@@ -278,7 +288,7 @@ impl Snapshots {
         Ok(Some((rows, is_last)))
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(Bucket, For), Snapshot>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<(Bucket, Consumer), Snapshot>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -300,7 +310,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_page_has_the_rows_as_they_were() {
+    async fn a_page_ignores_later_writes() {
         let (snapshots, bucket) = (Snapshots::new(Store::memory().raw()), bucket(1));
         let apply = async |batch: Batch| {
             let apply = vec![Writes::new(b"cup", &batch).unwrap()];
@@ -311,7 +321,7 @@ mod tests {
             snapshots.rows.write(writes).await.unwrap();
         };
         let to = NodeId::from_bytes([2; 16]);
-        let begin = || snapshots.begin(&bucket, For::Replica(to), position(), Vec::new());
+        let begin = || snapshots.begin(&bucket, Consumer::Replica(to), position(), Vec::new());
         let page = async || snapshots.page(&bucket, to, position(), 0).await.unwrap().unwrap().0;
 
         apply(Batch::new().put("a", "1").put("b", "1")).await;
@@ -327,17 +337,17 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_more_replica_waits_until_another_rests() {
+    async fn a_further_replica_waits_for_an_idle_slot() {
         let snapshots = Snapshots::new(Store::memory().raw());
-        let (to, most) = (NodeId::from_bytes([2; 16]), REPLICAS_MAX as u32);
+        let (to, limit) = (NodeId::from_bytes([2; 16]), REPLICAS_MAX as u32);
         let begins = |id| {
-            snapshots.begin(&bucket(id), For::Replica(to), position(), Vec::new());
+            snapshots.begin(&bucket(id), Consumer::Replica(to), position(), Vec::new());
             snapshots.is_running(Bucket(id))
         };
-        assert!((0..most).all(begins) && !begins(most));
-        advance(REST).await;
-        assert!(begins(most));
+        assert!((0..limit).all(begins) && !begins(limit));
+        advance(IDLE_AFTER).await;
+        assert!(begins(limit));
         advance(IDLE_MAX).await;
-        assert!(!snapshots.is_running(Bucket(most)));
+        assert!(!snapshots.is_running(Bucket(limit)));
     }
 }

@@ -1,7 +1,7 @@
-//! Changes of many buckets on their way to disk, several in one write.
+//! Writes the changes of all buckets to disk, with group commit.
 //!
-//! One task at a time writes; what is issued while it does shares the next write, and its sync. (Group
-//! commit: Gawlick and Kinkade, *Varieties of Concurrency Control in IMS/VS Fast Path*, 1985.)
+//! One task writes at a time. Changes that arrive during a write share the next write and its sync. (See Gawlick and
+//! Kinkade, *Varieties of Concurrency Control in IMS/VS Fast Path*, 1985.)
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -16,23 +16,23 @@ use super::format::{self, Head};
 use super::fuzzy_snapshot::FuzzySnapshots;
 use super::purge::Purger;
 use super::rows;
-use super::snapshot::{For, Snapshots};
+use super::snapshot::{Consumer, Snapshots};
 use crate::bucket_store::Removal;
 use crate::hash::Bucket;
 use crate::log::bucket::BucketLog;
 use crate::log::entry::Position;
 
-/// A write goes on taking in what waits until it has this many bytes.
+/// A write takes queued changes until it has this many bytes.
 const WRITE_BYTES: usize = 8 << 20;
 
-/// So many bytes may wait for the disk; then no more commands are taken. Where others have them sooner, nothing else
-/// would hold these back.
+/// The queue size above which commands are rejected. Without this limit, faster replicas could keep committing while
+/// the local disk falls behind.
 const WAITING_BYTES_MAX: usize = 256 << 20;
 
 /// Writes the changes of all buckets of a node.
 pub(crate) struct Writer {
     rows: StoredRows,
-    /// Its writes are synced.
+    /// Writes through this handle are synced.
     synced: StoredRows,
     pub(crate) snapshots: Snapshots,
     pub(crate) fuzzy: FuzzySnapshots,
@@ -40,7 +40,7 @@ pub(crate) struct Writer {
     /// Deletes buckets that have left this node.
     pub(crate) removal: Removal,
     queue: Mutex<Queue>,
-    /// The bytes of what is in the queue.
+    /// The size of the queued work, in bytes.
     waiting: AtomicUsize,
     writes: AtomicU64,
 }
@@ -48,23 +48,29 @@ pub(crate) struct Writer {
 #[derive(Default)]
 struct Queue {
     work: VecDeque<Work>,
-    /// Somebody does it.
+    /// Whether a task is draining the queue.
     is_writing: bool,
     is_closed: bool,
 }
 
-/// Something for the writer to do.
+/// An item in the writer's queue.
 pub(crate) enum Work {
-    /// Written together, or not at all.
+    /// Changes that are written atomically.
     Changes(Vec<Changes>),
-    /// From here on the rows of `position` whose own stored keys begin with `prefix` are kept for `to`.
-    Snapshot { bucket: Arc<BucketLog>, to: For, position: Position, prefix: Vec<u8>, then: Begun },
-    /// All that came before is written.
-    Then(Begun),
+    /// Starts a copy-on-write snapshot for `to` at `position`, of the rows whose inner keys start with `prefix`.
+    Snapshot {
+        bucket: Arc<BucketLog>,
+        to: Consumer,
+        position: Position,
+        prefix: Vec<u8>,
+        then: Callback,
+    },
+    /// A barrier: runs after all earlier work is written.
+    Then(Callback),
 }
 
-/// What is done when its turn has come.
-type Begun = Box<dyn FnOnce() + Send>;
+/// A callback that runs when the writer reaches its queue item.
+type Callback = Box<dyn FnOnce() + Send>;
 
 impl Work {
     fn size(&self) -> usize {
@@ -74,10 +80,11 @@ impl Work {
         }
     }
 
-    /// Whether it shares no write: a snapshot begins between two, and while the rows of one come in, or
-    /// replace others, rows are removed beside the write itself. Neither does a flush whose generation wraps around,
-    /// so that no write uses a generation twice.
-    fn is_alone(&self) -> bool {
+    /// Returns whether this item can't share a write with others.
+    ///
+    /// A copy-on-write snapshot starts between two writes. The first and last page of an incoming snapshot delete rows
+    /// outside the write. A flush whose generation wraps around runs alone so that no write uses a generation twice.
+    fn is_exclusive(&self) -> bool {
         match self {
             Self::Snapshot { .. } | Self::Then(_) => true,
             Self::Changes(changes) => changes
@@ -87,26 +94,26 @@ impl Work {
     }
 }
 
-/// What came of one write.
+/// The result of one write.
 pub(crate) struct WriteDone {
     pub(crate) result: Result<()>,
-    /// What was written of each bucket, in the order of their numbers.
+    /// The buckets in the write, ordered by id.
     pub(crate) buckets: Vec<WrittenBucket>,
-    /// Buckets whose changes were not written, as those of another one could not be that belong to them.
+    /// Buckets whose changes were skipped, because they were atomic with those of a failed bucket.
     pub(crate) abandoned: Vec<Arc<BucketLog>>,
-    /// Rows that a snapshot has replaced.
+    /// Rows that an installed snapshot has replaced.
     replaced: Vec<(Bucket, Range)>,
 }
 
-/// What was written of one bucket.
+/// One bucket's part of a write.
 pub(crate) struct WrittenBucket {
     pub(crate) bucket: Arc<BucketLog>,
-    /// The last change of its core.
+    /// The number of the core's last change in the write.
     pub(crate) number: u64,
-    /// Its head, if that is new.
+    /// The new head, if it changed.
     pub(crate) head: Option<Head>,
     is_head_stored: bool,
-    /// Whether others may only see this together with what was written of other buckets.
+    /// Whether the change must become visible together with those of other buckets.
     pub(crate) is_shared: bool,
 }
 
@@ -130,59 +137,59 @@ impl Writer {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds work, which waits until somebody [begins](Self::begin).
+    /// Queues work. Nothing is written until a caller [begins](Self::begin).
     pub(crate) fn push(&self, work: Work) {
         self.waiting.fetch_add(work.size(), Ordering::Relaxed);
         self.queue().work.push_back(work);
     }
 
-    /// Whether so much waits that nothing more is to be added.
+    /// Returns whether the queue is too long to accept more commands.
     pub(crate) fn is_full(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > WAITING_BYTES_MAX
     }
 
-    /// Whether work waits that nobody does: then the caller is to, by calling [`next`](Self::next) until it
-    /// gives nothing.
+    /// Returns `true` if there is work and no task is draining the queue. The caller must then call
+    /// [`next`](Self::next) until it returns `None`.
     pub(crate) fn begin(&self) -> bool {
         let mut queue = self.queue();
         !queue.work.is_empty() && !std::mem::replace(&mut queue.is_writing, true)
     }
 
-    /// Writes no more, as after a crash: what was not written was not answered.
+    /// Stops writing, as in a crash. Queued changes were never acknowledged, so they can be lost.
     pub(crate) fn close(&self) {
         self.queue().is_closed = true;
     }
 
-    /// Somebody has written among the rows beside it.
-    pub(crate) fn wrote_beside(&self) {
+    /// Counts a write that bypassed the writer.
+    pub(crate) fn count_direct_write(&self) {
         self.writes.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How often the logs have written.
+    /// Returns the number of disk writes so far.
     pub(crate) fn writes(&self) -> u64 {
         self.writes.load(Ordering::Relaxed)
     }
 
-    /// Does as much as goes into one write; `None` if nothing waits, and then nobody writes any more.
+    /// Performs the next write. Returns `None` if the queue is empty, which ends the caller's duty to drain it.
     pub(crate) async fn next(&self) -> Option<WriteDone> {
         loop {
             let (mut changes, mut abandoned) = (Vec::new(), BTreeMap::new());
             for work in self.take()? {
                 match work {
-                    // What came before it was not written.
-                    Work::Changes(its)
-                        if its.iter().any(|Changes { bucket, .. }| {
+                    // An earlier change of this bucket was not written.
+                    Work::Changes(group)
+                        if group.iter().any(|Changes { bucket, .. }| {
                             bucket.is_dead() || abandoned.contains_key(&bucket.id)
                         }) =>
                     {
-                        let buckets = its.into_iter().map(|it| (it.bucket.id, it.bucket));
+                        let buckets = group.into_iter().map(|it| (it.bucket.id, it.bucket));
                         abandoned.extend(buckets.filter(|(_, bucket)| !bucket.is_dead()));
                     }
                     Work::Snapshot { bucket, .. } if bucket.is_dead() => {}
                     Work::Then(then) => then(),
-                    Work::Changes(its) => changes.push(its),
+                    Work::Changes(group) => changes.push(group),
                     Work::Snapshot { bucket, to, position, prefix, then } => {
-                        // Nobody writes to the rows by himself meanwhile.
+                        // The lock excludes single-replica writes, which bypass the writer.
                         let state = bucket.lock();
                         self.snapshots.begin(&bucket, to, position, prefix);
                         drop(state);
@@ -196,7 +203,7 @@ impl Writer {
         }
     }
 
-    /// As much as goes into one write.
+    /// Dequeues the work for one write.
     fn take(&self) -> Option<Vec<Work>> {
         let mut queue = self.queue();
         if queue.is_closed {
@@ -205,8 +212,8 @@ impl Writer {
         let mut taken = Vec::new();
         let mut bytes = 0;
         while bytes < WRITE_BYTES {
-            let is_alone = queue.work.front().is_some_and(Work::is_alone);
-            if is_alone && !taken.is_empty() {
+            let is_exclusive = queue.work.front().is_some_and(Work::is_exclusive);
+            if is_exclusive && !taken.is_empty() {
                 break;
             }
             let Some(work) = queue.work.pop_front() else { break };
@@ -214,7 +221,7 @@ impl Writer {
             self.waiting.fetch_sub(size, Ordering::Relaxed);
             bytes += size;
             taken.push(work);
-            if is_alone {
+            if is_exclusive {
                 break;
             }
         }
@@ -228,9 +235,9 @@ impl Writer {
     async fn write(&self, changes: Vec<Vec<Changes>>, abandoned: Vec<Arc<BucketLog>>) -> WriteDone {
         let mut buckets = BTreeMap::new();
         let mut replaced = Vec::new();
-        let is_shared = |its: &[Changes]| its.len() > 1;
+        let is_shared = |group: &[Changes]| group.len() > 1;
         for (it, is_shared) in
-            changes.iter().flat_map(|its| its.iter().map(|it| (it, is_shared(its))))
+            changes.iter().flat_map(|group| group.iter().map(|it| (it, is_shared(group))))
         {
             let written = buckets.entry(it.bucket.id).or_insert_with(|| WrittenBucket {
                 bucket: it.bucket.clone(),
@@ -269,7 +276,7 @@ impl Writer {
             if it.is_flush() {
                 self.snapshots.end(it.bucket.id);
                 self.fuzzy.end(it.bucket.id);
-                // It is empty already, unless the purger is 128 flushes behind.
+                // The range is already empty, unless the purger is 128 flushes behind.
                 let next = rows::bucket_range(it.bucket.id, it.head.generation, None);
                 self.rows.delete_range(next).await?;
             }
@@ -298,17 +305,17 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes something beside the changes of buckets, and syncs it with all before.
+    /// Writes outside the queue, and syncs that write and all earlier ones.
     pub(crate) async fn write_synced(&self, writes: WriteSet) -> Result<()> {
         self.synced.write(writes).await
     }
 
-    /// Removes the rows that a snapshot has replaced, once nobody reads them any more. What can't be removed
-    /// only takes room, until the bucket is opened again or gets another snapshot.
+    /// Deletes the rows that an installed snapshot has replaced, once readers have switched over. A failure only wastes
+    /// disk space until the bucket is reopened or gets another snapshot.
     pub(crate) async fn remove_replaced(&self, written: WriteDone) {
         for (bucket, rows) in written.replaced {
             if let Err(error) = self.rows.delete_range(rows).await {
-                tracing::warn!(%bucket, %error, "rows that a snapshot has replaced could not be removed");
+                tracing::warn!(%bucket, %error, "could not delete the rows that a snapshot replaced");
             }
         }
     }
@@ -326,14 +333,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_waits_shares_a_write() {
+    async fn queued_changes_share_a_write() {
         let store = Store::memory();
         let (writer, first, second) = (Writer::new(&store), bucket(1), bucket(2));
-        assert!(!writer.begin(), "nothing waits");
+        assert!(!writer.begin(), "the queue is empty");
         for work in [change(&first, 1), change(&second, 1), change(&first, 2)] {
             writer.push(work);
         }
-        assert!(writer.begin() && !writer.begin(), "one at a time writes");
+        assert!(writer.begin() && !writer.begin(), "only one task writes");
         let done = writer.next().await.unwrap();
         done.result.unwrap();
         let numbers = done.buckets.iter().map(|it| (it.bucket.id.0, it.number));
@@ -344,11 +351,11 @@ mod tests {
         assert_eq!(commits.collect::<Vec<_>>(), [(1, 2), (2, 1)]);
         assert!(writer.next().await.is_none());
         writer.push(change(&first, 3));
-        assert!(writer.begin(), "the last one has ended");
+        assert!(writer.begin(), "the previous task has finished");
     }
 
     #[tokio::test]
-    async fn what_follows_an_abandoned_write_is_abandoned() {
+    async fn changes_after_an_abandoned_write_are_abandoned() {
         let (writer, first, second) = (Writer::new(&Store::memory()), bucket(1), bucket(2));
         let of = |buckets: &[&Arc<BucketLog>]| {
             let change = |bucket: &&Arc<BucketLog>| Changes::new(bucket, Head::default());
@@ -364,7 +371,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_follows_a_failed_write_is_not_written() {
+    async fn changes_after_a_failed_write_are_skipped() {
         let (writer, bucket) = (Writer::new(&Store::memory()), bucket(1));
         writer.push(change(&bucket, 1));
         bucket.set_role(Role::Dead);

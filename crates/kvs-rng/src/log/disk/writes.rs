@@ -1,4 +1,4 @@
-//! What an entry carries: the writes of one command.
+//! The payload of a log entry: the writes of one command.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use crate::log::entry::Payload;
 const WHAT: &str = "writes of an entry";
 const LENGTH: &str = "bytes of a command's writes";
 const VERSION: u8 = 1;
-/// Of writes to several entities.
+/// The tag of writes to several entities.
 const GROUP: u8 = 2;
-/// Of the removal of all rows of the bucket.
+/// The tag of a flush, which deletes all rows of the bucket.
 const FLUSH: u8 = 3;
-/// What an entry takes beside them, roughly.
+/// The approximate size of an entry, excluding its writes.
 const OVERHEAD: usize = 128;
 
-/// What makes room takes no more than that, whatever it removes.
+/// Writes that reclaim space are never larger than this, however much they delete.
 const SMALL_BYTES: usize = 4 << 10;
 
-/// Most bytes of one command's writes, with what is kept of its result: less than a frame has room for.
+/// The maximum size of one command's writes, including its stored result. It is less than the frame size.
 pub const WRITES_BYTES_MAX: usize = 24 << 20;
 
 /// The writes of one command, encoded once for disk and all peers. Cheap to clone.
@@ -38,15 +38,16 @@ pub const WRITES_BYTES_MAX: usize = 24 << 20;
 /// └────┘
 /// ```
 ///
-/// Releases that know only the first form refuse the second one, and the message that it is in. So it is written
-/// only if all replicas know it.
+/// The first release rejects form `02`, along with the whole message that contains it. So it is used only if all
+/// replicas support it.
 ///
-/// Ids and results of commands are rows of the entity like all others, so they need no place of their
-/// own: whoever applies the writes knows which commands were applied.
+/// Command ids and results are ordinary rows of the entity, so they need no field here. A replica that applies the
+/// writes also learns which commands were applied.
 #[derive(Clone, Debug)]
 pub struct Writes {
     bytes: Arc<[u8]>,
-    /// Whether they [make room](Batch::making_room). The owner knows; others only see how small they are.
+    /// Whether the writes [reclaim space](Batch::making_room). Only the owner knows; other replicas infer it from the
+    /// size.
     makes_room: bool,
 }
 
@@ -58,7 +59,7 @@ impl PartialEq for Writes {
 
 impl Eq for Writes {}
 
-/// The rows that a command wrote, by clustering key; `None` where it removed one.
+/// The rows that a command wrote, by clustering key; `None` for a deleted row.
 pub(crate) type Written = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// Version 1.
@@ -90,14 +91,14 @@ mod bytes {
 }
 
 impl Writes {
-    /// The writes of a command on `entity`.
+    /// Encodes the writes of a command on `entity`.
     pub fn new(entity: &[u8], writes: &Batch) -> Result<Self> {
         let mut bytes = Vec::with_capacity(256);
         bytes.push(VERSION);
         Self::of(write(entity, writes, bytes)?, writes.makes_room())
     }
 
-    /// The writes of a command on several entities.
+    /// Encodes the writes of a command on several entities.
     pub fn group(writes: &[(Arc<[u8]>, Batch)]) -> Result<Self> {
         let mut bytes = vec![GROUP];
         for (entity, writes) in writes {
@@ -109,7 +110,7 @@ impl Writes {
         Self::of(bytes, writes.iter().all(|(_, writes)| writes.makes_room()))
     }
 
-    /// The removal of all rows of the bucket. It has no [parts](Self::parts).
+    /// Returns a flush, which deletes all rows of the bucket. It has no [parts](Self::parts).
     pub(crate) fn flush() -> Self {
         Self { bytes: [FLUSH].into(), makes_room: true }
     }
@@ -123,23 +124,23 @@ impl Writes {
         Ok(Self { bytes: bytes.into(), makes_room })
     }
 
-    /// Its bytes.
+    /// Returns the encoded bytes.
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Whether a disk with hardly any room left should take them.
+    /// Returns whether a nearly full disk should accept these writes.
     pub(crate) fn makes_room(&self) -> bool {
         self.makes_room
     }
 
-    /// Writes from bytes of any kind, read exactly.
+    /// Validates and wraps untrusted bytes.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        read(bytes)?;
+        validate(bytes)?;
         Ok(Self { bytes: bytes.into(), makes_room: bytes.len() <= SMALL_BYTES })
     }
 
-    /// The writes to each of the entities.
+    /// Iterates over the writes to each entity.
     pub fn parts(&self) -> impl Iterator<Item = Part<'_>> {
         let (is_group, mut rest) = match &*self.bytes {
             [version, rest @ ..] => (*version == GROUP, rest),
@@ -153,9 +154,9 @@ impl Writes {
             if !is_group {
                 return Some(Part(whole));
             }
-            // They were written here, or read exactly.
-            let (Value(part), behind) = take(whole).ok()?;
-            rest = behind;
+            // The bytes were encoded locally or validated, so this can't fail.
+            let (Value(part), remaining) = take(whole).ok()?;
+            rest = remaining;
             Some(Part(part))
         })
     }
@@ -184,7 +185,7 @@ impl Writes {
         }
     }
 
-    /// The writes to this entity, if there are any.
+    /// Returns the writes to this entity, if there are any.
     pub(crate) fn to(&self, entity: &[u8]) -> Option<Part<'_>> {
         self.parts().find(|part| part.entity().is_ok_and(|name| name == entity))
     }
@@ -195,17 +196,17 @@ impl Writes {
 pub struct Part<'a>(&'a [u8]);
 
 impl<'a> Part<'a> {
-    /// The entity's name.
+    /// Returns the entity's name.
     pub fn entity(self) -> Result<&'a [u8]> {
         Ok(self.split()?.0)
     }
 
-    /// The entity's name, and the bytes of the rows.
+    /// Returns the entity's name and the encoded rows.
     fn split(self) -> Result<(&'a [u8], &'a [u8])> {
         take(self.0)
     }
 
-    /// Calls `each` with every row, in order: clustering key and value, `None` if it is removed.
+    /// Calls `each` with every row in order: its clustering key, and its value or `None` for a delete.
     pub fn for_each(self, mut each: impl FnMut(&'a [u8], Option<&'a [u8]>)) -> Result<()> {
         let (count, mut rest): (usize, _) = take(self.split()?.1)?;
         for _ in 0..count {
@@ -236,12 +237,12 @@ impl<'de> Deserialize<'de> for Writes {
     }
 }
 
-/// The first value, and the bytes behind it.
+/// Decodes the first value, and returns it with the remaining bytes.
 fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8])> {
     postcard::take_from_bytes(bytes).map_err(|error| DbaError::decode(WHAT, error))
 }
 
-/// Adds the writes to one entity.
+/// Appends the encoded writes of one entity to `to`.
 fn write(entity: &[u8], writes: &Batch, to: Vec<u8>) -> Result<Vec<u8>> {
     for op in writes.ops() {
         limits::check_value(op.value().unwrap_or_default())?;
@@ -251,16 +252,16 @@ fn write(entity: &[u8], writes: &Batch, to: Vec<u8>) -> Result<Vec<u8>> {
     postcard::to_extend(&writes, to).map_err(|error| DbaError::encode(WHAT, error))
 }
 
-/// Reads all of it, exactly.
-fn read(bytes: &[u8]) -> Result<()> {
+/// Validates the encoding, and rejects trailing bytes.
+fn validate(bytes: &[u8]) -> Result<()> {
     match bytes {
-        [VERSION, body @ ..] => read_part(body),
+        [VERSION, body @ ..] => validate_part(body),
         [GROUP, parts @ ..] if !parts.is_empty() => {
             let mut rest = parts;
             while !rest.is_empty() {
-                let (Value(part), behind) = take(rest)?;
-                read_part(part)?;
-                rest = behind;
+                let (Value(part), remaining) = take(rest)?;
+                validate_part(part)?;
+                rest = remaining;
             }
             Ok(())
         }
@@ -276,7 +277,7 @@ fn read(bytes: &[u8]) -> Result<()> {
     }
 }
 
-fn read_part(body: &[u8]) -> Result<()> {
+fn validate_part(body: &[u8]) -> Result<()> {
     let (writes, rest): (Fields<'_>, _) = take(body)?;
     if !rest.is_empty() {
         return Err(DbaError::decode(WHAT, format!("{} bytes are left over", rest.len())));
@@ -293,15 +294,15 @@ fn read_part(body: &[u8]) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// Who gets it refuses it, and with it all that comes after.
+    /// A replica would reject such an entry, and with it all later ones.
     #[test]
-    fn what_others_refuse_is_not_made() {
+    fn writes_that_replicas_would_reject_are_not_encoded() {
         let batch = Batch::new().put("a", vec![0; limits::VALUE_BYTES_MAX + 1]);
         assert!(matches!(Writes::new(b"e", &batch), Err(DbaError::Limit(_))));
     }
 
     #[test]
-    fn the_format_is_held_still_and_read_exactly() {
+    fn the_format_is_stable_and_strict() {
         let batch = Batch::new().put("a", "1").delete("b");
         let written = Writes::new(b"e", &batch).unwrap();
         let expected = [1, 1, b'e', 2, 1, b'a', 1, 1, b'1', 1, b'b', 0];
@@ -331,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_to_several_entities_are_read_as_those_to_each() {
+    fn a_multi_entity_entry_splits_into_parts() {
         let writes = [
             (b"e".as_slice().into(), Batch::new().put("a", "1")),
             (b"f".as_slice().into(), Batch::new().delete("b")),
@@ -346,7 +347,7 @@ mod tests {
         let each = |key: &[u8], value: Option<&[u8]>| rows.push((key.to_vec(), value.is_some()));
         written.to(b"f").unwrap().for_each(each).unwrap();
         assert_eq!(rows, [(b"b".to_vec(), false)]);
-        // Between two entities it ends like one with fewer.
+        // A cut between two entities is a valid, shorter encoding.
         for cut in (0..expected.len()).filter(|cut| *cut != 10) {
             assert!(Writes::from_bytes(&expected[..cut]).is_err(), "{cut}");
         }

@@ -1,4 +1,4 @@
-//! What a core wants done, carried out: messages sent, changes handed to the writer, waiters answered.
+//! Executes a core's actions: sends messages, queues disk writes and completes waiting callers.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use kvs_core::StoredRow;
 use tokio::time::Instant;
 
 use super::Driver;
-use super::snapshots::AskedPage;
-use crate::log::bucket::{Answer, BucketLog, Checkpoint, Role, State};
+use super::snapshots::PageRequest;
+use crate::log::bucket::{BucketLog, Checkpoint, Completion, Role, State};
 use crate::log::core::{self, Action, Message};
 use crate::log::disk::Changes;
 use crate::log::disk::writes::Writes;
 
 impl Driver {
-    pub(crate) fn carry_out(
+    pub(crate) fn execute(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
         state: &mut State,
@@ -23,7 +23,7 @@ impl Driver {
         match action {
             Action::Send { to, message } => {
                 if let Message::Lease { .. } = message {
-                    // It must not put off what was asked before.
+                    // A lease request must not extend the timeout of an earlier request.
                     state.asked.entry(to).or_insert_with(Instant::now);
                 } else if message.is_request() {
                     state.asked.insert(to, Instant::now());
@@ -39,41 +39,43 @@ impl Driver {
             }
             Action::Commit { upto } => self.commit(bucket, state, upto),
             Action::Page { to, epoch, layout, position, page, is_fixed } => {
-                let asked = AskedPage { to, epoch, layout, position, page, is_fixed };
+                let asked = PageRequest { to, epoch, layout, position, page, is_fixed };
                 self.send_page(bucket, state, asked);
             }
             Action::Serving { epoch } => {
                 state.holder = None;
                 self.lag.note(bucket.id, true);
-                // What is committed is not pending any more.
+                // Committed entries have left `pending`, so the overlay won't cover them.
                 self.checkpoint(bucket, state);
                 if let Err(error) = state.fill_overlay() {
-                    tracing::error!(node = %self.id, bucket = %bucket.id, %error, "a log is unreadable");
+                    tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
                 }
                 bucket.set_role(Role::Serving { epoch, ready: state.head.commit });
-                tracing::debug!(node = %self.id, bucket = %bucket.id, %epoch, "owned");
+                tracing::debug!(node = %self.id, bucket = %bucket.id, %epoch, "became the owner");
             }
             Action::Deposed { by } => {
                 if by.is_none() {
-                    // No successor is known, so no other node looks after lagging replicas.
+                    // No successor is known, so no other node will update lagging replicas.
                     self.lag.note(bucket.id, false);
                 }
                 state.asked.clear();
                 state.overlay.clear();
                 bucket.set_role(Role::Replica { refused_by: by });
                 self.ownership.lost.send(bucket.id);
-                tracing::debug!(node = %self.id, bucket = %bucket.id, ?by, "not owned");
+                tracing::debug!(node = %self.id, bucket = %bucket.id, ?by, "no longer the owner");
             }
             Action::Behind { holder } => {
                 state.holder = Some(holder);
                 self.ownership.cache.note(bucket.id, Some(holder));
                 tracing::debug!(node = %self.id, bucket = %bucket.id, %holder,
-                    "this node has missed too much to own the bucket");
+                    "this node is too far behind to own the bucket");
             }
             Action::Outdated { .. } => {}
-            Action::Done { ticket, position } => state.answer(ticket, Ok(Answer::Done(position))),
+            Action::Done { ticket, position } => {
+                state.answer(ticket, Ok(Completion::Done(position)))
+            }
             Action::Lost { ticket, outcome } => state.answer(ticket, Err(outcome)),
-            Action::Confirmed { ticket, .. } => state.answer(ticket, Ok(Answer::Confirmed)),
+            Action::Confirmed { ticket, .. } => state.answer(ticket, Ok(Completion::Confirmed)),
         }
     }
 
@@ -93,7 +95,7 @@ impl Driver {
             state.holder = None;
         }
         if let Some(install) = changes.install {
-            // A take-over from here would fail, and would make the sender start again at page 0.
+            // A take-over by this node would fail, and would make the sender restart at page 0.
             state.holder = (!install.last).then_some(state.core.log().promised.node);
             self.lag.note(bucket.id, false);
         }
@@ -113,12 +115,12 @@ impl Driver {
             headers.forget_all();
             state.pending.clear();
             state.checkpoint = Checkpoint::default();
-            state.held.trim(&self.buckets.held, u64::MAX);
+            state.usage.trim(&self.buckets.usage, u64::MAX);
         }
         if let Some(after) = changes.cut_after {
             cut = Some((after, state.last.max(cut.map_or(0, |(_, last)| last))));
             state.last = state.last.min(after);
-            state.held.cut(&self.buckets.held, after);
+            state.usage.cut(&self.buckets.usage, after);
             while state.pending.pop_back_if(|(seq, _)| *seq > after).is_some() {}
         }
         let mut new = changes.append.iter().filter_map(|entry| entry.payload.as_ref());
@@ -131,17 +133,17 @@ impl Driver {
                 part.entity().map_or_else(|_| headers.forget_all(), |name| headers.forget(name));
             }
             state.last = seq;
-            state.held.add(&self.buckets.held, entry);
+            state.usage.add(&self.buckets.usage, entry);
             state.pending.push_back((seq, entry.payload.clone()));
             if is_serving
                 && let Some(writes) = &entry.payload
                 && let Err(error) = state.overlay.add(seq, writes)
             {
-                tracing::error!(node = %self.id, bucket = %bucket.id, %error, "a log is unreadable");
+                tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
             }
         }
         let trim = changes.trim.and_then(|floor| {
-            state.held.trim(&self.buckets.held, floor.seq);
+            state.usage.trim(&self.buckets.usage, floor.seq);
             state.trim(floor)
         });
         state.issued = number;

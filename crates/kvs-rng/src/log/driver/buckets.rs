@@ -1,4 +1,4 @@
-//! The buckets that are open, and how one is opened.
+//! The table of open bucket logs, and loading a log from disk.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,47 +10,47 @@ use tokio::sync::OnceCell;
 use crate::hash::Bucket;
 use crate::identity::{Incarnation, NodeId};
 use crate::layout::Layout;
-use crate::log::bucket::{BucketLog, HeldByAll, State};
+use crate::log::bucket::{BucketLog, NodeUsage, State};
 use crate::log::core::{Core, Limits, Voters};
 use crate::log::disk::format::{self, Head};
 use crate::log::disk::rows;
 use crate::log::disk::writes::Writes;
 use crate::log::entry::Entry;
 use crate::log::participation::Leases;
-use crate::log::recovery::Doubts;
+use crate::log::recovery::DoubtTracker;
 
-/// Entries that are read at a time when a bucket is opened.
+/// The page size for loading a log's entries.
 const LOAD_ROWS: usize = 1_000;
 const LOAD_BYTES: usize = 8 << 20;
 
-/// Bytes of headers that a node keeps, with their names.
+/// The size of the node's header cache, including the names.
 pub(crate) const HEADERS_BYTES_MAX: u64 = 32 << 20;
-/// Longer headers are not kept.
+/// Larger headers are not cached.
 pub(crate) const HEADER_BYTES_MAX: usize = 4 << 10;
 
-/// The logs of buckets that were used since the node started.
+/// The bucket logs that have been used since the node started.
 pub(crate) struct Buckets {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) limits: Limits,
     pub(crate) rows: StoredRows,
-    pub(crate) doubts: Doubts,
+    pub(crate) doubts: DoubtTracker,
     pub(crate) leases: Leases,
-    pub(crate) held: HeldByAll,
-    /// Committed headers. Nothing in a log writes to an entity after what is kept of it: whoever appends such an entry
-    /// has the header forgotten first, under the lock of the bucket, and it is only kept under that lock.
+    pub(crate) usage: NodeUsage,
+    /// Committed entity headers. **Invariant:** no log entry writes to an entity after its cached header. Appending
+    /// such an entry first evicts the header, and both eviction and insertion hold the bucket's lock.
     pub(crate) headers: HeaderCache,
-    /// By the number of the bucket.
+    /// Indexed by bucket number.
     pub(crate) open: Mutex<Vec<Slot>>,
 }
 
-/// Where the log of a bucket is put by the first who opens it.
+/// The cell that the first task to open a bucket fills.
 pub(crate) type Opening = Arc<OnceCell<Arc<BucketLog>>>;
 
 #[derive(Default)]
 pub(crate) struct Slot {
     opening: Option<Opening>,
-    /// What was found there: each command looks, and so waits for memory once less.
+    /// A copy of the cell's value, which saves every command one pointer dereference.
     log: Option<Arc<BucketLog>>,
 }
 
@@ -68,38 +68,38 @@ impl Buckets {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The log of a bucket, if it is open.
+    /// Returns a bucket's log if it is open.
     pub(crate) fn get(&self, id: Bucket) -> Option<Arc<BucketLog>> {
-        self.open().get_mut(place(id))?.log().cloned()
+        self.open().get_mut(index_of(id))?.log().cloned()
     }
 
-    /// All that are open.
+    /// Returns all open logs.
     pub(crate) fn all(&self) -> Vec<Arc<BucketLog>> {
         self.open().iter_mut().filter_map(|slot| slot.log().cloned()).collect()
     }
 
-    /// Where the log of a bucket is, or is to be put.
+    /// Returns the cell for a bucket's log, creating it if necessary.
     pub(super) fn slot(&self, id: Bucket) -> Opening {
-        let (mut open, place) = (self.open(), place(id));
-        if open.len() <= place {
-            open.resize_with(place + 1, Slot::default);
+        let (mut open, index) = (self.open(), index_of(id));
+        if open.len() <= index {
+            open.resize_with(index + 1, Slot::default);
         }
-        open.get_mut(place)
+        open.get_mut(index)
             .map(|slot| slot.opening.get_or_insert_default().clone())
             .unwrap_or_default()
     }
 
-    /// The next who wants the bucket opens it again.
+    /// Removes the log from the table, so that its next user reloads it.
     pub(super) fn forget(&self, bucket: &Arc<BucketLog>) {
         let mut open = self.open();
-        let Some(slot) = open.get_mut(place(bucket.id)) else { return };
-        if slot.log().is_some_and(|held| Arc::ptr_eq(held, bucket)) {
+        let Some(slot) = open.get_mut(index_of(bucket.id)) else { return };
+        if slot.log().is_some_and(|usage| Arc::ptr_eq(usage, bucket)) {
             *slot = Slot::default();
         }
     }
 
-    /// Reads what is on disk of a bucket. Says as well whether it may have lost something that its core has yet
-    /// to hear of.
+    /// Loads a bucket's log from disk. Also returns whether it may have lost entries in a way that its core doesn't
+    /// know of yet.
     pub(super) async fn read(&self, id: Bucket, layout: &Layout) -> Result<(BucketLog, bool)> {
         let head = self.rows.get(format::head_key(id)).await?;
         let head: Option<Head> =
@@ -108,7 +108,7 @@ impl Buckets {
         let mut head = head.unwrap_or_default();
         head.losses = losses;
         let entries = self.entries(id, &head).await?;
-        // What is left of a snapshot that was not finished, or of the rows before one.
+        // Delete the remains of an unfinished snapshot, or of the rows that a snapshot replaced.
         let other = head.spare_generation();
         self.rows.delete_range(rows::bucket_range(id, other, None)).await?;
 
@@ -120,13 +120,13 @@ impl Buckets {
         {
             let mut state = bucket.lock();
             state.is_in_doubt |= is_in_doubt;
-            let State { core, held, .. } = &mut *state;
-            core.log().entries.iter().for_each(|entry| held.add(&self.held, entry));
+            let State { core, usage, .. } = &mut *state;
+            core.log().entries.iter().for_each(|entry| usage.add(&self.usage, entry));
         }
         Ok((bucket, is_in_doubt))
     }
 
-    /// The entries of a bucket that has this head.
+    /// Loads the entries of the log with this head.
     async fn entries(&self, id: Bucket, head: &Head) -> Result<Vec<Entry<Writes>>> {
         let mut entries: Vec<Entry<Writes>> = Vec::new();
         let mut after = head.floor.seq;
@@ -147,18 +147,19 @@ impl Buckets {
             }
         }
         if after < head.commit {
-            let problem = format!("{after} entries are there, {} were committed", head.commit);
+            let problem =
+                format!("the log ends at entry {after}, but {} were committed", head.commit);
             return Err(DbaError::decode("log of a bucket", problem));
         }
         Ok(entries)
     }
 }
 
-fn place(bucket: Bucket) -> usize {
+fn index_of(bucket: Bucket) -> usize {
     usize::try_from(bucket.0).unwrap_or(usize::MAX)
 }
 
-/// Who votes on a bucket.
+/// Returns a bucket's voters under `layout`.
 pub(super) fn voters(layout: &Layout, bucket: Bucket) -> Voters {
     let (old, new) = layout.replica_sets(bucket);
     let learners = if new.is_some() { Vec::new() } else { layout.joiners(bucket).collect() };

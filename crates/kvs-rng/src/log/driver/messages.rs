@@ -1,4 +1,4 @@
-//! Between the buckets and the other nodes.
+//! Sends and receives the log messages of all buckets.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::log::error;
 use crate::log::network::{CALL_TIMEOUT, Item, MESSAGES};
 
 impl Driver {
-    /// Sends a message soon, and rows beside it.
+    /// Queues a message, with the rows of a snapshot page if it has any.
     pub(super) fn send(
         self: &Arc<Self>,
         bucket: &BucketLog,
@@ -29,12 +29,12 @@ impl Driver {
     }
 
     fn send_item(self: &Arc<Self>, to: NodeId, item: Item) {
-        if self.outbox.push(to, item) && !self.batching.is_under_way() && self.outbox.begin(to) {
+        if self.outbox.push(to, item) && !self.batching.is_active() && self.outbox.begin(to) {
             self.spawn_sender(to);
         }
     }
 
-    /// Sends what waits.
+    /// Starts sending to each node that has queued messages.
     pub(super) fn start_sending(self: &Arc<Self>) {
         for to in self.outbox.begin_all() {
             self.spawn_sender(to);
@@ -43,11 +43,11 @@ impl Driver {
 
     fn spawn_sender(self: &Arc<Self>, to: NodeId) {
         let driver = self.clone();
-        spawn(async move { driver.send_on(to).await });
+        spawn(async move { driver.send_loop(to).await });
     }
 
-    /// Sends what waits for `to`, and hands over what is answered.
-    async fn send_on(self: Arc<Self>, to: NodeId) {
+    /// Sends the queued messages for `to`, and delivers the replies.
+    async fn send_loop(self: Arc<Self>, to: NodeId) {
         while let Some(sent) = self.outbox.next(to).await {
             match sent.answers {
                 Some(answers) => drop(self.receive(to, answers).await),
@@ -62,48 +62,47 @@ impl Driver {
         }
     }
 
-    /// Takes the messages of another node, and gives what there is to answer once what they ask to be
-    /// written is on disk.
+    /// Handles a request from another node, and returns the replies once the resulting changes are on disk.
     ///
     /// # Errors
-    /// Bytes that are no messages, or this node takes no part at present; nothing was done.
+    /// The request is invalid, or this node is not participating. Nothing was changed.
     pub(crate) async fn handle(self: &Arc<Self>, from: NodeId, body: &[u8]) -> Result<Vec<u8>> {
         let items: Vec<Item> = format::decode(MESSAGES, body)?;
         self.participation.check()?;
-        self.peers.pace.note_work(from, items.len(), body.len());
+        self.peers.latency.note_work(from, items.len(), body.len());
         let serving = Serving::begin(self, from);
         for (bucket, number) in self.receive(from, items).await {
             let done = bucket.progress.until(|it| it.persisted >= number || it.role == Role::Dead);
-            // Late answers find another way.
+            // Late replies are sent in a later request.
             if timeout(CALL_TIMEOUT, done).await.is_err() {
                 break;
             }
             if bucket.is_dead() {
-                return Err(error::elsewhere("it could not write"));
+                return Err(error::unavailable("its disk write failed"));
             }
         }
         format::encode(MESSAGES, &serving.driver.outbox.answers(from))
     }
 
-    /// Hands messages to their buckets; gives what has to be on disk before they are answered.
+    /// Delivers messages to their buckets. Returns the change numbers that must be persisted before replying.
     async fn receive(
         self: &Arc<Self>,
         from: NodeId,
         items: Vec<Item>,
     ) -> Vec<(Arc<BucketLog>, u64)> {
-        let mut of_buckets = Vec::with_capacity(items.len());
+        let mut opened = Vec::with_capacity(items.len());
         for item in items {
             match self.bucket(Bucket(item.bucket)).await {
-                Ok(bucket) => of_buckets.push((bucket, item)),
+                Ok(bucket) => opened.push((bucket, item)),
                 Err(error) => {
                     let bucket = item.bucket;
-                    tracing::debug!(node = %self.id, bucket, %from, %error, "a message of no use");
+                    tracing::debug!(node = %self.id, bucket, %from, %error, "dropped a log message");
                 }
             }
         }
         let mut written = Vec::new();
         self.batch(|| {
-            for (bucket, item) in of_buckets {
+            for (bucket, item) in opened {
                 written.extend(self.receive_one(from, bucket, item));
             }
         });
@@ -118,10 +117,10 @@ impl Driver {
     ) -> Option<(Arc<BucketLog>, u64)> {
         let Item { message, rows: page, .. } = item;
         let layout = self.layouts.current()?;
-        let is_of = |row: &(Vec<u8>, _)| rows::is_of(bucket.id, &row.0, layout.hashing());
-        if !page.iter().all(is_of) {
+        let belongs_to = |row: &(Vec<u8>, _)| rows::belongs_to(bucket.id, &row.0, layout.hashing());
+        if !page.iter().all(belongs_to) {
             tracing::warn!(node = %self.id, bucket = %bucket.id, %from,
-                "a page has rows of another bucket");
+                "dropped a snapshot page with rows of another bucket");
             return None;
         }
         let page = page.into_iter().map(|(key, value)| StoredRow { key, value }).collect();
@@ -129,7 +128,8 @@ impl Driver {
         if message.layout().is_some() && self.is_absent(from) {
             return None;
         }
-        // Anew: whoever was told that there is nothing in this log counts on it that nothing comes any more.
+        // Read the layout again: once this node has reported the log as empty to a rebalance, it must accept nothing
+        // from older layouts.
         let since = self.layouts.current().and_then(|layout| layout.moved(bucket.id));
         let promised = state.core.log().promised;
         if let Some(refused) = since.and_then(|since| message.refused_since(since, promised)) {
@@ -152,14 +152,14 @@ impl Driver {
         (bucket.now().persisted < issued).then_some((bucket, issued))
     }
 
-    /// Takes note that another node can't write its logs.
+    /// Records that another node can't write its logs.
     pub(crate) fn handle_fails(&self, from: NodeId) -> Vec<u8> {
         self.peers.failed(from);
         Vec::new()
     }
 }
 
-/// A request of a node is being served.
+/// A guard for the time during which a request from `from` is being handled.
 struct Serving<'a> {
     driver: &'a Arc<Driver>,
     from: NodeId,

@@ -1,4 +1,4 @@
-//! Carries out what the cores of all buckets want done.
+//! Drives the state machines of all buckets, and performs the I/O that they request.
 
 mod actions;
 mod batch;
@@ -18,16 +18,16 @@ use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Result, Store, StoredRow};
 use tokio::sync::Notify;
 
-use super::bucket::{BucketLog, HeldByAll, State};
+use super::bucket::{BucketLog, NodeUsage, State};
 use super::core::{Action, Event, Limits};
 use super::counters::Counters;
 use super::disk::Writer;
 use super::disk::writes::Writes;
-use super::network::{GroupReaders, Outbox, PeerHealth};
+use super::network::{Outbox, PeerHealth};
 use super::notify::Notifier;
 use super::ownership::Ownership;
 use super::participation::{Leases, Participation};
-use super::recovery::{Doubts, Lag};
+use super::recovery::{DoubtTracker, Lag};
 use super::{Start, error};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -37,7 +37,7 @@ use crate::throttle::Throttle;
 use batch::Batching;
 use buckets::{Buckets, HEADER_BYTES_MAX, HEADERS_BYTES_MAX, voters};
 
-pub(crate) use ticker::{MAJORITY_TIMEOUT, about};
+pub(crate) use ticker::{MAJORITY_TIMEOUT, jitter};
 
 /// The logs of one node.
 pub(crate) struct Driver {
@@ -45,8 +45,7 @@ pub(crate) struct Driver {
     pub(crate) env: Env,
     pub(crate) layouts: Arc<dyn Layouts>,
     pub(crate) peers: Arc<PeerHealth>,
-    pub(crate) group_readers: GroupReaders,
-    /// What is on disk.
+    /// The stored rows.
     pub(crate) rows: StoredRows,
     pub(crate) participation: Participation,
     pub(crate) buckets: Buckets,
@@ -56,13 +55,13 @@ pub(crate) struct Driver {
     batching: Batching,
     pub(crate) ownership: Ownership,
     pub(crate) lag: Lag,
-    /// Whether an owner waits for transfers that advance. Only tests turn it off.
+    /// Whether an owner waits for transfers that are making progress. Only tests turn it off.
     waits_for_transfers: AtomicBool,
     pub(crate) counters: Counters,
-    /// How fast new replicas of buckets that move get rows.
-    pub(crate) pace: Throttle,
-    /// Wakes those who wait to try again.
-    pub(crate) hurry: Notify,
+    /// Limits the snapshot rate to new replicas during a rebalance.
+    pub(crate) throttle: Throttle,
+    /// Wakes the tasks that are waiting to retry.
+    pub(crate) retry_now: Notify,
 }
 
 impl Driver {
@@ -75,7 +74,7 @@ impl Driver {
         env: Env,
     ) -> Result<Self> {
         let Start { node: id, incarnation, may_have_lost, is_sound, read_lease } = start;
-        let doubts = Doubts::open(store, may_have_lost).await?;
+        let doubts = DoubtTracker::open(store, may_have_lost).await?;
         let leases = Leases::open(store, read_lease, env.clock.clone()).await?;
         let buckets = Buckets {
             node: id,
@@ -84,13 +83,13 @@ impl Driver {
             rows: store.raw(),
             doubts,
             leases,
-            held: HeldByAll::new(&limits),
+            usage: NodeUsage::new(&limits),
             headers: HeaderCache::new(HEADERS_BYTES_MAX, HEADER_BYTES_MAX),
             open: std::sync::Mutex::default(),
         };
-        // With leases nobody is slow: they would have to run out before a bucket could be taken over.
-        let is_pace_judged = read_lease.is_zero();
-        let peers = Arc::new(PeerHealth::new(id, peers, layouts.clone(), is_pace_judged));
+        // With leases, a take-over has to wait for them to expire, so slow owners are left alone.
+        let detects_slow_owners = read_lease.is_zero();
+        let peers = Arc::new(PeerHealth::new(id, peers, layouts.clone(), detects_slow_owners));
         let notifier = Notifier::start(id, peers.clone(), layouts.clone(), env.random.clone());
         Ok(Self {
             id,
@@ -102,7 +101,6 @@ impl Driver {
             outbox: Outbox::new(peers.clone()),
             notifier,
             peers,
-            group_readers: GroupReaders::default(),
             rows: store.raw(),
             participation: Participation::new(is_sound),
             buckets,
@@ -110,35 +108,35 @@ impl Driver {
             batching: Batching::default(),
             ownership: Ownership::default(),
             counters: Counters::default(),
-            pace: Throttle::default(),
-            hurry: Notify::new(),
+            throttle: Throttle::default(),
+            retry_now: Notify::new(),
         })
     }
 
-    /// Sends, serves and ticks no more.
+    /// Stops all writing, sending, serving and ticking.
     pub(crate) fn close(&self) {
         self.participation.close();
         self.writer.close();
         self.outbox.close();
         self.notifier.close();
-        self.hurry.notify_waiters();
+        self.retry_now.notify_waiters();
     }
 
-    /// The log of a bucket, opened if it isn't.
+    /// Returns a bucket's log, opening it if necessary.
     ///
     /// # Errors
-    /// The store's; or that this node has no layout, or no part of the bucket.
+    /// The store failed, or this node has no layout or doesn't hold the bucket.
     pub(crate) async fn bucket(self: &Arc<Self>, id: Bucket) -> Result<Arc<BucketLog>> {
         let layout = self.layouts.current();
         let layout = layout
             .filter(|layout| id.0 < layout.hashing().buckets() && layout.is_holder(id, self.id));
         let Some(layout) = layout else {
-            return Err(error::elsewhere("it doesn't hold the bucket"));
+            return Err(error::unavailable("it doesn't hold the bucket"));
         };
         self.bucket_in(&layout, id).await
     }
 
-    /// The log of a bucket of which this node is a replica in `layout`.
+    /// Returns the log of a bucket that this node replicates in `layout`.
     pub(crate) async fn bucket_in(
         self: &Arc<Self>,
         layout: &Layout,
@@ -146,15 +144,15 @@ impl Driver {
     ) -> Result<Arc<BucketLog>> {
         loop {
             if let Some(why) = self.participation.is_over() {
-                return Err(error::elsewhere(why));
+                return Err(error::unavailable(why));
             }
             let bucket = match self.buckets.get(id) {
                 Some(bucket) => bucket,
                 None => Box::pin(self.open_bucket(layout, id)).await?,
             };
-            // Only now: who has it by then is seen by the one who holds commands back.
+            // Check after opening, so that a concurrent freeze either sees this log or is seen here.
             if self.participation.freeze.is_on() {
-                return Err(error::elsewhere("the nodes of the ring change just now"));
+                return Err(error::unavailable("the ring's membership is changing"));
             }
             if !bucket.is_dead() {
                 return Ok(bucket);
@@ -174,20 +172,20 @@ impl Driver {
             Ok::<_, DbaError>(bucket)
         });
         let bucket = opened.await?.clone();
-        // It was opened under a layout that may have changed since, when nobody could tell it so.
+        // The layout may have changed during the load, when the log wasn't in the table yet.
         if let Some(newer) = self.layouts.current() {
             self.renew_voters(&bucket, &newer);
         }
         Ok(bucket)
     }
 
-    /// Tells a core, and carries out what it wants done.
+    /// Feeds an event to a core, and executes the resulting actions.
     pub(crate) fn step(self: &Arc<Self>, bucket: &Arc<BucketLog>, event: Event<Writes>) {
         let mut state = bucket.lock();
         self.step_locked(bucket, &mut state, event, Vec::new());
     }
 
-    /// The same, with rows that came beside the message.
+    /// Like [`step`](Self::step), with the lock held and with the rows of a snapshot page.
     pub(crate) fn step_locked(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
@@ -219,14 +217,15 @@ impl Driver {
                 if let Action::Outdated { layout } = action {
                     next = self.outdated(bucket, state, layout, from);
                 } else {
-                    self.carry_out(bucket, state, action, &mut page);
+                    self.execute(bucket, state, action, &mut page);
                 }
             }
         }
         ticker::start(self, bucket, state);
     }
 
-    /// Another node knows a newer layout: so may this one by now, or it fetches it.
+    /// Handles a peer's report of a newer layout. Returns the new voters if this node already has it, and fetches it
+    /// otherwise.
     fn outdated(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
@@ -250,7 +249,7 @@ impl Driver {
         None
     }
 
-    /// Tells all open buckets whose replicas are others by now.
+    /// Updates the voters of all open buckets.
     pub(crate) fn layout_changed(self: &Arc<Self>) {
         let Some(layout) = self.layouts.current() else { return };
         for bucket in self.buckets.all() {
@@ -258,7 +257,7 @@ impl Driver {
         }
     }
 
-    /// Tells a bucket if its replicas are others in `layout`.
+    /// Updates a bucket's voters if they differ in `layout`.
     fn renew_voters(self: &Arc<Self>, bucket: &Arc<BucketLog>, layout: &Layout) {
         let mut state = bucket.lock();
         let voters = voters(layout, bucket.id);
@@ -270,7 +269,7 @@ impl Driver {
         state.voters = voters.clone();
         self.step_locked(bucket, &mut state, Event::Voters(voters), Vec::new());
         if is_same && state.core.epoch().is_some() {
-            // This stage ends with an entry of its own, even if one like it was missed.
+            // This stage needs its own entry, even if an earlier stage had the same voters.
             self.step_locked(bucket, &mut state, Event::TakeOver, Vec::new());
         }
     }

@@ -1,4 +1,4 @@
-//! Between the buckets and the writer.
+//! Passes changes to the writer, and reports the results to the buckets.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,43 +15,43 @@ use crate::log::core::Event;
 use crate::log::disk::format::Head;
 use crate::log::disk::{Changes, Work, WrittenBucket};
 
-/// How long it may take to tell a replica that this node can't write.
-const TELL_TIMEOUT: Duration = Duration::from_millis(500);
+/// The timeout for telling a replica that this node can't write.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Driver {
-    /// Hands work to the writer, which does it soon.
+    /// Queues work for the writer, and starts it unless a batch is in progress.
     pub(crate) fn write(self: &Arc<Self>, work: Work) {
         self.writer.push(work);
-        if !self.batching.is_under_way() {
+        if !self.batching.is_active() {
             self.start_writing();
         }
     }
 
-    /// Hands changes of a bucket to the writer, unless others are to be written with them.
+    /// Queues a bucket's changes, or collects them if a cross-bucket transaction is in progress.
     pub(super) fn write_changes(self: &Arc<Self>, state: &mut State, changes: Changes) {
-        match &mut state.aside {
-            Some(aside) => aside.push(changes),
+        match &mut state.deferred {
+            Some(deferred) => deferred.push(changes),
             None => self.write(Work::Changes(vec![changes])),
         }
     }
 
-    /// Has written what waits.
+    /// Starts the writer task if there is queued work.
     pub(super) fn start_writing(self: &Arc<Self>) {
         if self.writer.begin() {
             let driver = self.clone();
-            spawn(async move { driver.write_on().await });
+            spawn(async move { driver.write_loop().await });
         }
     }
 
-    /// Writes until nothing waits.
-    async fn write_on(self: Arc<Self>) {
+    /// Writes until the queue is empty.
+    async fn write_loop(self: Arc<Self>) {
         loop {
-            // Who is about to add something does so first: that costs less than a write of its own.
+            // Let other ready tasks queue their changes first, which is cheaper than another write.
             yield_now().await;
             let Some(mut done) = self.writer.next().await else { return };
             let buckets = std::mem::take(&mut done.buckets);
             for bucket in std::mem::take(&mut done.abandoned) {
-                self.give_up(&bucket);
+                self.discard(&bucket);
             }
             match &done.result {
                 Ok(()) => {
@@ -61,10 +61,10 @@ impl Driver {
                 }
                 Err(error) => {
                     self.participation.failing.not_written(error);
-                    self.tell_failing(&buckets);
+                    self.report_disk_failure(&buckets);
                     for WrittenBucket { bucket, .. } in buckets {
-                        tracing::debug!(node = %self.id, bucket = %bucket.id, "it is to be opened again");
-                        self.give_up(&bucket);
+                        tracing::debug!(node = %self.id, bucket = %bucket.id, "the log will be reloaded");
+                        self.discard(&bucket);
                     }
                 }
             }
@@ -76,19 +76,20 @@ impl Driver {
         for written in own {
             self.persisted(&written, &mut written.bucket.lock());
         }
-        // Nobody gets in between. As everywhere, buckets are locked in the order of their numbers.
+        // Lock all buckets of a transaction, so that it becomes visible atomically. Buckets are always locked in id
+        // order.
         let mut states: Vec<_> = shared.iter().map(|it| (it, it.bucket.lock())).collect();
         for (written, state) in &mut states {
             self.persisted(written, state);
         }
     }
 
-    /// Changes of a bucket are on disk. What is among the rows by now need not lie over them any more.
+    /// Handles a completed write, and drops the applied entries from the overlay.
     fn persisted(self: &Arc<Self>, written: &WrittenBucket, state: &mut State) {
         let WrittenBucket { bucket, number: upto, head, .. } = written;
         if let Some(head) = head {
             if let Err(error) = state.overlay.drop_to(head.commit, &self.buckets.headers) {
-                tracing::error!(node = %self.id, bucket = %bucket.id, %error, "a log is unreadable");
+                tracing::error!(node = %self.id, bucket = %bucket.id, %error, "could not decode a log entry");
             }
             if head.generation != bucket.now().generation {
                 self.buckets.headers.forget_all();
@@ -109,7 +110,7 @@ impl Driver {
         self.step_locked(bucket, state, Event::Persisted { upto: *upto }, Vec::new());
     }
 
-    /// All entries up to `upto` are committed.
+    /// Advances the commit index to `upto`.
     pub(super) fn commit(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State, upto: u64) {
         // Only the owner notifies. A woken reader needs the bucket's lock, so it sees the commit.
         if !matches!(bucket.now().role, Role::Replica { .. }) {
@@ -125,7 +126,7 @@ impl Driver {
         }
     }
 
-    /// Has all that is committed put among the rows.
+    /// Queues a write that applies all committed entries to the rows.
     pub(crate) fn checkpoint(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State) {
         if state.wants_checkpoint() {
             let apply = state.take_checkpoint();
@@ -136,31 +137,32 @@ impl Driver {
         }
     }
 
-    /// Tells the other replicas of these buckets that this node can't write. Who doesn't hear it finds out.
-    fn tell_failing(self: &Arc<Self>, buckets: &[WrittenBucket]) {
+    /// Tells the other replicas of these buckets that this node can't write. This is best effort: their next request
+    /// would fail too.
+    fn report_disk_failure(self: &Arc<Self>, buckets: &[WrittenBucket]) {
         let replicas = buckets.iter().flat_map(|it| it.bucket.lock().voters.replicas());
         let others: BTreeSet<NodeId> = replicas.filter(|to| *to != self.id).collect();
         for to in others {
             let peers = self.peers.clone();
             spawn(async move {
-                let _ = peers.call_patiently(to, FAILS, Vec::new(), TELL_TIMEOUT).await;
+                let _ = peers.call_untracked(to, FAILS, Vec::new(), REPORT_TIMEOUT).await;
             });
         }
     }
 
-    /// Forgets what is in memory of a bucket, as a crash would.
-    pub(crate) fn give_up(&self, bucket: &Arc<BucketLog>) {
-        self.give_up_locked(bucket, &mut bucket.lock());
+    /// Discards a bucket's in-memory state, as a crash would.
+    pub(crate) fn discard(&self, bucket: &Arc<BucketLog>) {
+        self.discard_locked(bucket, &mut bucket.lock());
     }
 
-    pub(crate) fn give_up_locked(&self, bucket: &Arc<BucketLog>, state: &mut State) {
+    pub(crate) fn discard_locked(&self, bucket: &Arc<BucketLog>, state: &mut State) {
         self.buckets.leases.forgot();
         self.buckets.headers.forget_all();
         self.buckets.forget(bucket);
         bucket.set_role(Role::Dead);
         state.lose_all();
         state.checkpoint = Checkpoint::default();
-        state.held.trim(&self.buckets.held, u64::MAX);
+        state.usage.trim(&self.buckets.usage, u64::MAX);
         self.ownership.lost.send(bucket.id);
     }
 }

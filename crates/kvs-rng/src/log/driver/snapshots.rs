@@ -1,4 +1,4 @@
-//! Sending snapshots to replicas that have missed what was trimmed.
+//! Sends snapshots to replicas that need entries which were trimmed.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use crate::identity::NodeId;
 use crate::layout::Stage;
 use crate::log::bucket::{BucketLog, State};
 use crate::log::core::{Event, Message};
-use crate::log::disk::{For, Work};
+use crate::log::disk::{Consumer, Work};
 use crate::log::entry::{Epoch, Position};
 
 /// The fields of [`Action::Page`](crate::log::core::Action::Page).
-pub(super) struct AskedPage {
+pub(super) struct PageRequest {
     pub(super) to: NodeId,
     pub(super) epoch: Epoch,
     pub(super) layout: u64,
@@ -29,9 +29,9 @@ impl Driver {
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
         state: &mut State,
-        asked: AskedPage,
+        asked: PageRequest,
     ) {
-        let AskedPage { to, position, page, is_fixed, .. } = asked;
+        let PageRequest { to, position, page, is_fixed, .. } = asked;
         state.asked.insert(to, Instant::now());
         let has_begun = match is_fixed {
             true => page > 0 || self.writer.snapshots.has(bucket.id, to, position),
@@ -39,7 +39,7 @@ impl Driver {
         };
         let has_moved = position != state.core.log().committed();
         if !is_fixed && !has_begun && has_moved && self.writer.fuzzy.is_next(bucket.id, to, page) {
-            // It was asked for before, and the writer is about to begin it.
+            // A duplicate request: the writer is about to start this page.
             return;
         }
         let (driver, log) = (self.clone(), bucket.clone());
@@ -48,12 +48,12 @@ impl Driver {
             spawn(send);
             return;
         }
-        // It begins with the rows as they are now.
+        // The page reflects the commit index, so apply all committed entries first.
         self.checkpoint(bucket, state);
         let (driver, bucket) = (self.clone(), bucket.clone());
         self.write(if is_fixed {
             let then = Box::new(move || drop(spawn(send)));
-            Work::Snapshot { bucket, to: For::Replica(to), position, prefix: Vec::new(), then }
+            Work::Snapshot { bucket, to: Consumer::Replica(to), position, prefix: Vec::new(), then }
         } else {
             Work::Then(Box::new(move || {
                 let backlog = |node| driver.outbox.backlog(node);
@@ -63,22 +63,23 @@ impl Driver {
         });
     }
 
-    async fn send_begun_page(self: &Arc<Self>, bucket: &Arc<BucketLog>, asked: AskedPage) {
-        let AskedPage { to, epoch, layout, position, page, is_fixed } = asked;
-        let is_paced = !is_fixed && self.is_copied(bucket.id, to);
-        if is_paced {
-            self.wait_for_turn(bucket, to).await;
+    async fn send_begun_page(self: &Arc<Self>, bucket: &Arc<BucketLog>, asked: PageRequest) {
+        let PageRequest { to, epoch, layout, position, page, is_fixed } = asked;
+        let is_throttled = !is_fixed && self.is_learner(bucket.id, to);
+        if is_throttled {
+            self.wait_for_throttle(bucket, to).await;
         }
         let found = match is_fixed {
             true => self.writer.snapshots.page(bucket, to, position, page).await,
             false => self.writer.fuzzy.page(bucket, to, position, page).await,
         };
         match found {
-            // Read by now of rows that may be others.
+            // The rows may have changed during the read.
             _ if bucket.is_dead() => {}
             Ok(Some((rows, last))) => {
-                if is_paced {
-                    self.pace.reserve(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
+                if is_throttled {
+                    self.throttle
+                        .reserve(rows.iter().map(|row| row.key.len() + row.value.len()).sum());
                 }
                 let message = Message::Install { epoch, layout, position, page, last };
                 self.send(bucket, to, message, rows);
@@ -86,29 +87,29 @@ impl Driver {
             Ok(None) => self.step(bucket, Event::GivenUp { to }),
             Err(error) => {
                 tracing::warn!(node = %self.id, bucket = %bucket.id, %to, %error,
-                    "a page of a snapshot could not be read");
+                    "could not read a snapshot page");
                 self.step(bucket, Event::GivenUp { to });
             }
         }
     }
 
-    /// Whether `to` gets a bucket that it doesn't count for yet.
-    fn is_copied(&self, bucket: Bucket, to: NodeId) -> bool {
+    /// Returns whether `to` is a new replica of the bucket that doesn't vote yet.
+    fn is_learner(&self, bucket: Bucket, to: NodeId) -> bool {
         let layout = self.layouts.current();
         layout.is_some_and(|it| it.stage(bucket) == Stage::Copying && it.is_joiner(bucket, to))
     }
 
-    /// Waits until the pages before are paid for. The time in which `to` has to answer begins after that.
-    async fn wait_for_turn(&self, bucket: &BucketLog, to: NodeId) {
-        let Some(turn) = self.pace.reserve(0) else { return };
+    /// Waits for the throttle. The reply timeout for `to` starts only after that.
+    async fn wait_for_throttle(&self, bucket: &BucketLog, to: NodeId) {
+        let Some(send_at) = self.throttle.reserve(0) else { return };
         if let Some(asked) = bucket.lock().asked.get_mut(&to) {
-            *asked = turn;
+            *asked = send_at;
         }
-        self.writer.fuzzy.wait(bucket.id, to, turn);
+        self.writer.fuzzy.wait(bucket.id, to, send_at);
         loop {
-            let woken = self.hurry.notified();
-            // A node that ends waits for nothing.
-            if self.participation.is_closed() || timeout_at(turn, woken).await.is_err() {
+            let woken = self.retry_now.notified();
+            // Don't delay a shutdown.
+            if self.participation.is_closed() || timeout_at(send_at, woken).await.is_err() {
                 return;
             }
         }

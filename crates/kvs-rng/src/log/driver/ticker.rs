@@ -1,6 +1,6 @@
-//! Time, for buckets that wait for something.
+//! Timers for the buckets that have outstanding work.
 //!
-//! A bucket with nothing to wait for has no task and costs nothing. One that is used again and again keeps its task.
+//! An idle bucket has no task and costs nothing. A busy one keeps its task between commands.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -15,11 +15,11 @@ use crate::identity::NodeId;
 use crate::log::bucket::{BucketLog, Role, State};
 use crate::log::core::Event;
 
-/// The first pause; each is twice the one before, up to the longest.
+/// The initial tick interval. It doubles on each tick, up to one of the limits below.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest pause while somebody waits, or commands go on being committed.
+/// The longest interval while a caller is waiting, or commands are being committed.
 const PAUSE_BUSY: Duration = Duration::from_millis(400);
-/// The longest pause while only a replica has to be told something.
+/// The longest interval while only a replica needs an update.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// An owner or a candidate steps down after this long without a majority and without getting closer to one. Another
 /// node may own the bucket by then, and waiting clients need to find out.
@@ -27,25 +27,25 @@ pub(crate) const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The extra time for a snapshot that has stalled halfway, because stepping down discards it.
 const SNAPSHOT_GRACE: Duration = Duration::from_secs(10);
 
-/// A request is repeated if its answer takes this much longer than the backlog to its node explains.
+/// A request is retransmitted if its reply takes this much longer than the backlog to its node explains.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// A pause from which a bucket is woken when somebody begins to wait.
+/// A new caller interrupts a pause of at least this length.
 const LONG: Duration = Duration::from_millis(500);
 
-/// `pause` more or less: nodes that duel are not to stay in step.
-pub(crate) fn about(env: &Env, pause: Duration) -> Duration {
+/// Returns `pause` ± 50%, so that competing candidates fall out of step.
+pub(crate) fn jitter(env: &Env, pause: Duration) -> Duration {
     let span = u64::try_from(pause.as_micros()).unwrap_or(u64::MAX).max(1);
     pause / 2 + Duration::from_micros(env.random.next_u64() % span)
 }
 
-/// Has a task tick, if the bucket waits for something and none does yet.
+/// Starts a ticker task if the bucket has outstanding work and none is running.
 pub(crate) fn start(driver: &Arc<Driver>, bucket: &Arc<BucketLog>, state: &mut State) {
-    if !wants(bucket, state) {
+    if !needs_tick(bucket, state) {
         return;
     }
     if std::mem::replace(&mut state.ticking, true) {
-        if state.is_resting && is_waited_for(bucket, state) {
-            state.is_resting = false;
+        if state.is_sleeping && is_waited_for(bucket, state) {
+            state.is_sleeping = false;
             bucket.wake.notify_one();
         }
         return;
@@ -53,7 +53,7 @@ pub(crate) fn start(driver: &Arc<Driver>, bucket: &Arc<BucketLog>, state: &mut S
     spawn(tick(Arc::downgrade(driver), bucket.clone()));
 }
 
-fn wants(bucket: &BucketLog, state: &State) -> bool {
+fn needs_tick(bucket: &BucketLog, state: &State) -> bool {
     is_waited_for(bucket, state)
         || !state.asked.is_empty()
         || state.wants_checkpoint()
@@ -73,10 +73,10 @@ async fn tick(driver: Weak<Driver>, bucket: Arc<BucketLog>) {
         let mut wake = false;
         {
             let Some(driver) = driver.upgrade() else { return };
-            let pause = about(&driver.env, pause);
+            let pause = jitter(&driver.env, pause);
             tokio::select! {
                 biased;
-                () = driver.hurry.notified() => wake = true,
+                () = driver.retry_now.notified() => wake = true,
                 () = bucket.wake.notified() => wake = true,
                 () = sleep(pause) => {}
             }
@@ -88,24 +88,24 @@ async fn tick(driver: Weak<Driver>, bucket: Arc<BucketLog>) {
         let mut state = bucket.lock();
         let commit = Some(state.core.log().commit);
         let commits = std::mem::replace(&mut committed, commit) != commit;
-        let is_over = driver.participation.is_closed() || bucket.is_dead();
-        if is_over || !commits && !wants(&bucket, &state) {
+        let is_stopped = driver.participation.is_closed() || bucket.is_dead();
+        if is_stopped || !commits && !needs_tick(&bucket, &state) {
             state.ticking = false;
             return;
         }
-        let silent = silent(&driver, &state);
+        let overdue = overdue(&driver, &state);
         let is_stuck = stall.is_too_long(&driver, &bucket, &state);
-        let goes_on = commits
+        let is_progressing = commits
             && bucket.now().role != Role::Trying
             && !state.core.misses_answers()
-            && silent.is_empty();
-        if goes_on {
-            // What is committed is told with the next command, and goes among the rows with many.
+            && overdue.is_empty();
+        if is_progressing {
+            // The next command carries the commit index, and the checkpoint can wait for more entries.
             pause = PAUSE_BUSY;
             continue;
         }
         let is_waited_for = is_waited_for(&bucket, &state);
-        for to in silent {
+        for to in overdue {
             driver.step_locked(&bucket, &mut state, Event::Unanswered { to }, Vec::new());
         }
         driver.trim_quiet(&bucket, &mut state);
@@ -114,12 +114,12 @@ async fn tick(driver: Weak<Driver>, bucket: Arc<BucketLog>) {
         driver.checkpoint(&bucket, &mut state);
         let longest = if is_waited_for { PAUSE_BUSY } else { PAUSE_MAX };
         pause = (pause * 2).min(longest);
-        state.is_resting = pause >= LONG;
+        state.is_sleeping = pause >= LONG;
     }
 }
 
-/// The nodes whose answers are overdue.
-fn silent(driver: &Driver, state: &State) -> Vec<NodeId> {
+/// Returns the nodes whose replies are overdue.
+fn overdue(driver: &Driver, state: &State) -> Vec<NodeId> {
     let is_overdue = |node, waited| {
         waited > ANSWER_TIMEOUT && waited > ANSWER_TIMEOUT + driver.outbox.backlog(node)
     };
@@ -127,7 +127,7 @@ fn silent(driver: &Driver, state: &State) -> Vec<NodeId> {
     asked.map(|(node, _)| *node).collect()
 }
 
-/// Measures how long a bucket has waited for a majority without getting closer to one.
+/// Measures how long a bucket has waited for a majority without progress.
 struct Stall {
     trying_since: Option<Instant>,
     /// The core's last transfer mark, and when it changed.
@@ -140,7 +140,7 @@ impl Stall {
         Self { trying_since: None, mark: 0, advanced: Instant::now() }
     }
 
-    /// Whether this node should step down. Call it at every tick.
+    /// Returns whether this node should step down. Call it on every tick.
     fn is_too_long(&mut self, driver: &Driver, bucket: &BucketLog, state: &State) -> bool {
         let mark = state.core.transfer_mark();
         if std::mem::replace(&mut self.mark, mark) != mark {
@@ -169,7 +169,8 @@ impl Stall {
 
 #[cfg(any(test, feature = "model"))]
 impl crate::log::Logs {
-    /// Makes owners step down on time even while a transfer advances. The simulation uses it to show what goes wrong then.
+    /// Makes owners step down on time even while a transfer is making progress. The simulation uses it to show what
+    /// goes wrong then.
     pub fn ignore_transfers(&self) {
         self.driver.waits_for_transfers.store(false, Ordering::Relaxed);
     }

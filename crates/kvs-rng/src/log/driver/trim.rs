@@ -17,7 +17,7 @@ use crate::log::bucket::{BucketLog, State};
 use crate::log::core::Keep;
 
 impl State {
-    /// Whether this node owns the log and has entries to trim, or a floor to announce.
+    /// Returns whether this node owns the log and has entries to trim, or a floor to announce.
     pub(super) fn wants_trim(&self) -> bool {
         self.core.has_spare_entries() || self.has_new_floor()
     }
@@ -41,32 +41,32 @@ impl Driver {
 
     /// Starts a sweep if one is due.
     pub(super) fn sweep_if_due(self: &Arc<Self>) {
-        if !self.buckets.held.begin_sweep() {
+        if !self.buckets.usage.begin_sweep() {
             return;
         }
         let driver = self.clone();
         spawn(async move {
             driver.batch(|| driver.sweep());
-            driver.buckets.held.swept();
+            driver.buckets.usage.swept();
             driver.sweep_if_due();
         });
     }
 
     /// Trims the largest logs first, so that as few buckets as possible need a snapshot.
     fn sweep(self: &Arc<Self>) {
-        let held = &self.buckets.held;
+        let usage = &self.buckets.usage;
         let mut logs = self.buckets.all();
         for log in &logs {
             self.trim(log, &mut log.lock(), Keep::All);
         }
-        if !held.is_tight() {
+        if !usage.is_tight() {
             return;
         }
-        logs.sort_by_cached_key(|log| Reverse(log.lock().held.bytes()));
-        for log in logs.iter().take_while(|_| held.is_tight()) {
+        logs.sort_by_cached_key(|log| Reverse(log.lock().usage.bytes()));
+        for log in logs.iter().take_while(|_| usage.is_tight()) {
             self.trim(log, &mut log.lock(), Keep::Responsive);
         }
-        for log in logs.iter().take_while(|_| held.is_exceeded()) {
+        for log in logs.iter().take_while(|_| usage.is_exceeded()) {
             self.trim(log, &mut log.lock(), Keep::Nobody);
         }
     }
@@ -79,15 +79,15 @@ impl Driver {
         state.core.trim_for(keep, &mut actions);
         bucket.stepped(state);
         for action in actions {
-            self.carry_out(bucket, state, action, &mut Vec::new());
+            self.execute(bucket, state, action, &mut Vec::new());
         }
         ticker::start(self, bucket, state);
     }
 }
 
 impl Logs {
-    /// The size of the entries that this node's logs hold, in bytes. See [`HELD_BYTES_MAX`](crate::log::HELD_BYTES_MAX).
+    /// Returns the total size of this node's log entries, in bytes. See [`HELD_BYTES_MAX`](crate::log::HELD_BYTES_MAX).
     pub fn held_bytes(&self) -> usize {
-        self.driver.buckets.held.bytes()
+        self.driver.buckets.usage.bytes()
     }
 }

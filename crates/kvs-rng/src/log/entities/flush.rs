@@ -1,4 +1,4 @@
-//! Removing all entities of a bucket with one log entry.
+//! Removes all entities of a bucket with one log entry.
 //!
 //! A replica applies the entry by switching the bucket to a new, empty generation of rows (`bucket/checkpoint.rs`), and
 //! deletes the old one in the background (`disk/purge.rs`). So a flush costs the same however much the bucket holds.
@@ -12,7 +12,7 @@ use kvs_core::entity::Place;
 use kvs_core::{CallOptions, DbaError, EntityStore, Order, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Entities, answered, until, view};
+use super::{Entities, await_outcome, until, view};
 use crate::log::bucket::{BucketLog, Role, State};
 use crate::log::core::Event;
 use crate::log::disk::rows;
@@ -21,13 +21,13 @@ use crate::log::entry::{Epoch, Payload};
 use crate::log::error;
 
 impl BucketLog {
-    /// Whether a flush was appended that a command missed, which began when the entry `applied` was among the rows. The
-    /// caller must hold the bucket's lock.
+    /// Returns whether a flush was appended after a command started. `applied` is the last applied entry at that start.
+    /// The caller must hold the bucket's lock.
     pub(super) fn is_flushed_after(&self, applied: u64) -> bool {
         matches!(self.now().role, Role::Serving { ready, .. } if ready > applied)
     }
 
-    /// Whether such a command, which began in `epoch`, may be submitted.
+    /// Returns whether a command that started in `epoch` at `applied` may still be submitted.
     pub(super) fn is_valid(&self, state: &State, epoch: Epoch, applied: u64) -> bool {
         !self.is_dead() && state.core.serving() == Some(epoch) && !self.is_flushed_after(applied)
     }
@@ -53,9 +53,9 @@ impl Entities {
         Ok(())
     }
 
-    /// Whether the bucket has no rows, counting all commands that were acknowledged.
+    /// Returns whether the bucket has no rows, taking all acknowledged commands into account.
     async fn is_empty(&self, bucket: &BucketLog, until: Instant) -> Result<bool> {
-        // Listing confirms the ownership, and puts all committed writes among the rows.
+        // Listing confirms the ownership, and applies all committed writes.
         let page = self.driver.names(&[], &Place::part(bucket.id.0), 1, until).await?;
         if !page.names.is_empty() || bucket.is_dead() {
             return Ok(false);
@@ -79,7 +79,7 @@ impl Entities {
             }
             let flush = Writes::flush();
             self.driver.check_writes()?;
-            self.check_room(&state, flush.size())?;
+            self.check_capacity(&state, flush.size())?;
             let (before, (ticket, outcome)) = (state.last, state.wait(flush.size()));
             let event = Event::Submit { ticket, payloads: vec![flush] };
             self.driver.step_locked(bucket, &mut state, event, Vec::new());
@@ -88,8 +88,8 @@ impl Entities {
             }
             (state.last, outcome)
         };
-        answered(bucket, outcome, until).await?;
-        // Until then the header cache still answers with what was flushed.
+        await_outcome(bucket, outcome, until).await?;
+        // Until the flush is applied, the header cache still returns flushed entities.
         let applied = bucket.progress.until(|it| it.applied >= seq || it.role == Role::Dead);
         timeout_at(until, applied).await.map(drop).map_err(|_elapsed| error::lost(Outcome::Unknown))
     }

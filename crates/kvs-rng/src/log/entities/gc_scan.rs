@@ -1,4 +1,4 @@
-//! The walk through this node's buckets by which garbage is found.
+//! Scans this node's buckets for garbage.
 
 use std::sync::Arc;
 
@@ -16,17 +16,19 @@ use crate::log::disk::rows;
 use crate::log::driver::Driver;
 
 impl Driver {
-    /// A page of the stored entities in the next bucket that this node [looks after](Self::looks_after).
-    pub(crate) async fn survey(self: &Arc<Self>, place: &Place, limit: usize) -> Result<Survey> {
+    /// Returns a page of the stored entities in the next bucket that this node is [responsible
+    /// for](Self::is_responsible).
+    pub(crate) async fn survey(self: &Arc<Self>, cursor: &Place, limit: usize) -> Result<Survey> {
         let Some(layout) = self.layouts.current() else { return Ok(Survey::default()) };
-        for id in (place.part..layout.hashing().buckets()).map(Bucket) {
-            if !self.looks_after(id, &layout) {
+        for id in (cursor.part..layout.hashing().buckets()).map(Bucket) {
+            if !self.is_responsible(id, &layout) {
                 continue;
             }
             let Some(head) = format::head(&self.rows, id).await? else { continue };
-            let after = if id.0 == place.part { &place.after[..] } else { &[] };
+            let after = if id.0 == cursor.part { &cursor.after[..] } else { &[] };
             if after.is_empty() && self.has_orphaned_entries(id, &head).await? {
-                // They may leave garbage, which the next walk finds. If another node is the owner, it sees to that.
+                // Applying them may leave garbage, which the next scan finds. If another node owns the bucket, that
+                // node applies them.
                 let (mut bucket, name) = (self.bucket(id).await?, name_in(id, layout.hashing()));
                 self.own(&mut bucket, &name, Instant::now() + COMMAND_TIMEOUT).await.ok();
             }
@@ -38,9 +40,9 @@ impl Driver {
         Ok(Survey::default())
     }
 
-    /// Whether this node owns the bucket, or is its first replica that seems up. After a restart or a failover a bucket
+    /// Returns whether this node owns the bucket, or is its first live replica. After a restart or a failover, a bucket
     /// has no owner until it is used.
-    fn looks_after(&self, id: Bucket, layout: &Layout) -> bool {
+    fn is_responsible(&self, id: Bucket, layout: &Layout) -> bool {
         let first_up = layout.replicas(id).iter().find(|node| self.seems_up(**node));
         first_up == Some(&self.id) || self.serves(id)
     }
@@ -49,7 +51,7 @@ impl Driver {
         self.buckets.get(id).is_some_and(|it| matches!(it.now().role, Role::Serving { .. }))
     }
 
-    /// Whether the log has entries that are not among the rows, and that this node doesn't apply as their owner.
+    /// Returns whether the log has unapplied entries, and this node is not an owner that would apply them.
     async fn has_orphaned_entries(&self, id: Bucket, head: &Head) -> Result<bool> {
         let entries = format::entries_after(id, head.commit);
         Ok(!self.serves(id) && !self.rows.scan(entries, Order::Ascending, 1, 1).await?.is_empty())

@@ -1,4 +1,4 @@
-//! Entities on a ring: commands in the order of their bucket's log.
+//! Executes entity commands in the order of their bucket's log.
 
 mod change_log;
 mod cross_bucket;
@@ -32,67 +32,67 @@ use tokio::time::{Instant, timeout_at};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::layout::Level;
-use crate::log::bucket::{Answer, BucketLog, State};
+use crate::log::bucket::{BucketLog, Completion, State};
 use crate::log::core::Event;
 use crate::log::disk::writes::Writes;
 use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
 use crate::log::entry::{Epoch, Payload};
 use crate::log::error;
-use change_log::Ledgers;
-use cross_bucket::Beside;
-use single_replica::Group;
-use snapshot::MomentRows;
+use change_log::ChangeLogNames;
+use cross_bucket::Participant;
+use single_replica::WriteGroup;
+use snapshot::SnapshotRows;
 use tail::TailRows;
 
-/// How long a command may take if the call has no deadline.
+/// The timeout of a command whose call has no deadline.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
-/// Most commands that wait at one bucket, for their turn or their outcome.
+/// The maximum number of commands per bucket that are waiting for a lock or an outcome.
 pub const COMMANDS_MAX: usize = 8_192;
-/// Most bytes of writes of one bucket that wait for their outcome.
+/// The maximum size of a bucket's uncommitted writes, in bytes.
 pub const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 
-/// [`EntityStore`] at one node of a ring, over the logs of its buckets.
+/// The [`EntityStore`] of one node in a ring, backed by the logs of its buckets.
 ///
-/// A command runs at the bucket's owner only. This node takes a bucket over when a command comes and no
-/// other owner is there; else it refuses, naming the owner ([`DbaError::NotOwner`]).
+/// A command executes only on the bucket's owner. If the bucket has no live owner, this node takes it over. Otherwise
+/// it rejects the command with [`DbaError::NotOwner`], which names the owner.
 #[derive(Clone)]
 pub struct Entities {
     driver: Arc<Driver>,
     locks: Arc<Locks>,
     watches: Arc<Watches>,
-    ledgers: Arc<Ledgers>,
-    group: Arc<Group>,
+    change_logs: Arc<ChangeLogNames>,
+    group: Arc<WriteGroup>,
     /// Whether the store syncs each write.
     syncs: bool,
 }
 
-/// The outcome of a command that was handed over.
+/// The future outcome of a submitted command.
 type Committing = BoxFuture<'static, Result<()>>;
 
-/// What is held for a turn.
-struct Hold {
+/// The locks and state of an executing command.
+struct CommandGuard {
     bucket: Arc<BucketLog>,
     epoch: Epoch,
-    /// The last entry that was among the rows when the turn began.
+    /// The last applied entry when the command got its lock.
     applied: u64,
     until: Instant,
     session: Option<Session>,
-    _counted: Counted,
-    held: Held,
-    /// Those of further entities.
-    others: Vec<Held>,
-    /// Further buckets that they are in.
-    beside: Vec<Beside>,
-    /// Whether commands queue up for the entity.
+    _slot: CommandSlot,
+    lock: Held,
+    /// The locks of a transaction's other entities.
+    other_locks: Vec<Held>,
+    /// The other buckets of a cross-bucket transaction.
+    participants: Vec<Participant>,
+    /// Whether commands are queueing for the entity.
     is_contended: bool,
 }
 
-impl Hold {
-    /// What is held for one entity.
+impl CommandGuard {
+    /// Creates the guard for a single entity.
     fn new(
         (bucket, epoch): (Arc<BucketLog>, Epoch),
-        counted: Counted,
-        held: Held,
+        slot: CommandSlot,
+        lock: Held,
         until: Instant,
         options: &CallOptions,
     ) -> Self {
@@ -102,129 +102,141 @@ impl Hold {
             epoch,
             until,
             session: options.session.clone(),
-            _counted: counted,
-            held,
-            others: Vec::new(),
-            beside: Vec::new(),
+            _slot: slot,
+            lock,
+            other_locks: Vec::new(),
+            participants: Vec::new(),
             is_contended: false,
         }
     }
 }
 
-/// A command that is counted at its bucket.
-struct Counted(Arc<BucketLog>);
+/// Counts a command against its bucket's [`COMMANDS_MAX`] until dropped.
+struct CommandSlot(Arc<BucketLog>);
 
-impl Counted {
+impl CommandSlot {
     fn new(bucket: &Arc<BucketLog>) -> Result<Self> {
-        let counted = Self(bucket.clone());
+        let slot = Self(bucket.clone());
         if bucket.commands.fetch_add(1, Ordering::Relaxed) < COMMANDS_MAX {
-            Ok(counted)
+            Ok(slot)
         } else {
-            Err(error::busy("too many commands wait there"))
+            Err(error::busy("too many commands are queued"))
         }
     }
 }
 
-impl Drop for Counted {
+impl Drop for CommandSlot {
     fn drop(&mut self) {
         let commands: &AtomicUsize = &self.0.commands;
         commands.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-fn late() -> DbaError {
+fn timed_out() -> DbaError {
     DbaError::Deadline { operation: "command" }
 }
 
 impl Entities {
     pub(crate) fn new(driver: Arc<Driver>, syncs: bool) -> Self {
-        // Other owners give numbers for the same entities.
+        // Start at a random number, so that watch versions from different owners don't collide.
         let watches = Arc::new(Watches::starting_at(driver.env.random.next_u64()));
-        let (locks, ledgers, group) = Default::default();
-        Self { driver, locks, watches, ledgers, group, syncs }
+        let (locks, change_logs, group) = Default::default();
+        Self { driver, locks, watches, change_logs, group, syncs }
     }
 
     fn tail(&self) -> TailRows {
         TailRows { driver: self.driver.clone(), bucket: None }
     }
 
-    /// Hands a command with an id over, and its result with it.
-    async fn recorded(
+    /// Submits a command that has an id, and stores its result with its writes.
+    async fn submit_with_id(
         self,
         name: Arc<[u8]>,
         id: CommandId,
-        hold: Box<Hold>,
+        guard: Box<CommandGuard>,
         mut writes: Batch,
         result: Vec<u8>,
     ) -> Result<()> {
         history::record(&self.tail(), &name, id, result, &mut writes).await?;
-        self.hand_over(name, hold, writes).await
+        self.dispatch(name, guard, writes).await
     }
 
-    /// Hands a command over. Its turn ends while the future is polled, which gives the outcome; the session has seen that.
-    fn hand_over(&self, name: Arc<[u8]>, hold: Box<Hold>, writes: Batch) -> Committing {
-        match self.writes_alone(&hold, &writes) {
-            true => self.write_alone(name, hold, writes),
-            false => Box::pin(self.clone().logged(name, hold, writes)),
+    /// Submits a command. Polling the future releases the entity's lock, and yields the outcome after advancing the
+    /// session.
+    fn dispatch(&self, name: Arc<[u8]>, guard: Box<CommandGuard>, writes: Batch) -> Committing {
+        match self.can_bypass_log(&guard, &writes) {
+            true => self.submit_direct(name, guard, writes),
+            false => Box::pin(self.clone().submit_logged(name, guard, writes)),
         }
     }
 
-    /// The same by way of the log.
-    async fn logged(self, name: Arc<[u8]>, hold: Box<Hold>, writes: Batch) -> Result<()> {
+    /// Submits a command through the log.
+    async fn submit_logged(
+        self,
+        name: Arc<[u8]>,
+        guard: Box<CommandGuard>,
+        writes: Batch,
+    ) -> Result<()> {
         let payload = if writes.is_empty() { None } else { Some(Writes::new(&name, &writes)?) };
         drop(writes);
-        self.appended(hold, payload).await
+        self.append(guard, payload).await
     }
 
-    /// The same for a command on several entities.
-    async fn all_submitted(
+    /// Submits a command on several entities through the log.
+    async fn submit_transaction(
         self,
         turn: Turn,
         mut writes: Vec<(Arc<[u8]>, Batch)>,
         result: Vec<u8>,
     ) -> Result<()> {
-        let (name, command, hold) = held(turn)?;
+        let (name, command, guard) = unpack(turn)?;
         if let Some(id) = command {
             history::record_among(&self.tail(), &name, id, result, &mut writes).await?;
         }
         writes.retain(|(_, batch)| !batch.is_empty());
         check_transaction(&writes)?;
-        if !hold.beside.is_empty() {
-            return self.appended_apart(*hold, &writes).await;
+        if !guard.participants.is_empty() {
+            return self.append_cross_bucket(*guard, &writes).await;
         }
         let payload = match &writes[..] {
             [] => None,
             [(name, batch)] => Some(Writes::new(name, batch)?),
             writes => {
-                let replicas = hold.bucket.lock().voters.replicas();
-                self.driver.check_group_readers(replicas).await?;
+                if !self.is_upgraded() {
+                    let replicas = guard.bucket.lock().voters.replicas();
+                    for node in replicas.into_iter().filter(|node| *node != self.driver.id) {
+                        self.driver.peers.check_supports_transactions(node).await?;
+                    }
+                }
                 Some(Writes::group(writes)?)
             }
         };
         drop(writes);
-        if Instant::now() >= hold.until {
-            return Err(late());
+        if Instant::now() >= guard.until {
+            return Err(timed_out());
         }
-        self.appended(hold, payload).await
+        self.append(guard, payload).await
     }
 
-    /// Refuses a write of `size` bytes to a bucket if too much waits before it.
-    fn check_room(&self, state: &State, size: usize) -> Result<()> {
+    /// Applies backpressure: rejects a write of `size` bytes if too much is queued before it.
+    fn check_capacity(&self, state: &State, size: usize) -> Result<()> {
         if state.bytes > 0 && state.bytes + size > UNCOMMITTED_BYTES_MAX || !state.core.has_room() {
-            return Err(error::busy("too many bytes wait for a majority there"));
+            return Err(error::busy("too many bytes are waiting for a majority"));
         }
-        // A certain refusal is more useful than a write that times out and is applied later.
+        // A definite rejection is more useful than a write that times out and is applied later.
         if state.longest_wait() > MAJORITY_TIMEOUT {
-            return Err(error::busy("earlier commands still wait for replicas to catch up"));
+            return Err(error::busy("earlier commands are still waiting for replicas to catch up"));
         }
         if self.driver.writer.is_full() {
-            return Err(error::busy("too many bytes wait for the disk there"));
+            return Err(error::busy("too many bytes are waiting for the disk"));
         }
         Ok(())
     }
 
-    async fn appended(&self, hold: Box<Hold>, payload: Option<Writes>) -> Result<()> {
-        let Hold { bucket, epoch, applied, until, session, _counted, held, others, .. } = *hold;
+    async fn append(&self, guard: Box<CommandGuard>, payload: Option<Writes>) -> Result<()> {
+        let CommandGuard {
+            bucket, epoch, applied, until, session, _slot, lock, other_locks, ..
+        } = *guard;
         let (read, outcome) = {
             let mut state = bucket.lock();
             if !bucket.is_valid(&state, epoch, applied) {
@@ -242,12 +254,12 @@ impl Entities {
             }
             let size = payload.as_ref().map_or(0, Payload::size);
             if payload.is_some() {
-                self.check_room(&state, size)?;
+                self.check_capacity(&state, size)?;
             }
             let (ticket, outcome) = state.wait(size);
             let event = match payload.clone() {
                 Some(payload) => Event::Submit { ticket, payloads: vec![payload] },
-                // What the command read must last, and must have been the last there was.
+                // The command's reads must be committed, and must have been the latest state.
                 None => Event::Confirm { ticket, upto: state.last },
             };
             let read = state.last;
@@ -256,10 +268,10 @@ impl Entities {
         };
         let changed = payload.iter().flat_map(Writes::parts).filter_map(|part| part.entity().ok());
         changed.for_each(|name| self.watches.changed(name));
-        drop((payload, held, others));
-        let seen = match answered(&bucket, outcome, until).await? {
-            Answer::Done(position) => position.seq,
-            Answer::Confirmed => {
+        drop((payload, lock, other_locks));
+        let seen = match await_outcome(&bucket, outcome, until).await? {
+            Completion::Done(position) => position.seq,
+            Completion::Confirmed => {
                 self.driver.counters.confirmed();
                 read
             }
@@ -270,12 +282,17 @@ impl Entities {
         Ok(())
     }
 
-    /// The turn of who holds the locks, unless the command was applied before.
-    async fn begun(&self, name: Arc<[u8]>, hold: Hold, options: &CallOptions) -> Result<Begun> {
+    /// Starts a command whose locks are held, unless its id shows that it was already applied.
+    async fn start_command(
+        &self,
+        name: Arc<[u8]>,
+        guard: CommandGuard,
+        options: &CallOptions,
+    ) -> Result<Begun> {
         if let Some(id) = options.command {
             if let Some(result) = history::find(&self.tail(), &name, id).await? {
-                // It may not be committed yet, and counts once it is.
-                let turn = Turn::new(name, None, hold);
+                // The stored result may be uncommitted, so wait for a confirmation.
+                let turn = Turn::new(name, None, guard);
                 let confirmed = self.submit(turn, Batch::new(), Vec::new()).await;
                 return match confirmed {
                     Ok(()) => Ok(Begun::Done(result)),
@@ -286,23 +303,23 @@ impl Entities {
             }
             history::check_time(&name, id, self.driver.env.clock.now_ms())?;
         }
-        Ok(Begun::Turn(Turn::new(name, options.command, hold)))
+        Ok(Begun::Turn(Turn::new(name, options.command, guard)))
     }
 
-    /// Changes with the bucket's owner, so that no number outlasts one.
-    fn era(&self, name: &[u8]) -> Option<u64> {
+    /// Returns a value that changes with the bucket's owner, so that a change of owner invalidates watch versions.
+    fn owner_tag(&self, name: &[u8]) -> Option<u64> {
         let bucket = self.driver.layouts.current()?.bucket_of(name);
         let epoch = self.driver.buckets.get(bucket)?.lock().core.serving()?;
         Some(xxh3_64(&epoch.counter.to_be_bytes()))
     }
 }
 
-/// What came of something that was submitted to a bucket.
-async fn answered(
+/// Waits for the outcome of a ticket.
+async fn await_outcome(
     bucket: &BucketLog,
-    outcome: oneshot::Receiver<Result<Answer, Outcome>>,
+    outcome: oneshot::Receiver<Result<Completion, Outcome>>,
     until: Instant,
-) -> Result<Answer> {
+) -> Result<Completion> {
     match timeout_at(until, outcome).await {
         Ok(Ok(answer)) => answer.map_err(error::lost),
         Ok(Err(_closed)) => Err(error::lost(Outcome::Unknown)),
@@ -313,14 +330,14 @@ async fn answered(
     }
 }
 
-/// What is held for a turn, with the entity's name and the command's id.
-type TurnParts = (Arc<[u8]>, Option<CommandId>, Box<Hold>);
+/// The entity's name, the command's id, and the guard of a [`Turn`].
+type TurnParts = (Arc<[u8]>, Option<CommandId>, Box<CommandGuard>);
 
-fn held(turn: Turn) -> Result<TurnParts> {
-    let (name, command, hold) = turn.into_parts();
-    match hold.downcast::<Hold>() {
-        Ok(hold) => Ok((name, command, hold)),
-        Err(_) => Err(DbaError::encode("turn", "it was given by another store")),
+fn unpack(turn: Turn) -> Result<TurnParts> {
+    let (name, command, guard) = turn.into_parts();
+    match guard.downcast::<CommandGuard>() {
+        Ok(guard) => Ok((name, command, guard)),
+        Err(_) => Err(DbaError::encode("entity lock", "it belongs to another store")),
     }
 }
 
@@ -330,23 +347,25 @@ impl EntityStore for Entities {
         check_partition(&name)?;
         let until = until(options)?;
         let mut bucket = self.driver.bucket_of(&name).await?;
-        let counted = Counted::new(&bucket)?;
-        // A loop of commands that never wait lets other tasks run all the same.
+        let slot = CommandSlot::new(&bucket)?;
+        // Yield occasionally, so that a loop of commands that never block can't starve other tasks.
         consume_budget().await;
         let free = self.locks.try_lock(&name);
         let is_contended = free.is_none() && bucket.contend(&name);
-        let held = match free {
-            Some(held) => held,
+        let lock = match free {
+            Some(lock) => lock,
             None => timeout_at(until, unconstrained(self.locks.lock(&name)))
                 .await
-                .map_err(|_elapsed| late())?,
+                .map_err(|_elapsed| timed_out())?,
         };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
-        let hold =
-            Hold { is_contended, ..Hold::new((bucket, epoch), counted, held, until, options) };
+        let guard = CommandGuard {
+            is_contended,
+            ..CommandGuard::new((bucket, epoch), slot, lock, until, options)
+        };
         match options.command {
-            Some(_) => Box::pin(self.begun(name, hold, options)).await,
-            None => Ok(Begun::Turn(Turn::new(name, None, hold))),
+            Some(_) => Box::pin(self.start_command(name, guard, options)).await,
+            None => Ok(Begun::Turn(Turn::new(name, None, guard))),
         }
     }
 
@@ -354,12 +373,12 @@ impl EntityStore for Entities {
         if options.command.is_some() || check_partition(name).is_err() {
             return None;
         }
-        // An owner that is deposed from here on refuses what is submitted under this epoch.
+        // If the owner is deposed after this, it rejects whatever is submitted under this epoch.
         let (bucket, epoch) = self.driver.owned(name)?;
-        let (until, counted) = (until(options).ok()?, Counted::new(&bucket).ok()?);
-        let held = self.locks.try_lock(name)?;
-        let hold = Hold::new((bucket, epoch), counted, held, until, options);
-        Some(Turn::new(name.clone(), None, hold))
+        let (until, slot) = (until(options).ok()?, CommandSlot::new(&bucket).ok()?);
+        let lock = self.locks.try_lock(name)?;
+        let guard = CommandGuard::new((bucket, epoch), slot, lock, until, options);
+        Some(Turn::new(name.clone(), None, guard))
     }
 
     async fn begin_all(&self, names: BTreeSet<Arc<[u8]>>, options: &CallOptions) -> Result<Begun> {
@@ -369,16 +388,19 @@ impl EntityStore for Entities {
         };
         names.iter().try_for_each(|name| check_partition(name))?;
         let mut bucket = self.driver.bucket_of(&name).await?;
-        let apart = self.apart(&bucket, &names)?;
-        let counted = Counted::new(&bucket)?;
+        let other_buckets = self.other_buckets(&bucket, &names)?;
+        let slot = CommandSlot::new(&bucket)?;
         let locked = timeout_at(until, self.locks.lock_all(&names)).await;
-        let mut others = locked.map_err(|_elapsed| late())?;
-        let Some(held) = others.pop() else { return Err(late()) };
+        let mut other_locks = locked.map_err(|_elapsed| timed_out())?;
+        let Some(lock) = other_locks.pop() else { return Err(timed_out()) };
         let epoch = self.driver.own(&mut bucket, &name, until).await?;
-        let beside = self.beside(apart, until).await?;
-        let hold =
-            Hold { others, beside, ..Hold::new((bucket, epoch), counted, held, until, options) };
-        self.begun(name, hold, options).await
+        let participants = self.acquire_buckets(other_buckets, until).await?;
+        let guard = CommandGuard {
+            other_locks,
+            participants,
+            ..CommandGuard::new((bucket, epoch), slot, lock, until, options)
+        };
+        self.start_command(name, guard, options).await
     }
 
     fn submit_all(
@@ -387,13 +409,14 @@ impl EntityStore for Entities {
         writes: Vec<(Arc<[u8]>, Batch)>,
         result: Vec<u8>,
     ) -> BoxFuture<'static, Result<()>> {
-        Box::pin(self.clone().all_submitted(turn, writes, result))
+        Box::pin(self.clone().submit_transaction(turn, writes, result))
     }
 
     async fn resume(&self, turn: Turn, options: &CallOptions) -> Result<Begun> {
-        let (name, _, hold) = held(turn)?;
-        let hold = Hold { until: until(options)?, session: options.session.clone(), ..*hold };
-        self.begun(name, hold, options).await
+        let (name, _, guard) = unpack(turn)?;
+        let guard =
+            CommandGuard { until: until(options)?, session: options.session.clone(), ..*guard };
+        self.start_command(name, guard, options).await
     }
 
     fn neighbour(&self, name: &[u8]) -> Option<Vec<u8>> {
@@ -422,18 +445,19 @@ impl EntityStore for Entities {
     }
 
     fn watch(&self, name: &Arc<[u8]>) -> Option<u64> {
-        Some(self.watches.watch(name) ^ self.era(name)?)
+        Some(self.watches.watch(name) ^ self.owner_tag(name)?)
     }
 
     fn is_unchanged(&self, name: &[u8], number: u64) -> bool {
-        self.era(name).is_some_and(|era| self.watches.is_unchanged(name, number ^ era))
+        self.owner_tag(name)
+            .is_some_and(|owner_tag| self.watches.is_unchanged(name, number ^ owner_tag))
     }
 
     fn submit(&self, turn: Turn, writes: Batch, result: Vec<u8>) -> BoxFuture<'static, Result<()>> {
-        match held(turn) {
-            Ok((name, None, hold)) => self.hand_over(name, hold, writes),
-            Ok((name, Some(id), hold)) => {
-                Box::pin(self.clone().recorded(name, id, hold, writes, result))
+        match unpack(turn) {
+            Ok((name, None, guard)) => self.dispatch(name, guard, writes),
+            Ok((name, Some(id), guard)) => {
+                Box::pin(self.clone().submit_with_id(name, id, guard, writes, result))
             }
             Err(error) => Box::pin(ready(Err(error))),
         }
@@ -476,7 +500,7 @@ impl EntityStore for Entities {
     async fn hold(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<u64> {
         let mut options = options.clone();
         options.command = None;
-        // A command that does nothing: what was answered before it is committed, and this is the owner.
+        // A no-op command confirms the ownership, and that all acknowledged writes are committed.
         if let Begun::Turn(turn) = self.begin(name.clone(), &options).await? {
             self.submit(turn, Batch::new(), Vec::new()).await?;
         }
@@ -486,44 +510,44 @@ impl EntityStore for Entities {
     async fn names(
         &self,
         prefix: &[u8],
-        place: &Place,
+        cursor: &Place,
         limit: usize,
         options: &CallOptions,
     ) -> Result<Names> {
-        self.driver.names(prefix, place, limit, until(options)?).await
+        self.driver.names(prefix, cursor, limit, until(options)?).await
     }
 
-    async fn count(&self, place: &Place, limit: usize, options: &CallOptions) -> Result<KeyCount> {
-        self.driver.count_keys(place, limit, until(options)?).await
+    async fn count(&self, cursor: &Place, limit: usize, options: &CallOptions) -> Result<KeyCount> {
+        self.driver.count_keys(cursor, limit, until(options)?).await
     }
 
     async fn part(&self, from: u32) -> Result<Option<(u32, Vec<u8>)>> {
         self.driver.first_used(from).await
     }
 
-    async fn gone(&self, place: &Place, limit: usize) -> Result<Gone> {
-        self.survey(place, limit).await.map(|survey| (survey.gone, survey.next))
+    async fn gone(&self, cursor: &Place, limit: usize) -> Result<Gone> {
+        self.survey(cursor, limit).await.map(|survey| (survey.gone, survey.next))
     }
 
-    async fn survey(&self, place: &Place, limit: usize) -> Result<Survey> {
-        self.driver.survey(place, limit).await
+    async fn survey(&self, cursor: &Place, limit: usize) -> Result<Survey> {
+        self.driver.survey(cursor, limit).await
     }
 
     async fn flush(&self, name: &[u8], options: &CallOptions) -> Result<()> {
         self.flush_bucket(name, options).await
     }
 
-    fn held(&self, moment: u64) -> Arc<dyn Dba> {
-        Arc::new(MomentRows { driver: self.driver.clone(), reader: moment })
+    fn held(&self, reader: u64) -> Arc<dyn Dba> {
+        Arc::new(SnapshotRows { driver: self.driver.clone(), reader })
     }
 
     fn ledger(&self, name: &[u8]) -> Option<Arc<[u8]>> {
-        self.ledgers.beside(name, self.driver.layouts.current()?.hashing())
+        self.change_logs.for_entity(name, self.driver.layouts.current()?.hashing())
     }
 
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
         let layout = self.driver.layouts.current();
-        layout.map(|layout| self.ledgers.all(layout.hashing()).to_vec()).unwrap_or_default()
+        layout.map(|layout| self.change_logs.all(layout.hashing()).to_vec()).unwrap_or_default()
     }
 
     async fn settled(&self) {
@@ -535,22 +559,25 @@ impl EntityStore for Entities {
     }
 
     fn rows_of(&self, turn: &Turn) -> Arc<dyn Dba> {
-        let hold = turn.hold().downcast_ref::<Hold>().filter(|hold| hold.beside.is_empty());
-        let bucket = hold.map(|hold| hold.bucket.clone());
+        let guard = turn
+            .hold()
+            .downcast_ref::<CommandGuard>()
+            .filter(|guard| guard.participants.is_empty());
+        let bucket = guard.map(|guard| guard.bucket.clone());
         Arc::new(TailRows { bucket, ..self.tail() })
     }
 
     fn header_of(&self, turn: &Turn) -> Option<Option<Vec<u8>>> {
-        let hold = turn.hold().downcast_ref::<Hold>()?;
-        tail::header(&self.driver, &hold.bucket, turn.name())
+        let guard = turn.hold().downcast_ref::<CommandGuard>()?;
+        tail::header(&self.driver, &guard.bucket, turn.name())
     }
 }
 
-/// Until when a call that begins now may take.
+/// Returns the deadline of a call that starts now.
 fn until(options: &CallOptions) -> Result<Instant> {
     let wait = options.deadline.unwrap_or(COMMAND_TIMEOUT);
     if wait.is_zero() {
-        return Err(late());
+        return Err(timed_out());
     }
     Ok(Instant::now() + wait.min(Duration::from_secs(24 * 3600)))
 }

@@ -1,4 +1,4 @@
-//! Names of entities, bucket by bucket.
+//! Lists entity names, one bucket at a time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,144 +15,151 @@ use crate::layout::Layout;
 use crate::log::bucket::Role;
 use crate::log::disk::rows;
 use crate::log::driver::Driver;
-use crate::log::recovery::{HOLDS_MAX, Held};
+use crate::log::recovery::{HOLDS_MAX, LogContents};
 use crate::log::{USED, error};
 
-/// Errors are about this entity, which need not be there.
+/// A placeholder entity name for error messages.
 const NAME: &[u8] = b"names";
-/// How many buckets are looked at first; four times as many each time after.
-const LOOKS_MIN: u32 = 16;
+/// The number of buckets in the first round of a search. Each further round checks four times as many.
+const FIRST_ROUND_BUCKETS: u32 = 16;
 
-/// A name that lies in a bucket.
+/// Returns a name that hashes to `bucket`.
 pub(crate) fn name_in(bucket: Bucket, hashing: Hashing) -> Vec<u8> {
     let mut names = (0..=u32::MAX).map(u32::to_be_bytes);
     names.find(|name| hashing.bucket(name) == bucket).unwrap_or_default().to_vec()
 }
 
 impl Driver {
-    /// A page of the names in a bucket that this node owns, or can own: all that were there when the call began.
+    /// Returns a page of the names in a bucket that this node owns or can take over. It includes every entity that
+    /// existed when the call started.
     pub(crate) async fn names(
         self: &Arc<Self>,
         prefix: &[u8],
-        place: &Place,
+        cursor: &Place,
         limit: usize,
         until: Instant,
     ) -> Result<Names> {
-        let heads = self.headers(prefix, place, limit, until).await?;
-        Names::of(&heads, rows::PREFIX, place.part, self.env.clock.now_ms())
+        let heads = self.headers(prefix, cursor, limit, until).await?;
+        Names::of(&heads, rows::PREFIX, cursor.part, self.env.clock.now_ms())
     }
 
     /// Counts the entities on a page of [`names`](Self::names).
     pub(crate) async fn count_keys(
         self: &Arc<Self>,
-        place: &Place,
+        cursor: &Place,
         limit: usize,
         until: Instant,
     ) -> Result<KeyCount> {
-        let heads = self.headers(&[], place, limit, until).await?;
-        KeyCount::of(&heads, rows::PREFIX, place.part, self.env.clock.now_ms())
+        let heads = self.headers(&[], cursor, limit, until).await?;
+        KeyCount::of(&heads, rows::PREFIX, cursor.part, self.env.clock.now_ms())
     }
 
-    /// A page of the bucket's committed entity headers.
+    /// Returns a page of the bucket's committed entity headers.
     async fn headers(
         self: &Arc<Self>,
         prefix: &[u8],
-        place: &Place,
+        cursor: &Place,
         limit: usize,
         until: Instant,
     ) -> Result<Heads> {
-        let id = Bucket(place.part);
+        let id = Bucket(cursor.part);
         let is_ours = |layout: Arc<Layout>| layout.replicas(id).contains(&self.id);
         if !self.layouts.current().is_some_and(is_ours) {
             return Err(error::not_owner(NAME, self.likely_owner(id)));
         }
         let mut bucket = self.bucket(id).await?;
         self.own(&mut bucket, NAME, until).await?;
-        let late = |_elapsed| {
+        let timed_out = |_elapsed| {
             let voters = bucket.lock().voters.all().len();
             error::no_majority(voters, "names", Outcome::NotApplied)
         };
-        match timeout_at(until, self.confirm(&bucket)).await.map_err(late)? {
+        match timeout_at(until, self.confirm(&bucket)).await.map_err(timed_out)? {
             Ok(Ok(_)) => self.counters.confirmed(),
             _ => return Err(error::lost(Outcome::NotApplied)),
         }
-        // What is committed is in the log, and only has to be put among the rows.
+        // Apply the committed entries, since the scan reads only the stored rows.
         let upto = {
             let mut state = bucket.lock();
             self.checkpoint(&bucket, &mut state);
             state.head.commit
         };
         let applied = bucket.progress.until(|it| it.applied >= upto || it.role == Role::Dead);
-        timeout_at(until, applied).await.map_err(late)?;
+        timeout_at(until, applied).await.map_err(timed_out)?;
         loop {
             let generation = bucket.now().generation;
             let heads =
-                rows::heads(&self.rows, id, generation, prefix, &place.after, limit).await?;
+                rows::heads(&self.rows, id, generation, prefix, &cursor.after, limit).await?;
             if bucket.is_dead() {
                 return Err(error::lost(Outcome::NotApplied));
             }
-            // A snapshot that was put in place meanwhile has taken the rows away.
+            // Retry if a snapshot replaced the rows during the scan.
             if bucket.now().generation == generation {
                 return Ok(heads);
             }
         }
     }
 
-    /// The first bucket from `from` on that may have entities, and a name that lies there. What a majority holds
-    /// nothing of has none, and need not be owned by anybody to know that.
+    /// Returns the first bucket at or after `from` that may have entities, and a name that hashes to it. A bucket that
+    /// is empty on a majority is skipped without needing an owner.
     pub(crate) async fn first_used(&self, mut from: u32) -> Result<Option<(u32, Vec<u8>)>> {
         let Some(layout) = self.layouts.current() else {
-            return Err(error::elsewhere("it has no layout of a ring yet"));
+            return Err(error::unavailable("it has not joined a ring yet"));
         };
-        let (hashing, mut looks) = (layout.hashing(), LOOKS_MIN);
+        let (hashing, mut round_size) = (layout.hashing(), FIRST_ROUND_BUCKETS);
         while from < hashing.buckets() {
-            let end = from.saturating_add(looks).min(hashing.buckets());
+            let end = from.saturating_add(round_size).min(hashing.buckets());
             let (mut found, mut unsure) = (None, Vec::new());
             for id in (from..end).map(Bucket) {
-                let held = self.held_for_sure(id, &layout).await?;
-                if held > Held::Nothing {
+                let contents = self.trusted_contents(id, &layout).await?;
+                if contents > LogContents::Empty {
                     found = Some(id);
                     break;
                 }
-                unsure.push((id, held));
+                unsure.push((id, contents));
             }
             if let Some(id) = self.first_not_empty(&unsure, &layout).await.or(found) {
                 return Ok(Some((id.0, name_in(id, hashing))));
             }
-            (from, looks) = (end, (looks * 4).min(HOLDS_MAX as u32));
+            (from, round_size) = (end, (round_size * 4).min(HOLDS_MAX as u32));
         }
         Ok(None)
     }
 
-    /// What this node holds of a bucket, if it can't have lost anything of it.
-    async fn held_for_sure(&self, id: Bucket, layout: &Layout) -> Result<Held> {
+    /// Returns the state of the local log, or `Unknown` if it may have lost entries.
+    async fn trusted_contents(&self, id: Bucket, layout: &Layout) -> Result<LogContents> {
         let is_ours = layout.replica_sets(id).0.nodes.contains(&self.id);
         match is_ours && !self.buckets.doubts.is_in_doubt(id) {
-            true => self.held_of(id).await,
-            false => Ok(Held::Unknown),
+            true => self.contents_of(id).await,
+            false => Ok(LogContents::Unknown),
         }
     }
 
-    /// The first of these buckets that isn't known to be empty: with what this node holds of each.
-    async fn first_not_empty(&self, unsure: &[(Bucket, Held)], layout: &Layout) -> Option<Bucket> {
-        let mut said: BTreeMap<Bucket, Vec<Held>> =
-            unsure.iter().map(|(id, held)| (*id, vec![*held])).collect();
-        let is_empty = |id: Bucket, said: &[Held]| {
-            let nothing = said.iter().filter(|held| **held == Held::Nothing).count();
-            said.iter().all(|held| *held <= Held::Nothing)
+    /// Returns the first of these buckets that a majority doesn't report as empty. `unsure` has the local state of
+    /// each.
+    async fn first_not_empty(
+        &self,
+        unsure: &[(Bucket, LogContents)],
+        layout: &Layout,
+    ) -> Option<Bucket> {
+        let mut replies: BTreeMap<Bucket, Vec<LogContents>> =
+            unsure.iter().map(|(id, contents)| (*id, vec![*contents])).collect();
+        let is_empty = |id: Bucket, replies: &[LogContents]| {
+            let nothing =
+                replies.iter().filter(|contents| **contents == LogContents::Empty).count();
+            replies.iter().all(|contents| *contents <= LogContents::Empty)
                 && nothing * 2 > layout.replica_sets(id).0.nodes.len()
         };
         let mut asked: BTreeMap<NodeId, Vec<Bucket>> = BTreeMap::new();
-        for (id, _) in said.iter().filter(|(id, said)| !is_empty(**id, said)) {
+        for (id, _) in replies.iter().filter(|(id, replies)| !is_empty(**id, replies)) {
             let replicas = layout.replica_sets(*id).0.nodes;
             let others = replicas.iter().filter(|node| **node != self.id);
             others.for_each(|node| asked.entry(*node).or_default().push(*id));
         }
         let asked = asked.iter().filter(|(node, _)| self.seems_up(**node));
-        let answers = join_all(asked.map(|(node, ids)| self.ask_held(*node, ids, USED))).await;
-        for (id, held) in answers.into_iter().flatten() {
-            said.entry(id).or_default().push(held);
+        let answers = join_all(asked.map(|(node, ids)| self.ask_contents(*node, ids, USED))).await;
+        for (id, contents) in answers.into_iter().flatten() {
+            replies.entry(id).or_default().push(contents);
         }
-        said.into_iter().find(|(id, said)| !is_empty(*id, said)).map(|(id, _)| id)
+        replies.into_iter().find(|(id, replies)| !is_empty(*id, replies)).map(|(id, _)| id)
     }
 }

@@ -1,11 +1,11 @@
-//! Commands of buckets that have no other replica.
+//! The fast path for buckets with a single replica.
 //!
-//! Nobody else gets their entries, and what is on this disk is committed. So their writes go among the rows without an
-//! entry, those of many commands in one write. That goes as long as nothing else of a bucket is on its way to the disk,
-//! and the store has neither to sync nor to wait. Else a command is appended to the log, as all others are.
+//! Such a bucket replicates nothing, and whatever is on its disk is committed. So commands write directly to the rows
+//! without a log entry, and many share one write. This needs a bucket with no other write in flight, and a store that
+//! neither syncs nor blocks. Otherwise the command goes through the log.
 //!
-//! Here a command keeps its turn until it is written, so those of one entity can't share a write. In the log they can: an
-//! entity goes there when commands queue up for it.
+//! On this path a command holds its entity's lock until it is written, so two commands on one entity can't share a
+//! write. In the log they can, so a contended entity uses the log.
 
 use std::cell::Cell;
 use std::mem;
@@ -18,61 +18,63 @@ use kvs_core::{Batch, Outcome};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
-use super::{Committing, Entities, Hold, view};
+use super::{CommandGuard, Committing, Entities, view};
 use crate::log::bucket::State;
 use crate::log::disk::rows;
 use crate::log::error;
 
-/// So many commands don't wait for more, unless others are being written: the thread would only wait for these.
+/// A group of this size is written immediately, unless another group is being written, which would only block the
+/// thread.
 const COMMANDS_ENOUGH: usize = 32;
-/// So many don't wait in any case: others want their buckets.
+/// A group of this size is always written immediately, since other commands need its buckets.
 const COMMANDS_MAX: usize = 96;
-/// Longer writes would hold up the others, and have limits that the log knows.
+/// Larger writes use the log: they would delay the group, and the log enforces their size limits.
 const BYTES_MAX: usize = 16 << 10;
 
-/// Commands whose writes go to the disk next.
+/// The commands that share the next direct write.
 #[derive(Default)]
-pub(super) struct Group(Mutex<Gathered>);
+pub(super) struct WriteGroup(Mutex<GroupState>);
 
 #[derive(Default)]
-struct Gathered {
-    commands: Vec<Waiting>,
-    /// Whether a task is about to write them.
+struct GroupState {
+    commands: Vec<QueuedCommand>,
+    /// Whether a task is scheduled to write the group.
     is_scheduled: bool,
-    /// How many groups before them are being written.
+    /// The number of earlier groups that are being written.
     writing: usize,
-    /// The entity that the last write was for, if that had no other command.
+    /// The entity of the last write, if that write had only one command.
     sole: Option<Arc<[u8]>>,
 }
 
-impl Gathered {
-    /// Whether the commands are written without waiting for others.
+impl GroupState {
+    /// Returns whether to write the group without waiting for more commands.
     fn is_complete(&self) -> bool {
         match &self.commands[..] {
-            // Somebody sends one command after the other to this entity, and nobody came the last time.
+            // A single client is sending sequential commands to this entity, so waiting won't help.
             [only] => self.sole.as_ref() == Some(&only.name),
             all => all.len() >= if self.writing == 0 { COMMANDS_ENOUGH } else { COMMANDS_MAX },
         }
     }
 }
 
-struct Waiting {
+struct QueuedCommand {
     name: Arc<[u8]>,
-    hold: Box<Hold>,
+    guard: Box<CommandGuard>,
     writes: Batch,
     is_written: Cell<bool>,
-    /// Gets what takes the writes through the log, if they were not written.
+    /// Receives `None` after a direct write, or else a future that submits the writes through the log.
     done: oneshot::Sender<Option<Committing>>,
 }
 
-impl Group {
-    fn lock(&self) -> MutexGuard<'_, Gathered> {
+impl WriteGroup {
+    fn lock(&self) -> MutexGuard<'_, GroupState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The task that is about to write the group. If it ends with its runtime, the next command has another one come.
-struct Scheduled(Arc<Group>);
+/// Clears `is_scheduled` on drop, so that the next command schedules a new task even if this one is dropped with its
+/// runtime.
+struct Scheduled(Arc<WriteGroup>);
 
 impl Drop for Scheduled {
     fn drop(&mut self) {
@@ -81,30 +83,36 @@ impl Drop for Scheduled {
 }
 
 impl Entities {
-    /// Whether what a command wants written may go past the log.
-    pub(super) fn writes_alone(&self, hold: &Hold, writes: &Batch) -> bool {
+    /// Returns whether a command's writes may bypass the log.
+    pub(super) fn can_bypass_log(&self, guard: &CommandGuard, writes: &Batch) -> bool {
         let is_short = !writes.is_empty() && writes.bytes() <= BYTES_MAX;
-        !self.syncs && is_short && !hold.is_contended && hold.bucket.seems_at_rest()
+        !self.syncs && is_short && !guard.is_contended && guard.bucket.seems_idle()
     }
 
-    /// Writes what a command wants written to the entity `name`, and ends its turn. If that fails, the writes are
-    /// [logged](Self::logged), whether they are there by now or not.
-    pub(super) fn write_alone(
+    /// Writes a command's changes to the entity `name`, and releases its lock. If the write fails, the changes are
+    /// [logged](Self::submit_logged), whether or not they reached the store.
+    pub(super) fn submit_direct(
         &self,
         name: Arc<[u8]>,
-        hold: Box<Hold>,
+        guard: Box<CommandGuard>,
         writes: Batch,
     ) -> Committing {
         let (done, outcome) = oneshot::channel();
         let mut group = self.group.lock();
-        group.commands.push(Waiting { name, hold, writes, is_written: Cell::new(false), done });
+        group.commands.push(QueuedCommand {
+            name,
+            guard,
+            writes,
+            is_written: Cell::new(false),
+            done,
+        });
         if group.is_complete() {
             self.write_group(group);
         } else if !mem::replace(&mut group.is_scheduled, true) {
             drop(group);
             let (entities, scheduled) = (self.clone(), Scheduled(self.group.clone()));
             spawn(async move {
-                // Who is about to add something does so first.
+                // Let other ready tasks add their commands first.
                 yield_now().await;
                 drop(scheduled);
                 entities.write_group(entities.group.lock());
@@ -112,53 +120,55 @@ impl Entities {
         }
         Box::pin(async move {
             match outcome.await.map_err(|_closed| error::lost(Outcome::Unknown))? {
-                Some(logged) => logged.await,
+                Some(submit_logged) => submit_logged.await,
                 None => Ok(()),
             }
         })
     }
 
-    /// Whether nothing of a bucket is on its way, and its only owner and replica is who holds it here.
-    fn is_at_rest(&self, hold: &Hold, state: &State) -> bool {
-        let (now, commit) = (hold.bucket.now(), state.core.log().commit);
+    /// Returns whether the bucket has no write in flight, and this node is still its owner and only replica.
+    fn is_idle(&self, guard: &CommandGuard, state: &State) -> bool {
+        let (now, commit) = (guard.bucket.now(), state.core.log().commit);
         state.core.commits_by_writing()
-            && now.serving() == Some(hold.epoch)
-            && !hold.bucket.is_flushed_after(hold.applied)
+            && now.serving() == Some(guard.epoch)
+            && !guard.bucket.is_flushed_after(guard.applied)
             && [now.applied, state.head.commit] == [commit; 2]
-            // Who reads the rows as of one moment has the writer keep what is replaced.
-            && !self.driver.writer.snapshots.is_running(hold.bucket.id)
+            // A copy-on-write snapshot needs the writer to save overwritten rows.
+            && !self.driver.writer.snapshots.is_running(guard.bucket.id)
     }
 
-    /// Writes what the commands of the group want written, and tells them.
-    fn write_group(&self, mut group: MutexGuard<'_, Gathered>) {
-        let room = Vec::with_capacity(group.commands.len());
-        let mut commands = mem::replace(&mut group.commands, room);
+    /// Writes the group, and notifies its commands.
+    fn write_group(&self, mut group: MutexGuard<'_, GroupState>) {
+        let next = Vec::with_capacity(group.commands.len());
+        let mut commands = mem::replace(&mut group.commands, next);
         group.sole = if let [only] = &commands[..] { Some(only.name.clone()) } else { None };
         group.writing += 1;
         drop(group);
-        // As everywhere, buckets are locked in the order of their numbers. One that was given up may be here beside the
-        // one in its place.
-        commands.sort_by_cached_key(|it| (it.hold.bucket.id, Arc::as_ptr(&it.hold.bucket)));
-        self.write_at_rest(&commands);
+        // Buckets are always locked in id order. A discarded log and its replacement may both be here.
+        commands.sort_by_cached_key(|it| (it.guard.bucket.id, Arc::as_ptr(&it.guard.bucket)));
+        self.write_idle_buckets(&commands);
         self.group.lock().writing -= 1;
-        for Waiting { name, hold, writes, is_written, done } in commands {
-            let logged =
-                move || -> Committing { Box::pin(self.clone().logged(name, hold, writes)) };
-            // Who no longer waits needs no answer.
-            let _ = done.send((!is_written.get()).then(logged));
+        for QueuedCommand { name, guard, writes, is_written, done } in commands {
+            let submit_logged =
+                move || -> Committing { Box::pin(self.clone().submit_logged(name, guard, writes)) };
+            // The caller may have stopped waiting.
+            let _ = done.send((!is_written.get()).then(submit_logged));
         }
     }
 
-    /// Writes for those of the commands whose buckets are at rest, for all or for none.
-    fn write_at_rest(&self, sorted: &[Waiting]) {
+    /// Atomically writes the commands whose buckets are idle.
+    fn write_idle_buckets(&self, sorted: &[QueuedCommand]) {
         let by_bucket =
-            sorted.chunk_by(|one, next| Arc::ptr_eq(&one.hold.bucket, &next.hold.bucket));
+            sorted.chunk_by(|one, next| Arc::ptr_eq(&one.guard.bucket, &next.guard.bucket));
         let mut buckets = Vec::with_capacity(sorted.len());
-        buckets.extend(by_bucket.filter_map(|its| {
-            let state = its.first()?.hold.bucket.lock();
-            its.iter().all(|it| self.is_at_rest(&it.hold, &state)).then_some((state, its))
+        buckets.extend(by_bucket.filter_map(|same_bucket| {
+            let state = same_bucket.first()?.guard.bucket.lock();
+            same_bucket
+                .iter()
+                .all(|it| self.is_idle(&it.guard, &state))
+                .then_some((state, same_bucket))
         }));
-        let commands = buckets.iter().flat_map(|(_, its)| *its);
+        let commands = buckets.iter().flat_map(|(_, same_bucket)| *same_bucket);
         let is_written = !buckets.is_empty()
             && self.driver.check_writes().is_ok()
             && !self.driver.participation.is_closed()
@@ -167,42 +177,46 @@ impl Entities {
             return;
         }
         self.driver.counters.committed(commands.count());
-        self.driver.writer.wrote_beside();
+        self.driver.writer.count_direct_write();
         self.driver.participation.failing.written();
-        for (mut state, its) in buckets {
-            its.iter().for_each(|it| self.wrote(it, &mut state));
+        for (mut state, same_bucket) in buckets {
+            same_bucket.iter().for_each(|it| self.wrote(it, &mut state));
         }
     }
 
-    /// What a command wanted written is among the rows.
-    fn wrote(&self, Waiting { name, hold, writes, is_written, .. }: &Waiting, state: &mut State) {
+    /// Updates the bucket's state after a command's direct write.
+    fn wrote(
+        &self,
+        QueuedCommand { name, guard, writes, is_written, .. }: &QueuedCommand,
+        state: &mut State,
+    ) {
         is_written.set(true);
         let (position, buckets) = (state.core.wrote(), &self.driver.buckets);
         (state.head.floor, state.head.commit, state.last) = (position, position.seq, position.seq);
-        state.held.trim(&buckets.held, position.seq);
+        state.lock.trim(&buckets.lock, position.seq);
         state.unlogged.add(position.seq, name);
         for header in writes.ops().iter().filter(|op| *op.clustering() == header::CLUSTERING) {
             buckets.headers.keep(name, header.value());
         }
-        hold.bucket.progress.update(|progress| progress.applied = position.seq);
+        guard.bucket.progress.update(|progress| progress.applied = position.seq);
         self.watches.changed(name);
         self.driver.notifier.committed(name);
-        if let Some(session) = &hold.session {
-            view::advance(session, hold.bucket.id, position.seq);
+        if let Some(session) = &guard.session {
+            view::advance(session, guard.bucket.id, position.seq);
         }
     }
 }
 
-/// What the commands want written, in one.
-fn write_set<'a>(mut commands: impl Iterator<Item = &'a Waiting> + Clone) -> WriteSet {
+/// Combines the commands' writes into one batch.
+fn write_set<'a>(mut commands: impl Iterator<Item = &'a QueuedCommand> + Clone) -> WriteSet {
     let rows = commands.clone().map(|it| it.writes.len()).sum();
     let bytes =
         commands.clone().map(|it| it.writes.bytes() + it.writes.len() * (it.name.len() + 16));
     let mut all = WriteSet::with_capacity(rows, bytes.sum());
-    for Waiting { name, hold, writes, .. } in commands.clone() {
-        let generation = hold.bucket.now().generation;
+    for QueuedCommand { name, guard, writes, .. } in commands.clone() {
+        let generation = guard.bucket.now().generation;
         for op in writes.ops() {
-            rows::write(&mut all, hold.bucket.id, generation, name, op.clustering(), op.value());
+            rows::write(&mut all, guard.bucket.id, generation, name, op.clustering(), op.value());
         }
     }
     if commands.all(|it| it.writes.makes_room()) { all.making_room() } else { all }

@@ -1,7 +1,7 @@
-//! An entity's rows as of one moment, for who reads them page by page while commands go on.
+//! Point-in-time reads of an entity, page by page, while commands continue.
 //!
-//! They are the rows of a [snapshot](Work::Snapshot) that only this reader has: at the node that owned the
-//! entity when it began, also if that owns it no longer. An entity that ends meanwhile lasts for who reads it.
+//! Each reader has its own [snapshot](Work::Snapshot) on the node that owned the entity when the read started. It stays
+//! valid if that node loses ownership, or if the entity expires during the read.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -20,12 +20,11 @@ use tokio::time::timeout;
 use super::COMMAND_TIMEOUT;
 use super::tail::{CommittedRows, refused};
 use crate::log::bucket::BucketLog;
-use crate::log::disk::{For, Work, rows};
+use crate::log::disk::{Consumer, Work, rows};
 use crate::log::driver::Driver;
 use crate::log::error;
 
-/// Has the rows of `name` kept as they are now, and gives the number by which they can be read. All that was
-/// committed is among them.
+/// Starts a snapshot of `name` that includes all committed writes, and returns the reader's id.
 pub(crate) async fn begin(driver: &Arc<Driver>, name: &[u8]) -> Result<u64> {
     let bucket = driver.bucket_of(name).await?;
     let reader = driver.env.random.next_u64();
@@ -38,47 +37,49 @@ pub(crate) async fn begin(driver: &Arc<Driver>, name: &[u8]) -> Result<u64> {
         driver.checkpoint(&bucket, &mut state);
         let work = Work::Snapshot {
             bucket: bucket.clone(),
-            to: For::Reader(reader),
+            to: Consumer::Reader(reader),
             position: state.core.log().committed(),
             prefix: stored_key::partition_prefix(RowKind::Entity, name),
-            // Who no longer waits needs no answer.
+            // The caller may have stopped waiting.
             then: Box::new(move || begun.send(()).unwrap_or_default()),
         };
         driver.write(work);
     }
     match timeout(COMMAND_TIMEOUT, has_begun).await {
         Ok(Ok(())) => {}
-        _ => return Err(error::elsewhere("it is about to end, or slow to write")),
+        _ => return Err(error::unavailable("it is shutting down, or its disk is too slow")),
     }
     keep_header(driver, &bucket, name, reader).await?;
     Ok(reader)
 }
 
-/// Keeps the header aside: the entity may end while it is read, and the store then drops that row by itself.
+/// Saves the header, because the entity may expire during the read, and the engine then drops that row without going
+/// through the writer.
 async fn keep_header(driver: &Driver, bucket: &BucketLog, name: &[u8], reader: u64) -> Result<()> {
     let key = rows::key(bucket.id, bucket.now().generation, name, &header::CLUSTERING);
     let found = driver.rows.get(key.clone()).await?;
-    let has_ended = |row: &[u8]| {
+    let has_expired = |row: &[u8]| {
         let header = Envelope::decode(row).ok().map(|row| row.payload.to_vec());
         header.is_some() && header::unless_expired(header, || driver.env.clock.now_ms()).is_none()
     };
     let row = (rows::inner(&key).to_vec(), found);
-    driver.writer.snapshots.keep_for(bucket.id, reader, row, has_ended);
+    driver.writer.snapshots.keep_for(bucket.id, reader, row, has_expired);
     Ok(())
 }
 
-/// The rows of an entity as they were kept for a reader. Reading only.
-pub(crate) struct MomentRows {
+/// A read-only view of a reader's snapshot.
+pub(crate) struct SnapshotRows {
     pub(crate) driver: Arc<Driver>,
     pub(crate) reader: u64,
 }
 
-impl MomentRows {
+impl SnapshotRows {
     fn committed(&self) -> CommittedRows {
         CommittedRows { driver: self.driver.clone() }
     }
 
-    /// What was replaced of a range since that moment, by clustering key: `None` where there was no row.
+    /// Returns the old values of the rows in `range` that have changed since the snapshot, by clustering key. `None`
+    /// means that the row didn't exist.
     fn replaced(
         &self,
         bucket: &BucketLog,
@@ -86,8 +87,12 @@ impl MomentRows {
         range: &Range,
     ) -> Result<BTreeMap<Vec<u8>, Option<Vec<u8>>>> {
         let stored = stored_key::partition_range(RowKind::Entity, name, range);
-        let rows =
-            self.driver.writer.snapshots.replaced(bucket, self.reader, stored).ok_or_else(over)?;
+        let rows = self
+            .driver
+            .writer
+            .snapshots
+            .replaced(bucket, self.reader, stored)
+            .ok_or_else(snapshot_gone)?;
         let skip = stored_key::partition_prefix(RowKind::Entity, name).len();
         let row = |(key, before): (Vec<u8>, Option<Vec<u8>>)| {
             let before = before.map(|row| Envelope::decode(&row).map(|row| row.payload.to_vec()));
@@ -97,22 +102,22 @@ impl MomentRows {
     }
 }
 
-fn over() -> DbaError {
+fn snapshot_gone() -> DbaError {
     DbaError::Ring {
-        operation: "read of one moment",
+        operation: "snapshot read",
         outcome: Outcome::NotApplied,
         is_retryable: false,
-        reason: "the owner of the entity has changed, or too much was replaced since, or nothing was read for \
-                 a minute; begin anew"
+        reason: "the snapshot is gone, because the entity's owner changed, too many rows changed, or it was idle for \
+                 a minute; start again"
             .to_owned(),
     }
 }
 
 #[async_trait]
-impl Dba for MomentRows {
+impl Dba for SnapshotRows {
     async fn get_with(&self, key: &Key, options: &CallOptions) -> Result<Option<Vec<u8>>> {
         let found = self.committed().get_with(key, options).await?;
-        // Only now: what was replaced before it was read is kept aside.
+        // Check the saved values after the read, so that they cover any write that it saw.
         let bucket = self.driver.bucket_of(key.partition()).await?;
         let at = Bound::Included(key.clustering().to_vec());
         let mut replaced = self.replaced(&bucket, key.partition(), &(at.clone(), at))?;

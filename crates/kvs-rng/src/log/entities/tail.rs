@@ -1,4 +1,4 @@
-//! Rows of entities to read from: committed ones, and those at the log's tail.
+//! Read-only views of entity rows: the committed state, and the state at the end of the log.
 
 use std::sync::Arc;
 
@@ -11,22 +11,21 @@ use crate::log::bucket::BucketLog;
 use crate::log::disk::rows;
 use crate::log::driver::Driver;
 
-/// The committed rows of the entities that this node holds, as they are here. Reading only.
+/// A read-only view of the rows that are applied on this node.
 #[derive(Clone)]
 pub(crate) struct CommittedRows {
     pub(crate) driver: Arc<Driver>,
 }
 
-/// The rows as the next command at their owner sees them: over the committed ones those that are on
-/// their way. Reading only.
+/// A read-only view of the rows as the owner's next command sees them: the applied rows plus the overlay.
 #[derive(Clone)]
 pub(crate) struct TailRows {
     pub(crate) driver: Arc<Driver>,
-    /// Where all that is read lies, if that is known.
+    /// The bucket of all keys that will be read, if known.
     pub(crate) bucket: Option<Arc<BucketLog>>,
 }
 
-/// A row of a bucket as it is on disk.
+/// Reads a stored row of a bucket.
 pub(super) async fn stored(
     driver: &Driver,
     bucket: &BucketLog,
@@ -36,7 +35,7 @@ pub(super) async fn stored(
         let generation = bucket.now().generation;
         let clock = &*driver.env.clock;
         let found = rows::get(&driver.rows, clock, bucket.id, generation, key).await?;
-        // A snapshot that was put in place meanwhile has taken the rows away.
+        // Retry if a snapshot replaced the rows during the read.
         if bucket.now().generation == generation {
             return Ok(found);
         }
@@ -44,19 +43,19 @@ pub(super) async fn stored(
 }
 
 pub(crate) fn refused<T>() -> Result<T> {
-    Err(DbaError::Unsupported { operation: "a write", on: "but through a command of the entity" })
+    Err(DbaError::Unsupported { operation: "a write", on: "outside a command of the entity" })
 }
 
-/// The header of an entity as the next command sees it, if it is in memory.
+/// Returns an entity's header as the next command sees it, if it is in memory.
 pub(super) fn header(driver: &Driver, bucket: &BucketLog, name: &[u8]) -> Option<Option<Vec<u8>>> {
-    // Nothing lies over a header that is kept.
+    // A cached header is never shadowed by the overlay.
     let over = || bucket.lock().overlay.get(name, &header::CLUSTERING);
     let header = driver.buckets.headers.get(name).or_else(over)?;
     Some(header::unless_expired(header, || driver.env.clock.now_ms()))
 }
 
-/// The row at `key`, unless it is the header of an entity that has ended by this node's clock.
-fn unless_ended(driver: &Driver, key: &Key, row: Option<Vec<u8>>) -> Option<Vec<u8>> {
+/// Returns `row`, unless it is the header of an entity that has expired by this node's clock.
+fn unless_expired(driver: &Driver, key: &Key, row: Option<Vec<u8>>) -> Option<Vec<u8>> {
     match *key.clustering() == header::CLUSTERING {
         true => header::unless_expired(row, || driver.env.clock.now_ms()),
         false => row,
@@ -69,7 +68,7 @@ impl Dba for CommittedRows {
         key.check()?;
         let bucket = self.driver.bucket_of(key.partition()).await?;
         let found = stored(&self.driver, &bucket, key).await?;
-        Ok(unless_ended(&self.driver, key, found))
+        Ok(unless_expired(&self.driver, key, found))
     }
 
     async fn put_with(&self, _: &Key, _: Vec<u8>, _: &CallOptions) -> Result<()> {
@@ -118,7 +117,7 @@ impl Dba for TailRows {
     async fn get_with(&self, key: &Key, _: &CallOptions) -> Result<Option<Vec<u8>>> {
         key.check()?;
         let bucket = self.bucket_of(key.partition()).await?;
-        // First what lies over the rows: what has gone from there is among them.
+        // Check the overlay first: a write leaves it only after it is stored.
         let over = match *key.clustering() == header::CLUSTERING {
             true => header(&self.driver, &bucket, key.partition()),
             false => bucket.lock().overlay.get(key.partition(), key.clustering()),
@@ -127,7 +126,7 @@ impl Dba for TailRows {
             Some(value) => Ok(value),
             None => {
                 let found = Box::pin(stored(&self.driver, &bucket, key)).await?;
-                Ok(unless_ended(&self.driver, key, found))
+                Ok(unless_expired(&self.driver, key, found))
             }
         }
     }

@@ -1,11 +1,10 @@
-//! Reads at a replica: the rows of an entity as of one position, without asking anybody.
+//! Local reads on a replica: an entity's rows at one log position, without a network round trip.
 //!
-//! The rows go on changing while a query reads them, one row after the other. So it begins with what is
-//! committed here and lays that over the rows, whether it is among them yet or not: a write replaces
-//! whole rows, so that it may be laid over what it has written itself. When the query is done it counts
-//! if nothing of its entity was committed meanwhile.
+//! The rows keep changing while a query reads them. So the query starts by overlaying the stored rows with the
+//! committed entries that may be unapplied. That is harmless if they are applied already, because a write replaces
+//! whole rows. The result is valid if no write to the entity was committed during the query.
 //!
-//! Of a position the number is enough: at each place of a log at most one entry is ever committed.
+//! A seq is enough to identify a position, because at most one entry is ever committed at each seq.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,21 +22,20 @@ use crate::log::core::Core;
 use crate::log::disk::writes::{Writes, Written};
 use crate::log::driver::Driver;
 
-/// How long a replica is waited for that has yet to hear of what a session has seen. A round trip to the
-/// owner takes no longer.
+/// How long to wait for a replica to catch up with a session. Forwarding the read to the owner takes no longer.
 const WAIT: Duration = Duration::from_millis(5);
 
-/// Notes that a session has seen a bucket up to `seq`.
+/// Records that a session has seen a bucket up to `seq`.
 pub(crate) fn advance(session: &Session, bucket: Bucket, seq: u64) {
     session.advance(bucket.0, &seq.to_be_bytes());
 }
 
-/// What a replica of a bucket must have for a read with these options; `None` if that isn't known, or
-/// only a turn at the owner will do.
+/// Returns the commit index that a replica needs for a read with these options, or `None` if the read must go to the
+/// owner.
 fn at_least(options: &CallOptions, bucket: &BucketLog) -> Option<u64> {
     match (options.consistency, &options.session) {
         (Consistency::Eventual, _) => Some(0),
-        // Where nobody else votes, all that was ever answered is committed here.
+        // With a single voter, every acknowledged write is committed here.
         _ if bucket.serves_alone() => Some(0),
         (Consistency::Session, Some(session)) => match session.reached(bucket.id.0) {
             Reached::Nothing => Some(0),
@@ -54,11 +52,11 @@ pub(crate) async fn begin(
     name: &[u8],
     options: &CallOptions,
 ) -> Result<Option<View>> {
-    // Who is no replica, or can't be one now, has no rows to show.
+    // A node that isn't a working replica can't serve the read.
     let Ok(bucket) = driver.bucket_of(name).await else { return Ok(None) };
     let is_joiner = |layout: Arc<Layout>| layout.is_joiner(bucket.id, driver.id);
     if driver.layouts.current().is_some_and(is_joiner) {
-        // What was there before it came may be missing here.
+        // A new replica may lack the data from before it joined.
         return Ok(None);
     }
     let Some(at_least) = at_least(options, &bucket) else { return Ok(None) };
@@ -76,17 +74,17 @@ pub(crate) async fn begin(
             };
             let (name, session): (Arc<[u8]>, _) = (name.into(), options.session.clone());
             return Ok(Some(View::new(rows, move || {
-                let stood_still = {
+                let is_unchanged = {
                     let state = bucket.lock();
-                    // Alone, it puts writes among the rows before they are known to be committed.
+                    // A single replica applies writes before it marks them as committed.
                     let is_alone = state.core.is_alone();
                     let upto = if is_alone { u64::MAX } else { state.core.log().commit };
                     is_untouched(&bucket, &state, &name, seq, upto)
                 };
-                if let Some(session) = session.filter(|_| stood_still) {
+                if let Some(session) = session.filter(|_| is_unchanged) {
                     advance(&session, bucket.id, seq);
                 }
-                stood_still
+                is_unchanged
             })));
         }
         if timeout_at(until, bucket.progress.changed(seen)).await.is_err() {
@@ -95,8 +93,8 @@ pub(crate) async fn begin(
     }
 }
 
-/// See [`EntityStore::header`](kvs_core::EntityStore::header). Only where nobody else votes: what is committed there
-/// is all that was ever answered.
+/// See [`EntityStore::header`](kvs_core::EntityStore::header). This works only with a single voter, where every
+/// acknowledged write is committed locally.
 pub(crate) async fn header(
     driver: &Arc<Driver>,
     name: &[u8],
@@ -124,7 +122,7 @@ pub(crate) async fn header(
     Ok(Some(seen(driver, &bucket, header, options)))
 }
 
-/// The same without waiting.
+/// Like [`header`], but only from the cache.
 pub(crate) fn try_header(
     driver: &Driver,
     name: &[u8],
@@ -134,7 +132,7 @@ pub(crate) fn try_header(
     Some(seen(driver, &bucket, driver.buckets.headers.get(name)?, options))
 }
 
-/// A committed header as its reader gets it, whose session has seen it then.
+/// Advances the reader's session, and returns the committed header unless it has expired.
 fn seen(
     driver: &Driver,
     bucket: &BucketLog,
@@ -147,13 +145,13 @@ fn seen(
     header::unless_expired(header, || driver.env.clock.now_ms())
 }
 
-/// The last entry that is committed here, and those of its writes to `name` and of the ones before that
-/// may not be among the rows yet; `None` if too little is there for `at_least`.
+/// Returns the commit index, and the committed writes to `name` that may be unapplied. Returns `None` if the replica
+/// can't serve `at_least`.
 fn committed(bucket: &BucketLog, name: &[u8], at_least: u64) -> Result<Option<(u64, Written)>> {
     let state = bucket.lock();
     let log = state.core.log();
     let applied = bucket.now().applied;
-    // What is trimmed before it is among the rows comes with a snapshot.
+    // A floor beyond the applied index means that a snapshot is being installed.
     if bucket.is_dead() || log.doubt.is_some() || log.commit < at_least || log.floor.seq > applied {
         return Ok(None);
     }
@@ -169,16 +167,16 @@ fn committed(bucket: &BucketLog, name: &[u8], at_least: u64) -> Result<Option<(u
     Ok(Some((log.commit, over)))
 }
 
-/// Whether no entry after `seq` and up to another writes to `name`.
+/// Returns whether no entry in `(seq, upto]` writes to `name`.
 fn is_untouched(bucket: &BucketLog, state: &State, name: &[u8], seq: u64, upto: u64) -> bool {
     let floor = state.core.log().floor.seq;
-    let is_known = floor <= seq || state.unlogged.spare(name, seq, floor);
+    let is_known = floor <= seq || state.unlogged.is_unchanged(name, seq, floor);
     !bucket.is_dead()
         && is_known
         && !between(&state.core, seq, upto).any(|it| it.is_flush() || it.to(name).is_some())
 }
 
-/// What the entries after one and up to another write.
+/// Iterates over the writes of the entries in `(after, upto]`.
 fn between(core: &Core<Writes>, after: u64, upto: u64) -> impl Iterator<Item = &Writes> {
     let entries = core.log().entries_from(after.saturating_add(1));
     let entries = entries.take_while(move |entry| entry.position.seq <= upto);

@@ -1,4 +1,4 @@
-//! Which nodes can be reached, by what calls have shown lately.
+//! Tracks which peers are reachable, from the results of recent calls.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,57 +6,63 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::slow_owner::Pace;
+use super::slow_owner::LatencyTracker;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::log::disk::format;
 use crate::log::{OWNS, error};
 use crate::peers::{Layouts, PeerError, Peers};
 
-/// What the question whether a node owns a bucket is called, and its answer.
-pub(crate) const OWNER_QUESTION: &str = "question for an owner";
-/// How long a node may take to say whether it owns a bucket: one that is slower is as good as none.
+/// The name of the ownership probe and its reply in decoding errors.
+pub(crate) const OWNER_QUESTION: &str = "ownership probe";
+/// The timeout of an ownership probe. An owner that is slower counts as absent.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a failed call speaks against a node.
-const SHUNNED: Duration = Duration::from_secs(1);
+/// How long a node is avoided after a failed call.
+const BACKOFF: Duration = Duration::from_secs(1);
 
-/// Calls of other nodes, and what they show of these. A preference, never a promise.
+/// Makes calls to peers and records their results. These are only routing hints.
 pub(crate) struct PeerHealth {
     pub(super) me: NodeId,
-    pub(super) peers: Arc<dyn Peers>,
+    peers: Arc<dyn Peers>,
     pub(super) layouts: Arc<dyn Layouts>,
-    /// When the last call of a node failed, if none was answered since.
+    /// The time of each node's last failed call, unless a later call succeeded.
     failed: Mutex<BTreeMap<NodeId, Instant>>,
-    pub(crate) pace: Pace,
+    pub(crate) latency: LatencyTracker,
 }
 
 impl PeerHealth {
-    /// What the node `me` knows of others, at first nothing. `is_pace_judged` says whether one that answers
-    /// late can become [slow](Self::is_slow).
+    /// Creates the tracker for the node `me`. If `detects_slow_owners` is false, no node ever counts as
+    /// [slow](Self::is_slow).
     pub(crate) fn new(
         me: NodeId,
         peers: Arc<dyn Peers>,
         layouts: Arc<dyn Layouts>,
-        is_pace_judged: bool,
+        detects_slow_owners: bool,
     ) -> Self {
-        Self { me, peers, layouts, failed: Mutex::default(), pace: Pace::new(is_pace_judged) }
+        Self {
+            me,
+            peers,
+            layouts,
+            failed: Mutex::default(),
+            latency: LatencyTracker::new(detects_slow_owners),
+        }
     }
 
     fn failures(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
         self.failed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A call was answered.
+    /// Records a successful call.
     pub(crate) fn answered(&self, node: NodeId) {
         self.failures().remove(&node);
     }
 
-    /// A call was not.
+    /// Records a failed call.
     pub(crate) fn failed(&self, node: NodeId) {
         self.failures().insert(node, Instant::now());
     }
 
-    /// Whether gossip takes another node for up.
+    /// Returns whether gossip reports the node as up.
     pub(crate) fn is_up(&self, node: NodeId) -> bool {
         self.peers.is_up(node)
     }
@@ -66,19 +72,25 @@ impl PeerHealth {
         self.peers.protocol(node)
     }
 
-    /// Whether another node is up by gossip, and has answered since the last call that failed, however long ago that was.
+    /// See [`Peers::check_supports_transactions`].
+    pub(crate) async fn check_supports_transactions(&self, node: NodeId) -> kvs_core::Result<()> {
+        let checked = self.peers.check_supports_transactions(node).await;
+        checked.map_err(|error| error::unavailable(&error.reason))
+    }
+
+    /// Returns whether gossip reports the node as up, and its last call succeeded, however long ago that was.
     pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
         self.peers.is_up(node) && !self.failures().contains_key(&node)
     }
 
-    /// Whether another node seems to be there, by gossip and by what calls have shown.
+    /// Returns whether gossip reports the node as up, and no call has failed recently.
     pub(crate) fn seems_up(&self, node: NodeId) -> bool {
-        let is_shunned =
-            || self.failures().get(&node).is_some_and(|failed| failed.elapsed() < SHUNNED);
-        self.peers.is_up(node) && !is_shunned()
+        let is_backing_off =
+            || self.failures().get(&node).is_some_and(|failed| failed.elapsed() < BACKOFF);
+        self.peers.is_up(node) && !is_backing_off()
     }
 
-    /// Runs a request at `to`, and takes note of whether it was answered.
+    /// Calls `to`, and records the result.
     pub(crate) async fn call(
         &self,
         to: NodeId,
@@ -88,13 +100,13 @@ impl PeerHealth {
     ) -> Result<Vec<u8>, PeerError> {
         let answer = self.call_within(to, method, body, deadline).await;
         // A loaded node may miss a deadline.
-        if answer.is_err() && !self.pace.is_loaded(to) {
+        if answer.is_err() && !self.latency.is_loaded(to) {
             self.failed(to);
         }
         answer
     }
 
-    /// The same for a request that takes as long as its caller lets it: if that was too short, it says nothing of the node.
+    /// Like [`call`](Self::call), for a deadline that a client chose. A timeout doesn't count against the node.
     pub(crate) async fn call_within(
         &self,
         to: NodeId,
@@ -107,7 +119,7 @@ impl PeerHealth {
         match &answer {
             Ok(answer) => {
                 self.answered(to);
-                self.pace.note_work(to, 1, answer.len());
+                self.latency.note_work(to, 1, answer.len());
             }
             Err(_) if began.elapsed() < deadline => self.failed(to),
             Err(_) => {}
@@ -115,8 +127,8 @@ impl PeerHealth {
         answer
     }
 
-    /// The same for a request that takes its time: that it was not answered says nothing of the node.
-    pub(crate) async fn call_patiently(
+    /// Like [`call`](Self::call), without recording the result. For requests that may be slow.
+    pub(crate) async fn call_untracked(
         &self,
         to: NodeId,
         method: u16,
@@ -131,7 +143,7 @@ impl PeerHealth {
         let body = format::encode(OWNER_QUESTION, &bucket.0)?;
         match self.call(node, OWNS, body, PROBE_TIMEOUT).await {
             Ok(answer) => format::decode(OWNER_QUESTION, &answer),
-            Err(error) => Err(error::elsewhere(&error.reason)),
+            Err(error) => Err(error::unavailable(&error.reason)),
         }
     }
 }

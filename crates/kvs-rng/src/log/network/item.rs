@@ -1,4 +1,4 @@
-//! What the logs of two nodes send to each other.
+//! The wire format of log messages.
 
 use kvs_core::StoredRow;
 use serde::{Deserialize, Serialize};
@@ -8,18 +8,18 @@ use crate::log::core::Message;
 use crate::log::disk::writes::Writes;
 use crate::log::entry::Entry;
 
-/// What a message takes beside its entries and rows, roughly.
+/// The approximate size of a message, excluding its entries and rows.
 const OVERHEAD: usize = 192;
 
-/// What a list of them is called.
-pub(crate) const WHAT: &str = "messages of logs";
+/// The name of a message batch in decoding errors.
+pub(crate) const WHAT: &str = "log messages";
 
-/// A message of a bucket. Version 1.
+/// A message for one bucket. Version 1.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Item {
     pub(crate) bucket: u32,
     pub(crate) message: Message<Writes>,
-    /// Beside a page of a snapshot: its rows, by their own stored keys. An empty value removes one of an earlier page.
+    /// The rows of a snapshot page, by inner key. An empty value deletes a row of an earlier page.
     pub(crate) rows: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
@@ -29,7 +29,7 @@ impl Item {
         Self { bucket: bucket.0, message, rows }
     }
 
-    /// About how many bytes it takes.
+    /// Returns the approximate size in bytes.
     pub(crate) fn size(&self) -> usize {
         let entries = match &self.message {
             Message::Append { entries, .. } | Message::Entries { entries, .. } => {
@@ -55,7 +55,7 @@ mod tests {
     use crate::log::entry::{Epoch, Position};
 
     #[test]
-    fn the_format_is_held_still_and_read_exactly() {
+    fn the_format_is_stable_and_strict() {
         let node = NodeId::from_bytes([7; 16]);
         let epoch = Epoch { counter: 3, node, incarnation: Incarnation(2) };
         let prev = Position::new(epoch, 4);

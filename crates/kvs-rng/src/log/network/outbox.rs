@@ -1,9 +1,8 @@
-//! Messages on their way to other nodes.
+//! Batches outgoing log messages.
 //!
-//! Messages for one node that wait at the same time share a request, whatever buckets they are of.
-//! An answer goes back with the request that it answers, or with any other that is being served for
-//! that node; if there is none, in a request of its own. Messages may overtake each other and get
-//! lost: the protocol lives with that.
+//! Messages that are queued for one node share a request, whatever their buckets. A reply rides on the response to any
+//! request from that node that is being handled, or else goes in a request of its own. Messages may be reordered or
+//! lost, which the protocol tolerates.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,53 +16,53 @@ use crate::identity::NodeId;
 use crate::log::REQUEST;
 use crate::log::disk::format;
 
-/// A request takes in what waits until it has this many bytes; one message may pass them.
+/// The size limit of a request. A single message may exceed it.
 const FRAME_BYTES: usize = 4 << 20;
-/// Most requests to one node at once.
+/// The maximum number of concurrent requests to one node.
 const CALLS_MAX: usize = 4;
-/// Most bytes that wait for one node; what comes on top is lost.
+/// The size limit of one node's queue. Further messages are dropped.
 const WAITING_BYTES_MAX: usize = 64 << 20;
-/// How long a node may take to answer.
+/// The base timeout of a request.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// The extra time that a slow network gets for each MiB on its way to a node.
+/// The extra timeout for each MiB in flight to a node, to allow for a slow network.
 const TIME_PER_MIB: Duration = Duration::from_secs(1);
 /// The longest [backlog](Outbox::backlog) that timeouts allow for.
 const BACKLOG_MAX: Duration = Duration::from_secs(10);
-/// Most messages of one request.
+/// The maximum number of messages in a request.
 const ITEMS_MAX: usize = 65_536;
 
 /// Sends the messages of all buckets of a node.
 pub(crate) struct Outbox {
     peers: Arc<PeerHealth>,
-    waiting: Mutex<BTreeMap<NodeId, Waiting>>,
+    waiting: Mutex<BTreeMap<NodeId, PeerQueue>>,
     calls: AtomicU64,
     is_closed: AtomicBool,
 }
 
-/// What waits for one node.
+/// The queues of one peer.
 #[derive(Default)]
-struct Waiting {
+struct PeerQueue {
     items: VecDeque<Item>,
     bytes: usize,
-    /// Requests that are on their way.
+    /// The number of requests in flight.
     calls: usize,
-    /// Their size. They share one link, so each may have to wait for the others.
+    /// Their total size. They share one link, so each may have to wait for the others.
     sending: usize,
-    /// Answers that wait for one of the requests that are being served.
+    /// Replies that will ride on the response to one of the peer's requests.
     answers: VecDeque<Item>,
-    /// Requests of that node that are being served.
+    /// The number of the peer's requests that are being handled.
     serving: usize,
 }
 
-/// What came of a request.
+/// The result of a request.
 pub(crate) struct Sent {
-    /// The buckets that asked something.
+    /// The buckets that expect a reply.
     pub(crate) asked: Vec<Bucket>,
-    /// What the other node answered, if it did.
+    /// The peer's replies, or `None` if the request failed.
     pub(crate) answers: Option<Vec<Item>>,
 }
 
-impl Waiting {
+impl PeerQueue {
     fn begin(&mut self) -> bool {
         let begins = !self.items.is_empty() && self.calls < CALLS_MAX;
         self.calls += usize::from(begins);
@@ -77,11 +76,11 @@ impl Outbox {
         Self { peers, waiting: Mutex::default(), calls, is_closed }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Waiting>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerQueue>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends no more.
+    /// Stops sending.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
     }
@@ -90,13 +89,13 @@ impl Outbox {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// How many requests it has sent.
+    /// Returns the number of requests sent so far.
     pub(crate) fn calls(&self) -> u64 {
         self.calls.load(Ordering::Relaxed)
     }
 
-    /// Adds a message; whether it waits for somebody to [begin](Self::begin), and doesn't go with the answer
-    /// to a request that is being served.
+    /// Queues a message. Returns `true` if it needs a sender to [begin](Self::begin), and `false` if it was dropped or
+    /// will ride on a response.
     pub(crate) fn push(&self, to: NodeId, item: Item) -> bool {
         if self.is_closed() {
             return false;
@@ -109,7 +108,7 @@ impl Outbox {
         }
         let size = item.size();
         if !peer.items.is_empty() && peer.bytes + size > WAITING_BYTES_MAX {
-            tracing::warn!(%to, "too much waits for a node; a message is lost");
+            tracing::warn!(%to, "the send queue for a node is full; dropped a log message");
             return false;
         }
         peer.bytes += size;
@@ -117,20 +116,20 @@ impl Outbox {
         true
     }
 
-    /// Whether something waits for a node to which another request may go: then the caller is to send it, by
-    /// calling [`next`](Self::next) until it gives nothing.
+    /// Returns `true` if messages are queued for `to` and another request is allowed. The caller must then call
+    /// [`next`](Self::next) until it returns `None`.
     pub(crate) fn begin(&self, to: NodeId) -> bool {
-        self.lock().get_mut(&to).is_some_and(Waiting::begin)
+        self.lock().get_mut(&to).is_some_and(PeerQueue::begin)
     }
 
-    /// The same for all nodes: those that the caller is to send to.
+    /// Calls [`begin`](Self::begin) for all nodes, and returns those that the caller must send to.
     pub(crate) fn begin_all(&self) -> Vec<NodeId> {
         let mut waiting = self.lock();
         let begun = waiting.iter_mut().filter_map(|(to, peer)| peer.begin().then_some(*to));
         begun.collect()
     }
 
-    /// Sends what goes into one request; `None` if nothing waits, and then that caller sends no more.
+    /// Sends one request. Returns `None` if the queue is empty, which releases the caller's request slot.
     pub(crate) async fn next(&self, to: NodeId) -> Option<Sent> {
         let (items, timeout) = self.take(to)?;
         let bytes: usize = items.iter().map(Item::size).sum();
@@ -141,7 +140,7 @@ impl Outbox {
         Some(sent)
     }
 
-    /// How long a slow network may take to carry what is queued for a node or on its way there.
+    /// Returns how long a slow network may need for the data that is queued or in flight to a node.
     pub(crate) fn backlog(&self, to: NodeId) -> Duration {
         let bytes = self.lock().get(&to).map_or(0, |peer| peer.bytes + peer.sending);
         time_for(bytes).min(BACKLOG_MAX)
@@ -154,7 +153,7 @@ impl Outbox {
             Ok(body) if !self.is_closed() => body,
             Ok(_) => return Sent { asked, answers: None },
             Err(error) => {
-                tracing::error!(%to, %error, "messages of logs can't be encoded");
+                tracing::error!(%to, %error, "could not encode log messages");
                 return Sent { asked, answers: None };
             }
         };
@@ -163,14 +162,14 @@ impl Outbox {
         let answers = self.peers.call(to, REQUEST, body, timeout).await.ok();
         let answers = answers.map(|answers| {
             format::decode(WHAT, &answers).unwrap_or_else(|error| {
-                tracing::warn!(%to, %error, "an answer makes no sense");
+                tracing::warn!(%to, %error, "could not decode a peer's log messages");
                 Vec::new()
             })
         });
         Sent { asked, answers }
     }
 
-    /// What goes into one request, and that request's timeout.
+    /// Dequeues the messages for one request, and computes its timeout.
     fn take(&self, to: NodeId) -> Option<(Vec<Item>, Duration)> {
         let mut waiting = self.lock();
         let peer = waiting.get_mut(&to)?;
@@ -185,18 +184,19 @@ impl Outbox {
         Some((items, CALL_TIMEOUT + time_for(peer.sending)))
     }
 
-    /// A request of `from` is being served: answers to it wait for that.
+    /// Records that a request from `from` is being handled, so that replies wait for its response.
     pub(crate) fn serve(&self, from: NodeId) {
         self.lock().entry(from).or_default().serving += 1;
     }
 
-    /// What there is to answer.
+    /// Takes the replies for a response to `from`.
     pub(crate) fn answers(&self, from: NodeId) -> Vec<Item> {
         let mut waiting = self.lock();
         waiting.get_mut(&from).map(|peer| take(&mut peer.answers)).unwrap_or_default()
     }
 
-    /// A request of `from` was served. Gives the answers that no other one waits for: they are to be sent.
+    /// Records that a request from `from` is finished. If it was the last, returns the leftover replies, which the
+    /// caller must send.
     pub(crate) fn served(&self, from: NodeId) -> VecDeque<Item> {
         let mut waiting = self.lock();
         let Some(peer) = waiting.get_mut(&from) else { return VecDeque::new() };
@@ -209,7 +209,7 @@ fn time_for(bytes: usize) -> Duration {
     TIME_PER_MIB * u32::try_from(bytes >> 20).unwrap_or(u32::MAX)
 }
 
-/// As many items as one request holds.
+/// Takes as many items as fit in one request.
 fn take(waiting: &mut VecDeque<Item>) -> Vec<Item> {
     let mut items = Vec::new();
     let mut bytes = 0;
@@ -234,7 +234,7 @@ mod tests {
     use crate::log::entry::Epoch;
     use crate::peers::{Layouts, PeerError, Peers};
 
-    /// Another node, which answers with what it was sent.
+    /// A peer that echoes each request.
     struct Echo;
 
     #[async_trait]
@@ -271,9 +271,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_that_wait_share_a_request() {
+    async fn queued_messages_share_a_request() {
         let (outbox, to, epoch) = outbox();
-        assert!(!outbox.begin(to), "nothing waits");
+        assert!(!outbox.begin(to), "the queue is empty");
         let ask = |bucket| Item::new(Bucket(bucket), Message::Prepare { epoch, layout: 1 }, vec![]);
         assert!(outbox.push(to, ask(1)) && outbox.push(to, ask(2)));
         assert!(outbox.begin(to));
@@ -285,15 +285,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_goes_with_the_request_that_is_served() {
+    async fn a_reply_rides_on_a_pending_response() {
         let (outbox, to, epoch) = outbox();
         let refused = Message::Refused { epoch, promised: epoch, layout: 1 };
         let answer = || Item::new(Bucket(1), refused.clone(), vec![]);
         outbox.serve(to);
-        assert!(!outbox.push(to, answer()), "it waits for the request");
+        assert!(!outbox.push(to, answer()), "the reply waits for the response");
         assert_eq!(outbox.answers(to), [answer()]);
         outbox.push(to, answer());
-        assert_eq!(outbox.served(to), [answer()], "too late for it");
-        assert!(outbox.push(to, answer()), "a request of its own");
+        assert_eq!(outbox.served(to), [answer()], "the reply missed the response");
+        assert!(outbox.push(to, answer()), "the reply needs its own request");
     }
 }

@@ -1,4 +1,4 @@
-//! Detects owners that are up but slow, as on a machine that is busy with something else.
+//! Detects owners that are up but slow, for example because another process is using their machine.
 //!
 //! When a command takes long at its owner, this node probes the owner and one other node at the same time. If both answer
 //! late, the cause is this node or its network. A node that is repeatedly the only late one loses each bucket on its next
@@ -21,18 +21,18 @@ use super::health::PeerHealth;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// No answer is late before this.
+/// The minimum latency that counts as late.
 const LATE_MIN: Duration = Duration::from_millis(50);
-/// An answer is late if it takes so many times as long as the quickest one.
+/// A reply is late if it takes this many times as long as the fastest one.
 const LATE_TIMES: u32 = 4;
-/// How long the quickest answer counts: the way to a node may change.
+/// How long the fastest latency is remembered. The route to a node may change.
 const QUICKEST: Duration = Duration::from_secs(600);
-/// So many late answers within [`LATE_WITHIN`] make a node slow.
+/// This many late replies within [`LATE_WITHIN`] mark a node as slow.
 const LATE_MAX: u32 = 3;
 const LATE_WITHIN: Duration = Duration::from_secs(10);
-/// For how long it then is.
+/// How long a node then counts as slow.
 const SLOW: Duration = Duration::from_secs(30);
-/// How often a node is asked at most.
+/// The minimum interval between probes of a node.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 /// A node is loaded if it exchanges this much work with this node within [`LOAD_WINDOW`]. Each message and each KiB counts as one.
 const LOADED_WORK: usize = 250;
@@ -40,17 +40,17 @@ const LOAD_WINDOW: Duration = Duration::from_secs(1);
 /// How long it then counts as loaded.
 const LOADED_FOR: Duration = Duration::from_secs(2);
 
-/// How quickly other nodes answer.
-pub(crate) struct Pace {
-    is_judged: bool,
-    seen: Mutex<BTreeMap<NodeId, Seen>>,
+/// The observed latency and load of each peer.
+pub(crate) struct LatencyTracker {
+    is_enabled: bool,
+    seen: Mutex<BTreeMap<NodeId, PeerLatency>>,
 }
 
 #[derive(Default)]
-struct Seen {
-    /// The quickest answer, and when it came.
+struct PeerLatency {
+    /// The lowest latency, and when it was observed.
     quickest: Option<(Duration, Instant)>,
-    /// How many were late, and since when.
+    /// The number of late replies, and the time of the first.
     late: Option<(u32, Instant)>,
     slow: Option<Instant>,
     asked: Option<Instant>,
@@ -59,24 +59,24 @@ struct Seen {
     loaded: Option<Instant>,
 }
 
-impl Seen {
+impl PeerLatency {
     fn is_slow(&self) -> bool {
         self.slow.is_some_and(|at| at.elapsed() < SLOW)
     }
 }
 
-impl Pace {
-    pub(super) fn new(is_judged: bool) -> Self {
-        Self { is_judged, seen: Mutex::default() }
+impl LatencyTracker {
+    pub(super) fn new(is_enabled: bool) -> Self {
+        Self { is_enabled, seen: Mutex::default() }
     }
 
-    fn of<T>(&self, node: NodeId, then: impl FnOnce(&mut Seen) -> T) -> T {
+    fn of<T>(&self, node: NodeId, then: impl FnOnce(&mut PeerLatency) -> T) -> T {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         then(seen.entry(node).or_default())
     }
 
-    /// An answer took this long.
-    fn took(&self, node: NodeId, time: Duration) {
+    /// Records a reply's latency.
+    fn record_latency(&self, node: NodeId, time: Duration) {
         self.of(node, |seen| {
             if seen.quickest.is_none_or(|(best, at)| time <= best || at.elapsed() > QUICKEST) {
                 seen.quickest = Some((time, Instant::now()));
@@ -84,7 +84,7 @@ impl Pace {
         });
     }
 
-    /// Records that `node` has sent so many `messages`, with `bytes` in total.
+    /// Records that `node` has sent `messages` messages, with `bytes` in total.
     pub(crate) fn note_work(&self, node: NodeId, messages: usize, bytes: usize) {
         let now = Instant::now();
         self.of(node, |seen| {
@@ -98,18 +98,18 @@ impl Pace {
         });
     }
 
-    /// Whether the recent work of `node` explains late answers.
+    /// Returns whether the recent load of `node` explains late replies.
     pub(super) fn is_loaded(&self, node: NodeId) -> bool {
         self.of(node, |seen| seen.loaded.is_some_and(|at| at.elapsed() < LOADED_FOR))
     }
 
-    /// After which time an answer is late.
+    /// Returns the latency above which a reply from `node` is late.
     fn late_after(&self, node: NodeId) -> Duration {
         let quickest = self.of(node, |seen| seen.quickest);
         quickest.map_or(LATE_MIN, |(best, _)| LATE_MIN.max(best * LATE_TIMES))
     }
 
-    /// A node was late while another one was not.
+    /// Records that `node` was late while another node was not.
     fn was_late(&self, node: NodeId) {
         self.of(node, |seen| {
             let late = seen.late.filter(|(_, since)| since.elapsed() < LATE_WITHIN);
@@ -117,16 +117,16 @@ impl Pace {
             seen.late = Some((before + 1, since));
             if before + 1 >= LATE_MAX {
                 if !seen.is_slow() {
-                    tracing::warn!(%node, "a node answers late: the buckets that it owns are taken over as they \
-                        are used; see what its machine is busy with");
+                    tracing::warn!(%node, "a node is slow, so its buckets will be taken over on their next \
+                 use; check the load on its machine");
                 }
                 seen.slow = Some(Instant::now());
             }
         });
     }
 
-    /// Whether a node is to be asked, as it was not a moment ago.
-    fn is_to_be_asked(&self, node: NodeId) -> bool {
+    /// Returns whether a probe of `node` is due, and if so records it.
+    fn is_probe_due(&self, node: NodeId) -> bool {
         self.of(node, |seen| {
             let is_due = seen.asked.is_none_or(|at| at.elapsed() >= ASK_PAUSE);
             if is_due {
@@ -138,28 +138,28 @@ impl Pace {
 }
 
 impl PeerHealth {
-    /// Waits for the answer of `node`. If that takes long, finds out whether the node is slow.
-    pub(crate) async fn watched<T, E>(
+    /// Awaits a reply from `node`. If it is late, probes the node in the background.
+    pub(crate) async fn await_reply<T, E>(
         self: &Arc<Self>,
         node: NodeId,
         answer: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let began = Instant::now();
         let mut answer = pin!(answer);
-        let answered = match timeout(self.pace.late_after(node), &mut answer).await {
+        let answered = match timeout(self.latency.late_after(node), &mut answer).await {
             Ok(answered) => answered,
             Err(_elapsed) => {
-                if self.pace.is_to_be_asked(node) {
+                if self.latency.is_probe_due(node) {
                     let health = self.clone();
                     spawn(async move { health.compare(node).await });
                 }
                 answer.await
             }
         };
-        answered.inspect(|_| self.pace.took(node, began.elapsed()))
+        answered.inspect(|_| self.latency.record_latency(node, began.elapsed()))
     }
 
-    /// Takes note if `node` is late, and another one is not.
+    /// Probes `node` and one other node, and records if only `node` is late.
     async fn compare(&self, node: NodeId) {
         let Some(layout) = self.layouts.current() else { return };
         let mut others = layout.members().keys().filter(|it| **it != node && **it != self.me);
@@ -167,29 +167,29 @@ impl PeerHealth {
             return;
         };
         if let (true, false) = join(self.is_late(node), self.is_late(*other)).await
-            && !self.pace.is_loaded(node)
+            && !self.latency.is_loaded(node)
         {
-            self.pace.was_late(node);
+            self.latency.was_late(node);
         }
     }
 
-    /// Whether `node` is late with an answer that takes it no time.
+    /// Returns whether `node` is late in replying to a trivial request.
     async fn is_late(&self, node: NodeId) -> bool {
-        let (late, began) = (self.pace.late_after(node), Instant::now());
+        let (late, began) = (self.latency.late_after(node), Instant::now());
         // Any bucket will do.
         let answered = self.ask_owner(Bucket(0), node).await.is_ok();
-        let took = began.elapsed();
+        let record_latency = began.elapsed();
         if answered {
-            self.pace.took(node, took);
+            self.latency.record_latency(node, record_latency);
         }
-        took > late
+        record_latency > late
     }
 
-    /// Whether another node answers late, and its load does not explain that.
+    /// Returns whether a peer's replies are late, and its load doesn't explain that.
     pub(crate) fn is_slow(&self, node: NodeId) -> bool {
         node != self.me
-            && self.pace.is_judged
-            && self.pace.of(node, |it| it.is_slow())
-            && !self.pace.is_loaded(node)
+            && self.latency.is_enabled
+            && self.latency.of(node, |it| it.is_slow())
+            && !self.latency.is_loaded(node)
     }
 }

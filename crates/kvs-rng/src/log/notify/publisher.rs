@@ -94,7 +94,7 @@ async fn publish(peers: &PeerHealth, subscriber: NodeId, subscription: &Changed)
     loop {
         let names = to_wire(&subscription.next_names(NAMES_MAX).await);
         let Ok(body) = format::encode(WHAT, &Notification { names }) else { return };
-        if peers.call_patiently(subscriber, NOTIFY, body, CALL_TIMEOUT).await.is_err() {
+        if peers.call_untracked(subscriber, NOTIFY, body, CALL_TIMEOUT).await.is_err() {
             return;
         }
     }

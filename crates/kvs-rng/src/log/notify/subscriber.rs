@@ -145,7 +145,7 @@ impl Subscriber {
 
     async fn send(&self, peer: NodeId, request: &Subscribe) -> Option<bool> {
         let body = format::encode(WHAT, request).ok()?;
-        let reply = self.peers.call_patiently(peer, SUBSCRIBE, body, CALL_TIMEOUT).await.ok()?;
+        let reply = self.peers.call_untracked(peer, SUBSCRIBE, body, CALL_TIMEOUT).await.ok()?;
         format::decode(WHAT, &reply).ok()
     }
 }

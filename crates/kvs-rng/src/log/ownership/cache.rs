@@ -1,4 +1,4 @@
-//! Who was said to own buckets that this node has no part of.
+//! Caches the owners that other nodes have reported.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,10 +9,10 @@ use tokio::time::Instant;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// How long it is remembered.
+/// How long an entry is valid.
 const AGE_MAX: Duration = Duration::from_secs(30);
 
-/// The owners that this node was told of, and when.
+/// The last reported owner of each bucket, with the time of the report.
 #[derive(Default)]
 pub(crate) struct OwnerCache(Mutex<BTreeMap<Bucket, (NodeId, Instant)>>);
 
@@ -21,7 +21,7 @@ impl OwnerCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes note of the owner of a bucket; `None` if that isn't known any more.
+    /// Records a bucket's owner; `None` removes the entry.
     pub(crate) fn note(&self, bucket: Bucket, owner: Option<NodeId>) {
         match owner {
             Some(owner) => self.known().insert(bucket, (owner, Instant::now())),

@@ -1,23 +1,23 @@
-//! News of buckets that this node owns no longer.
+//! Notifies subscribers when this node loses ownership of a bucket.
 
 use tokio::sync::broadcast;
 
 use crate::hash::Bucket;
 
-/// How many of them are kept for a listener that is slow.
-const KEPT: usize = 4_096;
+/// The number of notifications that are buffered for a slow subscriber.
+const CAPACITY: usize = 4_096;
 
-pub(crate) struct Lost(broadcast::Sender<Bucket>);
+pub(crate) struct LostBuckets(broadcast::Sender<Bucket>);
 
-impl Default for Lost {
+impl Default for LostBuckets {
     fn default() -> Self {
-        Self(broadcast::Sender::new(KEPT))
+        Self(broadcast::Sender::new(CAPACITY))
     }
 }
 
-impl Lost {
+impl LostBuckets {
     pub(crate) fn send(&self, bucket: Bucket) {
-        // Nobody may listen.
+        // There may be no subscriber.
         let _ = self.0.send(bucket);
     }
 

@@ -1,4 +1,4 @@
-//! Who owns which bucket.
+//! Finding a bucket's owner, and taking a bucket over.
 
 mod cache;
 mod lost_buckets;
@@ -8,16 +8,16 @@ mod take_over;
 mod unavailable;
 
 use cache::OwnerCache;
-use lost_buckets::Lost;
-use unavailable::Unserved;
+use lost_buckets::LostBuckets;
+use unavailable::UnavailableBuckets;
 
 pub(crate) use owners::Regions;
 pub use owners::{BODY_MAX, Owner, OwnerCallError, Owners, REGION_NAME_MAX, RegionHandler};
 
-/// What this node knows of owners, beside what the logs say.
+/// This node's knowledge of ownership, beyond the state of its logs.
 #[derive(Default)]
 pub(crate) struct Ownership {
     pub(crate) cache: OwnerCache,
-    pub(crate) lost: Lost,
-    unserved: Unserved,
+    pub(crate) lost: LostBuckets,
+    unserved: UnavailableBuckets,
 }

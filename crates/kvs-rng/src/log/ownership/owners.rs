@@ -1,4 +1,4 @@
-//! Who owns an entity, and calls to whoever does: what a layer that routes commands needs.
+//! The interface that a routing layer uses to find an entity's owner and to call it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,22 +16,22 @@ use crate::log::disk::format;
 use crate::log::{CALL, Logs};
 use crate::peers::PeerError;
 
-const WHAT: &str = "call of a region";
-/// Longest name of a region, in bytes.
+const WHAT: &str = "region call";
+/// The maximum length of a region's name, in bytes.
 pub const REGION_NAME_MAX: usize = 255;
-/// Largest body of a call or an answer: a frame with room for what is around it.
+/// The maximum size of a call or reply body. It leaves 1 KiB of a frame for headers.
 pub const BODY_MAX: usize = (32 << 20) - (1 << 10);
 
-/// Who owns an entity at present.
+/// The current owner of an entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// This node does, or is to.
+    /// This node owns it, or should take it over.
     Here,
-    /// That node does, or is to.
+    /// That node owns it, or should take it over.
     At(NodeId),
-    /// None of the nodes that may own it seems to be there.
+    /// No eligible replica appears to be up.
     Nobody {
-        /// For people.
+        /// A human-readable explanation.
         reason: String,
     },
 }
@@ -39,22 +39,20 @@ pub enum Owner {
 /// Routes to the owners of entities.
 #[async_trait]
 pub trait Owners: Send + Sync + 'static {
-    /// Who owns `name`: whoever is known to, if it seems to be there, else the first node of the
-    /// bucket's preference list that does. A guess, never a promise: the owner's log decides.
+    /// Returns the known owner of `name` if it appears to be up, or else the first live node in the bucket's preference
+    /// list. This is only a routing hint: the log decides.
     fn owner(&self, name: &[u8]) -> Owner;
 
-    /// Who owns `name`, asked and not only guessed: if it is to be another node, and that one denies it,
-    /// then this one is to. For a node that others take for the owner: two that take each other for it
-    /// would refuse for ever.
+    /// Like [`owner`](Self::owner), but verifies a remote owner by asking it. If that node denies it, this node becomes
+    /// the candidate. Use it for forwarded commands, so that two nodes can't redirect to each other forever.
     async fn ask(&self, name: &[u8]) -> Owner {
         self.owner(name)
     }
 
-    /// Takes note of who was said to own `name`, when it was refused elsewhere; `None` if that isn't
-    /// known.
+    /// Records the owner of `name` that a redirect reported; `None` if it is unknown.
     fn learn(&self, name: &[u8], owner: Option<NodeId>);
 
-    /// Runs `body` by the handler of `region` at `to`, as a rule another node.
+    /// Calls the handler of `region` with `body` on the node `to`, which is usually a remote one.
     async fn call(
         &self,
         to: NodeId,
@@ -63,44 +61,44 @@ pub trait Owners: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<Vec<u8>, OwnerCallError>;
 
-    /// Has `handler` take the calls of `region`, in place of an earlier one.
+    /// Registers the handler for `region`, replacing any previous one.
     fn on_call(&self, region: &str, handler: Arc<dyn RegionHandler>);
 
-    /// The buckets that this node loses, as it loses them.
+    /// Subscribes to the buckets that this node loses.
     fn lost(&self) -> broadcast::Receiver<Bucket>;
 
-    /// The bucket of a name; `None` before this node is part of a ring.
+    /// Returns the bucket of a name, or `None` before this node has joined a ring.
     fn bucket_of(&self, name: &[u8]) -> Option<Bucket>;
 }
 
-/// Takes the calls of a region.
+/// Handles the calls to a region.
 #[async_trait]
 pub trait RegionHandler: Send + Sync + 'static {
-    /// Answers `body`, which came from the node `from`.
+    /// Returns the reply to `body`, which the node `from` sent.
     async fn call(&self, from: NodeId, body: Vec<u8>) -> Vec<u8>;
 }
 
-/// A call to an owner got no answer.
+/// A call to an owner failed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OwnerCallError {
     /// The node could not be reached, or did not answer.
     #[error(transparent)]
     Peer(#[from] PeerError),
-    /// The node has no handler of this region. Nothing was done.
+    /// The node has no handler for this region. Nothing was executed.
     #[error("{node} has no region {region:?}")]
     NoRegion {
-        /// Who was called.
+        /// The node that was called.
         node: NodeId,
         /// The region's name.
         region: String,
     },
-    /// A name or body is too large, or an answer makes no sense.
+    /// A name or body is too large, or the reply is invalid.
     #[error("{detail}")]
     Message {
-        /// What is wrong.
+        /// A description of the problem.
         detail: String,
-        /// Whether it may have been run.
+        /// Whether the call may have been executed.
         sent: bool,
     },
 }
@@ -114,12 +112,12 @@ struct Request {
 
 /// Version 1.
 #[derive(Serialize, Deserialize)]
-enum Answer {
+enum Reply {
     Done(Bytes),
     NoRegion,
 }
 
-/// Handlers by the names of their regions.
+/// The handlers, by region name.
 #[derive(Default)]
 pub(crate) struct Regions(Mutex<BTreeMap<String, Arc<dyn RegionHandler>>>);
 
@@ -128,7 +126,7 @@ impl Regions {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(region).cloned()
     }
 
-    /// Runs a call of another node.
+    /// Handles a call from another node.
     pub(crate) async fn handle(
         &self,
         from: NodeId,
@@ -136,8 +134,8 @@ impl Regions {
     ) -> Result<Vec<u8>, kvs_core::DbaError> {
         let Request { region, body: Bytes(body) } = format::decode(WHAT, body)?;
         let answer = match self.of(&region) {
-            Some(handler) => Answer::Done(Bytes(handler.call(from, body).await)),
-            None => Answer::NoRegion,
+            Some(handler) => Reply::Done(Bytes(handler.call(from, body).await)),
+            None => Reply::NoRegion,
         };
         format::encode(WHAT, &answer)
     }
@@ -151,10 +149,10 @@ impl Owners for Logs {
             Some(node) if node == self.driver.id => Owner::Here,
             Some(node) => Owner::At(node),
             None if bucket.is_none() => {
-                Owner::Nobody { reason: "this node has no layout of a ring yet".to_owned() }
+                Owner::Nobody { reason: "this node has not joined a ring yet".to_owned() }
             }
             None => {
-                let why = self.driver.participation.why_not();
+                let why = self.driver.participation.unavailable_reason();
                 let why = why.map(|why| format!(", and this node can't be the owner: {why}"));
                 let why = why.unwrap_or_default();
                 Owner::Nobody {
@@ -190,30 +188,31 @@ impl Owners for Logs {
         deadline: Duration,
     ) -> Result<Vec<u8>, OwnerCallError> {
         if region.len() > REGION_NAME_MAX || body.len() > BODY_MAX {
-            let detail =
-                format!("a call has at most {BODY_MAX} bytes and a name of {REGION_NAME_MAX}");
+            let detail = format!(
+                "a call's body is limited to {BODY_MAX} bytes, and its region name to {REGION_NAME_MAX}"
+            );
             return Err(OwnerCallError::Message { detail, sent: false });
         }
         if to == self.driver.id {
-            // Others may take this node for the owner before it does.
+            // Other nodes may consider this node the owner before it does.
             return match self.regions.of(region) {
                 Some(handler) => Ok(handler.call(to, body).await),
                 None => Err(OwnerCallError::NoRegion { node: to, region: region.to_owned() }),
             };
         }
-        let strange = |sent| {
+        let invalid = |sent| {
             move |error: kvs_core::DbaError| OwnerCallError::Message {
                 detail: error.to_string(),
                 sent,
             }
         };
         let request = Request { region: region.to_owned(), body: Bytes(body) };
-        let request = format::encode(WHAT, &request).map_err(strange(false))?;
+        let request = format::encode(WHAT, &request).map_err(invalid(false))?;
         let peers = &self.driver.peers;
-        let answer = peers.watched(to, peers.call_within(to, CALL, request, deadline)).await?;
-        match format::decode(WHAT, &answer).map_err(strange(true))? {
-            Answer::Done(Bytes(body)) => Ok(body),
-            Answer::NoRegion => {
+        let answer = peers.await_reply(to, peers.call_within(to, CALL, request, deadline)).await?;
+        match format::decode(WHAT, &answer).map_err(invalid(true))? {
+            Reply::Done(Bytes(body)) => Ok(body),
+            Reply::NoRegion => {
                 Err(OwnerCallError::NoRegion { node: to, region: region.to_owned() })
             }
         }
@@ -238,10 +237,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_formats_are_held_still() {
+    fn the_formats_are_stable() {
         let request = Request { region: "r".to_owned(), body: Bytes(vec![7, 8]) };
         assert_eq!(format::encode(WHAT, &request).unwrap(), [1, 1, b'r', 2, 7, 8]);
-        assert_eq!(format::encode(WHAT, &Answer::Done(Bytes(vec![9]))).unwrap(), [1, 0, 1, 9]);
-        assert_eq!(format::encode(WHAT, &Answer::NoRegion).unwrap(), [1, 1]);
+        assert_eq!(format::encode(WHAT, &Reply::Done(Bytes(vec![9]))).unwrap(), [1, 0, 1, 9]);
+        assert_eq!(format::encode(WHAT, &Reply::NoRegion).unwrap(), [1, 1]);
     }
 }

@@ -14,23 +14,23 @@ use crate::identity::NodeId;
 use crate::log::bucket::BucketLog;
 use crate::log::driver::Driver;
 
-/// How long the voters are asked until a majority answers.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// The pause between two rounds of questions.
+/// How long to keep asking the voters for a majority.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause between rounds.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Whether a take-over is worth trying.
 pub(super) enum PreVote {
     /// A majority seems reachable, and no owner is known.
     TakeOver,
-    /// This node has answered that it owns the bucket.
+    /// The given node has confirmed that it owns the bucket.
     OwnedBy(NodeId),
     /// Too few voters answer.
     NoMajority,
 }
 
 impl Driver {
-    /// Sends nothing while a majority of the bucket's voters is up and has answered its last call.
+    /// Runs the pre-vote. It sends nothing if a majority of the voters is up and answered its last call.
     pub(super) async fn pre_vote(&self, bucket: &BucketLog) -> PreVote {
         let began = Instant::now();
         loop {
@@ -50,7 +50,7 @@ impl Driver {
             if voters.majority(|node| node == self.id || answers.contains_key(&node)) {
                 return PreVote::TakeOver;
             }
-            if began.elapsed() >= PATIENCE {
+            if began.elapsed() >= TIMEOUT {
                 return PreVote::NoMajority;
             }
             sleep(PAUSE).await;

@@ -1,4 +1,4 @@
-//! Who owns a bucket, and becoming its owner.
+//! Determines a bucket's owner, and takes the bucket over if it has none.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,26 +10,26 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::pre_vote::PreVote;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
-use crate::log::bucket::{Answer, BucketLog, Role};
+use crate::log::bucket::{BucketLog, Completion, Role};
 use crate::log::core::Event;
 use crate::log::disk::format;
-use crate::log::driver::{Driver, about};
+use crate::log::driver::{Driver, jitter};
 use crate::log::entry::Epoch;
 use crate::log::error;
 use crate::log::network::OWNER_QUESTION;
 
-/// The pause after a take-over that failed.
+/// The backoff after a failed take-over.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long it counts what a node has said of whether it owns a bucket.
-const FRESH: Duration = Duration::from_millis(200);
-/// How long a bucket stays that was taken from a slow owner, even if the next one seems to be slow, too.
-const REST: Duration = Duration::from_secs(60);
+/// How long the result of an ownership probe is reused.
+const PROBE_TTL: Duration = Duration::from_millis(200);
+/// How long a bucket that was taken from a slow owner stays put, even if its next owner seems slow too.
+const COOLDOWN: Duration = Duration::from_secs(60);
 
 impl Driver {
-    /// The log of the bucket that a name is in.
+    /// Returns the log of the bucket that contains `name`.
     pub(crate) async fn bucket_of(self: &Arc<Self>, name: &[u8]) -> Result<Arc<BucketLog>> {
         let Some(layout) = self.layouts.current() else {
-            return Err(error::elsewhere("it has no layout of a ring yet"));
+            return Err(error::unavailable("it has not joined a ring yet"));
         };
         let bucket = layout.bucket_of(name);
         if !layout.replicas(bucket).contains(&self.id) {
@@ -38,21 +38,21 @@ impl Driver {
         self.bucket_in(&layout, bucket).await
     }
 
-    /// The log of the bucket that a name is in and its epoch, if [`bucket_of`](Self::bucket_of) and [`own`](Self::own) would
-    /// give them at once.
+    /// Returns the log and epoch for `name` if [`bucket_of`](Self::bucket_of) and [`own`](Self::own) would succeed
+    /// without waiting.
     pub(crate) fn owned(&self, name: &[u8]) -> Option<(Arc<BucketLog>, Epoch)> {
         let layout = self.layouts.current()?;
         let id = layout.bucket_of(name);
         let is_replica = layout.replicas(id).contains(&self.id);
         let bucket = self.buckets.get(id).filter(|_| is_replica)?;
-        if self.participation.freeze.is_on() || self.participation.why_not().is_some() {
+        if self.participation.freeze.is_on() || self.participation.unavailable_reason().is_some() {
             return None;
         }
         let epoch = bucket.now().serving()?;
         Some((bucket, epoch))
     }
 
-    /// Who owns the bucket by what its log here says, if that is another node.
+    /// Returns the bucket's owner according to the local log, if that is another node.
     pub(crate) fn other_owner(&self, bucket: &BucketLog) -> Option<NodeId> {
         let state = bucket.lock();
         let promised = state.core.log().promised;
@@ -64,7 +64,7 @@ impl Driver {
         (owner != self.id && state.voters.votes(owner)).then_some(owner)
     }
 
-    /// Who most likely owns a bucket, and seems to be up; `None` if nobody who may own it is.
+    /// Returns the most likely live owner of a bucket, or `None` if no eligible replica is up.
     pub(crate) fn likely_owner(&self, bucket: Bucket) -> Option<NodeId> {
         let opened = self.buckets.get(bucket);
         if let Some(opened) = &opened
@@ -75,27 +75,26 @@ impl Driver {
         }
         let layout = self.layouts.current()?;
         let replicas = layout.replicas(bucket);
-        let heard = self.ownership.cache.of(bucket).filter(|owner| replicas.contains(owner));
-        let known = heard.or_else(|| self.other_owner(opened.as_ref()?));
+        let cached = self.ownership.cache.of(bucket).filter(|owner| replicas.contains(owner));
+        let known = cached.or_else(|| self.other_owner(opened.as_ref()?));
         let mut likely = known.into_iter().chain(replicas.iter().copied());
         let first = likely.find(|node| self.seems_up(*node))?;
-        if !self.is_left(first, opened.as_deref()) {
+        if !self.is_slow_owner(first, opened.as_deref()) {
             return Some(first);
         }
-        // This node rather than another one, which may not take the owner for slow; unless it has missed too much.
+        // Prefer this node unless it is too far behind, since another replica may not consider the owner slow.
         let may_own = opened.is_none_or(|bucket| bucket.lock().holder.is_none());
         let here = replicas.iter().filter(|node| **node == self.id);
         let mut others = here.chain(replicas).copied().filter(|node| may_own || *node != self.id);
-        others.find(|node| self.seems_up(*node) && !self.is_left(*node, None)).or(Some(first))
+        others.find(|node| self.seems_up(*node) && !self.is_slow_owner(*node, None)).or(Some(first))
     }
 
-    /// Owns the bucket: at once if it does, else once a majority has promised. Says under which epoch.
+    /// Returns this node's epoch as the bucket's owner, taking the bucket over first if necessary.
     ///
     /// # Errors
-    /// `NotOwner` if another node that is there owns it; `Quorum` if no majority promises in time, or none seems
-    /// to be up after a try;
-    /// `Ring`, may be retried, if this node takes no part at present.
-    /// Nothing has changed that anybody was told of.
+    /// `NotOwner` if another live node owns the bucket. `Quorum` if no majority promises in time, or none appears to be
+    /// up after one attempt. A retryable `Ring` error if this node is not participating. No acknowledged state has
+    /// changed.
     pub(crate) async fn try_own(
         self: &Arc<Self>,
         bucket: &mut Arc<BucketLog>,
@@ -124,7 +123,7 @@ impl Driver {
                     continue;
                 }
                 Role::Replica { refused_by } => {
-                    // The log doesn't know a successor whose messages don't arrive here.
+                    // The log doesn't know a successor whose messages never arrive here.
                     let successor = refused_by.map(|by| by.node).filter(|node| *node != self.id);
                     if let Some(owner) = self.other_owner(bucket).or(successor) {
                         let owns = timeout_at(until, self.owns(bucket, owner));
@@ -136,7 +135,7 @@ impl Driver {
                         if !bucket.lock().voters.majority(|node| self.seems_up(node)) {
                             return Err(no_majority(bucket));
                         }
-                        sleep(about(&self.env, PAUSE)).await;
+                        sleep(jitter(&self.env, PAUSE)).await;
                     }
                     match timeout_at(until, self.pre_vote(bucket)).await {
                         Ok(PreVote::TakeOver) if Instant::now() < until => self.take_over(bucket),
@@ -151,11 +150,11 @@ impl Driver {
         }
     }
 
-    /// Has a majority confirm that this node owns the bucket; all replicas hear of it.
+    /// Asks a majority to confirm this node's ownership. The round goes to all replicas.
     pub(crate) fn confirm(
         self: &Arc<Self>,
         bucket: &Arc<BucketLog>,
-    ) -> oneshot::Receiver<Result<Answer, Outcome>> {
+    ) -> oneshot::Receiver<Result<Completion, Outcome>> {
         let mut state = bucket.lock();
         let (ticket, outcome) = state.wait(0);
         let event = Event::Confirm { ticket, upto: 0 };
@@ -164,7 +163,8 @@ impl Driver {
     }
 
     fn take_over(self: &Arc<Self>, bucket: &Arc<BucketLog>) {
-        let is_taken = self.other_owner(bucket).is_some_and(|owner| self.is_left(owner, None));
+        let is_taken =
+            self.other_owner(bucket).is_some_and(|owner| self.is_slow_owner(owner, None));
         let mut state = bucket.lock();
         if !matches!(bucket.now().role, Role::Replica { .. }) {
             return;
@@ -177,23 +177,25 @@ impl Driver {
         self.step_locked(bucket, &mut state, Event::TakeOver, Vec::new());
     }
 
-    /// Whether `node` seems to be there, by gossip and by what calls have shown; and if it is this one,
-    /// whether it takes part.
+    /// Returns whether `node` appears to be up, according to gossip and recent calls. For this node, returns whether it
+    /// is participating.
     pub(crate) fn seems_up(&self, node: NodeId) -> bool {
         if node == self.id {
-            return self.participation.why_not().is_none();
+            return self.participation.unavailable_reason().is_none();
         }
         self.peers.seems_up(node)
     }
 
-    /// Whether a bucket is to be taken from `node`, which is slow; `bucket` is its log here, if it is open.
-    fn is_left(&self, node: NodeId, bucket: Option<&BucketLog>) -> bool {
-        let rests = |bucket: &BucketLog| bucket.lock().taken.is_some_and(|at| at.elapsed() < REST);
-        self.peers.is_slow(node) && !bucket.is_some_and(rests)
+    /// Returns whether a bucket should be taken from `node` because it is slow. `bucket` is the local log, if it is
+    /// open.
+    fn is_slow_owner(&self, node: NodeId, bucket: Option<&BucketLog>) -> bool {
+        let is_cooling_down =
+            |bucket: &BucketLog| bucket.lock().taken.is_some_and(|at| at.elapsed() < COOLDOWN);
+        self.peers.is_slow(node) && !bucket.is_some_and(is_cooling_down)
     }
 
-    /// Whether `node` is there and says that it owns the bucket, or is about to; or whether it has to, since
-    /// this node has missed too much. Many who want to know at the same time share one call.
+    /// Returns whether `node` is up and claims to own the bucket or to be taking it over, or whether this node is too
+    /// far behind and must defer to it. Concurrent callers share one probe.
     pub(crate) async fn owns(&self, bucket: &BucketLog, node: NodeId) -> bool {
         if !self.seems_up(node) {
             return false;
@@ -201,28 +203,28 @@ impl Driver {
         if bucket.lock().holder == Some(node) {
             return true;
         }
-        if self.is_left(node, Some(bucket)) {
+        if self.is_slow_owner(node, Some(bucket)) {
             return false;
         }
-        let mut said = bucket.said.lock().await;
-        if let Some((who, at, owns)) = *said
-            && who == node
-            && at.elapsed() < FRESH
+        let mut last_probe = bucket.last_probe.lock().await;
+        if let Some((probed, at, owns)) = *last_probe
+            && probed == node
+            && at.elapsed() < PROBE_TTL
         {
             return owns;
         }
         let asked = self.peers.ask_owner(bucket.id, node);
-        let owns = self.peers.watched(node, asked).await.unwrap_or(false);
-        *said = Some((node, Instant::now(), owns));
+        let owns = self.peers.await_reply(node, asked).await.unwrap_or(false);
+        *last_probe = Some((node, Instant::now(), owns));
         owns
     }
 
-    /// Answers that of another node.
+    /// Handles another node's ownership probe.
     pub(crate) fn handle_owns(&self, body: &[u8]) -> Result<Vec<u8>> {
         let bucket = self.buckets.get(Bucket(format::decode(OWNER_QUESTION, body)?));
         let owns = bucket
             .is_some_and(|it| matches!(it.now().role, Role::Serving { .. } | Role::Trying))
-            && self.participation.why_not().is_none()
+            && self.participation.unavailable_reason().is_none()
             && !self.participation.is_isolated();
         format::encode(OWNER_QUESTION, &owns)
     }

@@ -1,7 +1,7 @@
-//! Buckets that somebody wanted to use, and nobody could be made to own.
+//! Tracks buckets for which a command found no owner.
 //!
-//! Whoever looks after the node is told of them, and may send no commands here any more because of that.
-//! So it is tried again without any.
+//! Such buckets make the node unready, so a load balancer may stop sending it commands. The node therefore retries the
+//! take-over without waiting for one.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,24 +15,24 @@ use crate::log::bucket::BucketLog;
 use crate::log::driver::Driver;
 use crate::log::entry::Epoch;
 
-/// Most that are tried at a time.
+/// The maximum number of buckets per retry.
 const RETRIED_MAX: usize = 64;
 
-/// Those that this node knows of.
+/// The buckets whose last take-over found no majority.
 #[derive(Default)]
-pub(crate) struct Unserved(Mutex<BTreeSet<Bucket>>);
+pub(crate) struct UnavailableBuckets(Mutex<BTreeSet<Bucket>>);
 
-impl Unserved {
+impl UnavailableBuckets {
     fn known(&self) -> MutexGuard<'_, BTreeSet<Bucket>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Driver {
-    /// [Owns](Self::try_own) the bucket, and takes note if nobody does.
+    /// Like [`try_own`](Self::try_own), and records the bucket if it ends up without an owner.
     ///
     /// # Errors
-    /// The same.
+    /// Those of `try_own`.
     pub(crate) async fn own(
         self: &Arc<Self>,
         bucket: &mut Arc<BucketLog>,
@@ -54,23 +54,23 @@ impl Driver {
 }
 
 impl Logs {
-    /// How many buckets nobody owned when they were last wanted here.
+    /// Returns the number of buckets that had no owner when this node last needed one.
     pub fn buckets_unserved(&self) -> usize {
         self.driver.ownership.unserved.known().len()
     }
 
-    /// Tries to have these owned, some of them at a time.
+    /// Retries the take-over of a batch of these buckets.
     pub async fn retry_unserved(&self) {
         let buckets: Vec<Bucket> = {
             let mut known = self.driver.ownership.unserved.known();
             if let Some(layout) = self.driver.layouts.current() {
-                // Those that have moved away are for others to look after.
+                // Drop the buckets that have moved to other nodes.
                 known.retain(|bucket| layout.is_holder(*bucket, self.driver.id));
             }
             known.iter().copied().take(RETRIED_MAX).collect()
         };
         if !buckets.is_empty() {
-            self.driver.settle(&buckets).await;
+            self.driver.activate(&buckets).await;
         }
     }
 }

@@ -1,10 +1,9 @@
-//! A node whose disk takes no writes, as a full one.
+//! Handles a disk that rejects writes, for example because it is full.
 //!
-//! It can neither own a bucket nor be one of a majority. But it is up, and others would go on asking it
-//! for what it owned. So for a moment after each write that failed it takes no part: it answers no
-//! messages of logs, names other owners, and tells the replicas of what it could not write. They take it
-//! for a node that is out of reach, and go on without it. After that moment the next write shows whether
-//! it is over.
+//! Such a node can neither own a bucket nor count towards a majority. But gossip reports it as up, so other nodes would
+//! keep routing commands to it. After each failed write it therefore briefly stops participating: it rejects log
+//! messages, redirects commands, and notifies the replicas of the affected buckets. They treat it as unreachable and
+//! continue without it. After the pause, the next write shows whether the disk has recovered.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,42 +11,42 @@ use std::time::Duration;
 use kvs_core::DbaError;
 use tokio::time::Instant;
 
-/// How long after a failed write this node takes no part.
+/// How long the node stops participating after a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What the last write of the logs ended with.
+/// The error of the last log write, if it failed.
 #[derive(Default)]
-pub(crate) struct Failing(Mutex<Option<Failed>>);
+pub(crate) struct DiskFailure(Mutex<Option<Failed>>);
 
 struct Failed {
     at: Instant,
     why: String,
 }
 
-impl Failing {
+impl DiskFailure {
     fn last(&self) -> MutexGuard<'_, Option<Failed>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What a write has failed with a moment ago, if none was done since.
+    /// Returns the error if the last write failed less than [`PAUSE`] ago.
     pub(crate) fn why(&self) -> Option<String> {
         let last = self.last();
         let failed = last.as_ref().filter(|failed| failed.at.elapsed() < PAUSE)?;
         Some(failed.why.clone())
     }
 
-    /// A write of the logs was done.
+    /// Records a successful write.
     pub(crate) fn written(&self) {
         if self.last().take().is_some() {
-            tracing::info!("the logs of this node are written again");
+            tracing::info!("this node can write its logs again");
         }
     }
 
-    /// A write of the logs was not.
+    /// Records a failed write.
     pub(crate) fn not_written(&self, error: &DbaError) {
         let failed = Failed { at: Instant::now(), why: error.to_string() };
         if self.last().replace(failed).is_none() {
-            tracing::error!(%error, "the logs of this node can't be written; others own their buckets meanwhile");
+            tracing::error!(%error, "this node can't write its logs; other replicas will take over its buckets");
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Holding commands back for a moment, at a node that has no entities yet.
+//! Briefly blocks commands on a node that has no entities yet.
 //!
-//! The replicas of a bucket may change abruptly only while its log is empty everywhere: then nothing was
-//! ever committed, and whoever has a majority afterwards has all there is.
+//! A bucket's replicas may change in one step only while its log is empty everywhere. Nothing has been committed then,
+//! so any later majority has the complete state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,32 +14,32 @@ use crate::log::disk::{format, rows};
 use crate::log::driver::Driver;
 
 impl Logs {
-    /// Whether this node has no entry and no row of any entity; if so, it takes no commands and no
-    /// messages of logs for `time`, or until [`release`](Self::release). Promises that it has made don't
-    /// count. For changes of the layout that commands must not slip into.
+    /// Returns whether this node has no log entries and no entity rows; promises don't count. If so, it rejects
+    /// commands and log messages for `time` or until [`release`](Self::release), so that none slips in before a layout
+    /// change.
     ///
-    /// Costs a read for each thousand buckets that were ever used.
+    /// This costs one read per thousand buckets that were ever used.
     pub async fn hold_if_empty(&self, time: Duration) -> Result<bool> {
         self.driver.participation.freeze.begin_if(time, self.driver.is_empty()).await
     }
 
-    /// Whether commands are [held back](Self::hold_if_empty) at present.
+    /// Returns whether commands are currently [blocked](Self::hold_if_empty).
     pub(crate) fn is_held(&self) -> bool {
         self.driver.participation.freeze.is_on()
     }
 
-    /// Lets commands go on.
+    /// Unblocks commands.
     pub fn release(&self) {
         self.driver.participation.freeze.end();
     }
 }
 
 impl Driver {
-    /// Whether no bucket has an entry or a row. Those in memory that have none end, as in a crash, so
-    /// that nothing comes of what is under way there.
+    /// Returns whether no bucket has an entry or a row. Discards the empty in-memory logs, as a crash would, so that
+    /// their in-flight operations can't complete.
     async fn is_empty(&self) -> Result<bool> {
         for bucket in self.buckets.all() {
-            if !self.ends_if_empty(&bucket) {
+            if !self.discard_if_empty(&bucket) {
                 return Ok(false);
             }
         }
@@ -48,11 +48,11 @@ impl Driver {
             && format::heads(&self.rows).await?.iter().all(|(_, head)| head.is_empty()))
     }
 
-    fn ends_if_empty(&self, bucket: &Arc<BucketLog>) -> bool {
+    fn discard_if_empty(&self, bucket: &Arc<BucketLog>) -> bool {
         let mut state = bucket.lock();
         let is_empty = state.core.log().is_empty();
         if is_empty {
-            self.give_up_locked(bucket, &mut state);
+            self.discard_locked(bucket, &mut state);
         }
         is_empty
     }

@@ -1,8 +1,7 @@
-//! Time for leases, and what of them outlasts a start.
+//! The clock for read leases, and the state that lets them survive a restart.
 //!
-//! A node that is started again has forgotten what leases it has granted, but not for how long it may
-//! have: that is on disk before the first is granted. It is bound for that long, whatever its setting is
-//! by now.
+//! A restarted node has forgotten which leases it granted, but it persisted their duration before granting the first.
+//! It assumes that a lease is outstanding for that long, whatever its current setting.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,20 +14,20 @@ use tokio::time::sleep;
 
 use crate::log::disk::format;
 
-const WHAT: &str = "lease of a node";
+const WHAT: &str = "lease duration";
 
-/// A node's leases.
+/// A node's lease settings.
 pub(crate) struct Leases {
     clock: Arc<dyn Clock>,
     lease: Duration,
-    /// Until when it may be bound by leases that it has granted and forgotten.
+    /// The time until which forgotten leases may be outstanding.
     bound: Mutex<Duration>,
-    /// Notes that leases are shorter than they were, once the longer ones have run out.
+    /// Persists a shorter duration once the earlier, longer leases have expired.
     _shortening: Option<Background>,
 }
 
 impl Leases {
-    /// Those of a node that grants leases of `lease`, or none if that is zero.
+    /// Loads the state of a node that grants leases of duration `lease`, or none if that is zero.
     pub(crate) async fn open(
         store: &Store,
         lease: Duration,
@@ -45,7 +44,7 @@ impl Leases {
             Background::run(async move {
                 sleep(before).await;
                 if let Err(error) = write(&synced, lease).await {
-                    tracing::warn!(%error, "that leases are shorter now could not be noted");
+                    tracing::warn!(%error, "could not persist the shorter lease duration");
                 }
             })
         });
@@ -53,18 +52,18 @@ impl Leases {
         Ok(Self { clock, lease, bound: Mutex::new(bound), _shortening: shortening })
     }
 
-    /// The time, if anything depends on it.
+    /// Returns the time since boot, or `None` if leases are not in use.
     pub(crate) fn now(&self) -> Option<Duration> {
         let is_used = !self.lease.is_zero() || !self.bound().is_zero();
         is_used.then(|| self.clock.since_boot())
     }
 
-    /// Until when a core that is opened now may be bound.
+    /// Returns the time until which a newly opened core must assume an outstanding lease.
     pub(crate) fn bound(&self) -> Duration {
         *self.bound.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What a core knew of leases is lost.
+    /// Records that a core was discarded, along with its knowledge of leases.
     pub(crate) fn forgot(&self) {
         if let Some(now) = self.now() {
             let mut bound = self.bound.lock().unwrap_or_else(PoisonError::into_inner);

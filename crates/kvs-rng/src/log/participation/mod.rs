@@ -1,8 +1,7 @@
-//! Whether a node takes part in logs.
+//! The conditions that keep a node from participating in the logs.
 //!
-//! One that doesn't is up all the same, and others would go on asking it for buckets. So it owns none, names
-//! other owners to who asks it, and refuses what logs say to each other: the others take it for out of reach, and
-//! go on without it.
+//! Gossip still reports such a node as up, so other nodes would keep routing commands to it. It therefore owns no
+//! buckets, redirects commands and rejects log messages. The others treat it as unreachable and continue without it.
 
 mod disk_failure;
 mod freeze;
@@ -16,37 +15,37 @@ use kvs_core::Result;
 use crate::bucket_store::WriteFreeze;
 use crate::log::{Logs, error};
 
-pub(crate) use disk_failure::Failing;
+pub(crate) use disk_failure::DiskFailure;
 pub(crate) use leases::Leases;
 
-const ENDS: &str = "it is about to end";
-const UNSOUND: &str = "its data folder is an old copy, or has lost writes unnoticed; start it again, and if that \
-                       doesn't help, on an empty folder";
+const SHUTTING_DOWN: &str = "it is shutting down";
+const STALE_DIRECTORY: &str = "its data directory is a stale copy, or has silently lost writes; restart it, and if that \
+                 doesn't help, restart it on an empty directory";
 
-/// What keeps a node from taking part.
+/// The current reasons for not participating.
 pub(crate) struct Participation {
     is_sound: Box<dyn Fn() -> bool + Send + Sync>,
     is_closed: AtomicBool,
     is_isolated: AtomicBool,
-    pub(crate) failing: Failing,
-    /// No bucket is used while it is on.
+    pub(crate) failing: DiskFailure,
+    /// Blocks all buckets while it is active.
     pub(crate) freeze: WriteFreeze,
 }
 
 impl Participation {
-    /// That of a node whose data folder is what it last left as long as `is_sound` says so.
+    /// `is_sound` returns whether the data directory is as the node left it.
     pub(crate) fn new(is_sound: Box<dyn Fn() -> bool + Send + Sync>) -> Self {
         let is_closed = AtomicBool::new(false);
         Self {
             is_sound,
             is_closed,
             is_isolated: AtomicBool::new(false),
-            failing: Failing::default(),
+            failing: DiskFailure::default(),
             freeze: WriteFreeze::default(),
         }
     }
 
-    /// Ends it for good.
+    /// Stops participating permanently.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Ordering::Release);
     }
@@ -64,22 +63,22 @@ impl Participation {
         (self.is_sound)()
     }
 
-    /// Why this node takes no part in any log at present, if it doesn't.
-    pub(crate) fn why_not(&self) -> Option<String> {
+    /// Returns why this node is not participating at the moment, if it isn't.
+    pub(crate) fn unavailable_reason(&self) -> Option<String> {
         self.is_over().map(str::to_owned).or_else(|| self.failing.why())
     }
 
-    /// Refuses if this node takes no part at present.
+    /// Fails if this node is not participating at the moment.
     pub(crate) fn check(&self) -> Result<()> {
-        self.why_not().map_or(Ok(()), |why| Err(error::elsewhere(&why)))
+        self.unavailable_reason().map_or(Ok(()), |why| Err(error::unavailable(&why)))
     }
 
-    /// Why this node takes no part before it is started again, if so; then nobody reads its logs either.
+    /// Returns why this node can't participate until it restarts, if it can't. Its logs aren't read then either.
     pub(crate) fn is_over(&self) -> Option<&'static str> {
         if self.is_closed() {
-            Some(ENDS)
+            Some(SHUTTING_DOWN)
         } else if !self.is_sound() {
-            Some(UNSOUND)
+            Some(STALE_DIRECTORY)
         } else {
             None
         }
@@ -87,18 +86,19 @@ impl Participation {
 }
 
 impl Logs {
-    /// Notes whether this node can connect to none of the members that are up. Other nodes may still reach it, but it can't
-    /// commit. So it refuses the commands that they forward, and they take over its buckets. It still votes.
+    /// Records whether this node can connect to none of the live members. Other nodes may still reach it, but it can't
+    /// commit. So it rejects the commands that they forward, and they take over its buckets. It still votes.
     pub(crate) fn set_isolated(&self, is_isolated: bool) {
         self.driver.participation.is_isolated.store(is_isolated, Ordering::Relaxed);
     }
 
-    /// Whether the last write of the logs failed a moment ago.
+    /// Returns whether a log write failed within the last second.
     pub fn is_failing(&self) -> bool {
         self.driver.participation.failing.why().is_some()
     }
 
-    /// Whether this node takes part in logs at all: not with a data folder that isn't what it last left.
+    /// Returns whether this node participates in the logs at all. It doesn't if its data directory is stale or has lost
+    /// writes.
     pub fn take_part(&self) -> bool {
         self.driver.participation.is_sound()
     }

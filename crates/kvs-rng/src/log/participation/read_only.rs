@@ -1,4 +1,4 @@
-//! Refusing commands that write while somebody [saves](crate::layout::Saver) the ring.
+//! Rejects write commands while a [backup](crate::layout::Saver) blocks writes.
 
 use std::time::Duration;
 
@@ -9,20 +9,20 @@ use crate::identity::NodeId;
 use crate::log::driver::Driver;
 use crate::log::{Logs, error};
 
-/// How often it is looked whether commands have an outcome.
+/// How often to poll for in-flight commands.
 const PAUSE: Duration = Duration::from_millis(5);
 
 impl Driver {
-    /// Refuses if the ring takes no writes at present. To be asked under the lock of the bucket that is written to.
+    /// Fails if a backup blocks writes. The caller must hold the lock of the bucket that it writes to.
     pub(crate) fn check_writes(&self) -> Result<()> {
         let layout = self.layouts.current();
         match layout.as_ref().and_then(|layout| layout.saver()) {
-            Some(saver) => Err(error::saved(saver)),
+            Some(saver) => Err(error::writes_blocked(saver)),
             None => Ok(()),
         }
     }
 
-    /// Whether a node is to own nothing at present: it may not know that nothing is to be written.
+    /// Returns whether a node must not own buckets, because it was down when the backup started and may not know of it.
     pub(crate) fn is_absent(&self, node: NodeId) -> bool {
         let layout = self.layouts.current();
         let saver = layout.as_ref().and_then(|layout| layout.saver());
@@ -31,7 +31,7 @@ impl Driver {
 }
 
 impl Logs {
-    /// Waits until it is known what came of the commands that this node was handed before.
+    /// Waits until all commands that were submitted on this node have an outcome.
     pub(crate) async fn outcomes_known(&self) {
         for bucket in self.driver.buckets.all() {
             let next = bucket.lock().next_ticket;

@@ -1,8 +1,9 @@
 //! Brings this node's logs up to date without waiting for a command.
 //!
-//! An owner sends each replica what it lacks, but an idle bucket may have no owner. So a node goes through the logs that
-//! are [behind](super::lag) or [in doubt](super::data_loss), and asks the other replicas what they hold. If nothing was ever
-//! committed, the log is up to date. Otherwise the node asks a replica to own the bucket and to contact all replicas.
+//! An owner sends each replica what it lacks, but an idle bucket may have no owner. So a node goes through the logs
+//! that are [behind](super::lag) or [in doubt](super::data_loss), and asks the other replicas whether theirs are empty.
+//! If nothing was ever committed, the log is up to date. Otherwise the node asks a replica to *activate* the bucket: to
+//! own it and contact all its replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,26 +14,26 @@ use kvs_core::Result;
 use kvs_core::env::Background;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::inventory::{Held, WHAT, decode, encode};
+use super::inventory::{LogContents, WHAT, decode, encode};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::log::core::Event;
 use crate::log::disk::format;
-use crate::log::driver::{Driver, about};
+use crate::log::driver::{Driver, jitter};
 use crate::log::{HOLDS, Logs, SETTLE};
 
-/// Most buckets that are to be owned at a time.
-const SETTLE_MAX: usize = 64;
-/// How long that may take.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long it is tried to own a bucket and confirm that.
-const SETTLE_TIME: Duration = Duration::from_secs(3);
-/// How often that is tried.
-const SETTLE_TRIES: usize = 3;
+/// The maximum number of buckets in one activation request.
+const ACTIVATE_MAX: usize = 64;
+/// The timeout of that request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time limit for taking over a bucket and confirming the ownership.
+const ACTIVATE_TIME: Duration = Duration::from_secs(3);
+/// The number of attempts within that limit.
+const ACTIVATE_ATTEMPTS: usize = 3;
 /// How often to check whether any log needs to catch up.
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// Pauses between rounds: doubled up to the longest, and the shortest again once there was progress.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The bounds of the exponential backoff between rounds. Progress resets it.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// The longest pause while the node's readiness depends on the next round.
@@ -41,15 +42,15 @@ const PAUSE_RETURNING: Duration = Duration::from_millis(400);
 /// nothing to a current replica while they hold a lease.
 const SILENT_ROUNDS: usize = 10;
 
-/// What others said of a bucket.
+/// The other replicas' replies for one bucket.
 #[derive(Default)]
-struct Said {
-    answers: BTreeMap<NodeId, Held>,
+struct Replies {
+    answers: BTreeMap<NodeId, LogContents>,
 }
 
-impl Said {
-    fn is_held(&self) -> bool {
-        self.answers.values().any(|held| *held > Held::Nothing)
+impl Replies {
+    fn has_entries(&self) -> bool {
+        self.answers.values().any(|contents| *contents > LogContents::Empty)
     }
 }
 
@@ -67,8 +68,8 @@ impl Logs {
         self.catch_up()
     }
 
-    /// How many of this node's buckets may have lost something that this node, or the one whose place
-    /// it took, had acknowledged. They count for a take-over only if all replicas take part.
+    /// Returns the number of buckets that may have lost entries which this node or its predecessor acknowledged. Their
+    /// promises count only if all replicas take part in a take-over.
     pub fn buckets_in_doubt(&self) -> usize {
         self.driver.in_doubt().map_or(0, |buckets| buckets.len())
     }
@@ -80,13 +81,13 @@ impl Driver {
         loop {
             let left = if self.participation.is_over().is_none() { self.stale() } else { None };
             let Some(left) = left else {
-                sleep(LOOK_INTERVAL).await;
+                sleep(CHECK_INTERVAL).await;
                 continue;
             };
             had_doubts = self.report_doubts(had_doubts).await;
             if left.is_empty() {
                 (pause, round) = (PAUSE_MIN, 0);
-                sleep(LOOK_INTERVAL).await;
+                sleep(CHECK_INTERVAL).await;
                 continue;
             }
             self.catch_up_once(&left, round).await;
@@ -97,7 +98,7 @@ impl Driver {
             } else {
                 tracing::debug!(node = %self.id, buckets = after, "no log has caught up in this round");
             }
-            sleep(about(&self.env, pause)).await;
+            sleep(jitter(&self.env, pause)).await;
             let longest = if self.lag.is_returning() { PAUSE_RETURNING } else { PAUSE_MAX };
             pause = (pause * 2).min(longest);
         }
@@ -108,26 +109,26 @@ impl Driver {
         let Some(buckets) = self.in_doubt().map(|buckets| buckets.len()) else { return had_doubts };
         if buckets == 0 {
             if let Err(error) = self.buckets.doubts.end().await {
-                tracing::warn!(node = %self.id, %error, "that all logs are up to date could not be recorded");
+                tracing::warn!(node = %self.id, %error, "could not record that all logs are up to date");
             }
             if had_doubts {
                 tracing::info!(node = %self.id, "all logs are up to date");
             }
         } else if !had_doubts {
             tracing::info!(node = %self.id, buckets,
-                "logs of entities may have lost something: bringing them up to date");
+                "entity logs may have lost entries; recovering them from the other replicas");
         }
         buckets > 0
     }
 
-    /// The buckets that are behind or in doubt; `None` while this node is no member of the ring it knows.
+    /// Returns the buckets that are behind or in doubt, or `None` if this node is not a member.
     fn stale(&self) -> Option<Vec<Bucket>> {
         let mut stale = BTreeSet::from_iter(self.in_doubt()?);
         stale.extend(self.behind(&*self.layouts.current()?));
         Some(stale.into_iter().collect())
     }
 
-    /// The buckets of this node that are in doubt; `None` while it is no member of the ring it knows.
+    /// Returns the buckets that are in doubt, or `None` if this node is not a member.
     fn in_doubt(&self) -> Option<Vec<Bucket>> {
         let layout = self.layouts.current()?;
         layout.member(self.id)?;
@@ -139,73 +140,81 @@ impl Driver {
         Some(ours.filter(|bucket| self.buckets.doubts.is_in_doubt(*bucket)).collect())
     }
 
-    /// One round. It asks a bucket's owner if there is one, and otherwise the replicas in the order of preference, so
-    /// that nodes which start together choose alike. Each round without progress moves on to the next replica.
+    /// Runs one round. It asks a bucket's owner if there is one, and otherwise the replicas in preference order, so
+    /// that nodes which start together choose the same one. Each round without progress moves on to the next replica.
     async fn catch_up_once(self: &Arc<Self>, buckets: &[Bucket], round: usize) {
         let Some(layout) = self.layouts.current() else { return };
-        let said = self.ask_all(buckets, &layout).await;
-        let mut settling: BTreeMap<NodeId, Vec<Bucket>> = BTreeMap::new();
+        let replies = self.ask_all(buckets, &layout).await;
+        let mut requests: BTreeMap<NodeId, Vec<Bucket>> = BTreeMap::new();
         for id in buckets {
             let replicas = layout.replicas(*id);
-            let Some(said) = said.get(id) else { continue };
+            let Some(replies) = replies.get(id) else { continue };
             // A replica in doubt counts only if all replicas take part.
             let is_in_doubt = self.buckets.doubts.is_in_doubt(*id);
-            let is_complete = said.answers.len() + 1 >= replicas.len();
-            let votes = said.answers.len() + usize::from(!is_in_doubt);
-            let is_enough =
-                is_complete || votes * 2 > replicas.len() && (said.is_held() || !is_in_doubt);
+            let is_complete = replies.answers.len() + 1 >= replicas.len();
+            let votes = replies.answers.len() + usize::from(!is_in_doubt);
+            let is_enough = is_complete
+                || votes * 2 > replicas.len() && (replies.has_entries() || !is_in_doubt);
             if !is_enough {
                 continue;
             }
-            if !said.is_held() && self.is_unused(*id, is_in_doubt).await {
+            if !replies.has_entries() && self.is_unused(*id, is_in_doubt).await {
                 self.lag.note(*id, true);
                 continue;
             }
-            let owners = said.answers.iter().filter(|(_, held)| **held == Held::Owned);
-            let mut able: Vec<NodeId> = owners.map(|(node, _)| *node).collect();
-            if !able.is_empty() && round >= SILENT_ROUNDS {
+            let owners =
+                replies.answers.iter().filter(|(_, contents)| **contents == LogContents::Owned);
+            let mut candidates: Vec<NodeId> = owners.map(|(node, _)| *node).collect();
+            if !candidates.is_empty() && round >= SILENT_ROUNDS {
                 self.lag.assume_current(*id);
             }
-            let is_able = |node: &&NodeId| {
-                said.answers.contains_key(node) || **node == self.id && !is_in_doubt
+            let is_candidate = |node: &&NodeId| {
+                replies.answers.contains_key(node) || **node == self.id && !is_in_doubt
             };
-            able.extend(replicas.iter().filter(is_able).chain(is_in_doubt.then_some(&self.id)));
-            if let Some(node) = able.get(round % able.len().max(1)) {
-                settling.entry(*node).or_default().push(*id);
+            candidates.extend(
+                replicas.iter().filter(is_candidate).chain(is_in_doubt.then_some(&self.id)),
+            );
+            if let Some(node) = candidates.get(round % candidates.len().max(1)) {
+                requests.entry(*node).or_default().push(*id);
             }
         }
-        join_all(settling.iter().map(|(node, buckets)| self.have_settled(*node, buckets))).await;
+        join_all(requests.iter().map(|(node, buckets)| self.request_activation(*node, buckets)))
+            .await;
     }
 
-    /// What all other replicas say that they hold.
-    async fn ask_all(&self, buckets: &[Bucket], layout: &Layout) -> BTreeMap<Bucket, Said> {
+    /// Asks all other replicas whether their logs of these buckets are empty.
+    async fn ask_all(&self, buckets: &[Bucket], layout: &Layout) -> BTreeMap<Bucket, Replies> {
         let mut asked: BTreeMap<NodeId, Vec<Bucket>> = BTreeMap::new();
-        let mut said: BTreeMap<Bucket, Said> = BTreeMap::new();
+        let mut replies: BTreeMap<Bucket, Replies> = BTreeMap::new();
         for id in buckets {
-            said.entry(*id).or_default();
+            replies.entry(*id).or_default();
             for node in layout.replicas(*id).iter().filter(|node| **node != self.id) {
                 asked.entry(*node).or_default().push(*id);
             }
         }
-        let answers = asked.iter().map(|(node, buckets)| self.ask_held(*node, buckets, HOLDS));
+        let answers = asked.iter().map(|(node, buckets)| self.ask_contents(*node, buckets, HOLDS));
         for (node, answers) in asked.keys().zip(join_all(answers).await) {
-            for (id, held) in answers.into_iter().filter(|(_, held)| *held != Held::Unknown) {
-                said.entry(id).or_default().answers.insert(*node, held);
+            for (id, contents) in
+                answers.into_iter().filter(|(_, contents)| *contents != LogContents::Unknown)
+            {
+                replies.entry(id).or_default().answers.insert(*node, contents);
             }
         }
-        said
+        replies
     }
 
-    /// Whether this node holds nothing of a log of which the others hold nothing either.
+    /// Returns whether the local log is empty too, given that the other replicas' logs are.
     async fn is_unused(self: &Arc<Self>, id: Bucket, is_in_doubt: bool) -> bool {
         match is_in_doubt {
-            true => self.had_nothing(id).await,
-            false => self.held_of(id).await.is_ok_and(|held| held == Held::Nothing),
+            true => self.resolve_if_empty(id).await,
+            false => {
+                self.contents_of(id).await.is_ok_and(|contents| contents == LogContents::Empty)
+            }
         }
     }
 
-    /// All other replicas hold nothing of a bucket's log. If this one neither does, its doubt ends.
-    async fn had_nothing(self: &Arc<Self>, id: Bucket) -> bool {
+    /// Resolves a bucket's doubt if the local log is empty, given that all other replicas' logs are.
+    async fn resolve_if_empty(self: &Arc<Self>, id: Bucket) -> bool {
         if self.buckets.doubts.ends_without_head(id) {
             return true;
         }
@@ -218,15 +227,15 @@ impl Driver {
         is_empty
     }
 
-    /// Has `node` own buckets and tell all their replicas so.
-    pub(super) async fn have_settled(self: &Arc<Self>, node: NodeId, buckets: &[Bucket]) {
-        for buckets in buckets.chunks(SETTLE_MAX) {
+    /// Asks `node` to own these buckets and to contact all their replicas.
+    pub(super) async fn request_activation(self: &Arc<Self>, node: NodeId, buckets: &[Bucket]) {
+        for buckets in buckets.chunks(ACTIVATE_MAX) {
             if node == self.id {
-                self.settle(buckets).await;
+                self.activate(buckets).await;
                 continue;
             }
             let Ok(body) = encode(buckets) else { return };
-            if let Err(error) = self.peers.call_patiently(node, SETTLE, body, SETTLE_TIMEOUT).await
+            if let Err(error) = self.peers.call_untracked(node, SETTLE, body, REQUEST_TIMEOUT).await
             {
                 tracing::debug!(node = %self.id, of = %node, %error, "logs have not caught up yet");
                 return;
@@ -234,29 +243,29 @@ impl Driver {
         }
     }
 
-    /// Owns buckets, and tells all their replicas so, at another node's wish.
-    pub(crate) async fn handle_settle(
+    /// Handles such a request from another node.
+    pub(crate) async fn handle_activate(
         self: &Arc<Self>,
         from: NodeId,
         body: &[u8],
     ) -> Result<Vec<u8>> {
-        let buckets = decode(body, SETTLE_MAX)?;
-        // It is there: what waits for it need wait no longer.
+        let buckets = decode(body, ACTIVATE_MAX)?;
+        // The sender is up, so retry whatever is waiting for it.
         self.peers.answered(from);
-        self.hurry.notify_waiters();
-        self.settle(&buckets).await;
+        self.retry_now.notify_waiters();
+        self.activate(&buckets).await;
         format::encode(WHAT, &())
     }
 
-    pub(crate) async fn settle(self: &Arc<Self>, buckets: &[Bucket]) {
-        let until = Instant::now() + SETTLE_TIME;
-        join_all(buckets.iter().map(|id| self.settle_one(*id, until))).await;
+    pub(crate) async fn activate(self: &Arc<Self>, buckets: &[Bucket]) {
+        let until = Instant::now() + ACTIVATE_TIME;
+        join_all(buckets.iter().map(|id| self.activate_one(*id, until))).await;
     }
 
-    async fn settle_one(self: &Arc<Self>, id: Bucket, until: Instant) {
+    async fn activate_one(self: &Arc<Self>, id: Bucket, until: Instant) {
         let Ok(mut bucket) = self.bucket(id).await else { return };
-        // The one in doubt may refuse an owner of before, and end its time by that.
-        for _ in 0..SETTLE_TRIES {
+        // The replica in doubt may reject an earlier epoch, which deposes this owner.
+        for _ in 0..ACTIVATE_ATTEMPTS {
             if self.own(&mut bucket, b"", until).await.is_err() {
                 return;
             }

@@ -1,9 +1,8 @@
-//! Which buckets this node may have lost something of.
+//! Tracks the buckets that are *in doubt*: those in which this node may have lost acknowledged entries.
 //!
-//! What is on disk says so, however often the node is started: a number of losses, and the number that
-//! it was when a bucket's head was last written. A bucket without a head has acknowledged nothing, and
-//! so lost nothing, unless this node took the place of one whose disk is lost: what that one held, the
-//! others count on.
+//! The state survives restarts. The node stores a loss counter, and each bucket's head stores the counter's value when
+//! it was written. A bucket without a head has acknowledged nothing, and so lost nothing. The exception is a node that
+//! replaces one with a lost disk, because the other replicas count on its predecessor's entries.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,26 +17,26 @@ use crate::log::Logs;
 use crate::log::disk::format::{self, Head};
 use crate::log::entry::Position;
 
-const WHAT: &str = "losses of a node";
+const WHAT: &str = "data loss record";
 const VERSION: u8 = 2;
 
-/// What became of what a node had acknowledged. Version 2; version 1 was the count alone.
+/// The node's record of possible data loss. Version 2; version 1 had only the count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Losses {
-    /// How often it may have lost something.
+    /// How often the node may have lost entries.
     pub(crate) count: u64,
-    /// It took the place of a node whose disk is lost: a bucket without a head may miss something, too.
+    /// Whether the node replaced one with a lost disk, so that buckets without a head are in doubt too.
     pub(crate) replaced: bool,
 }
 
 impl Losses {
-    /// What is on disk.
+    /// Reads the stored record.
     pub(crate) async fn read(raw: &StoredRows) -> Result<Self> {
         let found = raw.get(format::losses_key()).await?;
         Ok(found.map(|bytes| Self::decode(&bytes)).transpose()?.unwrap_or_default())
     }
 
-    /// Puts them on disk; `synced` syncs what it writes.
+    /// Stores the record. `synced` must sync its writes.
     pub(crate) async fn write(&self, synced: &StoredRows) -> Result<()> {
         let mut writes = WriteSet::default();
         writes.stored(&format::losses_key(), Some(&self.encode()?));
@@ -56,18 +55,18 @@ impl Losses {
     }
 }
 
-/// What this node knows of its doubts.
-pub(crate) struct Doubts {
-    /// Its writes are synced.
+/// The set of buckets that are in doubt.
+pub(crate) struct DoubtTracker {
+    /// Writes through this handle are synced.
     synced: StoredRows,
     known: Mutex<Known>,
-    /// One at a time writes the losses.
+    /// Serializes writes of the loss record.
     writing: tokio::sync::Mutex<()>,
 }
 
 struct Known {
     losses: Losses,
-    /// Whether a bucket is in doubt, of those that have a head, are open, or were looked into.
+    /// Whether each bucket is in doubt, for those that have a head, are open, or have been checked.
     buckets: BTreeMap<Bucket, bool>,
 }
 
@@ -77,8 +76,8 @@ impl Known {
     }
 }
 
-impl Doubts {
-    /// What is on disk of them; `may_have_lost` says that there is a new loss, which is noted there.
+impl DoubtTracker {
+    /// Loads the state. If `may_have_lost`, first increments the stored loss counter.
     pub(crate) async fn open(store: &Store, may_have_lost: bool) -> Result<Self> {
         let (rows, synced) = (store.raw(), store.synced().raw());
         let mut losses = Losses::read(&rows).await?;
@@ -89,7 +88,7 @@ impl Doubts {
         Ok(Self::new(synced, losses, &format::heads(&rows).await?))
     }
 
-    /// What the heads on disk say.
+    /// Derives the state from the stored heads.
     fn new(synced: StoredRows, losses: Losses, heads: &[(Bucket, Head)]) -> Self {
         let in_doubt = |head: &Head| head.doubt.is_some() || head.losses < losses.count;
         let buckets = heads.iter().map(|(bucket, head)| (*bucket, in_doubt(head))).collect();
@@ -104,8 +103,8 @@ impl Doubts {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A bucket is opened, with the head that is on disk. Says how many losses it is to be written
-    /// with, and whether it may have lost something that its head doesn't know of.
+    /// Registers a bucket that is being opened with this stored head. Returns the loss counter for its next head, and
+    /// whether it is in doubt for a reason that the head doesn't record.
     pub(crate) fn opens(&self, bucket: Bucket, head: Option<&Head>) -> (u64, bool) {
         let mut known = self.known();
         let is_new = match head {
@@ -117,18 +116,17 @@ impl Doubts {
         (known.losses.count, is_new)
     }
 
-    /// How many losses a head is written with that lacks nothing.
+    /// Returns the loss counter for the head of an intact bucket.
     pub(crate) fn losses(&self) -> u64 {
         self.known().losses.count
     }
 
-    /// What the head of an open bucket says by now, on disk.
+    /// Records the doubt flag of an open bucket's newly stored head.
     pub(crate) fn note(&self, bucket: Bucket, is_in_doubt: bool) {
         self.known().buckets.insert(bucket, is_in_doubt);
     }
 
-    /// Takes note that there was nothing to lose of a bucket, if it has no head and is not open; says
-    /// whether that is so. Lasts until the node ends.
+    /// Marks a bucket as intact until the node stops, if it has no head and is not open. Returns whether it did.
     pub(crate) fn ends_without_head(&self, bucket: Bucket) -> bool {
         let mut known = self.known();
         let is_without = !known.buckets.contains_key(&bucket);
@@ -138,20 +136,20 @@ impl Doubts {
         is_without
     }
 
-    /// Whether a bucket may have lost something.
+    /// Returns whether a bucket may have lost entries.
     pub(crate) fn is_in_doubt(&self, bucket: Bucket) -> bool {
         self.known().is_in_doubt(bucket)
     }
 
-    /// Whether no bucket has.
+    /// Returns whether no bucket is in doubt.
     pub(crate) fn are_none(&self) -> bool {
         let known = self.known();
         !known.losses.replaced && !known.buckets.values().any(|is_in_doubt| *is_in_doubt)
     }
 
-    /// Each bucket is in doubt from now on. Says whether that is new.
+    /// Puts all buckets in doubt. Returns `false` if that was already recorded.
     async fn begin_with_nothing(&self) -> Result<bool> {
-        let _one = self.writing.lock().await;
+        let _guard = self.writing.lock().await;
         let before = self.known().losses;
         if before.replaced {
             return Ok(false);
@@ -164,9 +162,9 @@ impl Doubts {
         Ok(true)
     }
 
-    /// No bucket that this node holds is in doubt any more, also of those without a head.
+    /// Records that no bucket of this node is in doubt any more, including those without a head.
     pub(crate) async fn end(&self) -> Result<()> {
-        let _one = self.writing.lock().await;
+        let _guard = self.writing.lock().await;
         let before = self.known().losses;
         if before.replaced {
             let losses = Losses { replaced: false, ..before };
@@ -186,7 +184,7 @@ impl Logs {
     pub(crate) async fn discard_entries(store: &Store) -> Result<()> {
         let rows = store.raw();
         let count = Losses::read(&rows).await?.count.saturating_add(1);
-        // A bucket's head may be among what is lost.
+        // A bucket's head may have been lost too.
         Losses { count, replaced: true }.write(&store.synced().raw()).await?;
         let mut writes = WriteSet::default();
         for (bucket, head) in format::heads(&rows).await? {
@@ -198,15 +196,15 @@ impl Logs {
         rows.delete_range(format::all_entries()).await.map(drop)
     }
 
-    /// Says that this node takes the place of one whose disk is lost, and has nothing of what that one
-    /// acknowledged and promised: each bucket is in doubt from then on, until it has
-    /// [caught up](Self::catch_up), whenever it is first used. Written and synced; to be said before anybody
-    /// counts on this node. Said again, it changes nothing.
+    /// Durably records that this node replaces one with a lost disk, and lacks its entries and promises. Every bucket
+    /// is then in doubt until it has [caught up](Self::catch_up), however late it is first used.
+    ///
+    /// Must be called before this node counts towards any majority. It is idempotent.
     pub async fn begin_with_nothing(&self) -> Result<(), DbaError> {
         let driver = &self.driver;
         if driver.buckets.doubts.begin_with_nothing().await? {
             for bucket in driver.buckets.all() {
-                driver.give_up(&bucket);
+                driver.discard(&bucket);
             }
         }
         Ok(())
@@ -218,12 +216,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_format_is_held_still_and_read_exactly() {
+    fn the_format_is_stable_and_strict() {
         let losses = Losses { count: 300, replaced: true };
         let bytes = [2, 0xAC, 2, 1];
         assert_eq!(losses.encode().unwrap(), bytes);
         assert_eq!(Losses::decode(&bytes).unwrap(), losses);
-        // The first version of the bytes.
+        // The frozen encoding of version 1.
         let losses = Losses { count: 300, replaced: false };
         assert_eq!(Losses::decode(&[1, 0xAC, 2]).unwrap(), losses);
         for wrong in [&[][..], &[1], &[1, 0xAC, 2, 0], &[2, 0xAC, 2], &[2, 1, 2], &[2, 1, 0, 0]] {
@@ -233,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_without_a_head_is_in_doubt_only_where_another_disk_was_lost() {
+    fn a_bucket_without_a_head_is_in_doubt_only_after_a_disk_loss() {
         let head = |losses, doubt: bool| Head {
             losses,
             doubt: doubt.then(crate::log::Epoch::none),
@@ -245,7 +243,8 @@ mod tests {
             (Bucket(2), head(2, true)),
         ];
         for replaced in [false, true] {
-            let doubts = Doubts::new(Store::memory().raw(), Losses { count: 2, replaced }, &heads);
+            let doubts =
+                DoubtTracker::new(Store::memory().raw(), Losses { count: 2, replaced }, &heads);
             let in_doubt = [0, 1, 2, 3].map(|bucket| doubts.is_in_doubt(Bucket(bucket)));
             assert_eq!(in_doubt, [false, true, true, replaced]);
             assert!(!doubts.are_none());

@@ -1,4 +1,4 @@
-//! What nodes hold of the logs of buckets.
+//! Asks replicas which of their bucket logs are empty.
 
 use std::time::Duration;
 
@@ -12,77 +12,85 @@ use crate::log::disk::format::{self, Head};
 use crate::log::driver::Driver;
 use crate::log::error;
 
-pub(super) const WHAT: &str = "buckets to catch up with";
-/// Most buckets that are asked about at a time.
+pub(super) const WHAT: &str = "bucket inventory";
+/// The maximum number of buckets per request.
 pub(crate) const HOLDS_MAX: usize = 1_024;
-/// How long the answer may take.
+/// The timeout of a request.
 const HOLDS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a node holds of a bucket's log. Version 1.
+/// The state of a bucket's log on one node. Version 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Held {
-    /// It has no part of the bucket, as far as it knows.
+pub(crate) enum LogContents {
+    /// The node is not a replica, or its log can't be trusted.
     Unknown,
-    Nothing,
-    Something,
-    /// The same, and it owns the bucket.
+    Empty,
+    NonEmpty,
+    /// The node owns the bucket, so its log is not empty.
     Owned,
 }
 
 impl Driver {
-    /// What `node` says that it holds of buckets, asked by `HOLDS` or `USED`; nothing if it doesn't answer.
-    pub(crate) async fn ask_held(
+    /// Asks `node` for the state of these buckets, with the method `HOLDS` or `USED`. Omits the buckets that it doesn't
+    /// answer for.
+    pub(crate) async fn ask_contents(
         &self,
         node: NodeId,
         buckets: &[Bucket],
         method: u16,
-    ) -> Vec<(Bucket, Held)> {
-        let mut said = Vec::new();
+    ) -> Vec<(Bucket, LogContents)> {
+        let mut replies = Vec::new();
         for buckets in buckets.chunks(HOLDS_MAX) {
             let Ok(body) = encode(buckets) else { break };
-            let Ok(answer) = self.peers.call_patiently(node, method, body, HOLDS_TIMEOUT).await
+            let Ok(answer) = self.peers.call_untracked(node, method, body, HOLDS_TIMEOUT).await
             else {
                 break;
             };
-            match format::decode::<Vec<Held>>(WHAT, &answer) {
-                Ok(held) if held.len() == buckets.len() => {
-                    said.extend(buckets.iter().copied().zip(held));
+            match format::decode::<Vec<LogContents>>(WHAT, &answer) {
+                Ok(contents) if contents.len() == buckets.len() => {
+                    replies.extend(buckets.iter().copied().zip(contents));
                 }
-                _ => tracing::warn!(node = %self.id, of = %node, "an answer makes no sense"),
+                _ => {
+                    tracing::warn!(node = %self.id, of = %node, "could not decode a peer's bucket inventory")
+                }
             }
         }
-        said
+        replies
     }
 
-    /// Answers what this node holds of buckets; if it has to be sure, only of those that it has lost nothing of.
+    /// Handles such a request. If `is_sure`, buckets that are in doubt are reported as `Unknown`.
     pub(crate) async fn handle_holds(&self, body: &[u8], is_sure: bool) -> Result<Vec<u8>> {
         let buckets = decode(body, HOLDS_MAX)?;
         if self.participation.is_closed()
             || self.participation.freeze.is_on()
             || !self.participation.is_sound()
         {
-            return Err(error::elsewhere("its logs are not to be relied on at present"));
+            return Err(error::unavailable("its logs are frozen, closed or stale"));
         }
         let layout = self.layouts.current();
-        let mut held = Vec::with_capacity(buckets.len());
+        let mut contents = Vec::with_capacity(buckets.len());
         for id in buckets {
             let is_ours = layout.as_ref().is_some_and(|layout| {
                 id.0 < layout.hashing().buckets() && layout.replicas(id).contains(&self.id)
             });
             let counts = is_ours && !(is_sure && self.buckets.doubts.is_in_doubt(id));
-            held.push(if counts { self.held_of(id).await? } else { Held::Unknown });
+            contents.push(if counts { self.contents_of(id).await? } else { LogContents::Unknown });
         }
-        format::encode(WHAT, &held)
+        format::encode(WHAT, &contents)
     }
 
-    pub(crate) async fn held_of(&self, id: Bucket) -> Result<Held> {
+    pub(crate) async fn contents_of(&self, id: Bucket) -> Result<LogContents> {
         let head = self.rows.get(format::head_key(id)).await?;
         let head = head.map(|bytes| format::decode("head of a log", &bytes)).transpose()?;
-        self.held_with(id, head).await
+        self.contents_with(id, head).await
     }
 
-    /// The same of a bucket whose head was just read. The disk comes first: what is put there meanwhile is seen in memory.
-    pub(super) async fn held_with(&self, id: Bucket, head: Option<Head>) -> Result<Held> {
+    /// Returns the state of a bucket whose head was just read. It checks the disk before memory, so that it can't miss
+    /// a concurrent write.
+    pub(super) async fn contents_with(
+        &self,
+        id: Bucket,
+        head: Option<Head>,
+    ) -> Result<LogContents> {
         let is_empty = match head {
             None => true,
             Some(head) if !head.is_empty() => false,
@@ -92,10 +100,10 @@ impl Driver {
             }
         };
         Ok(match &self.buckets.get(id) {
-            Some(it) if matches!(it.now().role, Role::Serving { .. }) => Held::Owned,
-            Some(it) if !it.lock().core.log().is_empty() => Held::Something,
-            _ if is_empty => Held::Nothing,
-            _ => Held::Something,
+            Some(it) if matches!(it.now().role, Role::Serving { .. }) => LogContents::Owned,
+            Some(it) if !it.lock().core.log().is_empty() => LogContents::NonEmpty,
+            _ if is_empty => LogContents::Empty,
+            _ => LogContents::NonEmpty,
         })
     }
 }
@@ -104,9 +112,9 @@ pub(super) fn encode(buckets: &[Bucket]) -> Result<Vec<u8>> {
     format::encode(WHAT, &buckets.iter().map(|bucket| bucket.0).collect::<Vec<_>>())
 }
 
-pub(super) fn decode(body: &[u8], most: usize) -> Result<Vec<Bucket>> {
+pub(super) fn decode(body: &[u8], limit: usize) -> Result<Vec<Bucket>> {
     let buckets: Vec<u32> = format::decode(WHAT, body)?;
-    if buckets.len() > most {
+    if buckets.len() > limit {
         let problem = format!("{} buckets at a time are too many", buckets.len());
         return Err(DbaError::decode(WHAT, problem));
     }
@@ -118,12 +126,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_formats_are_held_still_and_read_exactly() {
+    fn the_formats_are_stable_and_strict() {
         assert_eq!(encode(&[Bucket(7), Bucket(300)]).unwrap(), [1, 2, 7, 0xAC, 2]);
         assert_eq!(decode(&[1, 2, 7, 0xAC, 2], 2).unwrap(), [Bucket(7), Bucket(300)]);
         assert!(decode(&[1, 2, 7, 0xAC, 2], 1).is_err());
         assert!(decode(&[1, 2, 7], 2).is_err() && decode(&[1, 1, 7, 0], 2).is_err());
-        let held = [Held::Unknown, Held::Nothing, Held::Something, Held::Owned].to_vec();
-        assert_eq!(format::encode(WHAT, &held).unwrap(), [1, 4, 0, 1, 2, 3]);
+        let contents =
+            [LogContents::Unknown, LogContents::Empty, LogContents::NonEmpty, LogContents::Owned]
+                .to_vec();
+        assert_eq!(format::encode(WHAT, &contents).unwrap(), [1, 4, 0, 1, 2, 3]);
     }
 }

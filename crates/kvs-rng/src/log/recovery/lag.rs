@@ -1,4 +1,4 @@
-//! Which of this node's logs may be behind.
+//! Tracks which of this node's logs may be behind.
 //!
 //! A node that starts can't tell what it has missed, so every log counts as behind. A log is current once its owner's
 //! last message left nothing committed missing here, or this node owns it, or a majority says that it is empty.
@@ -12,7 +12,7 @@ use crate::layout::Layout;
 use crate::log::Logs;
 use crate::log::driver::Driver;
 
-/// What this node knows about the lag of its logs.
+/// The catch-up state of this node's logs.
 pub(crate) struct Lag {
     /// Whether each log is current. A log without an entry hasn't been checked since the start.
     current: Mutex<BTreeMap<Bucket, bool>>,
@@ -44,7 +44,7 @@ impl Lag {
 }
 
 impl Driver {
-    /// The buckets whose logs may be behind here. The first empty result ends the node's return.
+    /// Returns the buckets whose local logs may be behind. The first empty result ends the catch-up after a restart.
     pub(super) fn behind(&self, layout: &Layout) -> Vec<Bucket> {
         let is_shared = |bucket: &Bucket| {
             let replicas = layout.replicas(*bucket);
@@ -61,8 +61,8 @@ impl Driver {
 }
 
 impl Logs {
-    /// How many logs this node still has to [catch up](Self::catch_up) on after its restart. Once it has caught up, this
-    /// stays 0. Logs without a live majority don't count, since they have no owner to catch up from.
+    /// Returns how many logs this node still has to [catch up](Self::catch_up) on after its restart. Once it has caught
+    /// up, this stays 0. Logs without a live majority don't count, since they have no owner to catch up from.
     pub fn buckets_catching_up(&self) -> usize {
         let driver = &self.driver;
         let layout = driver.layouts.current().filter(|_| driver.lag.is_returning());
@@ -75,7 +75,7 @@ impl Logs {
         driver.behind(&layout).into_iter().filter(has_majority).count()
     }
 
-    /// How many logs are out of sync as far as this node knows: it may be behind on them, or it owns them and another
+    /// Returns how many logs this node knows to be out of sync: it may be behind on them, or it owns them and another
     /// replica is behind.
     pub fn buckets_out_of_sync(&self) -> usize {
         let driver = &self.driver;

@@ -1,4 +1,4 @@
-//! What this node may have lost or missed, and getting it back.
+//! Catching up after a restart, data loss or a rebalance.
 
 mod catch_up;
 mod data_loss;
@@ -6,7 +6,7 @@ mod inventory;
 mod lag;
 mod rebalance;
 
-pub(crate) use data_loss::Doubts;
-pub(crate) use inventory::{HOLDS_MAX, Held};
+pub(crate) use data_loss::DoubtTracker;
+pub(crate) use inventory::{HOLDS_MAX, LogContents};
 pub(crate) use lag::Lag;
 pub use rebalance::Arrived;

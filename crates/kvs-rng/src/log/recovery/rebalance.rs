@@ -1,7 +1,7 @@
-//! Logs of buckets that move from some replicas to others.
+//! The logs' part in a rebalance.
 //!
-//! The new ones learn what the owner has, first without a vote. A stage of a move may end once an owner has committed an
-//! entry under it that they hold, too; or if there never was an entry.
+//! A new replica first follows the log as a non-voting learner. A stage may end once an owner has committed an entry
+//! under it that the new replicas also have, or if the log has never had an entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use kvs_core::Result;
 use kvs_core::engine::WriteSet;
 
-use super::inventory::Held;
+use super::inventory::LogContents;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
@@ -19,24 +19,24 @@ use crate::log::disk::format::{self, Head};
 use crate::log::disk::{Work, rows};
 use crate::log::driver::Driver;
 
-/// How long commands are held back at most.
+/// The longest time that commands are blocked while a bucket is deleted.
 const FORGET_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Buckets whose logs don't keep them at the stage of their way at which they are, as one node sees it.
+/// The moving buckets whose logs are ready for the next stage, as seen by one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Arrived {
-    /// This node owns them, and the new replicas hold what it has committed.
+    /// This node owns the bucket, and the new replicas have its committed entries.
     pub owned: Vec<Bucket>,
-    /// This node is one of the old replicas, and has never had anything of them.
+    /// This node is an old replica, and its log has always been empty.
     pub unused: Vec<Bucket>,
 }
 
 impl Logs {
-    /// Which buckets that move may go on, as far as this node can tell of their logs.
+    /// Returns the moving buckets whose logs are ready for the next stage, as far as this node knows.
     pub async fn arrived(&self, layout: &Layout) -> Result<Arrived> {
         let driver = &self.driver;
         let mut arrived = Arrived::default();
-        // Most buckets have none: one look at all of them takes much less than one at each.
+        // Most buckets have no head, so one scan is much cheaper than a read per bucket.
         let heads: BTreeMap<_, _> = format::heads(&driver.rows).await?.into_iter().collect();
         for id in layout.buckets().filter(|id| layout.stage(*id) != Stage::Settled) {
             let since = layout.since(id);
@@ -51,7 +51,7 @@ impl Logs {
             let was_ours = layout.replica_sets(id).0.nodes.contains(&driver.id);
             if was_ours
                 && !driver.buckets.doubts.is_in_doubt(id)
-                && driver.held_with(id, heads.get(&id).copied()).await? == Held::Nothing
+                && driver.contents_with(id, heads.get(&id).copied()).await? == LogContents::Empty
             {
                 arrived.unused.push(id);
             }
@@ -59,35 +59,36 @@ impl Logs {
         Ok(arrived)
     }
 
-    /// Has `node` own buckets and tell all their replicas so, if nobody else owns them.
+    /// Asks `node` to own these buckets and to contact all their replicas, unless they have another owner.
     pub async fn have_owned(&self, node: NodeId, buckets: &[Bucket]) {
-        self.driver.have_settled(node, buckets).await;
+        self.driver.request_activation(node, buckets).await;
     }
 }
 
 impl Driver {
-    /// The buckets of whose entities anything is held.
+    /// Returns the buckets that have any entity data on this node.
     pub(crate) async fn buckets_held(&self) -> Result<BTreeSet<Bucket>> {
-        let mut held = BTreeSet::new();
+        let mut contents = BTreeSet::new();
         for (bucket, head) in format::heads(&self.rows).await? {
-            if self.held_with(bucket, Some(head)).await? != Held::Nothing {
-                held.insert(bucket);
+            if self.contents_with(bucket, Some(head)).await? != LogContents::Empty {
+                contents.insert(bucket);
             }
         }
-        Ok(held)
+        Ok(contents)
     }
 
-    /// Removes some of the log of a bucket and its rows; says whether nothing is left. What was promised, and that
-    /// `layout` is known, stays: an owner of before gets no answer but that.
+    /// Deletes part of a bucket's log and rows, and returns `true` once nothing is left. The promise and the version of
+    /// `layout` are kept, so that earlier owners are still rejected.
     pub(crate) async fn forget(self: &Arc<Self>, id: Bucket, layout: &Layout) -> Result<bool> {
-        // One that has left is used by nobody here; one that comes back may be, under the layout before.
+        // A bucket that has moved away is unused here, but one that is returning may be in use under the previous
+        // layout.
         let is_used = self.layouts.current().is_some_and(|it| it.is_holder(id, self.id));
         if is_used {
             self.participation.freeze.begin(FORGET_TIMEOUT);
         }
         let forgotten = self.forget_some(id, layout).await;
         if is_used {
-            // Who began to read it meanwhile has read it in half.
+            // A log that was opened during the deletion may be inconsistent.
             self.close_log(id);
             self.participation.freeze.end();
         }
@@ -96,13 +97,13 @@ impl Driver {
 
     async fn forget_some(self: &Arc<Self>, id: Bucket, layout: &Layout) -> Result<bool> {
         self.close_log(id);
-        // What is being written of it comes first.
+        // Wait for the bucket's queued writes.
         let (then, written) = tokio::sync::oneshot::channel();
         self.write(Work::Then(Box::new(move || {
-            // Who has ended waits no longer.
+            // The caller may have been cancelled.
             let _ = then.send(());
         })));
-        // It is dropped when the node ends.
+        // The sender is dropped on shutdown.
         let _ = written.await;
         let entries = format::entries_after(id, 0);
         let _paused = self.writer.purger.pause().await;
@@ -122,14 +123,14 @@ impl Driver {
         let mut writes = WriteSet::default();
         writes.stored(&format::head_key(id), Some(&format::encode("head of a log", &head)?));
         self.buckets.doubts.note(id, false);
-        // Otherwise a full disk would keep what has left it.
+        // This must succeed on a full disk, or the space could never be reclaimed.
         self.writer.write_synced(writes.making_room()).await?;
         Ok(true)
     }
 
     fn close_log(&self, id: Bucket) {
         if let Some(bucket) = self.buckets.get(id) {
-            self.give_up(&bucket);
+            self.discard(&bucket);
         }
         self.writer.snapshots.end(id);
         self.writer.fuzzy.end(id);

@@ -69,7 +69,7 @@ async fn rows_that_are_held_stay_while_commands_go_on() {
     sleep(Duration::from_secs(2)).await;
     let error = rows(&*held).await.unwrap_err();
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, false));
-    assert!(error.to_string().contains("begin anew"), "{error}");
+    assert!(error.to_string().contains("start again"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -37,8 +37,8 @@ use kvs_core::{DbaError, Outcome, Result, SnapshotPage, Store};
 use serde::de::DeserializeOwned;
 
 use super::Node;
-use super::layouts::Published;
-use super::link::Line;
+use super::layouts::LayoutManager;
+use super::link::PeerClient;
 use super::methods;
 use crate::identity::NodeId;
 use crate::layout::{Layout, Level};
@@ -61,8 +61,8 @@ pub(super) struct Snapshots {
     pub(super) store: Store,
     /// Has the ring's clock, so that a wrong system clock drops no live record from a backup.
     pub(super) env: Env,
-    pub(super) line: Line,
-    pub(super) layouts: Arc<Published>,
+    pub(super) client: PeerClient,
+    pub(super) layouts: Arc<LayoutManager>,
     pub(super) replica: Replica,
     pub(super) logs: Logs,
     pub(super) resolver: Arc<dyn Resolver>,
@@ -157,7 +157,7 @@ impl Snapshots {
             let channel = if request.reads_rows() { Channel::Bulk } else { Channel::Control };
             let body = methods::encode(request).map_err(|fault| failed(&fault.message))?;
             let how = (channel, methods::SNAPSHOT);
-            let reply = self.line.call(to, member.address, how, body, deadline).await;
+            let reply = self.client.call(to, member.address, how, body, deadline).await;
             reply.map_err(|error| match error {
                 CallError::Fault { fault, .. } => failed(&fault.message),
                 error => failed(&error),

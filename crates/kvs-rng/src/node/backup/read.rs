@@ -101,7 +101,7 @@ impl Snapshots {
     }
 
     fn seems_up(&self, node: NodeId) -> bool {
-        node == self.node || self.line.address(node).is_some()
+        node == self.node || self.client.address(node).is_some()
     }
 }
 

@@ -1,11 +1,10 @@
-//! A few cores, their disks and a network, to be explored step by step.
+//! A model of several cores, their disks and a network, for exploration step by step.
 //!
-//! The model and the random schedules go through the same world. A [`World`] is all that there is at one
-//! moment; a [`Step`] is anything that may happen next; and a [`History`] remembers what no node knows,
-//! to judge what the nodes do.
+//! The model checker and the random schedules share this model. A [`World`] is the complete state, a [`Step`] is a
+//! possible transition, and a [`History`] checks the invariants against a global view.
 //!
-//! The network may lose, repeat, delay and reorder: what was sent once may come any number of times, at
-//! any time, or never.
+//! The network may lose, duplicate, delay and reorder messages: a sent message may arrive any number of times, at any
+//! time, or never.
 
 mod history;
 mod node;
@@ -22,7 +21,7 @@ pub use history::{History, PROPERTIES};
 pub use node::Node;
 pub use step::{Bounds, Step};
 
-/// A payload that is nothing but the number of its command.
+/// A payload that is just the command's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Value(pub u8);
 
@@ -32,55 +31,54 @@ impl Payload for Value {
     }
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Envelope {
     /// Sender.
     pub from: NodeId,
     /// Receiver.
     pub to: NodeId,
-    /// What it says.
+    /// The message.
     pub message: Message<Value>,
 }
 
-/// What stays the same while a world goes on.
+/// The fixed parameters of a scenario.
 #[derive(Clone, Debug)]
 pub struct Setting {
-    /// The rules that hold.
+    /// The enabled rules.
     pub rules: Rules,
     /// The limits of each core.
     pub limits: Limits,
-    /// The replica sets, one after another; the first is known to all.
+    /// The successive replica sets. All nodes know the first.
     pub stages: Vec<Voters>,
-    /// All nodes, those that join later too.
+    /// All nodes, including those that join later.
     pub nodes: Vec<NodeId>,
-    /// How often things may happen.
+    /// How often each event may happen.
     pub bounds: Bounds,
-    /// Take-overs before all else, each by the first node with the promise of the second; whatever else
-    /// they sent is lost.
+    /// Initial take-overs, each by the first node with a promise from the second. All their other messages are lost.
     pub prelude: Vec<(NodeId, NodeId)>,
-    /// Who takes over, one after another; whoever likes, if there are none.
+    /// The order of take-overs. If empty, any node may take over.
     pub owners: Vec<NodeId>,
-    /// Who can reach whom, both ways; everybody everybody, if there are none.
+    /// The bidirectional links. If empty, all nodes are connected.
     pub links: Vec<(NodeId, NodeId)>,
-    /// The only nodes that hear of new stages; all, if there are none.
+    /// The nodes that learn of new stages. If empty, all do.
     pub informed: Vec<NodeId>,
-    /// The only node that crashes, or loses its power or its disk; any of them, if there is none.
+    /// The only node that may crash, or lose power or its disk. If `None`, any may.
     pub faulty: Option<NodeId>,
-    /// Writes are on disk at once; else whenever [`Step::Write`] comes.
+    /// Whether writes reach the disk immediately, instead of with [`Step::Write`].
     pub writes_at_once: bool,
-    /// What is delivered may come again.
+    /// Whether a delivered message may be delivered again.
     pub repeats: bool,
-    /// Refusals arrive; else they get lost.
+    /// Whether refusals are delivered, instead of being lost.
     pub refusals: bool,
-    /// Into how many pages a snapshot is cut.
+    /// The number of pages in a snapshot.
     pub pages: u64,
-    /// Replicas of the first release: they take no page as of another position than the one before.
+    /// The replicas that run the first release, which requires all snapshot pages to have the same position.
     pub first_release: Vec<NodeId>,
 }
 
 impl Setting {
-    /// `nodes` nodes that are all voters, under all rules, with nothing allowed to happen yet.
+    /// Creates a scenario with `nodes` voters, all rules enabled, and all bounds at zero.
     pub fn new(nodes: u8) -> Self {
         let nodes: Vec<_> = (1..=nodes).map(node).collect();
         Self {
@@ -102,7 +100,7 @@ impl Setting {
         }
     }
 
-    /// With which layout `node` became one of the replicas that it is of in `stage`; 0 if it is none.
+    /// Returns the layout version since which `node` has been a replica as of `stage`, or 0 if it isn't one.
     fn came(&self, node: NodeId, stage: usize) -> u64 {
         let stages = self.stages.iter().take(stage + 1).rev();
         let stages = stages.take_while(|voters| voters.replicas().contains(&node));
@@ -116,30 +114,30 @@ impl Setting {
     }
 }
 
-/// The node that is called `number`.
+/// Returns the id of node `number`.
 pub fn node(number: u8) -> NodeId {
     NodeId::from_bytes([number; 16])
 }
 
-/// All that there is at one moment.
+/// The complete state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct World {
-    /// By id.
+    /// The nodes, by id.
     pub nodes: BTreeMap<NodeId, Node>,
-    /// What was sent.
+    /// The sent messages.
     pub network: BTreeSet<Envelope>,
-    /// What the snapshots hold that were made: the entries that led to their rows.
+    /// The contents of each snapshot: the entries that its rows reflect.
     snapshots: BTreeMap<Position, Vec<Position>>,
-    /// The pages that were sent last, by who sent them to whom; and for each page, as of when the one before it was.
+    /// The last page for each sender and receiver, and the position of each page's predecessor.
     pages: BTreeMap<(NodeId, NodeId), (Position, u64)>,
     before: BTreeMap<(Epoch, Position, u64), Position>,
-    /// Which of the setting's stages is the newest, and which is known to be over.
+    /// The index of the newest stage, and the newest layout version under which an entry is committed.
     stage: usize,
     settled: u64,
-    /// The time, by all clocks.
+    /// The time on all clocks.
     time: Duration,
-    /// How often things may still happen.
+    /// How often each event may still happen.
     left: Bounds,
-    /// What no node knows.
+    /// The global history.
     pub history: History,
 }

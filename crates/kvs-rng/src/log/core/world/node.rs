@@ -1,4 +1,4 @@
-//! One node: a core, and what is on its disk.
+//! A node in the model: a core and its disk.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use crate::log::entry::Position;
 
 use super::Value;
 
-/// A disk: the log, and for the rows the entries that made them.
+/// A disk: the log, and the rows, which are represented by the entries applied to them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Disk {
     pub(super) log: Durable<Value>,
@@ -16,7 +16,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Makes `changes`; `snapshot` is what the rows beside them hold.
+    /// Applies `changes`. `snapshot` holds the rows of an installed snapshot.
     pub(super) fn apply(&mut self, changes: &Changes<Value>, snapshot: Option<&Vec<Position>>) {
         if changes.install.is_some_and(|install| install.last) {
             self.rows = snapshot.cloned().unwrap_or_default();
@@ -27,7 +27,7 @@ impl Disk {
         self.log.apply(changes);
     }
 
-    /// Puts what the entries up to `upto` wrote among the rows.
+    /// Applies the entries up to `upto` to the rows.
     pub(super) fn commit(&mut self, upto: u64) {
         if upto > self.log.commit {
             let new = self.log.entries_from(self.log.commit.saturating_add(1));
@@ -38,32 +38,32 @@ impl Disk {
     }
 }
 
-/// One node.
+/// A node in the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Node {
-    /// Its core.
+    /// The node's core.
     pub core: Core<Value>,
     pub(super) incarnation: Incarnation,
-    /// As the core sees it: with what is still to be written.
+    /// The disk as the core sees it, including pending writes.
     pub(super) view: Disk,
-    /// What survives a crash of the process.
+    /// The state that survives a process crash.
     pub(super) disk: Disk,
-    /// What survives a loss of power.
+    /// The state that survives a power loss.
     pub(super) synced: Disk,
-    /// Not on disk yet.
+    /// The pending writes.
     pub(super) unwritten: VecDeque<(u64, Changes<Value>, bool)>,
-    /// As of when the last page of a snapshot is that it has begun to take.
+    /// The position of the last staged snapshot page.
     pub(super) staged: Option<Position>,
-    /// Which of the stages it knows.
+    /// The index of the newest stage that the node knows.
     pub(super) stage: usize,
-    /// It has lost power, and what that means is not on its disk yet.
+    /// Whether the node has lost power, and hasn't persisted its doubt yet.
     pub(super) is_unclean: bool,
-    /// It has no disk any more, and does nothing.
+    /// Whether the node has lost its disk, and is permanently down.
     pub(super) is_gone: bool,
 }
 
 impl Node {
-    /// The entries that made its rows, as its readers see them.
+    /// Returns the entries that readers see as applied.
     pub fn rows(&self) -> &[Position] {
         &self.view.rows
     }

@@ -1,4 +1,4 @@
-//! What may happen.
+//! The model's transitions.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::log::entry::Epoch;
 use super::node::Disk;
 use super::{Envelope, History, Node, Setting, Value, World};
 
-/// How often each thing may happen.
+/// How often each event may happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Bounds {
     /// Take-overs.
@@ -18,57 +18,57 @@ pub struct Bounds {
     pub submits: u8,
     /// Reads.
     pub confirms: u8,
-    /// A process dies, and is started again.
+    /// Process crashes and restarts.
     pub crashes: u8,
-    /// A request is given up and sent again, or what is committed is told.
+    /// Retransmissions and commit index updates.
     pub ticks: u8,
-    /// Owners that give up by themselves.
+    /// Voluntary step-downs.
     pub step_downs: u8,
-    /// A node loses power, and is started again.
+    /// Power losses and restarts.
     pub power_losses: u8,
-    /// A node comes back with an empty disk.
+    /// Restarts with an empty disk.
     pub wipes: u8,
-    /// Owners trim what others may need.
+    /// Trims of entries that other replicas may need.
     pub trims: u8,
-    /// Time passes: a third of a lease.
+    /// Clock advances, each by a third of a lease.
     pub passes: u8,
 }
 
-/// Something that may happen next.
+/// A possible transition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// A message comes.
+    /// A message is delivered.
     Deliver(Envelope),
-    /// The oldest write of the node reaches its disk.
+    /// The node's oldest pending write reaches its disk.
     Write(NodeId),
-    /// The node is to own the bucket.
+    /// The node starts a take-over.
     TakeOver(NodeId),
-    /// A command at the node, which serves.
+    /// A serving owner gets a command.
     Submit(NodeId),
-    /// A read at the node, which serves.
+    /// A serving owner gets a read.
     Confirm(NodeId),
-    /// The node's request to the other is given up and sent again, or what is committed is told.
+    /// The first node's request to the second times out, and the first node ticks.
     Tick(NodeId, NodeId),
-    /// The node stops to own the bucket.
+    /// The owner steps down.
     StepDown(NodeId),
-    /// The node's process dies, and is started again with what is on disk.
+    /// The node crashes, and restarts from its disk.
     Crash(NodeId),
-    /// The node loses power, and is started again with what was synced.
+    /// The node loses power, and restarts from its synced state.
     LosePower(NodeId),
-    /// The node comes back with an empty disk.
+    /// The node restarts with an empty disk.
     Wipe(NodeId),
-    /// The owner trims all that is committed.
+    /// The owner trims all committed entries.
     Trim(NodeId),
-    /// Some time passes.
+    /// The clock advances.
     Pass,
-    /// The layout goes on to its next stage.
+    /// The layout advances to its next stage.
     Advance,
-    /// The node hears of the newest stage. If it comes back with that, it drops the log that it had.
+    /// The node learns of the newest stage. If that makes it a replica again, it deletes its old log.
     Learn(NodeId),
 }
 
 impl World {
-    /// How it begins.
+    /// Returns the initial state.
     pub fn new(setting: &Setting) -> Self {
         let mut world = Self {
             nodes: std::collections::BTreeMap::new(),
@@ -90,7 +90,7 @@ impl World {
         }
         let linked = Setting { links: Vec::new(), ..setting.clone() };
         for (owner, replica) in &setting.prelude {
-            world.tell(&linked, *owner, Event::TakeOver);
+            world.feed(&linked, *owner, Event::TakeOver);
             world.exchange(&linked, |it| matches!(it, Message::Prepare { .. }), *replica);
             world.exchange(&linked, |it| matches!(it, Message::Promised { .. }), *owner);
             world.network.clear();
@@ -98,7 +98,7 @@ impl World {
         world
     }
 
-    /// Delivers what of some kind was sent to `to`.
+    /// Delivers the messages of one kind to `to`.
     fn exchange(&mut self, setting: &Setting, kind: fn(&Message<Value>) -> bool, to: NodeId) {
         let sent: Vec<_> = self.network.iter().cloned().collect();
         for envelope in sent.into_iter().filter(|it| it.to == to && kind(&it.message)) {
@@ -106,7 +106,7 @@ impl World {
         }
     }
 
-    /// All that may happen next.
+    /// Appends all possible next steps to `steps`.
     pub fn steps(&self, setting: &Setting, steps: &mut Vec<Step>) {
         let left = &self.left;
         let present = |id: &NodeId| self.nodes.get(id).is_some_and(|node| !node.is_gone);
@@ -158,7 +158,7 @@ impl World {
         self.left.take_overs > 0 && next.is_none_or(|next| *next == id)
     }
 
-    /// Makes `step` happen.
+    /// Executes `step`.
     pub fn take(&mut self, setting: &Setting, step: Step) {
         match step {
             Step::Deliver(envelope) => {
@@ -169,37 +169,37 @@ impl World {
                 if let Some(message) = self.refusal(setting, to, &message) {
                     return self.send(setting, Envelope { from: to, to: from, message });
                 }
-                self.tell(setting, to, Event::Message { from, message });
+                self.feed(setting, to, Event::Message { from, message });
             }
             Step::Write(id) => self.write(setting, id),
             Step::TakeOver(id) => {
                 self.left.take_overs = self.left.take_overs.saturating_sub(1);
-                self.tell(setting, id, Event::TakeOver);
+                self.feed(setting, id, Event::TakeOver);
             }
             Step::Submit(id) => {
                 let ticket = self.left.submits;
                 self.left.submits = ticket.saturating_sub(1);
                 let payloads = vec![Value(ticket)];
-                self.tell(setting, id, Event::Submit { ticket: u64::from(ticket), payloads });
+                self.feed(setting, id, Event::Submit { ticket: u64::from(ticket), payloads });
             }
             Step::Confirm(id) => {
                 let ticket = 1000 + u64::from(self.left.confirms);
                 self.left.confirms = self.left.confirms.saturating_sub(1);
                 self.history.reads(ticket);
-                self.tell(setting, id, Event::Confirm { ticket, upto: 0 });
+                self.feed(setting, id, Event::Confirm { ticket, upto: 0 });
             }
             Step::Tick(id, to) => {
                 self.left.ticks = self.left.ticks.saturating_sub(1);
-                self.tell(setting, id, Event::Unanswered { to });
-                self.tell(setting, id, Event::Tick);
+                self.feed(setting, id, Event::Unanswered { to });
+                self.feed(setting, id, Event::Tick);
             }
             Step::StepDown(id) => {
                 self.left.step_downs = self.left.step_downs.saturating_sub(1);
-                self.tell(setting, id, Event::StepDown);
+                self.feed(setting, id, Event::StepDown);
             }
             Step::Trim(id) => {
                 self.left.trims = self.left.trims.saturating_sub(1);
-                self.tell(setting, id, Event::Trim);
+                self.feed(setting, id, Event::Trim);
             }
             Step::Crash(id) => {
                 self.left.crashes = self.left.crashes.saturating_sub(1);
@@ -228,7 +228,7 @@ impl World {
                 let Some(voters) = setting.stages.get(self.stage).cloned() else { return };
                 let came = setting.came(id, self.stage);
                 let Some(node) = self.nodes.get_mut(&id) else { return };
-                // What it has taken since it is a replica again is of use.
+                // Keep the entries that it has accepted since it became a replica again.
                 let returns = !node.core.log().is_empty()
                     && came > node.core.voters().layout.max(node.core.log().layout);
                 node.stage = self.stage;
@@ -239,12 +239,12 @@ impl World {
                         Disk { log, rows: Vec::new() }
                     });
                 }
-                self.tell(setting, id, Event::Voters(voters));
+                self.feed(setting, id, Event::Voters(voters));
             }
         }
     }
 
-    /// What `to` says to a request under an older layout than the one that it goes by, or to a page that it can't take.
+    /// Returns the reply of `to` to a request with an outdated layout, or to a page that it can't accept.
     fn refusal(
         &self,
         setting: &Setting,
@@ -276,12 +276,12 @@ impl World {
             self.nodes.insert(id, node);
         }
         if is_unclean {
-            self.tell(setting, id, Event::Doubt);
+            self.feed(setting, id, Event::Doubt);
         }
     }
 
-    /// Tells `id` of `event`, does what it wants done, and judges that.
-    fn tell(&mut self, setting: &Setting, id: NodeId, event: Event<Value>) {
+    /// Feeds `event` to node `id`, executes the actions, and checks the invariants.
+    fn feed(&mut self, setting: &Setting, id: NodeId, event: Event<Value>) {
         let mut actions = Vec::new();
         let Some(node) = self.nodes.get_mut(&id) else { return };
         let epoch = match &event {
@@ -290,7 +290,7 @@ impl World {
         };
         node.core.handle(Event::Time(self.time), &mut actions);
         node.core.handle(event, &mut actions);
-        // What was made durable and what was committed is judged with what is answered.
+        // Record writes and commits first, so that the replies are checked against them.
         for action in &actions {
             match action {
                 Action::Persist { number, changes, sync } => {
@@ -310,7 +310,7 @@ impl World {
                 _ => {}
             }
         }
-        self.judge(id);
+        self.check_invariants(id);
         for action in actions {
             self.act(setting, id, action);
         }
@@ -319,7 +319,7 @@ impl World {
         {
             self.write(setting, id);
         }
-        // Else it gets there with what trims these entries, and a crash forgets it.
+        // Otherwise the commit index reaches the disk only with a trim, and a crash loses it.
         if setting.writes_at_once
             && let Some(node) = self.nodes.get_mut(&id)
         {
@@ -327,7 +327,7 @@ impl World {
         }
     }
 
-    /// The oldest write of `id` reaches its disk.
+    /// Completes the oldest pending write of node `id`.
     fn write(&mut self, setting: &Setting, id: NodeId) {
         let Some(node) = self.nodes.get_mut(&id) else { return };
         let Some((number, changes, sync)) = node.unwritten.pop_front() else { return };
@@ -339,7 +339,7 @@ impl World {
         if sync || setting.bounds.power_losses == 0 {
             node.synced = node.disk.clone();
         }
-        self.tell(setting, id, Event::Persisted { upto: number });
+        self.feed(setting, id, Event::Persisted { upto: number });
     }
 
     fn act(&mut self, setting: &Setting, id: NodeId, action: Action<Value>) {
@@ -384,17 +384,17 @@ impl World {
         }
     }
 
-    fn judge(&mut self, id: NodeId) {
+    fn check_invariants(&mut self, id: NodeId) {
         let Some(node) = self.nodes.get(&id) else { return };
         self.settled = self.settled.max(node.core.settled().unwrap_or(0));
-        self.history.look(node);
+        self.history.check_rows(node);
         for (_, other) in self.nodes.iter().filter(|(other, _)| **other != id) {
             self.history.compare(node, other);
         }
     }
 }
 
-/// A node that starts with `disk`.
+/// Starts a node from `disk`.
 fn start(
     setting: &Setting,
     id: NodeId,
