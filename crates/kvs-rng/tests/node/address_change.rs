@@ -1,4 +1,4 @@
-//! Nodes that come back at other addresses.
+//! Nodes that restart at different addresses.
 
 use std::net::{SocketAddr, TcpListener};
 
@@ -6,13 +6,13 @@ use futures_util::future::join_all;
 
 use crate::support::{Machine, all_up, cluster, until};
 
-/// Addresses that nobody has.
+/// Returns unused addresses.
 fn free(count: usize) -> Vec<SocketAddr> {
     let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     listeners.iter().map(|listener| listener.local_addr().unwrap()).collect()
 }
 
-/// Ends all nodes, and starts them again at these addresses, which all of them are told.
+/// Stops all nodes, and restarts them at these addresses, which all of them get as seeds.
 async fn moved(machines: &mut [Machine], to: &[SocketAddr]) {
     for machine in &mut *machines {
         machine.kill().await;
@@ -40,7 +40,7 @@ async fn all_nodes_find_each_other_at_new_addresses() {
     moved(&mut machines, &free(3)).await;
     assert_eq!(machines[1].get("greeting").await.unwrap(), Some(b"hello".to_vec()));
 
-    // The same addresses, handed out anew.
+    // The same addresses, assigned to different nodes.
     let mut addresses: Vec<_> = machines.iter().map(|machine| machine.config.listen).collect();
     addresses.rotate_left(1);
     moved(&mut machines, &addresses).await;
@@ -48,9 +48,9 @@ async fn all_nodes_find_each_other_at_new_addresses() {
     assert_eq!(machines[0].get("greeting").await.unwrap(), Some(b"hello again".to_vec()));
 }
 
-/// It serves from the layout that it has, as one does that was started where it was before.
+/// The node serves from its stored layout, as it would at its old address.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_finds_nobody_starts_all_the_same() {
+async fn a_node_starts_even_if_it_finds_no_peer() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     for machine in &mut machines {
         machine.kill().await;
@@ -69,9 +69,9 @@ async fn one_that_finds_nobody_starts_all_the_same() {
     .await;
 }
 
-/// What was changed of it while it was away stays, though it tells its new name.
+/// Changes made to the member while it was down survive the announcement of its new name.
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_comes_back_knows_its_new_place() {
+async fn a_returning_node_keeps_its_new_zone_and_weight() {
     let mut machines = cluster(4, (3, 2, 2)).await;
     machines[0].put("greeting", "hello").await;
     let id = machines[2].node().id();
@@ -92,7 +92,7 @@ async fn one_that_comes_back_knows_its_new_place() {
     })
     .await;
 
-    // It may be given the quorum that the ring has by now.
+    // It may be configured with the ring's new quorum.
     until("nothing moves", async || {
         machines.iter().all(|it| it.node().layout().unwrap().progress().is_none())
     })

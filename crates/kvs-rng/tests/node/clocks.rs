@@ -14,7 +14,7 @@ use crate::support::{Machine, cluster, cluster_with, config, kill_all, until};
 
 const YEAR_MS: u64 = 365 * 24 * 3600 * 1000;
 
-/// The system's clock, and so many milliseconds ahead of it.
+/// The system clock plus an offset in milliseconds.
 #[derive(Default)]
 pub(crate) struct Ahead {
     system: SystemClock,
@@ -31,9 +31,9 @@ impl Clock for Ahead {
     }
 }
 
-/// All in one thread, whose log is looked at.
+/// Runs on one thread, so that the log can be captured.
 #[tokio::test]
-async fn a_clock_a_year_ahead_harms_nobody() {
+async fn a_clock_that_is_a_year_ahead_causes_no_damage() {
     let log = tempfile::NamedTempFile::new().unwrap();
     let writer = Arc::new(log.reopen().unwrap());
     let writing = tracing_subscriber::fmt().with_ansi(false).with_writer(writer).finish();
@@ -46,14 +46,14 @@ async fn a_clock_a_year_ahead_harms_nobody() {
     };
     let mut machines = cluster_with(3, (3, 2, 2), set).await;
 
-    // Whoever writes last is read, and a deleted key stays deleted.
+    // The last write wins, and a deleted key stays deleted.
     writes_follow_each_other(&machines, "ahead").await;
     for name in 0..10 {
         for expected in 0..3 {
             assert_eq!(add(&machines, &format!("counter {name}")).await, expected);
         }
     }
-    // No other clock follows it, and the log names it.
+    // No other clock follows the wrong one, and the log names its node.
     for machine in &machines[..2] {
         let stamp = machine.node().ring().coordinator().replica().clock().now();
         let ahead_ms = stamp.ms().saturating_sub(SystemClock::default().now_ms());
@@ -71,7 +71,7 @@ async fn a_clock_a_year_ahead_harms_nobody() {
     })
     .await;
 
-    // Set right, it leaves minting to others until it is started again.
+    // Once its clock is corrected, the node lets other replicas assign versions until it restarts.
     clock.ms.store(0, Ordering::SeqCst);
     writes_follow_each_other(&machines, "right").await;
     machines[2].kill().await;
@@ -98,7 +98,7 @@ async fn expired_rows_are_dropped_only_up_to_a_time_that_a_majority_has_reached(
     until("the horizon advances", async || horizon(&machines[0]) > restarted).await;
 }
 
-/// Older releases can't be asked with the new message.
+/// Older releases don't support the new clock request.
 #[tokio::test(flavor = "multi_thread")]
 async fn clocks_are_compared_at_the_base_level_too() {
     let machines = cluster_with(2, (2, 2, 1), |_, config| config.level = Level::BASE).await;
@@ -106,7 +106,7 @@ async fn clocks_are_compared_at_the_base_level_too() {
     until("a time is confirmed", async || clock.confirmed_ms() > 0).await;
 }
 
-/// Each node writes after each other one, and every node reads what was written last.
+/// Checks for each pair of writers that every node reads the later write.
 async fn writes_follow_each_other(machines: &[Machine], name: &str) {
     for first in 0..machines.len() {
         for last in (0..machines.len()).filter(|last| *last != first) {

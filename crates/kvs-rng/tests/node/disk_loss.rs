@@ -1,4 +1,4 @@
-//! Nodes that come back without their disk.
+//! Nodes that restart with an empty disk.
 
 use std::net::SocketAddr;
 
@@ -30,7 +30,7 @@ async fn all_read(machines: &[Machine], value: &str) {
     }
 }
 
-/// Takes the disk of a node away, and gives it other nodes to join.
+/// Wipes a node's disk, and makes the other nodes its seeds.
 async fn wipe(machines: &mut [Machine], at: usize) -> NodeId {
     let old = machines[at].node().id();
     machines[at].kill().await;
@@ -41,7 +41,7 @@ async fn wipe(machines: &mut [Machine], at: usize) -> NodeId {
     old
 }
 
-/// All nodes agree that `old` is gone.
+/// Waits until no node has `old` in its layout.
 async fn is_forgotten(machines: &[Machine], old: NodeId) {
     until("nothing is left of the old node", async || {
         for machine in machines {
@@ -59,14 +59,14 @@ async fn is_forgotten(machines: &[Machine], old: NodeId) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wiped_node_takes_its_old_place() {
+async fn a_wiped_node_replaces_its_old_member() {
     let mut machines = cluster(5, (3, 2, 2)).await;
     write_all(&machines, "old").await;
-    // The founder, too: it led and was asked by the others.
+    // Including the first node, which was the leader and the others' seed.
     for at in [3, 0] {
         let before = machines[at].node().layout().unwrap();
         let old = wipe(&mut machines, at).await;
-        // Some of it for the node that is gone.
+        // Some of these writes are for the node that is down.
         let others = [&machines[(at + 1) % 5], &machines[(at + 2) % 5]];
         for n in 0..40 {
             others[n % 2].put(&key(n), "new").await;
@@ -84,7 +84,7 @@ async fn a_wiped_node_takes_its_old_place() {
         machines[at].is(Condition::Clean).await;
         all_up(&machines).await;
         is_forgotten(&machines, old).await;
-        // What is acknowledged is there again as often as before.
+        // Every acknowledged write is fully replicated again.
         for n in 0..40 {
             let bucket = after.bucket_of(key(n).as_bytes());
             if after.replicas(bucket).contains(&new) {
@@ -98,10 +98,10 @@ async fn a_wiped_node_takes_its_old_place() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_disk_counts_for_nothing_before_it_is_repaired() {
+async fn a_wiped_node_joins_no_quorum_until_it_is_repaired() {
     let mut machines = cluster(5, (3, 2, 2)).await;
     write_all(&machines, "old").await;
-    // Where the other one that is away has a copy too, there is only one left to repair from: too few.
+    // Buckets that the other absent node also replicates have only one copy left, which is too few for a repair.
     machines[1].kill().await;
     wipe(&mut machines, 4).await;
     machines[4].restart().await;
@@ -118,7 +118,7 @@ async fn a_new_disk_counts_for_nothing_before_it_is_repaired() {
             assert!(machines[4].get_here(&key(*n)).await.is_err(), "{}", key(*n));
         }
         assert_eq!(machines[4].condition().await, Condition::Recovering);
-        // A crash in the middle changes nothing.
+        // A crash during the repair changes nothing.
         machines[4].kill().await;
         machines[4].config.boot_id = Some(boot.to_owned());
         machines[4].restart().await;
@@ -135,7 +135,7 @@ async fn a_new_disk_counts_for_nothing_before_it_is_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn entities_outlive_all_disks_one_after_another() {
+async fn entities_survive_losing_each_disk_in_turn() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     all_up(&machines).await;
     let names: Vec<String> = (0..8).map(|n| format!("counter {n}")).collect();
@@ -143,7 +143,7 @@ async fn entities_outlive_all_disks_one_after_another() {
         assert_eq!(add(&machines, name).await, 0);
         assert_eq!(add(&machines, name).await, 1);
     }
-    // Nobody uses them from here on.
+    // The entities are idle from here on.
     for at in [1, 0, 2] {
         let old = wipe(&mut machines, at).await;
         machines[at].restart().await;
@@ -165,31 +165,31 @@ async fn refused(config: NodeConfig) -> String {
     match timeout(PATIENCE, started(&store, &config)).await.unwrap() {
         Err(error @ NodeError::Join(_)) => error.to_string(),
         Err(error) => panic!("{error}"),
-        Ok(_) => panic!("it was taken in"),
+        Ok(_) => panic!("the node was admitted"),
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_place_of_another_is_not_for_everybody() {
+async fn invalid_replacements_are_rejected() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     write_all(&machines, "old").await;
     let seeds: Vec<SocketAddr> = machines.iter().map(|machine| machine.config.listen).collect();
     let before = machines[0].node().layout().unwrap();
 
-    // One that says that it is where another one is.
+    // A node that advertises a live member's address.
     for at in [0, 1, 2] {
         let mut impostor = config("impostor", &seeds);
         impostor.advertise = Some(seeds[at]);
         let said = refused(impostor).await;
         assert!(said.contains("is the address of") && said.contains("answers there"), "{said}");
     }
-    // One that says that it is where nobody is.
+    // A node that advertises an address where no node is running.
     machines[2].kill().await;
     let mut nobody = config("nobody", &seeds[..2]);
     nobody.advertise = Some(seeds[2]);
-    // It may yet appear there, so it is asked to wait.
+    // It may still appear there, so its join is deferred.
     drop(kept_waiting(nobody).await);
-    // One that is there, in another zone.
+    // A node at the right address, but in another zone.
     let mut elsewhere = config("elsewhere", &seeds[..2]);
     elsewhere.listen = seeds[2];
     elsewhere.zone = "east".to_owned();

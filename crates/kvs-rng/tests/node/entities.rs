@@ -27,7 +27,7 @@ pub(crate) async fn add_at(
     .await
 }
 
-/// Adds one to a counter, at whichever node owns it; gives what it was before.
+/// Increments a counter on its owner, and returns the previous value.
 pub(crate) async fn add(machines: &[Machine], name: &str) -> u64 {
     let options = CallOptions::default().command(CommandId::new(&Env::system()));
     let until = Instant::now() + PATIENCE;
@@ -68,14 +68,14 @@ async fn an_entity_outlives_its_owners() {
         let start = Instant::now();
         assert_eq!(add(&machines, "counter").await, expected, "{round}");
         expected += 1;
-        tracing::info!(after = ?start.elapsed(), "an owner was followed");
+        tracing::info!(after = ?start.elapsed(), "failover complete");
         machines[owner].restart().await;
         all_up(&machines).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn plain_records_and_entities_of_one_name_are_strangers() {
+async fn a_record_and_an_entity_may_share_a_name() {
     let machines = cluster(3, (3, 2, 2)).await;
     all_up(&machines).await;
     assert_eq!(add(&machines, "counter").await, 0);
@@ -86,7 +86,7 @@ async fn plain_records_and_entities_of_one_name_are_strangers() {
     assert_eq!(add(&machines, "counter").await, 1);
     ring.delete(&key).await.unwrap();
     assert_eq!(add(&machines, "counter").await, 2);
-    // What repair compares of two replicas knows nothing of entities either.
+    // Anti-entropy ignores entities too.
     let coordinator = machines[0].node().ring().coordinator();
     let bucket = coordinator.layout().unwrap().bucket_of(b"other");
     let before = coordinator.replica().digests(bucket).await.unwrap();

@@ -1,4 +1,4 @@
-//! Deleted and expired records, which all replicas forget in the end.
+//! Garbage collection of deleted and expired records.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ fn key(n: usize) -> String {
     format!("key {n}")
 }
 
-/// Looks all the time whether anything is to be collected.
+/// Makes the leader check for garbage continuously.
 fn eager(config: &mut NodeConfig) {
     config.collections = CollectionPace { every: Duration::ZERO, rows: 1 };
 }
@@ -38,7 +38,7 @@ async fn write_all(machines: &[Machine], value: Option<&str>) {
     join_all((0..KEYS).map(write)).await;
 }
 
-/// How many records this node has in its store, the deleted ones included.
+/// Returns the number of records in this node's store, including tombstones.
 async fn rows(machine: &Machine) -> usize {
     let kind = RowKind::Replica as u8;
     let range = (Bound::Included(vec![kind]), Bound::Excluded(vec![kind + 1]));
@@ -53,7 +53,7 @@ async fn have(machines: &[Machine], expected: usize) {
     }
 }
 
-/// Waits until records were collected, and that has ended.
+/// Waits until a GC has run to completion.
 async fn has_collected(machines: &[Machine]) {
     until("the collection has ended", async || {
         let mut layouts = machines.iter().map(|machine| machine.node().layout().unwrap());
@@ -89,7 +89,7 @@ async fn deleted_records_leave_all_replicas_and_stay_deleted() {
     have(&machines, 1).await;
     none_is_read(&machines).await;
     has_collected(&machines).await;
-    // Nothing is left to do, so nobody changes the layout.
+    // No garbage is left, so the layout stops changing.
     let version = machines[0].node().layout().unwrap().version();
     write_all(&machines, Some("new")).await;
     for machine in &machines {
@@ -99,7 +99,7 @@ async fn deleted_records_leave_all_replicas_and_stay_deleted() {
     write_all(&machines, None).await;
     have(&machines, 1).await;
 
-    // A node that was killed goes on with the layout and the rows that it has.
+    // A killed node resumes with its stored layout and rows.
     machines[1].kill().await;
     machines[1].restart().await;
     all_up(&machines).await;
@@ -108,13 +108,10 @@ async fn deleted_records_leave_all_replicas_and_stay_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_was_away_brings_nothing_back() {
+async fn a_returning_node_resurrects_nothing() {
     let mut machines = eager_cluster(4).await;
-    // All nodes have to take part in the first collection: one that is down may be of a release that doesn't know how.
-    machines[0].delete("first").await;
-    has_collected(&machines).await;
     write_all(&machines, Some("old")).await;
-    // It still has the old values.
+    // The node still has the old values.
     machines[3].kill().await;
     write_all(&machines[..3], None).await;
     let layout = machines[0].node().layout().unwrap();
@@ -122,7 +119,7 @@ async fn a_node_that_was_away_brings_nothing_back() {
         let replicas = layout.replicas(layout.bucket_of(key(n).as_bytes()));
         replicas.iter().all(|id| machines[..3].iter().any(|machine| machine.node().id() == *id))
     };
-    // Only buckets that do without it are collected.
+    // Only the buckets that it doesn't replicate are collected.
     let waiting = (0..KEYS).filter(|n| !away(*n)).count();
     assert!((1..KEYS).contains(&waiting));
     until("the others are removed", async || {
@@ -161,7 +158,7 @@ async fn expired_records_leave_all_replicas() {
         config.env.clock = clock.clone();
     })
     .await;
-    // A node that has just been joined takes no writes for a moment.
+    // Writes are blocked briefly after a node has joined.
     for machine in &machines {
         machine.put("stays", "here").await;
     }

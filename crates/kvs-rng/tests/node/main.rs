@@ -1,4 +1,4 @@
-//! Nodes on loopback: they keep the contract of a store, and what goes wrong with one harms no other.
+//! Nodes on loopback: store conformance, membership changes and failures.
 
 #![cfg(test)]
 

@@ -1,4 +1,4 @@
-//! Nodes that can't start as they are set up. Others don't notice.
+//! Misconfigured nodes fail to start, and don't affect the cluster.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -24,7 +24,7 @@ const OTHER_KEY: &[u8] = b"another key, also long enough, 32 b";
 async fn refused(config: NodeConfig) -> NodeError {
     let store = Store::memory();
     let started = Node::start(&store, config);
-    // It must not try for ever.
+    // The node must not retry forever.
     timeout(PATIENCE, started).await.unwrap().err().unwrap()
 }
 
@@ -99,7 +99,7 @@ impl Service for Silent {
     }
 }
 
-/// A node of another release, as far as it can be told from outside.
+/// Returns a transport that presents itself as another release.
 async fn speaks(protocols: RangeInclusive<u16>) -> Transport {
     let env = Env::system();
     let any_port = "127.0.0.1:0".parse().unwrap();
@@ -108,9 +108,9 @@ async fn speaks(protocols: RangeInclusive<u16>) -> Transport {
     Transport::start(config, Arc::new(Sockets), env, Arc::new(Silent)).await.unwrap()
 }
 
-/// It could not read a layout whose names have groups.
+/// The first release can't decode a layout with hash tags.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_release_without_groups() {
+async fn a_release_without_hash_tags() {
     let founder = founder(None).await;
     let older = speaks(1..=1).await;
     let refused = older.peer(founder.config.listen, Channel::Control, Duration::from_secs(60));
@@ -151,7 +151,7 @@ async fn its_own_address_as_the_only_one_to_join() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_a_folder_whose_node_runs() {
+async fn a_copy_of_a_running_nodes_directory() {
     let machines = cluster(3, (3, 2, 2)).await;
     machines[0].put("greeting", "hello").await;
     let id = machines[2].node().id();
@@ -170,7 +170,7 @@ async fn a_copy_of_a_folder_whose_node_runs() {
     }
 }
 
-/// As `kvs serve` refuses it.
+/// `kvs serve` rejects this too.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_port_without_a_key() {
     let mut config = config("open", &[]);
@@ -193,9 +193,9 @@ async fn the_records_of_an_embedded_store() {
     assert!(store.raw().holds(RowKind::Meta).await.unwrap());
 }
 
-/// As after a first start without anybody to join.
+/// This happens when a node is first started without seeds.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_in_a_ring_of_its_own_says_that_there_is_another_one() {
+async fn a_node_in_its_own_ring_reports_the_other_ring() {
     let machines = cluster(2, (2, 2, 1)).await;
     let mut apart = Machine::start(config("apart", &[])).await;
     apart.node().ready().await.unwrap();

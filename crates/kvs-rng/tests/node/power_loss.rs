@@ -1,4 +1,4 @@
-//! After a loss of power.
+//! Recovery after a power loss.
 
 use kvs_core::engine::WriteSet;
 use kvs_core::{RowKind, Store};
@@ -13,12 +13,12 @@ fn key(n: usize) -> String {
     format!("key {n}")
 }
 
-/// Where a node notes that all it has written is synced.
+/// Returns the key of the idle sync marker.
 fn synced_mark() -> Vec<u8> {
     [&[RowKind::Meta as u8], b"node/synced".as_slice()].concat()
 }
 
-/// What a disk held once, without what it says of itself: that would have changed with the next write.
+/// Returns a copy of the store without its sync marker, as it would be after one more write.
 async fn unsynced(store: &Store) -> Store {
     let copy = copy(store).await;
     let mut writes = WriteSet::default();
@@ -27,9 +27,9 @@ async fn unsynced(store: &Store) -> Store {
     copy
 }
 
-/// Waits until all that the nodes have written is synced.
-async fn at_rest(machines: &[Machine]) {
-    until("the nodes are at rest", async || {
+/// Waits until all nodes have synced their writes.
+async fn all_synced(machines: &[Machine]) {
+    until("the nodes have synced", async || {
         for machine in machines {
             if machine.store.raw().get(synced_mark()).await.unwrap().is_none() {
                 return false;
@@ -41,11 +41,11 @@ async fn at_rest(machines: &[Machine]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_of_three_serve_at_once_what_was_synced_before_the_power_went() {
+async fn idle_nodes_serve_immediately_after_a_power_loss() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     machines[0].put("greeting", "hello").await;
     assert_eq!(add(&machines, "counter").await, 0);
-    at_rest(&machines).await;
+    all_synced(&machines).await;
     kill_all(&mut machines).await;
     for machine in &mut machines {
         machine.config.boot_id = Some(OTHER_BOOT.to_owned());
@@ -63,7 +63,7 @@ async fn two_of_three_serve_at_once_what_was_synced_before_the_power_went() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_lost_power_gets_back_what_it_lost() {
+async fn a_node_repairs_the_writes_that_it_lost() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     for n in 0..20 {
         machines[n % 3].put(&key(n), "old").await;
@@ -79,13 +79,13 @@ async fn a_node_that_lost_power_gets_back_what_it_lost() {
     machines[2].config.boot_id = Some(OTHER_BOOT.to_owned());
     machines[2].restart().await;
 
-    // Alone it does not say what it has: that may be too little.
+    // By itself, the node serves no reads, since its data may be incomplete.
     let status = machines[2].node().status().await.unwrap();
     assert_eq!(status.condition, Condition::Recovering);
     assert_eq!(status.buckets_to_recover, 1024);
     assert!(machines[2].get_here(&key(1)).await.is_err());
 
-    // One other is not enough either.
+    // One peer is not enough either.
     machines[0].restart().await;
     until("one other is seen", async || {
         let status = machines[2].node().status().await.unwrap();
@@ -101,7 +101,7 @@ async fn a_node_that_lost_power_gets_back_what_it_lost() {
     for n in 0..40 {
         assert_eq!(machines[2].get_here(&key(n)).await.unwrap(), Some(b"new".to_vec()), "{n}");
     }
-    // The next start knows that it is repaired.
+    // The repair is remembered across a restart.
     machines[2].kill().await;
     machines[2].restart().await;
     assert_eq!(machines[2].condition().await, Condition::Clean);
@@ -117,7 +117,7 @@ async fn if_all_lost_power_the_union_is_served() {
     for machine in &machines {
         kept.push(unsynced(&machine.store).await);
     }
-    // The last writes are left on one node only.
+    // The last writes survive on only one node.
     for n in 0..10 {
         machines[1].put(&key(n), "new").await;
     }
@@ -141,7 +141,7 @@ async fn if_all_lost_power_the_union_is_served() {
         }
         assert_eq!(machine.get_here("last").await.unwrap(), Some(b"kept".to_vec()));
     }
-    // And it goes on.
+    // The ring accepts new writes.
     all_up(&machines).await;
     machines[0].put("next", "one").await;
     assert_eq!(machines[2].get("next").await.unwrap(), Some(b"one".to_vec()));
@@ -154,7 +154,7 @@ async fn a_killed_process_and_a_clean_stop_need_no_recovery() {
     for machine in &mut machines {
         machine.kill().await;
         machine.restart().await;
-        // Also with another boot, if it was shut down.
+        // A reboot after a clean stop needs no recovery either.
         assert_eq!(machine.condition().await, Condition::Clean);
         machine.node().shutdown().await;
         machine.kill().await;
@@ -167,7 +167,7 @@ async fn a_killed_process_and_a_clean_stop_need_no_recovery() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_node_is_there_again_at_once() {
+async fn a_single_node_serves_immediately() {
     let mut machines = cluster(1, (1, 1, 1)).await;
     machines[0].put("greeting", "hello").await;
     machines[0].kill().await;

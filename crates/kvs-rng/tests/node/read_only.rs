@@ -1,4 +1,4 @@
-//! Rings that take no writes while they are saved.
+//! Blocking writes for a backup.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ async fn write(node: &Node) -> Result<(), DbaError> {
     node.ring().put(&Key::from("key"), b"later".to_vec()).await
 }
 
-/// Each node that runs refuses writes, and says for whom; all is read.
-async fn none_writes(machines: &[Machine], saver: &str) {
+/// Checks that every running node serves reads, and rejects writes with the backup's name.
+async fn assert_read_only(machines: &[Machine], saver: &str) {
     for machine in machines.iter().filter(|machine| machine.node.is_some()) {
         let node = machine.node();
         let error = write(node).await.unwrap_err();
@@ -36,13 +36,13 @@ async fn all_write(machines: &[Machine]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nothing_is_written_until_the_saver_says_so() {
+async fn writes_are_blocked_until_the_backup_resumes_them() {
     let machines = cluster(3, (3, 2, 2)).await;
     all_write(&machines).await;
     let [a, b, c] = [0, 1, 2].map(|n| machines[n].node());
     a.stop_writes(7, "a backup").await.unwrap();
-    none_writes(&machines, "a backup, through node 0, saves").await;
-    // Once more, as after an answer that was lost.
+    assert_read_only(&machines, "a backup, through node 0, saves").await;
+    // A retry, as after a lost reply.
     a.stop_writes(7, "a backup").await.unwrap();
     let error = b.stop_writes(8, "another one").await.unwrap_err();
     assert!(!error.is_retryable() && error.to_string().contains("a backup"), "{error}");
@@ -57,7 +57,7 @@ async fn nothing_is_written_until_the_saver_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_go_on_when_the_saver_falls_silent() {
+async fn writes_resume_when_the_heartbeats_stop() {
     let silence = Duration::from_secs(1);
     let mut machines = cluster_with(3, (3, 2, 2), |_, config| config.saver_silence = silence).await;
     all_write(&machines).await;
@@ -69,7 +69,7 @@ async fn writes_go_on_when_the_saver_falls_silent() {
     let leads = machines.iter().position(|machine| machine.node().id() == leader).unwrap();
     let saver = machines[(leads + 1) % 3].node();
     saver.stop_writes(7, "a backup").await.unwrap();
-    // The next leader doesn't know what the one before has heard.
+    // The next leader doesn't know the previous leader's heartbeats.
     machines[leads].kill().await;
     all_write(&machines).await;
     let error = machines[(leads + 1) % 3].node().keep_stopped(7).await.unwrap_err();
@@ -110,14 +110,14 @@ async fn a_member_that_was_down_rejects_writes_when_it_returns() {
         machines[0].node().stop_writes(8, "a backup").await.is_ok()
     })
     .await;
-    none_writes(&machines, "a backup").await;
+    assert_read_only(&machines, "a backup").await;
     machines[2].restart().await;
     until("it knows", async || {
         let layout = machines[2].node().layout().unwrap();
         layout.saver().is_some_and(|saver| saver.absent.contains(&machines[2].node().id()))
     })
     .await;
-    none_writes(&machines, "a backup").await;
+    assert_read_only(&machines, "a backup").await;
     machines[2].node().resume_writes(8).await.unwrap();
     all_write(&machines).await;
 }

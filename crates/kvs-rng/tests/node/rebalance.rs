@@ -1,4 +1,4 @@
-//! Rings that hold data, and get other nodes or another quorum, while they serve.
+//! Membership and quorum changes in rings that hold data and keep serving.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,8 +52,8 @@ async fn count_all(machines: &[Machine], expected: u64) {
     }
 }
 
-/// Waits until nothing moves any more, and these are the members, as all of them know.
-async fn has_moved(machines: &[Machine]) {
+/// Waits until the rebalance has finished, and all nodes agree that these are the members.
+async fn await_rebalance(machines: &[Machine]) {
     until("all data has moved", async || {
         let nodes: Vec<&Node> =
             machines.iter().filter_map(|machine| machine.node.as_ref()).collect();
@@ -70,8 +70,8 @@ async fn has_moved(machines: &[Machine]) {
     .await;
 }
 
-/// What is on the nodes is what the layout says, and nothing else.
-async fn is_where_it_belongs(machines: &[Machine], value: &str) {
+/// Checks that each node stores exactly the buckets that the layout assigns to it.
+async fn assert_placement(machines: &[Machine], value: &str) {
     for machine in machines.iter().filter(|machine| machine.node.is_some()) {
         let layout = machine.node().layout().unwrap();
         let id = machine.node().id();
@@ -91,7 +91,7 @@ async fn is_where_it_belongs(machines: &[Machine], value: &str) {
     }
 }
 
-/// Writes to one key after the other, as long as it is not told to stop; gives what was acknowledged last of each.
+/// Writes to the keys in turn until `stop` is set, and returns the last acknowledged value of each.
 fn writing(machine: &Machine, stop: &Arc<AtomicBool>) -> tokio::task::JoinHandle<Vec<u64>> {
     let (ring, stop) = (machine.node().ring().clone(), stop.clone());
     kvs_core::env::spawn(async move {
@@ -123,11 +123,11 @@ async fn join(machines: &mut Vec<Machine>, name: &str) {
     machines.push(Machine::start(config(name, &seeds)).await);
 }
 
-/// Takes a node out of the ring, and ends it once it has left.
+/// Decommissions a node, and stops it once it has left.
 async fn leave(machines: &mut Vec<Machine>, at: usize) {
     let gone = machines.remove(at);
     machines[0].node().leave(gone.node().id()).await.unwrap();
-    has_moved(machines).await;
+    await_rebalance(machines).await;
     until("the node says that it has left", async || {
         gone.node().ready().await.is_err_and(|why| why.to_string().contains("has left the cluster"))
     })
@@ -144,16 +144,16 @@ async fn three_nodes_become_five_and_four_under_load() {
 
     join(&mut machines, "node 3").await;
     join(&mut machines, "node 4").await;
-    has_moved(&machines).await;
+    await_rebalance(&machines).await;
     all_read(&machines, "old").await;
     count_all(&machines, 1).await;
     write_all(&machines, "new").await;
-    is_where_it_belongs(&machines, "new").await;
+    assert_placement(&machines, "new").await;
 
     leave(&mut machines, 1).await;
     all_read(&machines, "new").await;
     count_all(&machines, 2).await;
-    is_where_it_belongs(&machines, "new").await;
+    assert_placement(&machines, "new").await;
 
     stop.store(true, Ordering::SeqCst);
     for (n, acknowledged) in busy.await.unwrap().into_iter().enumerate() {
@@ -175,21 +175,21 @@ async fn one_node_becomes_three_with_three_copies() {
     join(&mut machines, "node 2").await;
     let too_few = machines[1].node().set_quorum(Quorum { n: 5, w: 4, r: 4 }).await.unwrap_err();
     assert!(too_few.to_string().contains("add nodes first"), "{too_few}");
-    // Commands go on while their owner gets others beside it.
+    // Commands continue while their bucket gains replicas.
     for expected in 0..300 {
         assert_eq!(add(&machines, "busy").await, expected);
     }
-    has_moved(&machines).await;
+    await_rebalance(&machines).await;
     machines[1].node().set_quorum(Quorum { n: 3, w: 2, r: 2 }).await.unwrap();
     for expected in 300..600 {
         assert_eq!(add(&machines, "busy").await, expected);
     }
-    has_moved(&machines).await;
-    is_where_it_belongs(&machines, "old").await;
+    await_rebalance(&machines).await;
+    assert_placement(&machines, "old").await;
     count_all(&machines, 1).await;
-    // Its settings are those of a ring that is gone.
+    // The node's configured quorum is out of date.
     machines[0].config.quorum = None;
-    // So it does without any of them.
+    // The ring now tolerates the loss of any one node.
     for at in 0..3 {
         machines[at].kill().await;
         all_read(&machines, "old").await;
@@ -205,36 +205,36 @@ async fn nodes_that_die_while_data_moves_are_waited_for() {
     write_all(&machines, "old").await;
     count_all(&machines, 0).await;
     join(&mut machines, "node 3").await;
-    // The one that comes, and the one that leads.
+    // Kill the joining node and the leader.
     for at in [3, 0] {
         machines[at].kill().await;
         all_read(&machines, "old").await;
         machines[at].restart().await;
     }
-    has_moved(&machines).await;
+    await_rebalance(&machines).await;
     all_read(&machines, "old").await;
     count_all(&machines, 1).await;
-    is_where_it_belongs(&machines, "old").await;
+    assert_placement(&machines, "old").await;
 
-    // One that is gone for good.
+    // A permanently lost node.
     let gone = machines.pop().unwrap();
     let id = gone.node().id();
     drop(gone);
     machines[1].node().leave(id).await.unwrap();
-    has_moved(&machines).await;
+    await_rebalance(&machines).await;
     all_read(&machines, "old").await;
     count_all(&machines, 2).await;
-    is_where_it_belongs(&machines, "old").await;
+    assert_placement(&machines, "old").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_place_that_was_cancelled_can_be_given_again() {
+async fn a_cancelled_placement_change_can_be_repeated() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     write_all(&machines, "old").await;
     join(&mut machines, "node 3").await;
-    has_moved(&machines).await;
+    await_rebalance(&machines).await;
     let heavy = machines[3].node().id();
-    // So it gets nothing for now.
+    // While it is down, the node receives nothing.
     machines[3].kill().await;
     let node = machines[0].node();
     node.place(heavy, Some(300), None).await.unwrap();
@@ -242,13 +242,13 @@ async fn a_place_that_was_cancelled_can_be_given_again() {
     let again = node.place(heavy, Some(300), None).await.unwrap();
     assert!(again.progress().is_some());
     machines[3].restart().await;
-    has_moved(&machines).await;
-    is_where_it_belongs(&machines, "old").await;
+    await_rebalance(&machines).await;
+    assert_placement(&machines, "old").await;
 }
 
-/// With two copies nobody can write while one of them is gone, nor take over what it held in the ordinary way.
+/// With two replicas, losing one blocks both writes and a normal decommission.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_is_gone_for_good_is_removed() {
+async fn a_permanently_lost_node_can_be_removed() {
     let mut machines = cluster(3, (2, 2, 1)).await;
     write_all(&machines, "old").await;
     count_all(&machines, 0).await;
@@ -261,31 +261,31 @@ async fn who_is_gone_for_good_is_removed() {
     machines.pop();
     write_all(&machines, "new").await;
     count_all(&machines, 1).await;
-    has_moved(&machines).await;
-    is_where_it_belongs(&machines, "new").await;
+    await_rebalance(&machines).await;
+    assert_placement(&machines, "new").await;
     all_read(&machines, "new").await;
 
-    // One that is left may do without the other, once nobody expects two copies.
+    // The last node can serve by itself once the replication factor is 1.
     let (first, second) = (machines[0].node().id(), machines[1].node().id());
     machines[0].node().place(second, Some(300), Some("cellar".to_owned())).await.unwrap();
     let unchanged = machines[0].node().place(second, Some(300), None).await.unwrap_err();
     assert!(unchanged.to_string().contains("already so"), "{unchanged}");
     machines[0].node().set_quorum(Quorum { n: 1, w: 1, r: 1 }).await.unwrap();
-    has_moved(&machines).await;
-    is_where_it_belongs(&machines, "new").await;
+    await_rebalance(&machines).await;
+    assert_placement(&machines, "new").await;
     let shares = machines[0].node().layout().unwrap().shares();
     assert_eq!(shares[&second].replicas, 3 * shares[&first].replicas);
     count_all(&machines, 2).await;
 }
 
-/// Buckets that the dead node has no part in get the new quorum, and the others can't. Neither has to stay so.
+/// The buckets without the dead node switch to the new quorum, and the others can't. Both can be resolved.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_dies_while_the_quorum_changes_keeps_nobody_waiting() {
+async fn a_crash_during_a_quorum_change_can_be_resolved() {
     let mut machines = cluster(3, (2, 2, 1)).await;
     write_all(&machines, "old").await;
     count_all(&machines, 0).await;
     join(&mut machines, "node 3").await;
-    has_moved(&machines).await;
+    await_rebalance(&machines).await;
     let gone = machines[3].node().id();
     machines[3].kill().await;
 
@@ -303,8 +303,8 @@ async fn who_dies_while_the_quorum_changes_keeps_nobody_waiting() {
     }
     node.remove(gone, false).await.unwrap();
     machines.pop();
-    has_moved(&machines).await;
+    await_rebalance(&machines).await;
     assert_eq!(machines[0].node().layout().unwrap().quorum(), quorum);
-    is_where_it_belongs(&machines, "old").await;
+    assert_placement(&machines, "old").await;
     count_all(&machines, 1).await;
 }

@@ -36,14 +36,14 @@ async fn the_signal_covers_absent_members_hints_and_logs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_returning_node_is_ready_only_with_what_it_missed() {
+async fn a_returning_node_is_ready_only_after_catching_up() {
     let mut machines =
         cluster_with(3, (3, 2, 2), |_, config| config.log_limits.held_bytes = 0).await;
     machines[2].kill().await;
     for _ in 0..3 {
         add(&machines, "counter").await;
     }
-    // Afterwards nobody owns the bucket, and one node stays down.
+    // Afterwards the bucket has no owner, and one node stays down.
     machines[0].kill().await;
     machines[1].kill().await;
     machines[1].restart().await;
@@ -59,7 +59,7 @@ async fn a_returning_node_is_ready_only_with_what_it_missed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_holds_writes_back_is_not_ready() {
+async fn a_node_that_blocks_writes_is_not_ready() {
     let machines = cluster(1, (1, 1, 1)).await;
     let node = machines[0].node();
     assert!(node.logs().hold_if_empty(PATIENCE).await.unwrap());

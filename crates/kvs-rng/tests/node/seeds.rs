@@ -1,4 +1,4 @@
-//! Lists of nodes to join, of which some are of no use.
+//! Seed lists with unreachable or unresolvable entries.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -12,13 +12,13 @@ use crate::support::{
     Machine, all_up, as_first_release, cluster_with, config, kept_waiting, until,
 };
 
-/// The sockets of the system, where names stand for what a test says.
+/// Real sockets, with name resolution under the test's control.
 #[derive(Default)]
 struct Names {
     later: Option<SocketAddr>,
-    /// Whether somebody has asked for it, in vain.
+    /// Whether a lookup has failed.
     was_asked: AtomicBool,
-    /// How often somebody was to be reached.
+    /// The number of connection attempts.
     connects: AtomicUsize,
 }
 
@@ -47,13 +47,13 @@ impl Network for Names {
     }
 }
 
-/// More than a hundred nodes, none of which is there.
+/// Returns more than a hundred unreachable seeds.
 fn nowhere() -> Vec<String> {
     (1..100).map(|n| format!("127.0.0.1:{n}")).chain(["nowhere:1".to_owned()]).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_is_there_is_enough() {
+async fn one_reachable_seed_is_enough() {
     let founder = Machine::start(config("founder", &[])).await;
     let mut config = config("joiner", &[]);
     config.network = Arc::new(Names::default());
@@ -61,7 +61,7 @@ async fn one_that_is_there_is_enough() {
     let mut machines = [founder, Machine::start(config).await];
     all_up(&machines).await;
 
-    // With its data a node looks for nobody.
+    // An existing member needs no seed.
     machines[1].kill().await;
     machines[1].config.join = nowhere();
     machines[1].restart().await;
@@ -69,7 +69,7 @@ async fn one_that_is_there_is_enough() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_name_may_stand_for_nothing_yet() {
+async fn a_seed_name_may_resolve_later() {
     let founder = Machine::start(config("founder", &[])).await;
     let mut config = config("joiner", &[]);
     config.network = Arc::new(Names { later: Some(founder.config.listen), ..Names::default() });
@@ -78,7 +78,7 @@ async fn a_name_may_stand_for_nothing_yet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_is_not_there_yet_is_waited_for() {
+async fn a_seed_may_start_later() {
     let mut founder = Machine::start(config("founder", &[])).await;
     let mut config = config("joiner", &[founder.config.listen]);
     founder.kill().await;
@@ -93,7 +93,7 @@ async fn one_that_is_not_there_yet_is_waited_for() {
 
 /// In a ring of the first release, every member is asked for its release. While one is down, the newcomer waits and the ring keeps serving.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_can_not_join_holds_nobody_up() {
+async fn a_deferred_join_blocks_no_writes() {
     let mut machines = cluster_with(3, (3, 2, 2), |_, config| as_first_release(config)).await;
     machines[2].kill().await;
     let newcomer = config("newcomer", &[machines[0].config.listen]);
@@ -106,7 +106,7 @@ async fn who_can_not_join_holds_nobody_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_can_not_be_reached_is_no_member() {
+async fn an_unreachable_node_is_not_admitted() {
     let founder = Machine::start(config("founder", &[])).await;
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let mut config = config("newcomer", &[founder.config.listen]);

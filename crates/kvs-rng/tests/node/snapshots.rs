@@ -24,7 +24,7 @@ async fn take(node: &Node) -> u64 {
     id.unwrap()
 }
 
-/// Takes a snapshot in which all these machines have a part.
+/// Takes a snapshot that includes all these machines.
 async fn take_everywhere(machines: &[Machine]) -> u64 {
     let held = || machines.iter().map(|machine| machine.node().snapshots_held());
     loop {
@@ -56,7 +56,7 @@ async fn read(
     Ok(page.next)
 }
 
-/// Writes records and counters, and notes what a snapshot must then have.
+/// Writes records and counters, and records what a snapshot must then contain.
 async fn write(machines: &[Machine], value: &str, content: &mut Content) {
     let writer = machines.iter().find(|machine| machine.node.is_some()).unwrap();
     for n in 0..8 {

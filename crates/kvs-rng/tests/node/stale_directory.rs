@@ -1,4 +1,4 @@
-//! Data folders that were put back from a copy.
+//! Data directories that were restored from a copy.
 
 use std::net::TcpListener;
 
@@ -41,7 +41,7 @@ async fn a_copy_from_an_earlier_run_is_refused() {
     let refused = machines[2].get_here("key 1").await;
     assert!(matches!(refused, Err(ReplicaError::OldFolder { .. })), "{refused:?}");
     all_up(&machines).await;
-    // The others have everything, and it coordinates as any node does.
+    // The other replicas have all data, and the stale node still coordinates requests.
     for machine in &machines {
         reads_all(machine, "new").await;
     }
@@ -49,14 +49,14 @@ async fn a_copy_from_an_earlier_run_is_refused() {
     for machine in &machines {
         reads_all(machine, "newer").await;
     }
-    // It stays so.
+    // The node stays excluded.
     machines[2].node().shutdown().await;
     machines[2].kill().await;
     machines[2].restart().await;
     assert_eq!(machines[2].condition().await, Condition::OldFolder);
 }
 
-/// As often as a copy is started, it stays one.
+/// A stale copy stays stale however often it is restarted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_whose_first_starts_fail_is_refused() {
     let mut machines = cluster(3, (3, 2, 2)).await;
@@ -105,7 +105,7 @@ async fn a_copy_from_the_same_run_is_repaired() {
     counts_for_entities(&mut machines).await;
 }
 
-/// The last machine makes a majority with one of the others.
+/// Checks that the last machine forms a majority with one other.
 async fn counts_for_entities(machines: &mut [Machine]) {
     all_up(machines).await;
     assert_eq!(add(machines, "counter").await, 0);
@@ -114,7 +114,7 @@ async fn counts_for_entities(machines: &mut [Machine]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_loss_that_nobody_remembers_shows_with_the_first_repair() {
+async fn an_undetected_loss_is_found_by_the_first_repair() {
     let mut machines = cluster(3, (3, 2, 2)).await;
     write_all(&machines[2], "old").await;
     let before = copy(&machines[2].store).await;
@@ -127,7 +127,7 @@ async fn a_loss_that_nobody_remembers_shows_with_the_first_repair() {
         machine.restart().await;
     }
     all_up(&machines).await;
-    // Nobody knows which one was the last write any more. A read at R = 2 of the key repairs it.
+    // No peer remembers the node's last write. A read with R = 2 repairs the key.
     until("all was repaired", async || {
         let _ = machines[2].node().ring().get(&Key::from("key 0")).await;
         machines[2].get_here("key 19").await.ok().flatten().as_deref() == Some(b"new")
@@ -144,8 +144,8 @@ async fn a_loss_that_nobody_remembers_shows_with_the_first_repair() {
     counts_for_entities(&mut machines).await;
 }
 
-/// Nobody remembers the last write of the copied node any more, but how often it was started.
-async fn is_found_out_by_nodes_that_were_started_again(starts_missed: usize) {
+/// The peers have forgotten the copied node's last write, but not its incarnation.
+async fn assert_detected_by_restarted_peers(starts_missed: usize) {
     let mut machines = cluster(3, (3, 2, 2)).await;
     write_all(&machines[2], "old").await;
     machines[2].node().shutdown().await;
@@ -171,7 +171,7 @@ async fn is_found_out_by_nodes_that_were_started_again(starts_missed: usize) {
     assert!(matches!(refused, Err(ReplicaError::OldFolder { .. })), "{refused:?}");
     write_all(&machines[0], "newer").await;
     reads_all(&machines[1], "newer").await;
-    // However often it is tried.
+    // Retrying doesn't help.
     for _ in 0..2 * starts_missed {
         machines[2].kill().await;
         machines[2].restart().await;
@@ -181,11 +181,11 @@ async fn is_found_out_by_nodes_that_were_started_again(starts_missed: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_missed_one_start_is_found_out_by_nodes_that_were_started_again() {
-    is_found_out_by_nodes_that_were_started_again(1).await;
+async fn restarted_peers_detect_a_copy_that_missed_one_start() {
+    assert_detected_by_restarted_peers(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_missed_more_starts_is_not_let_in() {
-    is_found_out_by_nodes_that_were_started_again(3).await;
+async fn restarted_peers_reject_a_copy_that_missed_several_starts() {
+    assert_detected_by_restarted_peers(3).await;
 }

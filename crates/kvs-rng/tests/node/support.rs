@@ -1,4 +1,4 @@
-//! Nodes that are killed and started again.
+//! Test nodes that can be killed and restarted.
 
 use std::net::SocketAddr;
 use std::ops::Bound;
@@ -15,10 +15,10 @@ use kvs_rng::version::{LastWriteWins, Resolver};
 use tokio::time::{Instant, sleep};
 use tracing::instrument::WithSubscriber;
 
-/// Only what hangs takes longer, however busy the machine is.
+/// Long enough that only a hang exceeds it, however busy the machine is.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(600);
 
-/// A node, its store, and how it is started.
+/// A node with its store and configuration.
 pub(crate) struct Machine {
     pub(crate) store: Store,
     pub(crate) config: NodeConfig,
@@ -45,17 +45,17 @@ impl Machine {
         machine
     }
 
-    /// Starts it where it was.
+    /// Restarts the node at its previous address.
     pub(crate) async fn restart(&mut self) {
         let node = started(&self.store, &self.config).await.unwrap();
         self.config.listen = node.address();
         self.node = Some(node);
     }
 
-    /// Ends it as `kill -9` does.
+    /// Stops the node like `kill -9`.
     pub(crate) async fn kill(&mut self) {
         self.node = None;
-        // What still writes does so to a store that nobody reads any more.
+        // Tasks that are still writing keep the old store, which is never read again.
         self.store = copy(&self.store).await;
     }
 
@@ -81,7 +81,7 @@ impl Machine {
         self.node().ring().get(&Key::from(key)).await
     }
 
-    /// What this node's own replica says.
+    /// Reads a key from this node's own replica.
     pub(crate) async fn get_here(&self, key: &str) -> Result<Option<Vec<u8>>, ReplicaError> {
         let key = Key::from(key);
         let coordinator = self.node().ring().coordinator();
@@ -100,7 +100,7 @@ impl Machine {
     }
 }
 
-/// Whether a write was taken; otherwise it may be repeated.
+/// Returns whether a write succeeded, or `false` if it should be retried.
 fn is_done(written: Result<(), DbaError>) -> bool {
     match written {
         Ok(()) => true,
@@ -109,7 +109,7 @@ fn is_done(written: Result<(), DbaError>) -> bool {
     }
 }
 
-/// Starts a node; where it listened before may be free only in a moment.
+/// Starts a node, retrying while its previous address is still in use.
 pub(crate) async fn started(store: &Store, config: &NodeConfig) -> Result<Node, NodeError> {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -122,12 +122,12 @@ pub(crate) async fn started(store: &Store, config: &NodeConfig) -> Result<Node, 
     }
 }
 
-/// Machines of one cluster, in which all know of each other.
+/// Starts a cluster, and waits until all nodes see each other.
 pub(crate) async fn cluster(nodes: usize, quorum: (u8, u8, u8)) -> Vec<Machine> {
     cluster_with(nodes, quorum, |_, _| {}).await
 }
 
-/// The same, where `set` has a say in how the node of each number is to be.
+/// Like [`cluster`], with `set` adjusting each node's configuration.
 pub(crate) async fn cluster_with(
     nodes: usize,
     quorum: (u8, u8, u8),
@@ -147,7 +147,7 @@ pub(crate) async fn cluster_with(
     machines
 }
 
-/// Kills all at once: nobody sees another one go, and writes because of it.
+/// Kills all nodes at once, so that none writes in reaction to another's failure.
 pub(crate) async fn kill_all(machines: &mut [Machine]) {
     for machine in &mut *machines {
         machine.node = None;
@@ -157,7 +157,7 @@ pub(crate) async fn kill_all(machines: &mut [Machine]) {
     }
 }
 
-/// Waits until each that runs sees all members of the same layout up.
+/// Waits until all running nodes have the same layout and see all members as up.
 pub(crate) async fn all_up(machines: &[Machine]) {
     until("all are up", async || {
         for machine in machines.iter().filter(|machine| machine.node.is_some()) {
@@ -180,7 +180,7 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
-/// Starts a node that can't join for now, and waits until its log says that it was told so. It goes on asking.
+/// Starts a node whose join is deferred, and waits until it logs that. The node keeps retrying.
 pub(crate) async fn kept_waiting(config: NodeConfig) -> Background {
     let log = tempfile::NamedTempFile::new().unwrap();
     let writer = Arc::new(log.reopen().unwrap());
@@ -189,14 +189,14 @@ pub(crate) async fn kept_waiting(config: NodeConfig) -> Background {
         let _ = Node::start(&Store::memory(), config).with_subscriber(writing).await;
     });
     until("the newcomer is told to wait", async || {
-        assert!(!newcomer.is_over(), "it has joined, or given up");
+        assert!(!newcomer.is_over(), "the node has joined or given up");
         std::fs::read_to_string(log.path()).unwrap().contains("nothing changed yet")
     })
     .await;
     newcomer
 }
 
-/// A copy of all rows.
+/// Copies all rows to a new store.
 pub(crate) async fn copy(store: &Store) -> Store {
     let copied = Store::memory();
     for kind in RowKind::ALL {

@@ -53,8 +53,8 @@ mod tests {
             for (bucket, ledger) in (0..).zip(ledgers.all(hashing)) {
                 assert_eq!(hashing.bucket(ledger), Bucket(bucket));
             }
-            let for_entity = ledgers.for_entity(b"user/42", hashing).unwrap();
-            assert_eq!(hashing.bucket(&for_entity), hashing.bucket(b"user/42"));
+            let name = ledgers.for_entity(b"user/42", hashing).unwrap();
+            assert_eq!(hashing.bucket(&name), hashing.bucket(b"user/42"));
         }
         // All releases must find the change log under the same name.
         let first = ChangeLogNames::default().all(Hashing::default())[835].clone();

@@ -193,7 +193,7 @@ impl Entities {
         is_written.set(true);
         let (position, buckets) = (state.core.wrote(), &self.driver.buckets);
         (state.head.floor, state.head.commit, state.last) = (position, position.seq, position.seq);
-        state.lock.trim(&buckets.lock, position.seq);
+        state.usage.trim(&buckets.usage, position.seq);
         state.unlogged.add(position.seq, name);
         for header in writes.ops().iter().filter(|op| *op.clustering() == header::CLUSTERING) {
             buckets.headers.keep(name, header.value());

@@ -1,11 +1,11 @@
-//! A replica returns after it has missed entries.
+//! A replica catches up after missing entries.
 
 use super::lag::fill;
 use super::*;
 
-/// The large rows of the bucket, one page each.
+/// The number of large rows in the bucket. Each fills one page.
 const ROWS: u8 = 8;
-/// More than one snapshot of it.
+/// Slightly more than the size of one snapshot.
 const BUCKET_BYTES: u64 = ((ROWS as u64) << 20) + 1_000;
 
 /// The last replica of `a` is down, and needs a snapshot.
@@ -29,7 +29,7 @@ async fn caught_up(logs: &Logs) {
     }
 }
 
-/// The only majority includes a replica whose snapshot takes 5 s. The survivor is the owner, or has to take over.
+/// The only majority includes a replica whose snapshot takes 5 s. The survivor either is the owner or has to take over.
 #[tokio::test(start_paused = true)]
 async fn a_slow_snapshot_is_sent_once_while_the_majority_depends_on_it() {
     for (survivor, stopped) in [(0, 1), (1, 0)] {
@@ -82,7 +82,7 @@ async fn an_owner_steps_down_when_its_transfer_has_stopped() {
     assert!(error.to_string().contains("the owner of the bucket changed"), "{error}");
 }
 
-/// The owner is gone for good and no command arrives, so only the returning node can get the bucket an owner.
+/// The owner is permanently down and no command arrives, so only the returning node can trigger a take-over.
 #[tokio::test(start_paused = true)]
 async fn a_returning_node_catches_up_on_an_idle_bucket_without_an_owner() {
     let (cluster, replicas, _) = left_behind().await;
@@ -117,7 +117,7 @@ async fn nodes_that_start_together_all_catch_up() {
             caught_up(node).await;
         }
         for name in &used {
-            cluster.settled(name, 1).await;
+            cluster.assert_converges(name, 1).await;
         }
         assert!(nodes.iter().all(|node| node.buckets_out_of_sync() == 0));
     }
@@ -135,7 +135,7 @@ async fn an_owner_reports_a_replica_that_is_cut_off() {
     sleep(Duration::from_secs(5)).await;
     assert_eq!((owner.buckets_out_of_sync(), owner.buckets_catching_up()), (1, 0));
     cluster.heal();
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
     sleep(Duration::from_secs(1)).await;
     assert_eq!(owner.buckets_out_of_sync(), 0);
 }

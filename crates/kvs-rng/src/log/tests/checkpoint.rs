@@ -2,7 +2,7 @@ use kvs_core::format::envelope::Envelope;
 
 use super::*;
 
-/// What node 0 has of a counter among the rows on its disk.
+/// Returns a counter's value in the stored rows of node 0.
 pub(super) async fn stored(cluster: &Cluster, name: &str) -> u64 {
     let key =
         disk::rows::key(cluster.layout.bucket_of(name.as_bytes()), 0, name.as_bytes(), &[0x10]);
@@ -11,7 +11,7 @@ pub(super) async fn stored(cluster: &Cluster, name: &str) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commits_go_among_the_rows_when_the_bucket_rests() {
+async fn an_idle_bucket_applies_its_commits() {
     let cluster = Cluster::new(3, "3,2,2").await;
     for before in 0..5 {
         assert_eq!(cluster.add(0, "a").await, before);
@@ -22,7 +22,7 @@ async fn commits_go_among_the_rows_when_the_bucket_rests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_bytes_do_not_wait() {
+async fn large_writes_are_applied_immediately() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let logs = cluster.logs(0).unwrap();
     let (entities, options) = (logs.entities(), CallOptions::default());
@@ -35,9 +35,9 @@ async fn many_bytes_do_not_wait() {
     assert_eq!(stored(&cluster, "a").await, 1);
 }
 
-/// A process may go on without its node.
+/// A process may outlive its node.
 #[tokio::test(start_paused = true)]
-async fn a_node_that_ends_frees_what_waits() {
+async fn closing_the_logs_frees_their_memory() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(0, "a").await;
     let bucket =

@@ -34,18 +34,18 @@ async fn commands_of_one_entity_run_one_after_another_and_share_rounds() {
     }
     seen.sort_unstable();
     assert_eq!(seen, (0..640).collect::<Vec<u64>>());
-    cluster.settled("a", 640).await;
+    cluster.assert_converges("a", 640).await;
     let logs = cluster.logs(owner).unwrap();
     let counters = logs.counters();
     assert_eq!(counters.commands, 640);
     assert!(counters.rounds <= 64, "{counters:?}");
     let bucket = logs.driver.buckets.get(cluster.layout.bucket_of(b"a")).unwrap();
     let take_overs = bucket.lock().core.log().promised.counter;
-    assert!(take_overs <= 3, "all nodes were asked, and {take_overs} times one took over");
+    assert!(take_overs <= 3, "{take_overs} take-overs");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_command_goes_to_the_owner_and_is_refused_elsewhere() {
+async fn only_the_owner_accepts_a_command() {
     let cluster = Cluster::new(4, "3,2,2").await;
     cluster.add(0, "a").await;
     let replicas = cluster.replicas("a");
@@ -72,17 +72,17 @@ async fn a_repeated_command_is_applied_once() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let logs = cluster.logs(cluster.replicas("a")[0]).unwrap();
     let options = CallOptions::default().command(CommandId::new(&cluster.env));
-    // Also while the first one is on its way.
+    // Also while the first attempt is in flight.
     let (one, two) = tokio::join!(add_at(&logs, "a", &options), add_at(&logs, "a", &options));
     assert_eq!((one.unwrap(), two.unwrap()), (0, 0));
     assert_eq!(add_at(&logs, "a", &options).await.unwrap(), 0);
     assert_eq!(cluster.add(0, "a").await, 1);
 }
 
-/// Results are kept by the time of their ids: a thousand ids of next year would make all others too
-/// old to be run.
+/// Results are retained by the timestamp in their id, so a thousand ids from next year would make all others too old to
+/// execute.
 #[tokio::test(start_paused = true)]
-async fn an_id_from_the_future_is_refused_and_harms_nobody() {
+async fn a_command_id_from_the_future_is_rejected() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let logs = cluster.logs(cluster.replicas("a")[0]).unwrap();
     let made_in = |ms: u64| {
@@ -90,7 +90,7 @@ async fn an_id_from_the_future_is_refused_and_harms_nobody() {
         CallOptions::default().command(CommandId::new(&env))
     };
     let year_ms = 365 * 24 * 3600 * 1000;
-    // It takes some time until the owner looks at it.
+    // Allow for the delay until the owner checks the id.
     for ms in [70_000, year_ms] {
         let error = add_at(&logs, "a", &made_in(ms)).await.unwrap_err();
         assert!(
@@ -100,7 +100,7 @@ async fn an_id_from_the_future_is_refused_and_harms_nobody() {
         );
         assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, false));
     }
-    // Clocks that differ a little are usual.
+    // A small clock skew is accepted.
     for (expected, ms) in [60_000, 0].into_iter().enumerate() {
         assert_eq!(add_at(&logs, "a", &made_in(ms)).await.unwrap(), expected as u64);
     }
@@ -113,13 +113,13 @@ async fn a_command_without_writes_is_confirmed() {
     let owner = cluster.replicas("a")[0];
     let logs = cluster.logs(owner).unwrap();
     let options = CallOptions::default().deadline(Duration::from_secs(1));
-    assert_eq!(look(&logs, "a", &options).await.unwrap(), 1);
+    assert_eq!(read_at(&logs, "a", &options).await.unwrap(), 1);
     assert_eq!(logs.counters().reads_confirmed, 1);
     cluster.cut(owner);
-    assert!(look(&logs, "a", &options).await.is_err(), "it may own the bucket no longer");
+    assert!(read_at(&logs, "a", &options).await.is_err(), "the node may have been deposed");
 }
 
-/// Of which kinds there are rows at the first node.
+/// Returns the row kinds that are stored on the first node.
 async fn kinds(cluster: &Cluster) -> Vec<&'static str> {
     let all = (std::ops::Bound::Included(vec![0]), std::ops::Bound::Unbounded);
     let raw = cluster.stores[0].raw();
@@ -129,19 +129,19 @@ async fn kinds(cluster: &Cluster) -> Vec<&'static str> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rows_of_entities_are_of_their_own_kind() {
+async fn entity_rows_have_their_own_row_kind() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(0, "a").await;
-    assert_eq!(kinds(&cluster).await, ["log"], "the rows have time until the next entry");
+    assert_eq!(kinds(&cluster).await, ["log"], "the entry is not applied yet");
     sleep(Duration::from_secs(2)).await;
-    assert_eq!(kinds(&cluster).await, ["entity", "log"], "or until the bucket is at rest");
+    assert_eq!(kinds(&cluster).await, ["entity", "log"], "an idle bucket applies it");
     let rows = cluster.logs(0).unwrap().entities().rows();
     let refused = rows.put(&Key::new("a", [0x10]), vec![1]).await.unwrap_err();
     assert!(matches!(refused, DbaError::Unsupported { .. }));
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_majority_nothing_is_done_and_the_error_says_so() {
+async fn a_command_without_a_majority_is_not_applied() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
     cluster.kill(replicas[1], true);
@@ -152,14 +152,14 @@ async fn without_a_majority_nothing_is_done_and_the_error_says_so() {
     assert!(matches!(&error, DbaError::Quorum { needed: 2, .. }), "{error}");
     assert_eq!(error.outcome(), Outcome::NotApplied);
 
-    // With more time, too, nobody waits for what seems to be gone.
+    // Even with a longer deadline, a command doesn't wait for replicas that are down.
     let (began, minute) =
         (Instant::now(), CallOptions::default().deadline(Duration::from_secs(60)));
     let error = add_at(&logs, "a", &minute).await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotApplied);
     assert!(began.elapsed() < Duration::from_secs(4), "{:?}", began.elapsed());
 
-    // A thousand callers wait in bounded memory, and all are told.
+    // A thousand callers wait in bounded memory, and all get a result.
     let tasks: Vec<_> = (0..1_000)
         .map(|_| {
             let (logs, options) = (logs.clone(), options.clone());

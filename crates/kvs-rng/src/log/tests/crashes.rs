@@ -1,7 +1,7 @@
 use super::disk::format;
 use super::*;
 
-/// Eight tasks add while `disturb` does what it does; then the counter has every add once.
+/// Runs eight tasks that increment a counter during `disturb`, and checks that each increment is applied exactly once.
 async fn adds_while(cluster: &Arc<Cluster>, disturb: impl Future<Output = ()>) {
     let tasks = (0..8).map(|n| {
         let cluster = cluster.clone();
@@ -22,13 +22,13 @@ async fn adds_while(cluster: &Arc<Cluster>, disturb: impl Future<Output = ()>) {
     }
     seen.sort_unstable();
     assert_eq!(seen, (0..800).collect::<Vec<u64>>());
-    // Its owner may have been the last to be killed: nobody owns a bucket that nobody uses.
+    // The owner may have been killed last, and an unused bucket gets no new one.
     assert_eq!(cluster.add(0, "a").await, 800);
-    cluster.settled("a", 801).await;
+    cluster.assert_converges("a", 801).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_that_is_killed_loses_and_doubles_nothing() {
+async fn commands_apply_exactly_once_when_the_owner_crashes() {
     for seed in 0..4 {
         let cluster = Cluster::seeded(3, "3,2,2", seed).await;
         let replicas = cluster.replicas("a");
@@ -45,7 +45,7 @@ async fn an_owner_that_is_killed_loses_and_doubles_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_that_is_cut_off_loses_and_doubles_nothing() {
+async fn commands_apply_exactly_once_when_the_owner_is_partitioned() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
     let disturb = async {
@@ -60,7 +60,7 @@ async fn an_owner_that_is_cut_off_loses_and_doubles_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn messages_that_are_lost_late_or_doubled_lose_and_double_nothing() {
+async fn commands_apply_exactly_once_on_an_unreliable_network() {
     for seed in 0..4 {
         let cluster = Cluster::seeded(3, "3,2,2", seed).await;
         let replicas = cluster.replicas("a");
@@ -95,7 +95,7 @@ async fn all_nodes_may_restart() {
     }
     for name in ["a", "b", "c"] {
         assert_eq!(cluster.add(1, name).await, 3);
-        cluster.settled(name, 4).await;
+        cluster.assert_converges(name, 4).await;
     }
 }
 
@@ -104,7 +104,7 @@ async fn fail_over_takes_less_than_two_seconds() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(0, "a").await;
     let replicas = cluster.replicas("a");
-    // Gossip does not even notice.
+    // Gossip doesn't notice the crash.
     cluster.kill(replicas[0], false);
     let start = Instant::now();
     assert_eq!(cluster.add(replicas[1], "a").await, 1);
@@ -112,12 +112,12 @@ async fn fail_over_takes_less_than_two_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_may_have_lost_something_catches_up_first() {
+async fn a_replica_in_doubt_catches_up_before_it_votes() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
-    // The last add is acknowledged by two, and one of them loses it.
+    // Two replicas acknowledge the last increment, and one of them loses it.
     cluster.add(replicas[0], "a").await;
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
     cluster.cut(replicas[2]);
     cluster.add(replicas[0], "a").await;
     sleep(Duration::from_secs(1)).await;
@@ -128,7 +128,7 @@ async fn who_may_have_lost_something_catches_up_first() {
     cluster.heal();
     cluster.start(lost, true).await;
 
-    // The two that are left are a majority, but what one of them had is lost.
+    // The remaining two are a majority, but one of them is in doubt.
     let logs = cluster.logs(replicas[2]).unwrap();
     let options = CallOptions::default().deadline(Duration::from_secs(5));
     let error = add_at(&logs, "a", &options).await.unwrap_err();
@@ -136,17 +136,17 @@ async fn who_may_have_lost_something_catches_up_first() {
 
     cluster.start(replicas[0], false).await;
     assert_eq!(cluster.add(replicas[2], "a").await, 2);
-    cluster.settled("a", 3).await;
-    // From here on it counts again.
+    cluster.assert_converges("a", 3).await;
+    // The replica's vote counts again.
     cluster.kill(replicas[0], true);
     assert_eq!(cluster.add(replicas[2], "a").await, 3);
 }
 
 #[tokio::test(start_paused = true)]
-async fn when_all_lose_power_what_any_has_left_counts() {
+async fn the_best_surviving_log_wins_after_a_total_power_loss() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(0, "a").await;
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
     for n in 0..3 {
         cluster.kill(n, false);
     }
@@ -161,7 +161,7 @@ async fn when_all_lose_power_what_any_has_left_counts() {
     assert_eq!(cluster.add(0, "a").await, 1);
 }
 
-/// Takes entries away at the end of a log, with what was known of them, as a loss of power may.
+/// Truncates the end of a log and its commit index, as a power loss may.
 async fn cut_log(cluster: &Cluster, n: usize, entries: u64) {
     use kvs_core::engine::WriteSet;
 

@@ -3,7 +3,7 @@ use kvs_core::{Batch, EntityStore};
 
 use super::*;
 
-/// Adds one to all of these counters in one step.
+/// Increments all these counters in one transaction.
 async fn add_to_all(entities: &dyn EntityStore, counters: &[String]) -> Result<(), DbaError> {
     let options = CallOptions::default();
     let names: BTreeSet<Arc<[u8]>> = counters.iter().map(|name| name.as_bytes().into()).collect();
@@ -28,7 +28,7 @@ async fn one_node_changes_several_buckets_in_one_step() {
         let logs = cluster.logs(0).unwrap();
         add_to_all(&*logs.entities(), &counters).await.unwrap();
         expected += 1;
-        // One that the node may not live to see the end of.
+        // The node may crash during this transaction.
         let (entities, others) = (logs.entities(), counters.clone());
         let added = kvs_core::env::spawn(async move { add_to_all(&*entities, &others).await });
         for _ in 0..round {
@@ -40,17 +40,17 @@ async fn one_node_changes_several_buckets_in_one_step() {
         let options = CallOptions::default();
         let mut found = BTreeSet::new();
         for name in &counters {
-            found.insert(look(&cluster.logs(0).unwrap(), name, &options).await.unwrap());
+            found.insert(read_at(&cluster.logs(0).unwrap(), name, &options).await.unwrap());
         }
         let found = Vec::from_iter(found);
         assert!(found == [expected + 1] || (found == [expected] && !is_known), "{found:?}");
         expected = found[0];
     }
-    assert!(expected > 40 && expected < 80, "it never ended in between");
+    assert!(expected > 40 && expected < 80, "no crash hit a transaction");
 }
 
 #[tokio::test(start_paused = true)]
-async fn several_nodes_do_not() {
+async fn a_replicated_ring_rejects_cross_bucket_transactions() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let counters = names(&cluster, 2);
     let owner = cluster.logs(cluster.replicas(&counters[0])[0]).unwrap();
@@ -58,9 +58,9 @@ async fn several_nodes_do_not() {
     assert!(matches!(refused, Err(DbaError::Apart { .. })), "{refused:?}");
 }
 
-/// Too much waits for the disk in one of the buckets.
+/// One of the buckets has too many queued writes.
 #[tokio::test(start_paused = true)]
-async fn nothing_is_written_if_a_bucket_has_no_room() {
+async fn nothing_is_written_if_one_bucket_is_overloaded() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let counters = names(&cluster, 2);
     let entities = cluster.logs(0).unwrap().entities();
@@ -80,7 +80,7 @@ async fn nothing_is_written_if_a_bucket_has_no_room() {
     futures_util::future::try_join_all(large).await.unwrap();
     add_to_all(&*entities, &counters).await.unwrap();
     for name in &counters {
-        let found = look(&cluster.logs(0).unwrap(), name, &CallOptions::default()).await;
+        let found = read_at(&cluster.logs(0).unwrap(), name, &CallOptions::default()).await;
         assert_eq!(found.unwrap(), 2, "{name}");
     }
 }

@@ -1,9 +1,9 @@
 use super::*;
 use crate::replica::tests::disk::{Disk, Writes};
 
-/// A node with a full disk is up all the same: nothing but its refusals tell the others.
+/// Gossip reports a node with a full disk as up, so only its errors tell the others.
 #[tokio::test(start_paused = true)]
-async fn an_owner_that_can_not_write_leaves_its_buckets_to_others() {
+async fn an_owner_with_a_full_disk_loses_its_buckets() {
     let mut cluster = Arc::into_inner(Cluster::new(3, "3,2,2").await).unwrap();
     let owner = cluster.replicas("a")[0];
     let disk = Disk::default();
@@ -24,7 +24,7 @@ async fn an_owner_that_can_not_write_leaves_its_buckets_to_others() {
 
     disk.writes(Writes::Refuse);
     let began = Instant::now();
-    // Long enough for it to have tried again some times.
+    // Long enough for several retries.
     add(300).await;
     assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
     assert_ne!(cluster.logs(owner).unwrap().owners().owner(b"a"), Owner::Here);
@@ -32,5 +32,5 @@ async fn an_owner_that_can_not_write_leaves_its_buckets_to_others() {
     disk.writes(Writes::Work);
     sleep(Duration::from_secs(2)).await;
     let all = add(10).await;
-    cluster.settled("a", all).await;
+    cluster.assert_converges("a", all).await;
 }

@@ -1,14 +1,14 @@
-//! Disks that are lost, and replaced by empty ones.
+//! Disks that are lost and replaced by empty ones.
 
 use super::*;
 use crate::log::core::{Core, Durable, Event, Message, Voters};
 
-/// The last add is on node 0 and node 1 alone; then node 1 is replaced, and node 0 cut off.
+/// The last increment is only on nodes 0 and 1. Then node 1 is replaced, and node 0 is partitioned.
 async fn newest_is_cut_off() -> (Arc<Cluster>, [usize; 3]) {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     let replicas: [usize; 3] = cluster.replicas("a").try_into().unwrap();
     cluster.add(replicas[0], "a").await;
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
     cluster.cut(replicas[2]);
     cluster.add(replicas[0], "a").await;
     sleep(Duration::from_secs(1)).await;
@@ -19,7 +19,7 @@ async fn newest_is_cut_off() -> (Arc<Cluster>, [usize; 3]) {
     (cluster, replicas)
 }
 
-async fn nobody_commits(cluster: &Cluster, nodes: &[usize]) {
+async fn assert_no_commit(cluster: &Cluster, nodes: &[usize]) {
     for node in nodes {
         let logs = cluster.logs(*node).unwrap();
         let options = CallOptions::default().deadline(Duration::from_secs(10));
@@ -29,23 +29,23 @@ async fn nobody_commits(cluster: &Cluster, nodes: &[usize]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_disk_makes_no_majority_with_one_that_lags_behind() {
+async fn an_empty_replica_and_a_lagging_one_are_no_majority() {
     for restarts in 0..3 {
         for is_used_before in [false, true] {
             let (cluster, [newest, replaced, late]) = newest_is_cut_off().await;
             for _ in 0..restarts {
                 if is_used_before {
-                    nobody_commits(&cluster, &[replaced]).await;
+                    assert_no_commit(&cluster, &[replaced]).await;
                 }
                 cluster.kill(replaced, true);
                 cluster.start(replaced, false).await;
             }
             assert_eq!(cluster.logs(replaced).unwrap().buckets_in_doubt(), BUCKETS as usize);
-            nobody_commits(&cluster, &[replaced, late, replaced]).await;
+            assert_no_commit(&cluster, &[replaced, late, replaced]).await;
             cluster.heal();
             assert_eq!(cluster.add(late, "a").await, 2, "after {restarts} restarts");
-            cluster.settled("a", 3).await;
-            // From here on it counts.
+            cluster.assert_converges("a", 3).await;
+            // The new node's vote counts now.
             cluster.kill(newest, true);
             assert_eq!(cluster.add(late, "a").await, 3);
         }
@@ -53,7 +53,7 @@ async fn a_new_disk_makes_no_majority_with_one_that_lags_behind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn doubts_of_idle_buckets_end_by_themselves() {
+async fn idle_buckets_recover_after_a_disk_loss() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     let used = names(&cluster, 5);
     for name in &used {
@@ -70,7 +70,7 @@ async fn doubts_of_idle_buckets_end_by_themselves() {
             assert!(Instant::now() < until, "{} are in doubt", logs.buckets_in_doubt());
             sleep(Duration::from_millis(100)).await;
         }
-        // It takes note of that.
+        // The node records that the doubt is resolved.
         sleep(Duration::from_secs(2)).await;
         drop(catching_up);
         assert!(logs.buckets_open() <= used.len(), "unused buckets cost nothing");
@@ -81,7 +81,7 @@ async fn doubts_of_idle_buckets_end_by_themselves() {
     for name in &used {
         assert_eq!(cluster.add(0, name).await, 1);
     }
-    // Nothing goes on.
+    // The cluster is idle.
     let catching_up: Vec<_> = (0..3).map(|n| cluster.logs(n).unwrap().catch_up()).collect();
     sleep(Duration::from_secs(30)).await;
     let calls = cluster.calls();
@@ -111,15 +111,15 @@ async fn a_doubt_stays_until_all_have_answered() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn doubts_after_a_loss_of_power_end_by_themselves_too() {
+async fn idle_buckets_recover_after_a_power_loss() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let used = names(&cluster, 5);
     for name in &used {
         cluster.add(0, name).await;
-        cluster.settled(name, 1).await;
+        cluster.assert_converges(name, 1).await;
     }
     for n in 0..3 {
-        // Whoever owns a bucket meanwhile hears of it.
+        // A bucket's current owner learns of the doubt.
         cluster.kill(n, true);
         cluster.start(n, true).await;
         let logs = cluster.logs(n).unwrap();
@@ -136,15 +136,15 @@ async fn doubts_after_a_loss_of_power_end_by_themselves_too() {
     }
 }
 
-/// A promise is all that was ever written of the bucket, so nobody has anything that could be lost.
+/// Only a promise was ever written for the bucket, so nothing could have been lost.
 #[tokio::test(start_paused = true)]
-async fn a_doubt_about_nothing_ends_too() {
+async fn an_empty_log_recovers() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
-    // Unnoticed, or the first replica would not even promise.
+    // Gossip must not notice, or the first replica wouldn't even promise.
     cluster.kill(replicas[1], false);
     cluster.kill(replicas[2], false);
-    nobody_commits(&cluster, &replicas[..1]).await;
+    assert_no_commit(&cluster, &replicas[..1]).await;
     cluster.kill(replicas[0], true);
     for n in &replicas {
         cluster.start(*n, *n == replicas[0]).await;
@@ -159,9 +159,9 @@ async fn a_doubt_about_nothing_ends_too() {
     }
 }
 
-/// What an owner before sent may be far from the end of its log.
+/// An entry from an earlier epoch may be far from the end of the log.
 #[test]
-fn an_older_entry_ends_no_doubt() {
+fn an_entry_of_an_older_epoch_resolves_no_doubt() {
     let [me, owner, other] = [1, 2, 3].map(|n| member(n).id);
     let epoch = |counter| Epoch { counter, node: owner, incarnation: Incarnation(1) };
     let voters = Voters::new(1, [me, owner, other]);
@@ -197,16 +197,16 @@ fn an_older_entry_ends_no_doubt() {
     assert!(!told(Event::NothingLost));
 }
 
-/// The disk lost rows, and kept the later write that says they were applied.
+/// The disk lost rows, but kept the later write that records them as applied.
 #[tokio::test(start_paused = true)]
 async fn rows_that_were_lost_in_a_gap_come_back() {
-    // The owner still has all entries, or has to send a snapshot.
+    // The owner either still has all entries, or has to send a snapshot.
     for adds in [2, 300] {
         let cluster = Cluster::new(3, "3,2,2").await;
         for _ in 0..adds {
             cluster.add(0, "a").await;
         }
-        cluster.settled("a", adds).await;
+        cluster.assert_converges("a", adds).await;
         cluster.kill(2, true);
         let store = &cluster.stores[2];
         store.raw().delete_range(crate::log::disk::rows::everything()).await.unwrap();
@@ -216,7 +216,7 @@ async fn rows_that_were_lost_in_a_gap_come_back() {
         let logs = cluster.logs(2).unwrap();
         assert_eq!(logs.buckets_in_doubt(), BUCKETS as usize);
         let _catching_up = logs.catch_up();
-        cluster.settled("a", adds).await;
+        cluster.assert_converges("a", adds).await;
         assert_eq!(cluster.add(2, "a").await, adds);
     }
 }

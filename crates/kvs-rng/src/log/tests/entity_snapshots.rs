@@ -6,7 +6,7 @@ use super::*;
 
 const ROWS: u8 = 100;
 
-/// A row, and what is in it; `None` removes it.
+/// Writes a row; `None` deletes it.
 async fn write(logs: &Logs, row: u8, value: Option<Vec<u8>>) {
     let (entities, options) = (logs.entities(), CallOptions::default().deadline(PATIENCE));
     let written = entity::run(&*entities, *b"a", &options, |scope| async move {
@@ -24,7 +24,7 @@ async fn hold(logs: &Logs) -> Arc<dyn Dba> {
     entities.held(entities.hold(Arc::from(*b"a"), &CallOptions::default()).await.unwrap())
 }
 
-/// All rows, a few at a time.
+/// Reads all rows in small pages.
 async fn rows(dba: &dyn Dba) -> Result<Vec<Vec<u8>>, DbaError> {
     let (mut found, mut scan) = (Vec::new(), Scan::all().limit(7));
     loop {
@@ -38,7 +38,7 @@ async fn rows(dba: &dyn Dba) -> Result<Vec<Vec<u8>>, DbaError> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rows_that_are_held_stay_while_commands_go_on() {
+async fn a_snapshot_ignores_later_commands() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let logs = cluster.logs(cluster.replicas("a")[0]).unwrap();
     for row in 0..ROWS {
@@ -61,7 +61,7 @@ async fn rows_that_are_held_stay_while_commands_go_on() {
     assert!(held.scan(b"a", &nothing).await.unwrap().is_empty());
     assert_eq!(rows(&*hold(&logs).await).await.unwrap().len(), usize::from(ROWS) * 3 / 2);
 
-    // Another node knows nothing of it, and nobody does once nothing was read for long.
+    // Other nodes don't have the snapshot, and it expires when it is idle.
     let other = cluster.logs(cluster.replicas("a")[1]).unwrap();
     assert!(rows(&*other.entities().held(7)).await.is_err());
     sleep(Duration::from_secs(61)).await;
@@ -73,7 +73,7 @@ async fn rows_that_are_held_stay_while_commands_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_entity_that_ends_while_it_is_read_is_whole() {
+async fn a_snapshot_survives_the_expiry_of_its_entity() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let logs = cluster.logs(0).unwrap();
     let key = Key::new("a", header::CLUSTERING);
@@ -97,7 +97,7 @@ async fn an_entity_that_ends_while_it_is_read_is_whole() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_held_aside_has_a_limit() {
+async fn the_saved_rows_are_limited() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let logs = cluster.logs(0).unwrap();
     for row in 0..70 {

@@ -51,7 +51,7 @@ async fn a_flush_survives_the_loss_of_its_owner_and_restarts() {
             purged(&cluster, n).await;
         }
         assert_eq!(cluster.add(0, NAME).await, 0);
-        cluster.settled(NAME, 1).await;
+        cluster.assert_converges(NAME, 1).await;
     }
 }
 
@@ -63,7 +63,7 @@ async fn generations_are_reused_only_when_they_are_empty() {
             assert_eq!(cluster.add(0, NAME).await, 0);
             flush(&cluster).await;
         }
-        cluster.settled(NAME, 0).await;
+        cluster.assert_converges(NAME, 0).await;
     }
 }
 
@@ -73,7 +73,7 @@ async fn a_replica_that_missed_flushes_catches_up_by_a_snapshot() {
     cluster.add(0, NAME).await;
     flush(&cluster).await;
     cluster.add(0, NAME).await;
-    cluster.settled(NAME, 1).await;
+    cluster.assert_converges(NAME, 1).await;
     let away = cluster.replicas(NAME)[2];
     cluster.kill(away, true);
     let owner = flush(&cluster).await;
@@ -84,7 +84,7 @@ async fn a_replica_that_missed_flushes_catches_up_by_a_snapshot() {
     driver.step(&driver.bucket_of(NAME.as_bytes()).await.unwrap(), core::Event::Trim);
     cluster.start(away, false).await;
     cluster.heal();
-    cluster.settled(NAME, 2).await;
+    cluster.assert_converges(NAME, 2).await;
     flush(&cluster).await;
     purged(&cluster, away).await;
 }
@@ -111,11 +111,11 @@ async fn a_command_that_began_before_a_flush_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn entities_are_surveyed_after_their_owner_is_lost() {
+async fn the_gc_scan_finds_entities_after_their_owner_is_lost() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(0, NAME).await;
     let [owner, next, _] = cluster.replicas(NAME)[..] else { panic!("there are three") };
-    // The others have not heard yet that the entry is committed.
+    // The other replicas don't know yet that the entry is committed.
     cluster.kill(owner, true);
     let (entities, until) = (cluster.logs(next).unwrap().entities(), Instant::now() + PATIENCE);
     while entities.survey(&Place::default(), 10).await.unwrap().gone != [NAME.as_bytes()] {

@@ -5,7 +5,7 @@ use kvs_core::entity::header::CLUSTERING;
 
 use super::*;
 
-/// Sets the header of "a" to a number, or removes it.
+/// Sets the header of "a" to a number, or deletes it.
 async fn set(entities: &dyn EntityStore, number: Option<u64>) {
     let options = CallOptions::default();
     let set = entity::run(entities, *b"a", &options, |scope| async move {
@@ -23,7 +23,7 @@ async fn get(entities: &dyn EntityStore) -> Option<u64> {
         return header.map(|header| number(Some(header)));
     }
     loop {
-        // It isn't known while entries are trimmed that have yet to go among the rows.
+        // The header is unavailable while unapplied entries are being trimmed.
         match entities.header(b"a", &CallOptions::default()).await.unwrap() {
             Some(header) => return header.map(|header| number(Some(header))),
             None => tokio::task::yield_now().await,
@@ -32,14 +32,14 @@ async fn get(entities: &dyn EntityStore) -> Option<u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_header_is_as_the_last_command_left_it() {
+async fn a_header_reflects_the_last_command() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let entities = cluster.logs(0).unwrap().entities();
     set(&*entities, Some(1)).await;
     for expected in [Some(1), Some(2), None, Some(3)] {
         set(&*entities, expected).await;
         assert_eq!((get(&*entities).await, get(&*entities).await), (expected, expected));
-        // It goes among the rows.
+        // Let the checkpoint run.
         sleep(Duration::from_secs(2)).await;
         assert_eq!((get(&*entities).await, get(&*entities).await), (expected, expected));
     }
@@ -51,7 +51,7 @@ async fn a_header_is_as_the_last_command_left_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_header_that_is_too_long_to_be_kept_replaces_one_that_is_kept() {
+async fn an_oversized_header_evicts_the_cached_one() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let (entities, options) = (cluster.logs(0).unwrap().entities(), CallOptions::default());
     for length in [1, 2, 5_000, 3, 20_000, 4] {
@@ -65,19 +65,19 @@ async fn a_header_that_is_too_long_to_be_kept_replaces_one_that_is_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_who_votes_alone_knows_the_header() {
+async fn only_a_single_voter_serves_headers_locally() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let owner = cluster.logs(cluster.replicas("a")[0]).unwrap().entities();
     set(&*owner, Some(1)).await;
     assert_eq!(owner.header(b"a", &CallOptions::default()).await.unwrap(), None);
-    // It goes among the rows, and is kept.
+    // The checkpoint applies the header and caches it.
     sleep(Duration::from_secs(2)).await;
     assert_eq!(owner.try_header(b"a", &CallOptions::default()), None);
 }
 
-/// Whoever reads sees at least what was acknowledged before.
+/// A read sees at least the last acknowledged write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_header_is_never_older_than_what_was_acknowledged() {
+async fn a_header_is_never_stale() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let entities = cluster.logs(0).unwrap().entities();
     set(&*entities, Some(0)).await;

@@ -1,14 +1,14 @@
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_used_costs_nothing() {
+async fn unused_and_idle_buckets_cost_nothing() {
     let cluster = Cluster::new(3, "3,2,2").await;
     sleep(Duration::from_secs(60)).await;
     assert_eq!(cluster.calls(), 0);
     assert!((0..3).all(|n| cluster.logs(n).unwrap().buckets_open() == 0));
 
     cluster.add(0, "a").await;
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
     sleep(Duration::from_secs(30)).await;
     let (calls, writes) = (cluster.calls(), cluster.logs(0).unwrap().counters().writes);
     sleep(Duration::from_secs(3600)).await;
@@ -21,7 +21,7 @@ async fn what_is_not_used_costs_nothing() {
 async fn many_buckets_share_requests_and_writes() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let names: Vec<_> = names(&cluster, BUCKETS as usize);
-    // All at once, and all at one node: it may own any of them.
+    // Send all commands at once to one node, which may own any of the buckets.
     let logs = cluster.logs(0).unwrap();
     let adds = names.iter().map(|name| {
         let (logs, name) = (logs.clone(), name.clone());

@@ -14,7 +14,7 @@ pub(super) async fn fill(logs: &Logs, name: &str, row: u8) {
     write(logs, name, row, Some(row)).await;
 }
 
-/// Writes or removes a large row.
+/// Writes or deletes a large row.
 async fn write(logs: &Logs, name: &str, row: u8, value: Option<u8>) {
     let key = [0x20, row];
     let batch = match value {
@@ -29,13 +29,13 @@ async fn write(logs: &Logs, name: &str, row: u8, value: Option<u8>) {
     filled.await.unwrap();
 }
 
-/// The last replica of `a` is down, and has missed more than the log goes back.
+/// The last replica of `a` is down, and has missed entries that are trimmed.
 async fn left_behind() -> (Arc<Cluster>, Vec<usize>, Logs) {
     let cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
     let owner = cluster.logs(replicas[0]).unwrap();
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
     cluster.kill(replicas[2], true);
     for row in 0..80 {
         fill(&owner, "a", row).await;
@@ -44,7 +44,7 @@ async fn left_behind() -> (Arc<Cluster>, Vec<usize>, Logs) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_has_missed_what_was_trimmed_gets_a_snapshot() {
+async fn a_replica_that_missed_trimmed_entries_gets_a_snapshot() {
     let (cluster, replicas, owner) = left_behind().await;
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
     let held = owner.driver.buckets.get(cluster.layout.bucket_of(b"a")).unwrap();
@@ -54,33 +54,33 @@ async fn a_replica_that_has_missed_what_was_trimmed_gets_a_snapshot() {
     for n in 0..3 {
         cluster.logs(n).unwrap().seen_up(cluster.ids[replicas[2]]);
     }
-    // Goes on while the snapshot is sent.
+    // Writes continue during the snapshot.
     for row in 0..5 {
         add_at(&owner, "a", &CallOptions::default()).await.unwrap();
         fill(&owner, "a", 255 - row).await;
     }
-    cluster.settled("a", 7).await;
+    cluster.assert_converges("a", 7).await;
     let session = Session::new();
-    look(&owner, "a", &CallOptions::default().session(session.clone())).await.unwrap();
+    read_at(&owner, "a", &CallOptions::default().session(session.clone())).await.unwrap();
     let view = cluster.view(replicas[2], "a", &session).await;
     for row in (0..80).chain(251..=255) {
         let found = view.rows().get(&Key::new("a", [0x20, row])).await.unwrap();
         assert_eq!(found, Some(vec![row; ROW_BYTES]), "{row}");
     }
     assert!(view.end());
-    // It can own the bucket, and survives a restart.
+    // The replica can now own the bucket, and its data survives a restart.
     cluster.kill(replicas[2], true);
     cluster.start(replicas[2], false).await;
     cluster.kill(replicas[0], true);
     assert_eq!(cluster.add(replicas[2], "a").await, 7);
     cluster.start(replicas[0], false).await;
     cluster.add(replicas[2], "a").await;
-    cluster.settled("a", 9).await;
+    cluster.assert_converges("a", 9).await;
 }
 
-/// One may be given up while its pages are sent.
+/// A snapshot may be aborted during the transfer.
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_that_was_given_up_is_begun_anew() {
+async fn an_aborted_snapshot_is_restarted() {
     let (cluster, replicas, owner) = left_behind().await;
     cluster.start(replicas[2], false).await;
     let (bucket, late) = (cluster.layout.bucket_of(b"a"), cluster.ids[replicas[2]]);
@@ -90,12 +90,12 @@ async fn a_snapshot_that_was_given_up_is_begun_anew() {
         sleep(Duration::from_millis(1)).await;
         given_up += u32::from(owner.driver.writer.fuzzy.give_up(bucket, late, 10));
     }
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
 }
 
-/// It takes no page as of another position than the one before.
+/// The first release requires all pages to have the same position.
 #[tokio::test(start_paused = true)]
-async fn a_replica_of_the_first_release_gets_a_snapshot_as_of_one_moment() {
+async fn a_replica_of_the_first_release_gets_a_fixed_snapshot() {
     let (cluster, replicas, owner) = left_behind().await;
     cluster.start(replicas[2], false).await;
     let late = cluster.ids[replicas[2]];
@@ -105,7 +105,7 @@ async fn a_replica_of_the_first_release_gets_a_snapshot_as_of_one_moment() {
         write(&owner, "a", row, Some(100)).await;
     }
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
-    cluster.settled("a", 2).await;
+    cluster.assert_converges("a", 2).await;
     let view = cluster.view(replicas[2], "a", &Session::new()).await;
     for row in 0..80 {
         let found = view.rows().get(&Key::new("a", [0x20, row])).await.unwrap();
@@ -113,7 +113,7 @@ async fn a_replica_of_the_first_release_gets_a_snapshot_as_of_one_moment() {
     }
 }
 
-/// What a replica of the first release takes of `body`, and what it refuses.
+/// Splits `body` into the messages that a replica of the first release accepts, and its replies to the others.
 pub(super) fn of_first_release(staged: &mut Option<Position>, body: &[u8]) -> (Vec<u8>, Vec<Item>) {
     let items: Vec<Item> = format::decode(MESSAGES, body).unwrap();
     let (mut taken, mut refused) = (Vec::new(), Vec::new());
@@ -134,9 +134,9 @@ pub(super) fn of_first_release(staged: &mut Option<Position>, body: &[u8]) -> (V
     (format::encode(MESSAGES, &taken).unwrap(), refused)
 }
 
-/// Much more is written meanwhile than is ever kept of it.
+/// The writes during the transfer far exceed the buffer for changes.
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_arrives_however_much_is_written_meanwhile() {
+async fn a_snapshot_finishes_under_heavy_writes() {
     let (cluster, replicas, owner) = left_behind().await;
     cluster.start(replicas[2], false).await;
     owner.seen_up(cluster.ids[replicas[2]]);
@@ -148,7 +148,7 @@ async fn a_snapshot_arrives_however_much_is_written_meanwhile() {
     let mut rows: BTreeMap<u8, Option<u8>> = (0..80).map(|row| (row, Some(row))).collect();
     for round in 0..100 {
         let before = committed(&owner);
-        // Rows that have gone already, and some that have not; some are removed.
+        // Overwrite and delete both sent and unsent rows.
         for row in [round % 80, 79 - round % 80, 100 + round % 50] {
             let value = (round % 3 > 0).then_some(round);
             write(&owner, "a", row, value).await;
@@ -157,10 +157,10 @@ async fn a_snapshot_arrives_however_much_is_written_meanwhile() {
         if committed(&late) >= before {
             break;
         }
-        assert!(round < 99, "it has not arrived");
+        assert!(round < 99, "the snapshot never finished");
     }
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
-    cluster.settled("a", 2).await;
+    cluster.assert_converges("a", 2).await;
     let view = cluster.view(replicas[2], "a", &Session::new()).await;
     for (row, value) in rows {
         let found = view.rows().get(&Key::new("a", [0x20, row])).await.unwrap();
@@ -168,9 +168,9 @@ async fn a_snapshot_arrives_however_much_is_written_meanwhile() {
     }
 }
 
-/// What a replica acknowledged it holds, whatever it knew of that being committed when it ended.
+/// A restarted replica has every entry that it acknowledged, even if it didn't know that they were committed.
 #[tokio::test(start_paused = true)]
-async fn a_replica_that_was_away_for_a_moment_can_own_the_bucket() {
+async fn a_briefly_absent_replica_can_take_over() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let replicas = cluster.replicas("a");
     let owner = cluster.logs(replicas[0]).unwrap();
@@ -182,16 +182,16 @@ async fn a_replica_that_was_away_for_a_moment_can_own_the_bucket() {
         fill(&owner, "a", row).await;
     }
     let held = owner.driver.buckets.get(cluster.layout.bucket_of(b"a")).unwrap();
-    assert!(held.lock().core.log().floor.seq > 90, "what all have is trimmed");
+    assert!(held.lock().core.log().floor.seq > 90, "entries that all replicas have are trimmed");
     cluster.start(replicas[2], false).await;
     cluster.kill(replicas[0], true);
     let last = cluster.logs(replicas[2]).unwrap();
     assert_eq!(add_at(&last, "a", &CallOptions::default()).await.unwrap(), 100);
 }
 
-/// Others wait for one that tries to own a bucket: it must not go on if it can't.
+/// Other nodes wait for a candidate, so a candidate that can't succeed must give up.
 #[tokio::test(start_paused = true)]
-async fn one_that_is_too_far_behind_leaves_the_bucket_to_who_has_it() {
+async fn a_lagging_candidate_redirects_to_the_current_replica() {
     let (cluster, replicas, _) = left_behind().await;
     cluster.kill(replicas[0], true);
     cluster.start(replicas[2], false).await;
@@ -201,10 +201,10 @@ async fn one_that_is_too_far_behind_leaves_the_bucket_to_who_has_it() {
         let refused = add_at(&last, "a", &CallOptions::default()).await.unwrap_err();
         let named = matches!(&refused, DbaError::NotOwner { owner: Some(owner), .. } if *owner == holder.to_string());
         assert!(named, "{refused}");
-        // Asked as others ask that take it for the owner, too.
+        // Also when it is asked by a node that considers it the owner.
         assert_eq!(last.owners().ask(b"a").await, Owner::At(holder));
     }
-    // Or to a third one, if that one is slow.
+    // It redirects to a third replica if that one is slow.
     cluster.start(replicas[0], false).await;
     last.seen_up(cluster.ids[replicas[0]]);
     for n in 0..20 {
@@ -222,20 +222,20 @@ async fn one_that_is_too_far_behind_leaves_the_bucket_to_who_has_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_is_too_far_behind_to_own_a_bucket_lets_another_one_do_it() {
+async fn a_command_succeeds_when_the_first_candidate_is_too_far_behind() {
     let (cluster, replicas, _) = left_behind().await;
     cluster.kill(replicas[0], true);
     cluster.start(replicas[2], false).await;
-    // It is asked first, and can't.
+    // It is the first choice, but can't take over.
     assert_eq!(cluster.add(replicas[2], "a").await, 1);
     let (last, other) = (cluster.logs(replicas[2]).unwrap(), cluster.ids[replicas[1]]);
     assert_eq!(last.owners().owner(b"a"), Owner::At(other));
     cluster.start(replicas[0], false).await;
-    cluster.settled("a", 2).await;
+    cluster.assert_converges("a", 2).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_counts_though_what_it_replaced_can_not_be_removed() {
+async fn a_snapshot_is_installed_even_if_the_old_rows_cannot_be_deleted() {
     let mut cluster = Arc::into_inner(Cluster::new(3, "3,2,2").await).unwrap();
     let replicas = cluster.replicas("a");
     let disk = Disk::default();
@@ -244,7 +244,7 @@ async fn a_snapshot_counts_though_what_it_replaced_can_not_be_removed() {
     cluster.start(replicas[2], false).await;
     let owner = cluster.logs(replicas[0]).unwrap();
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
-    cluster.settled("a", 1).await;
+    cluster.assert_converges("a", 1).await;
     cluster.cut(replicas[2]);
     for row in 0..80 {
         fill(&owner, "a", row).await;
@@ -252,5 +252,5 @@ async fn a_snapshot_counts_though_what_it_replaced_can_not_be_removed() {
     disk.gauge.keeps_rows.store(true, Ordering::SeqCst);
     cluster.heal();
     add_at(&owner, "a", &CallOptions::default()).await.unwrap();
-    cluster.settled("a", 2).await;
+    cluster.assert_converges("a", 2).await;
 }

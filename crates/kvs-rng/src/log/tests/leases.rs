@@ -9,22 +9,22 @@ fn soon() -> CallOptions {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leased_owner_asks_nobody_and_an_idle_one_either() {
+async fn leased_reads_and_idle_owners_send_nothing() {
     let cluster = Cluster::with(3, "3,2,2", 1, LEASE).await;
     let owner = cluster.logs(cluster.replicas("a")[0]).unwrap();
     cluster.add(cluster.replicas("a")[0], "a").await;
-    assert_eq!(look(&owner, "a", &soon()).await.unwrap(), 1);
+    assert_eq!(read_at(&owner, "a", &soon()).await.unwrap(), 1);
     sleep(Duration::from_millis(500)).await;
     let calls = cluster.calls();
     for _ in 0..1_000 {
-        assert_eq!(look(&owner, "a", &soon()).await.unwrap(), 1);
+        assert_eq!(read_at(&owner, "a", &soon()).await.unwrap(), 1);
     }
     assert_eq!(cluster.calls(), calls);
 
-    // It is renewed while there are reads, and only then.
+    // The lease is renewed only while there are reads.
     for _ in 0..600 {
         sleep(Duration::from_millis(100)).await;
-        look(&owner, "a", &soon()).await.unwrap();
+        read_at(&owner, "a", &soon()).await.unwrap();
     }
     assert!(cluster.calls() - calls < 300, "{} calls in a minute", cluster.calls() - calls);
     sleep(Duration::from_secs(30)).await;
@@ -33,24 +33,24 @@ async fn a_leased_owner_asks_nobody_and_an_idle_one_either() {
     assert_eq!(cluster.calls(), calls);
 }
 
-/// Cuts a node off, and has the others take it for down.
+/// Partitions a node, and makes gossip report it as down.
 fn cut_off(cluster: &Cluster, n: usize) {
     cluster.cut(n);
     cluster.world.down.lock().unwrap().insert(cluster.ids[n]);
 }
 
-/// Reads at an owner that is cut off until it admits that it may be none any more, while the others get a
-/// new one. Gives how many of the reads were answered, and how long it took to get the new one.
-async fn reads_at_one_that_is_cut_off(
+/// Reads from a partitioned owner until it stops serving, while the other replicas choose a new one. Returns the number
+/// of served reads, and the duration of the failover.
+async fn read_from_partitioned_owner(
     cluster: &Arc<Cluster>,
     name: &'static str,
 ) -> (u64, Duration) {
     let replicas = cluster.replicas(name);
     let owner = cluster.logs(replicas[0]).unwrap();
-    let before = look(&owner, name, &soon()).await.unwrap();
-    // The second read has the lease that the first one asked for.
+    let before = read_at(&owner, name, &soon()).await.unwrap();
+    // The second read uses the lease that the first one requested.
     sleep(Duration::from_millis(20)).await;
-    look(&owner, name, &soon()).await.unwrap();
+    read_at(&owner, name, &soon()).await.unwrap();
     cut_off(cluster, replicas[0]);
     let began = Instant::now();
     let done = Arc::new(AtomicU64::new(before));
@@ -66,7 +66,7 @@ async fn reads_at_one_that_is_cut_off(
     let mut answered = 0;
     loop {
         let least = done.load(Ordering::SeqCst);
-        match look(&owner, name, &soon()).await {
+        match read_at(&owner, name, &soon()).await {
             Ok(seen) => {
                 assert!(least <= seen, "{seen} at an owner that was deposed, {least} before");
                 answered += 1;
@@ -80,34 +80,34 @@ async fn reads_at_one_that_is_cut_off(
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_owner_that_is_cut_off_reads_on_until_its_lease_runs_out() {
+async fn a_partitioned_owner_serves_reads_until_its_lease_expires() {
     let cluster = Cluster::with(3, "3,2,2", 1, LEASE).await;
     cluster.add(cluster.replicas("a")[0], "a").await;
-    let (answered, took) = reads_at_one_that_is_cut_off(&cluster, "a").await;
+    let (answered, took) = read_from_partitioned_owner(&cluster, "a").await;
     assert!(answered > 50, "{answered}");
     assert!(took > LEASE * 8 / 10 && took < LEASE * 4, "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_leases_it_reads_nothing() {
+async fn a_partitioned_owner_without_a_lease_serves_no_reads() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.add(cluster.replicas("a")[0], "a").await;
-    let (answered, took) = reads_at_one_that_is_cut_off(&cluster, "a").await;
+    let (answered, took) = read_from_partitioned_owner(&cluster, "a").await;
     assert_eq!(answered, 0);
     assert!(took < LEASE * 2, "{took:?}");
 }
 
-/// A node is bound by what it has granted before it was started again, with whatever setting.
+/// A restarted node honours its earlier leases, whatever its new setting.
 #[tokio::test(start_paused = true)]
-async fn a_lease_outlasts_the_start_of_who_has_granted_it() {
+async fn a_lease_survives_a_restart_of_its_grantor() {
     for again in [LEASE, Duration::ZERO] {
         let cluster = Cluster::with(3, "3,2,2", 1, LEASE).await;
         let replicas = cluster.replicas("a");
         let owner = cluster.logs(replicas[0]).unwrap();
         cluster.add(replicas[0], "a").await;
-        // Only one of the others has granted the lease.
+        // Only one other replica has granted the lease.
         cluster.kill(replicas[2], false);
-        look(&owner, "a", &soon()).await.unwrap();
+        read_at(&owner, "a", &soon()).await.unwrap();
         sleep(Duration::from_millis(20)).await;
         *cluster.read_lease.lock().unwrap() = again;
         cluster.kill(replicas[1], false);
@@ -120,9 +120,9 @@ async fn a_lease_outlasts_the_start_of_who_has_granted_it() {
     }
 }
 
-/// Who grants nothing is counted on by nobody, and who grants for a shorter time is for that long.
+/// The owner relies on each replica only for the duration that it granted, which may be zero.
 #[tokio::test(start_paused = true)]
-async fn nodes_with_other_settings_live_together() {
+async fn nodes_may_have_different_lease_settings() {
     for (granted, expected) in [(Duration::ZERO, 0..1), (LEASE / 4, 10..60)] {
         let cluster = Cluster::with(3, "3,2,2", 1, granted).await;
         let owner = cluster.replicas("a")[0];
@@ -131,7 +131,7 @@ async fn nodes_with_other_settings_live_together() {
         cluster.start(owner, false).await;
         sleep(LEASE).await;
         cluster.add(owner, "a").await;
-        let (answered, _) = reads_at_one_that_is_cut_off(&cluster, "a").await;
+        let (answered, _) = read_from_partitioned_owner(&cluster, "a").await;
         assert!(expected.contains(&answered), "{answered} with {granted:?}");
     }
 }

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_message_is_refused() {
+async fn invalid_messages_are_rejected() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let logs = cluster.logs(0).unwrap();
     let from = cluster.ids[1];
@@ -21,7 +21,7 @@ async fn what_is_no_message_is_refused() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn any_bytes_may_come(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_bytes_cause_no_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -56,7 +56,7 @@ async fn regions_are_called_by_name() {
     let second = Duration::from_secs(1);
     let answer = a.call(cluster.ids[1], "echo", vec![7], second).await.unwrap();
     assert_eq!(answer, [cluster.ids[0].as_bytes().as_slice(), &[7]].concat());
-    // Others may name this node as the owner: that is no call to anybody.
+    // A call to this node itself needs no network.
     let calls = cluster.calls();
     let answer = b.call(cluster.ids[1], "echo", vec![7], second).await.unwrap();
     assert_eq!(answer, [cluster.ids[1].as_bytes().as_slice(), &[7]].concat());
@@ -72,9 +72,9 @@ async fn regions_are_called_by_name() {
     assert!(matches!(gone, OwnerCallError::Peer(PeerError { sent: false, .. })), "{gone}");
 }
 
-/// As after take-overs that failed: each has heard of the other, and nobody owns it.
+/// After failed take-overs, each replica may name the other although neither is the owner.
 #[tokio::test(start_paused = true)]
-async fn of_replicas_that_name_each_other_the_one_that_is_asked_finds_out() {
+async fn a_probe_resolves_a_redirect_loop() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let [a, b, _] = cluster.replicas("a")[..] else { panic!("not three") };
     let (at_a, at_b) = (cluster.logs(a).unwrap().owners(), cluster.logs(b).unwrap().owners());
@@ -85,6 +85,6 @@ async fn of_replicas_that_name_each_other_the_one_that_is_asked_finds_out() {
     assert_eq!(at_b.ask(b"a").await, Owner::Here);
     let options = CallOptions::default();
     assert_eq!(add_at(&cluster.logs(b).unwrap(), "a", &options).await.unwrap(), 0);
-    // Who does own it says so.
+    // A real owner confirms its ownership.
     assert_eq!(at_a.ask(b"a").await, Owner::At(cluster.ids[b]));
 }

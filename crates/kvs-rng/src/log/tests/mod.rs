@@ -43,31 +43,31 @@ use crate::layout::tests::node as member;
 use crate::layout::{Change, Layout, Member, VIRTUAL_NODES_DEFAULT};
 use crate::peers::{Layouts, PeerError, Peers};
 
-/// More than any test takes by simulated time.
+/// Longer than any test takes in simulated time.
 const PATIENCE: Duration = Duration::from_secs(600);
 const BUCKETS: u32 = 16;
 
-/// What the nodes share.
+/// The state that all nodes share.
 #[derive(Default)]
 struct World {
     nodes: Mutex<BTreeMap<NodeId, Logs>>,
     layout: Mutex<Option<Arc<Layout>>>,
-    /// Nodes that no message comes from or gets to.
+    /// The partitioned nodes.
     cut: Mutex<BTreeSet<NodeId>>,
-    /// Those that gossip takes for down.
+    /// The nodes that gossip reports as down.
     down: Mutex<BTreeSet<NodeId>>,
-    /// Those that everything takes long at.
+    /// The slow nodes.
     slow: Mutex<BTreeSet<NodeId>>,
-    /// What a call to a slow node takes on top of the usual 100 ms.
+    /// The extra latency of a slow node, on top of the usual 100 ms.
     extra_delay: Mutex<Duration>,
     /// The limits of nodes that start from now on.
     limits: Mutex<core::Limits>,
-    /// Those whose data folder is not what they left.
+    /// The nodes with a stale data directory.
     unsound: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<u64>,
-    /// Those of the first release, and as of when the last page of a snapshot is that they took.
+    /// The nodes of the first release, with the position of the last snapshot page that each accepted.
     first_release: Mutex<BTreeMap<NodeId, Option<Position>>>,
-    /// One message in so many is lost, late or there twice; 0: none.
+    /// One in this many messages is lost, delayed or duplicated; 0 means none.
     faults: Mutex<u64>,
 }
 
@@ -152,7 +152,7 @@ impl Layouts for Router {
     async fn fetch_newer(&self, _: NodeId) {}
 }
 
-/// The clock of the runtime, which jumps to the next thing that happens.
+/// The runtime's simulated clock.
 struct Simulated(Instant);
 
 impl Clock for Simulated {
@@ -209,7 +209,7 @@ impl Cluster {
         Arc::new(cluster)
     }
 
-    /// Three nodes whose logs hold `held_bytes` each for a lagging replica.
+    /// Creates three nodes whose logs each keep `held_bytes` for a lagging replica.
     async fn holding(held_bytes: usize) -> Arc<Self> {
         let cluster = Self::new(3, "3,2,2").await;
         cluster.world.limits.lock().unwrap().held_bytes = held_bytes;
@@ -241,7 +241,7 @@ impl Cluster {
         self.world.down.lock().unwrap().remove(&node);
     }
 
-    /// Ends a node as if its process had been killed; gossip may or may not notice.
+    /// Kills a node. `is_noticed` says whether gossip reports it.
     fn kill(&self, n: usize, is_noticed: bool) {
         let node = self.world.nodes.lock().unwrap().remove(&self.ids[n]);
         node.unwrap().close();
@@ -250,19 +250,19 @@ impl Cluster {
         }
     }
 
-    /// Node `n` comes back with an empty disk, as another one.
+    /// Restarts node `n` with an empty disk and a new id.
     async fn replace(&mut self, n: usize) {
         let old = self.ids[n];
         if self.world.nodes.lock().unwrap().contains_key(&old) {
             self.kill(n, true);
         }
-        let place = self.layout.member(old).unwrap().clone();
+        let index_of = self.layout.member(old).unwrap().clone();
         let id = NodeId::new(&self.env);
         self.ids[n] = id;
         self.stores[n] = Store::memory();
         self.start(n, false).await;
         self.logs(n).unwrap().begin_with_nothing().await.unwrap();
-        let change = Change::Replace { old, member: Member { id, ..place } };
+        let change = Change::Replace { old, member: Member { id, ..index_of } };
         self.layout = Arc::new(self.layout.apply(&change).unwrap());
         *self.world.layout.lock().unwrap() = Some(self.layout.clone());
         for logs in self.world.nodes.lock().unwrap().values() {
@@ -270,7 +270,7 @@ impl Cluster {
         }
     }
 
-    /// From here on node `n` hears nothing and is heard by nobody.
+    /// Partitions node `n` from all others.
     fn cut(&self, n: usize) {
         self.world.cut.lock().unwrap().insert(self.ids[n]);
     }
@@ -290,26 +290,25 @@ impl Cluster {
         *self.world.calls.lock().unwrap()
     }
 
-    fn place(&self, id: NodeId) -> usize {
+    fn index_of(&self, id: NodeId) -> usize {
         self.ids.iter().position(|it| *it == id).unwrap()
     }
 
-    /// The nodes of a name's preference list.
+    /// Returns the preference list of a name.
     fn replicas(&self, name: &str) -> Vec<usize> {
         let bucket = self.layout.bucket_of(name.as_bytes());
-        self.layout.replicas(bucket).iter().map(|id| self.place(*id)).collect()
+        self.layout.replicas(bucket).iter().map(|id| self.index_of(*id)).collect()
     }
 
-    /// Adds one to a counter by way of node `n`, and gives what it was before; tries until that is
-    /// known to be done, once.
+    /// Increments a counter exactly once through node `n`, retrying as needed, and returns its previous value.
     async fn add(&self, n: usize, name: &str) -> u64 {
         let options = CallOptions::default().command(CommandId::new(&self.env));
         let until = Instant::now() + PATIENCE;
-        let (mut place, mut is_named) = (n, false);
+        let (mut index_of, mut is_named) = (n, false);
         loop {
-            assert!(Instant::now() < until, "{name} can't be added to");
-            let Some(logs) = self.logs(place) else {
-                place = (place + 1) % self.ids.len();
+            assert!(Instant::now() < until, "{name} could not be incremented");
+            let Some(logs) = self.logs(index_of) else {
+                index_of = (index_of + 1) % self.ids.len();
                 sleep(Duration::from_millis(50)).await;
                 continue;
             };
@@ -317,11 +316,11 @@ impl Cluster {
                 // Like the router, ask the node that a refusal has named.
                 _ if std::mem::take(&mut is_named) => {}
                 Owner::Here => {}
-                Owner::At(owner) => place = self.place(owner),
+                Owner::At(owner) => index_of = self.index_of(owner),
                 Owner::Nobody { .. } => sleep(Duration::from_millis(50)).await,
             }
-            let Some(logs) = self.logs(place) else {
-                logs.driver.peers.failed(self.ids[place]);
+            let Some(logs) = self.logs(index_of) else {
+                logs.driver.peers.failed(self.ids[index_of]);
                 continue;
             };
             match add_at(&logs, name, &options).await {
@@ -329,7 +328,7 @@ impl Cluster {
                 Err(error) => {
                     assert!(error.is_retryable(), "{error}");
                     if let DbaError::NotOwner { owner: Some(owner), .. } = &error {
-                        (place, is_named) = (self.place(owner.parse().unwrap()), true);
+                        (index_of, is_named) = (self.index_of(owner.parse().unwrap()), true);
                     }
                     sleep(Duration::from_millis(20)).await;
                 }
@@ -337,15 +336,15 @@ impl Cluster {
         }
     }
 
-    /// What node `n` shows of a counter by itself.
+    /// Reads a counter from the local rows of node `n`.
     async fn held(&self, n: usize, name: &str) -> u64 {
         let view = self.view(n, name, &Session::new()).await;
         let held = number(view.rows().get(&Key::new(name, [0x10])).await.unwrap());
-        assert!(view.end(), "nothing happens meanwhile");
+        assert!(view.end(), "the entity changed during the read");
         held
     }
 
-    /// The rows that node `n` has, once it has what the session has seen.
+    /// Returns a view on node `n`, once that node has caught up with the session.
     async fn view(&self, n: usize, name: &str, session: &Session) -> View {
         let options = CallOptions::default().session(session.clone());
         let until = Instant::now() + PATIENCE;
@@ -359,8 +358,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until all replicas have `expected` of a counter.
-    async fn settled(&self, name: &str, expected: u64) {
+    /// Waits until a counter is `expected` on all replicas.
+    async fn assert_converges(&self, name: &str, expected: u64) {
         let until = Instant::now() + PATIENCE;
         for n in self.replicas(name) {
             while self.held(n, name).await != expected {
@@ -386,8 +385,8 @@ async fn add_at(logs: &Logs, name: &str, options: &CallOptions) -> Result<u64, D
     .await
 }
 
-/// Reads a counter at its owner, by a command.
-async fn look(logs: &Logs, name: &str, options: &CallOptions) -> Result<u64, DbaError> {
+/// Reads a counter on its owner, with a command.
+async fn read_at(logs: &Logs, name: &str, options: &CallOptions) -> Result<u64, DbaError> {
     let key = Key::new(name, [0x10]);
     entity::run(&*logs.entities(), name.as_bytes(), options, |scope| async move {
         Ok::<u64, DbaError>(number(scope.get(&key).await?))
@@ -395,7 +394,7 @@ async fn look(logs: &Logs, name: &str, options: &CallOptions) -> Result<u64, Dba
     .await
 }
 
-/// Names of different buckets.
+/// Returns names that hash to different buckets.
 fn names(cluster: &Cluster, count: usize) -> Vec<String> {
     let mut seen = BTreeSet::<Bucket>::new();
     (0..)

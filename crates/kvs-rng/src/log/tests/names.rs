@@ -1,4 +1,4 @@
-//! Names of entities, on all nodes.
+//! Listing entity names through any node.
 
 use std::collections::BTreeSet;
 
@@ -6,27 +6,27 @@ use kvs_core::entity::Place;
 
 use super::*;
 
-/// All names that begin with `prefix`: each bucket's from its owner, as node `n` finds them.
+/// Lists all names that start with `prefix` through node `n`, asking each bucket's owner.
 async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
-    let (mut place, mut found) = (Place::default(), Vec::new());
+    let (mut index_of, mut found) = (Place::default(), Vec::new());
     let until = Instant::now() + PATIENCE;
     loop {
         let asked = cluster.logs(n).unwrap();
-        let Some((part, via)) = asked.entities().part(place.part).await.unwrap() else {
+        let Some((part, via)) = asked.entities().part(index_of.part).await.unwrap() else {
             return found;
         };
-        if part != place.part {
-            place = Place::part(part);
+        if part != index_of.part {
+            index_of = Place::part(part);
         }
         assert_eq!(cluster.layout.bucket_of(&via), Bucket(part));
         let owner = match asked.owners().owner(&via) {
             Owner::Here => Some(asked),
-            Owner::At(owner) => cluster.logs(cluster.place(owner)),
+            Owner::At(owner) => cluster.logs(cluster.index_of(owner)),
             Owner::Nobody { .. } => None,
         };
         let options = CallOptions::default();
         let page = match owner {
-            Some(owner) => owner.entities().names(prefix.as_bytes(), &place, 3, &options).await,
+            Some(owner) => owner.entities().names(prefix.as_bytes(), &index_of, 3, &options).await,
             None => Err(DbaError::Deadline { operation: "names" }),
         };
         match page {
@@ -35,7 +35,7 @@ async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
                 found.extend(
                     page.names.iter().map(|it| String::from_utf8(it.name.clone()).unwrap()),
                 );
-                place = page.next.unwrap_or(Place::part(part + 1));
+                index_of = page.next.unwrap_or(Place::part(part + 1));
             }
             Err(error) => {
                 assert!(error.is_retryable() && Instant::now() < until, "{error}");
@@ -45,7 +45,7 @@ async fn listed(cluster: &Cluster, n: usize, prefix: &str) -> Vec<String> {
     }
 }
 
-/// Makes an entity with a header and other rows.
+/// Creates an entity with a header and other rows.
 async fn make(cluster: &Cluster, name: &str) {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -67,7 +67,7 @@ async fn make(cluster: &Cluster, name: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_node_lists_what_was_acknowledged_and_opens_no_bucket_for_that() {
+async fn every_node_lists_all_names_without_opening_empty_buckets() {
     let cluster = Cluster::new(5, "3,2,2").await;
     assert!(listed(&cluster, 0, "").await.is_empty());
     assert!((0..5).all(|n| cluster.logs(n).unwrap().buckets_open() == 0));
@@ -84,7 +84,7 @@ async fn every_node_lists_what_was_acknowledged_and_opens_no_bucket_for_that() {
     names.insert("b".to_owned());
     assert_eq!(BTreeSet::from_iter(listed(&cluster, 1, "").await), names);
 
-    // Also with a node less, which knew some of them first.
+    // The same holds with one node down, which owned some of the buckets.
     let owner = cluster.replicas("b")[0];
     cluster.kill(owner, true);
     names.insert("c".to_owned());

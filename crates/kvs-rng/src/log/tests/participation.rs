@@ -1,9 +1,8 @@
 use super::*;
 
-/// A node whose folder was put back from a copy, or that is found to have lost writes, goes on running: nothing
-/// but its refusals tell the others.
+/// A node with a stale directory or lost writes keeps running, so only its errors tell the others.
 #[tokio::test(start_paused = true)]
-async fn who_takes_no_part_leaves_its_buckets_to_others() {
+async fn a_node_with_a_stale_directory_loses_its_buckets() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let first = cluster.replicas("a")[0];
     assert_eq!(cluster.add(first, "a").await, 0);
@@ -19,10 +18,10 @@ async fn who_takes_no_part_leaves_its_buckets_to_others() {
     }
     assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
 
-    // Started again it is what it was, and catches up.
+    // After a restart, the node participates again and catches up.
     cluster.world.unsound.lock().unwrap().clear();
     cluster.kill(first, true);
     cluster.start(first, false).await;
     assert_eq!(cluster.add(first, "a").await, 31);
-    cluster.settled("a", 32).await;
+    cluster.assert_converges("a", 32).await;
 }

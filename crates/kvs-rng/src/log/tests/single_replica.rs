@@ -1,4 +1,4 @@
-//! Buckets without other replicas.
+//! Buckets with a single replica.
 
 use futures_util::future::join_all;
 use kvs_core::{Batch, Order, Scan};
@@ -6,14 +6,14 @@ use kvs_core::{Batch, Order, Scan};
 use super::*;
 use crate::log::disk::format;
 
-/// How many entries of a counter's bucket are on the disk of node 0.
+/// Returns the number of stored entries in a counter's bucket on node 0.
 async fn entries(cluster: &Cluster, name: &str) -> usize {
     let range = format::entries_after(cluster.layout.bucket_of(name.as_bytes()), 0);
     cluster.stores[0].raw().scan(range, Order::Ascending, 1_000, 1 << 20).await.unwrap().len()
 }
 
 #[tokio::test(start_paused = true)]
-async fn writes_are_among_the_rows_at_once_and_no_entry_is_stored() {
+async fn writes_bypass_the_log() {
     let cluster = Cluster::new(1, "1,1,1").await;
     for before in 0..300 {
         assert_eq!(cluster.add(0, "a").await, before);
@@ -23,7 +23,7 @@ async fn writes_are_among_the_rows_at_once_and_no_entry_is_stored() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commands_that_come_together_share_a_write() {
+async fn concurrent_commands_share_a_write() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let names = names(&cluster, 10);
     let writes = || cluster.logs(0).unwrap().counters().writes;
@@ -31,13 +31,13 @@ async fn commands_that_come_together_share_a_write() {
         let before = writes();
         let all = join_all(names.iter().map(|name| cluster.add(0, name))).await;
         assert_eq!(all, [expected; 10]);
-        // At first the buckets are taken over.
+        // The first commands take over the buckets.
         assert!(expected == 0 || writes() == before + 1);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn commands_that_queue_up_for_one_entity_share_writes_in_their_order() {
+async fn contended_commands_share_writes_in_order() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let writes = || cluster.logs(0).unwrap().counters().writes;
     assert_eq!((cluster.add(0, "a").await, cluster.add(0, "b").await), (0, 0));
@@ -49,7 +49,7 @@ async fn commands_that_queue_up_for_one_entity_share_writes_in_their_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_command_after_the_other_waits_for_nobody() {
+async fn sequential_commands_are_written_immediately() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let entities = cluster.logs(0).unwrap().entities();
     assert_eq!((cluster.add(0, "a").await, cluster.add(0, "b").await), (0, 0));
@@ -63,7 +63,7 @@ async fn one_command_after_the_other_waits_for_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bucket_that_is_read_as_of_one_moment_goes_through_its_log_beside_others() {
+async fn a_bucket_with_a_snapshot_uses_its_log() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let (entities, names) = (cluster.logs(0).unwrap().entities(), names(&cluster, 10));
     let add = || join_all(names.iter().map(|name| cluster.add(0, name)));
@@ -82,11 +82,11 @@ async fn a_bucket_that_is_read_as_of_one_moment_goes_through_its_log_beside_othe
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_free_turn_at_the_owner_begins_at_once() {
+async fn try_begin_needs_the_ownership_and_a_free_lock() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let (logs, name) = (cluster.logs(0).unwrap(), Arc::from(*b"a"));
     let begin = || logs.entities().try_begin(&name, &CallOptions::default());
-    assert!(begin().is_none(), "nobody owns the bucket");
+    assert!(begin().is_none(), "the bucket has no owner yet");
     cluster.add(0, "a").await;
     let turn = begin().unwrap();
     assert!(begin().is_none());
@@ -97,7 +97,7 @@ async fn only_a_free_turn_at_the_owner_begins_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_runtime_that_ends_holds_up_no_writes_of_another() {
+async fn a_dropped_runtime_blocks_no_writes() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let entities = cluster.logs(0).unwrap().entities();
     assert_eq!((cluster.add(0, "a").await, cluster.add(0, "b").await), (0, 0));
@@ -111,7 +111,7 @@ async fn a_runtime_that_ends_holds_up_no_writes_of_another() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_joins_has_all_that_was_written_before() {
+async fn a_new_replica_gets_the_unlogged_writes() {
     let cluster = Cluster::new(2, "1,1,1").await;
     for before in 0..200 {
         assert_eq!(cluster.add(0, "a").await, before);
@@ -123,15 +123,15 @@ async fn whoever_joins_has_all_that_was_written_before() {
     let until = Instant::now() + PATIENCE;
     for node in [0, 1] {
         while cluster.held(node, "a").await != 201 {
-            assert!(Instant::now() < until, "node {node} lacks something");
+            assert!(Instant::now() < until, "node {node} is missing data");
             sleep(Duration::from_millis(50)).await;
         }
     }
 }
 
-/// Rows are read one after another, and commands go on meanwhile.
+/// Rows are read one at a time while commands continue.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_read_is_of_one_moment() {
+async fn a_view_is_consistent() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let entities = cluster.logs(0).unwrap().entities();
     let options = CallOptions::default();
@@ -162,7 +162,7 @@ async fn what_is_read_is_of_one_moment() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_ends_anywhere_goes_on_from_its_rows() {
+async fn a_node_recovers_from_its_rows_after_a_crash() {
     let cluster = Cluster::new(1, "1,1,1").await;
     let mut expected = 0;
     for commands in [1, 2, 130, 5] {

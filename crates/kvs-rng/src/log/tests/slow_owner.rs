@@ -4,7 +4,7 @@ use crate::bytes::Bytes;
 
 const ADD: &str = "add";
 
-/// Adds to counters at its node, for others.
+/// A region handler that increments counters.
 struct Adder(Logs);
 
 #[async_trait]
@@ -20,7 +20,7 @@ impl RegionHandler for Adder {
     }
 }
 
-/// Adds to a counter by way of node `n`, as a region does. Gives how long that took.
+/// Increments a counter through node `n`, as a region does, and returns the latency.
 async fn add(cluster: &Cluster, n: usize, name: &str) -> Duration {
     let began = Instant::now();
     let (logs, deadline) = (cluster.logs(n).unwrap(), Duration::from_secs(3));
@@ -104,16 +104,16 @@ async fn a_slow_owner_loses_its_buckets_once() {
         add(&cluster, replicas[1], "a").await;
     }
     let second = owner();
-    assert_eq!(second.node, cluster.ids[replicas[1]], "the one that waited for it");
+    assert_eq!(second.node, cluster.ids[replicas[1]], "the waiting node takes over");
     for n in 0..600 {
         let took = add(&cluster, replicas[1 + n % 2], "a").await;
         assert!(took < Duration::from_millis(50), "{took:?}");
         if n == 300 {
-            // It is slow no longer.
+            // The first owner has recovered.
             cluster.world.slow.lock().unwrap().clear();
         }
         add(&cluster, replicas[0], "a").await;
         sleep(Duration::from_millis(300)).await;
     }
-    assert_eq!(owner(), second, "it stays where it is");
+    assert_eq!(owner(), second, "the bucket doesn't move back");
 }

@@ -5,7 +5,7 @@ use kvs_core::Order;
 use super::lag::fill;
 use super::*;
 
-/// How many entries node `n` has on disk.
+/// Returns the number of entries that node `n` has on disk.
 async fn stored_entries(cluster: &Cluster, n: usize) -> usize {
     let rows = cluster.stores[n].raw();
     rows.scan(format::all_entries(), Order::Ascending, usize::MAX, usize::MAX).await.unwrap().len()
@@ -27,7 +27,7 @@ async fn quiet_logs_are_trimmed_on_every_replica() {
     }
     assert_all_trimmed(&cluster).await;
 
-    // The slow replica acknowledges a large entry after the other one has heard that it is committed.
+    // The slow replica acknowledges a large entry after the other one has learned that it is committed.
     let replicas = cluster.replicas("a");
     cluster.world.slow.lock().unwrap().insert(cluster.ids[replicas[2]]);
     fill(&cluster.logs(replicas[0]).unwrap(), "a", 0).await;
@@ -60,7 +60,7 @@ async fn a_briefly_absent_replica_catches_up_from_the_log() {
     cluster.add(replicas[0], "a").await;
     sleep(Duration::from_secs(3600)).await;
     cluster.start(replicas[2], false).await;
-    cluster.settled("a", 2).await;
+    cluster.assert_converges("a", 2).await;
     assert_eq!(cluster.logs(replicas[2]).unwrap().counters().received_bytes, 0);
     assert_all_trimmed(&cluster).await;
 }

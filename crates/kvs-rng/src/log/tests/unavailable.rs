@@ -1,8 +1,8 @@
 use super::*;
 
-/// Also if nobody asks for it any more, because of that.
+/// The node retries even if no more commands arrive.
 #[tokio::test(start_paused = true)]
-async fn a_bucket_that_nobody_serves_is_known_until_somebody_does() {
+async fn a_bucket_is_reported_until_it_has_an_owner() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let here = cluster.replicas("a")[0];
     let logs = cluster.logs(here).unwrap();
@@ -24,9 +24,9 @@ async fn a_bucket_that_nobody_serves_is_known_until_somebody_does() {
     assert_eq!(cluster.add(here, "a").await, 0);
 }
 
-/// Else the node would never be ready again.
+/// Otherwise the node would never become ready again.
 #[tokio::test(start_paused = true)]
-async fn a_bucket_that_has_moved_away_is_for_others_to_look_after() {
+async fn a_bucket_that_moved_away_is_no_longer_reported() {
     let cluster = Cluster::new(4, "3,2,2").await;
     let here = cluster.replicas("a")[0];
     let logs = cluster.logs(here).unwrap();

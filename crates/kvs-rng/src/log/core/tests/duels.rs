@@ -1,4 +1,4 @@
-//! Two nodes want the same bucket, and each take-over ends that of the other one.
+//! Two candidates compete for a bucket, and each take-over aborts the other's.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,8 +11,8 @@ use crate::log::entry::Epoch;
 
 const ROUNDS: u64 = 1_000;
 
-/// The round in which one of them serves, if any does. Messages take one round. `again` says how many rounds
-/// after it was refused a node tries again, if it does, and is told for whom it was refused.
+/// Returns the round in which one of them starts serving, if any. Each message takes one round. `again` gets the epoch
+/// that caused a refusal, and returns the number of rounds until the retry, if there is one.
 fn duel(again: impl Fn(Option<Epoch>) -> Option<u64>) -> Option<u64> {
     let voters = Voters::new(1, [1, 2, 3].map(node));
     let core = |id| Core::new(id, Incarnation(1), Durable::default(), voters.clone());
@@ -48,18 +48,18 @@ fn duel(again: impl Fn(Option<Epoch>) -> Option<u64>) -> Option<u64> {
 }
 
 #[test]
-fn who_is_refused_and_comes_back_at_once_duels_for_ever() {
+fn immediate_retries_duel_forever() {
     assert_eq!(duel(|_| Some(1)), None);
 }
 
 #[test]
-fn a_refusal_that_names_the_other_one_ends_a_duel() {
+fn deferring_to_the_named_owner_ends_a_duel() {
     let served = duel(|by| by.is_none().then_some(1));
     assert!(served.is_some_and(|round| round < 10), "{served:?}");
 }
 
 #[test]
-fn so_do_pauses_of_random_length() {
+fn random_backoff_ends_a_duel() {
     for seed in 0..100 {
         let random = SeededRandom::new(seed);
         let served = duel(|_| Some(1 + random.next_u64() % 16));

@@ -1,4 +1,4 @@
-//! What an owner does, step by step: all messages arrive at once, unless a node is cut off.
+//! The owner's behaviour, step by step. All messages arrive immediately, unless a node is partitioned.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,7 +11,7 @@ use crate::log::core::{Action, Core, Durable, Event, Limits, Message, Voters};
 struct Cluster {
     cores: BTreeMap<NodeId, Core<Value>>,
     cut: BTreeSet<NodeId>,
-    /// What came out besides messages and writes.
+    /// The actions other than messages and writes.
     told: Vec<(NodeId, Action<Value>)>,
     sent: Vec<Message<Value>>,
 }
@@ -29,10 +29,10 @@ impl Cluster {
         }
     }
 
-    /// Three nodes, of which the first owns the bucket.
+    /// Returns three nodes, of which the first owns the bucket.
     fn owned() -> Self {
         let mut cluster = Self::new(3, &Voters::new(1, [1, 2, 3].map(node)));
-        cluster.tell(1, Event::TakeOver);
+        cluster.feed(1, Event::TakeOver);
         assert!(cluster.core(1).serving().is_some());
         cluster
     }
@@ -41,7 +41,7 @@ impl Cluster {
         &self.cores[&node(number)]
     }
 
-    fn tell(&mut self, number: u8, event: Event<Value>) {
+    fn feed(&mut self, number: u8, event: Event<Value>) {
         let mut events = VecDeque::from([(node(number), event)]);
         while let Some((id, event)) = events.pop_front() {
             let mut actions = Vec::new();
@@ -75,7 +75,7 @@ impl Cluster {
 
     fn submit(&mut self, number: u8, ticket: u64) {
         let value = Value(u8::try_from(ticket).unwrap());
-        self.tell(number, Event::Submit { ticket, payloads: vec![value] });
+        self.feed(number, Event::Submit { ticket, payloads: vec![value] });
     }
 
     fn is_done(&self, wanted: u64) -> bool {
@@ -95,17 +95,17 @@ impl Cluster {
 #[test]
 fn a_bucket_with_one_replica() {
     let mut cluster = Cluster::new(1, &Voters::new(1, [node(1)]));
-    cluster.tell(1, Event::TakeOver);
+    cluster.feed(1, Event::TakeOver);
     cluster.submit(1, 7);
-    cluster.tell(1, Event::Confirm { ticket: 8, upto: 2 });
+    cluster.feed(1, Event::Confirm { ticket: 8, upto: 2 });
     assert!(cluster.is_done(7));
     assert!(cluster.told.contains(&(node(1), Action::Confirmed { ticket: 8, commit: 2 })));
 }
 
 #[test]
-fn an_owner_alone_needs_no_round_for_what_is_committed() {
+fn a_single_voter_reads_committed_entries_without_a_round() {
     let mut cluster = Cluster::new(1, &Voters::new(1, [node(1)]));
-    cluster.tell(1, Event::TakeOver);
+    cluster.feed(1, Event::TakeOver);
     let owner = cluster.cores.get_mut(&node(1)).unwrap();
     assert!(owner.confirms_alone(1));
     let mut actions = Vec::new();
@@ -115,21 +115,21 @@ fn an_owner_alone_needs_no_round_for_what_is_committed() {
     owner.handle(Event::Persisted { upto: number }, &mut actions);
     assert!(owner.confirms_alone(2));
     owner.handle(Event::StepDown, &mut actions);
-    assert!(!owner.confirms_alone(1), "it is no owner any more");
+    assert!(!owner.confirms_alone(1), "the node was deposed");
     assert!(!Cluster::owned().core(1).confirms_alone(1), "others vote, too");
 }
 
 #[test]
-fn who_joins_after_writes_without_entries_gets_the_rows() {
+fn a_new_replica_gets_unlogged_writes_in_a_snapshot() {
     let mut cluster = Cluster::new(2, &Voters::new(1, [node(1)]));
-    cluster.tell(1, Event::TakeOver);
+    cluster.feed(1, Event::TakeOver);
     cluster.submit(1, 1);
     let owner = cluster.cores.get_mut(&node(1)).unwrap();
     assert!(owner.commits_by_writing());
     let position = owner.wrote();
     assert_eq!((position.seq, owner.log().commit, owner.log().tail()), (3, 3, position));
     for number in [2, 1] {
-        cluster.tell(number, Event::Voters(Voters::new(2, [1, 2].map(node))));
+        cluster.feed(number, Event::Voters(Voters::new(2, [1, 2].map(node))));
     }
     assert_eq!(cluster.core(2).log().floor, position, "they came as a snapshot");
     assert!(!cluster.core(1).commits_by_writing(), "another one votes, too");
@@ -138,51 +138,51 @@ fn who_joins_after_writes_without_entries_gets_the_rows() {
 }
 
 #[test]
-fn a_minority_commits_nothing_and_says_so() {
+fn a_minority_commits_nothing() {
     let mut cluster = Cluster::owned();
     cluster.cut = [2, 3].map(node).into();
     cluster.submit(1, 1);
-    cluster.tell(1, Event::Confirm { ticket: 2, upto: 0 });
+    cluster.feed(1, Event::Confirm { ticket: 2, upto: 0 });
     assert!(!cluster.is_done(1));
-    cluster.tell(1, Event::StepDown);
+    cluster.feed(1, Event::StepDown);
     assert_eq!(cluster.lost(1), Some(Outcome::Unknown));
     assert_eq!(cluster.lost(2), Some(Outcome::NotApplied));
     cluster.submit(1, 3);
-    assert_eq!(cluster.lost(3), Some(Outcome::NotApplied), "it is no owner any more");
+    assert_eq!(cluster.lost(3), Some(Outcome::NotApplied), "the node was deposed");
 }
 
 #[test]
-fn a_command_is_followed_through_a_second_take_over() {
+fn a_command_survives_a_second_take_over() {
     let mut cluster = Cluster::owned();
     cluster.cut = [2, 3].map(node).into();
     cluster.submit(1, 1);
     cluster.cut.clear();
-    cluster.tell(1, Event::TakeOver);
+    cluster.feed(1, Event::TakeOver);
     assert!(cluster.is_done(1));
 }
 
 #[test]
-fn a_deposed_owner_hears_who_deposed_it_and_its_rest_is_cut_off() {
+fn a_deposed_owner_learns_its_successor_and_is_truncated() {
     let mut cluster = Cluster::owned();
     cluster.cut = [node(1)].into();
     cluster.submit(1, 1);
-    cluster.tell(2, Event::TakeOver);
+    cluster.feed(2, Event::TakeOver);
     let epoch = cluster.core(2).serving().unwrap();
     cluster.cut.clear();
     cluster.submit(1, 2);
-    cluster.tell(1, Event::Tick);
+    cluster.feed(1, Event::Tick);
     let by = Some(epoch);
     assert!(cluster.told.contains(&(node(1), Action::Deposed { by })));
     assert_eq!(cluster.lost(1), Some(Outcome::Unknown));
-    cluster.tell(2, Event::Tick);
+    cluster.feed(2, Event::Tick);
     assert_eq!(cluster.core(1).log().entries, cluster.core(2).log().entries);
-    assert!(!cluster.core(2).wants_tick(), "all have all: the bucket costs nothing now");
+    assert!(!cluster.core(2).wants_tick(), "all replicas are current, so the bucket is idle");
 }
 
 #[test]
-fn what_waits_shares_a_round() {
+fn waiting_commands_share_a_round() {
     let mut cluster = Cluster::owned();
-    // Nothing is answered while the owner is told of all of it.
+    // No reply arrives while the owner gets these events.
     let mut actions = Vec::new();
     let owner = cluster.cores.get_mut(&node(1)).unwrap();
     for ticket in 0..100 {
@@ -206,31 +206,31 @@ fn what_waits_shares_a_round() {
 }
 
 #[test]
-fn a_replica_that_missed_what_is_trimmed_gets_a_snapshot() {
+fn a_replica_that_missed_trimmed_entries_gets_a_snapshot() {
     let mut cluster = Cluster::owned();
     cluster.cut = [node(3)].into();
     for ticket in 1..=5 {
         cluster.submit(1, ticket);
     }
-    cluster.tell(1, Event::Trim);
+    cluster.feed(1, Event::Trim);
     cluster.submit(1, 6);
     cluster.cut.clear();
-    // By itself it can't own the bucket any more …
-    cluster.tell(3, Event::TakeOver);
+    // It can't take over the bucket any more …
+    cluster.feed(3, Event::TakeOver);
     assert!(
         cluster.told.iter().any(|(id, it)| *id == node(3) && matches!(it, Action::Behind { .. }))
     );
-    // … but one who has all can, and brings it up to date.
-    cluster.tell(2, Event::TakeOver);
-    cluster.tell(2, Event::Tick);
+    // … but an up-to-date replica can, and then updates it.
+    cluster.feed(2, Event::TakeOver);
+    cluster.feed(2, Event::Tick);
     assert!(cluster.core(2).serving().is_some());
     assert_eq!(cluster.core(3).log().tail(), cluster.core(2).log().tail());
     assert!(cluster.core(3).log().floor.seq >= 6);
 }
 
-/// What is committed reaches the disk late, so a node that starts knows of less than it holds.
+/// The commit index is persisted lazily, so a restarted node may have more committed entries than it knows of.
 #[test]
-fn a_node_that_holds_all_that_is_trimmed_can_own_the_bucket_after_a_start() {
+fn a_restarted_node_with_a_stale_commit_index_can_take_over() {
     let mut cluster = Cluster::owned();
     let before = cluster.core(3).log().commit;
     for ticket in 1..=5 {
@@ -239,14 +239,14 @@ fn a_node_that_holds_all_that_is_trimmed_can_own_the_bucket_after_a_start() {
     let mut disk = cluster.core(3).log().clone();
     disk.commit = before;
     cluster.cut = [node(3)].into();
-    cluster.tell(1, Event::Trim);
+    cluster.feed(1, Event::Trim);
     cluster.submit(1, 6);
     assert!(cluster.core(2).log().floor.seq > before);
 
     let voters = Voters::new(1, [1, 2, 3].map(node));
     cluster.cores.insert(node(3), Core::new(node(3), Incarnation(2), disk, voters));
     cluster.cut = [node(1)].into();
-    cluster.tell(3, Event::TakeOver);
+    cluster.feed(3, Event::TakeOver);
     assert!(cluster.core(3).serving().is_some(), "{:?}", cluster.told.last());
     assert_eq!(cluster.core(3).log().tail(), cluster.core(2).log().tail());
 }
@@ -255,14 +255,14 @@ fn a_node_that_holds_all_that_is_trimmed_can_own_the_bucket_after_a_start() {
 fn a_replica_set_changes_stage_by_stage() {
     let (old, new) = ([1, 2, 3].map(node), [1, 2, 4].map(node));
     let mut cluster = Cluster::new(4, &Voters::new(1, old));
-    cluster.tell(1, Event::TakeOver);
+    cluster.feed(1, Event::TakeOver);
     cluster.submit(1, 1);
     let mut copying = Voters::new(2, old);
     copying.learners = vec![node(4)];
     for (stage, voters) in
         [copying, Voters::joint(3, old, new), Voters::new(4, new)].iter().enumerate()
     {
-        cluster.tell(1, Event::Voters(voters.clone()));
+        cluster.feed(1, Event::Voters(voters.clone()));
         assert_eq!(cluster.core(1).settled(), Some(voters.layout));
         let ticket = 10 + stage as u64;
         cluster.submit(1, ticket);
@@ -270,8 +270,8 @@ fn a_replica_set_changes_stage_by_stage() {
         assert_eq!(cluster.core(1).matched(node(4)), Some(cluster.core(1).log().tail().seq));
     }
     assert_eq!(cluster.core(1).matched(node(3)), None);
-    // Who left knows only of the set before; its voters refuse it and name the newer layout.
-    cluster.tell(3, Event::TakeOver);
+    // The removed node knows only the old set, whose voters reject it and report the newer layout.
+    cluster.feed(3, Event::TakeOver);
     assert!(
         cluster.told.iter().any(|(id, it)| *id == node(3) && matches!(it, Action::Outdated { .. }))
     );
@@ -281,18 +281,18 @@ fn a_replica_set_changes_stage_by_stage() {
 #[test]
 fn a_replica_in_doubt_has_no_vote_until_it_has_caught_up() {
     let mut cluster = Cluster::owned();
-    cluster.tell(2, Event::Doubt);
+    cluster.feed(2, Event::Doubt);
     cluster.cut = [node(1)].into();
-    cluster.tell(3, Event::TakeOver);
-    assert_eq!(cluster.core(3).serving(), None, "one vote and a doubt are no majority");
+    cluster.feed(3, Event::TakeOver);
+    assert_eq!(cluster.core(3).serving(), None, "a replica in doubt doesn't complete a majority");
     cluster.cut.clear();
-    cluster.tell(3, Event::TakeOver);
+    cluster.feed(3, Event::TakeOver);
     assert!(cluster.core(3).serving().is_some());
     assert_eq!(cluster.core(2).log().doubt, None);
 }
 
 #[test]
-fn an_owner_takes_no_more_than_it_may_hold() {
+fn uncommitted_entries_are_limited() {
     let mut cluster = Cluster::owned();
     cluster.cut = [2, 3].map(node).into();
     let limits = Limits { uncommitted_bytes: 1000, ..Limits::DEFAULT };

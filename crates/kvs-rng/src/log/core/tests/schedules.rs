@@ -1,4 +1,4 @@
-//! Random schedules of a world of cores, under all that may go wrong.
+//! Random schedules of the model, with all kinds of faults.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ fn setting(nodes: u8, writes_at_once: bool) -> Setting {
     setting
 }
 
-/// Goes through the world by `choices`: mostly what was sent last is delivered soon, so that much gets
-/// done, but anything may come at any time, again or never.
+/// Runs the steps that `choices` select. Recent messages are preferred, so that the run makes progress, but any message
+/// may be delayed, duplicated or lost.
 fn run(mut setting: Setting, choices: &[(u8, u16)]) -> World {
     let mut world = World::new(&setting);
     for (kind, choice) in choices {
@@ -57,7 +57,7 @@ fn run(mut setting: Setting, choices: &[(u8, u16)]) -> World {
         setting.repeats = kind / 32 == 0;
         world.take(&setting, (*step).clone());
         if kind / 32 == 1 {
-            // Something is lost, too.
+            // Also drop some messages.
             let lost = world.network.iter().nth(usize::from(*choice) % 7).cloned();
             lost.map(|envelope| world.network.remove(&envelope));
         }
@@ -117,7 +117,7 @@ proptest! {
 }
 
 #[test]
-fn schedules_get_somewhere() {
+fn schedules_make_progress() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let (mut committed, mut confirmed) = (0, false);
     for _ in 0..50 {
