@@ -1,7 +1,7 @@
-//! Feeds on a cluster of three, against puts into etcd and streams of Redis.
+//! Feeds on a three-node cluster, against etcd puts and Redis streams.
 //!
-//! etcd orders all of its puts in one log and syncs each; a feed orders its own entries. Redis streams
-//! stand for what one server without a quorum does.
+//! etcd orders all puts in one log and syncs each, whereas each feed orders only its own entries. Redis streams show
+//! what a single server without a quorum achieves.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,16 +16,16 @@ use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
 
-/// What to measure.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// One JSON value a line instead of tables.
+    /// Prints JSON lines instead of tables.
     #[arg(long)]
     json: bool,
     /// Installs etcd and Redis from Debian's packages if they are missing.
     #[arg(long)]
     install_peers: bool,
-    /// How long each round takes; there are three of each.
+    /// The duration of each of the three rounds.
     #[arg(long, default_value = "2", value_name = "SECONDS")]
     seconds: u64,
     /// Measures only how fast an entry reaches a watcher.
@@ -33,11 +33,11 @@ pub(crate) struct Settings {
     only_wakeup: bool,
 }
 
-/// Over how many feeds adds are spread.
+/// The number of feeds in the many-feeds load.
 const FEEDS: u64 = 1_000;
-/// Feeds whose owner is killed, some of them.
+/// The number of feeds in the failover measurement. The killed node owns some of them.
 const FEEDS_TO_FAIL_OVER: usize = 64;
-/// How long a feed may go without an owner before the benchmark gives up.
+/// Maximum failover time before the benchmark gives up.
 const FAIL_OVER_MAX: Duration = Duration::from_secs(60);
 
 /// Runs the benchmark.
@@ -87,7 +87,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     fail_over(interval, report).await
 }
 
-/// What is to be reached against etcd's puts with 64 clients.
+/// Returns the target throughput ratio to etcd puts, which is defined for 64 clients.
 fn goal(side: &str, load: Load) -> Option<f64> {
     match (side, load.operation, load.keys, load.clients) {
         ("kvs", Operation::Put, Keys::Among(1), 64) => Some(2.0),
@@ -97,7 +97,7 @@ fn goal(side: &str, load: Load) -> Option<f64> {
     }
 }
 
-/// Kills one of the nodes, and measures how long each feed takes no entry.
+/// Kills one node, and measures the longest time until a feed accepts entries again.
 async fn fail_over(mut processes: kvs::Processes, report: &mut Report) -> Result {
     let feeds = processes.feeds();
     let mut client = feeds.client(0).await?;
@@ -125,7 +125,7 @@ fn feed(n: usize) -> Vec<u8> {
     format!("fail-over/{n}").into_bytes()
 }
 
-/// How long after `start` the `n`-th feed takes an entry.
+/// Returns the time from `start` until the `n`-th feed accepts an entry.
 async fn first_add(
     others: Vec<SocketAddr>,
     n: usize,

@@ -1,8 +1,8 @@
-//! A cluster of three nodes against peers under the same load.
+//! A three-node cluster against other systems under the same load.
 //!
-//! Every system is three processes on loopback (Redis, which has no quorum, is one). Each side takes
-//! its rounds in turn. The clients of a round are tasks of this process, each with a connection of its
-//! own to one of the nodes and one request under way.
+//! Each system runs as three processes on loopback, except Redis, which has no quorum and runs as one. The systems run
+//! in alternating rounds. Each client is a task in this process, with its own connection to one node and one request in
+//! flight.
 
 pub(crate) mod bare;
 mod counters;
@@ -36,26 +36,26 @@ use crate::report::Report;
 use figures::Figures;
 use load::{Keys, Load, Operation, Target};
 
-/// What to measure.
+/// Options of the benchmark.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// One JSON value a line instead of tables.
+    /// Prints JSON lines instead of tables.
     #[arg(long)]
     json: bool,
     /// Installs etcd and Redis from Debian's packages if they are missing.
     #[arg(long)]
     install_peers: bool,
-    /// How long each round takes; there are three of each.
+    /// The duration of each of the three rounds.
     #[arg(long, default_value = "2", value_name = "SECONDS")]
     seconds: u64,
-    /// Only the cluster itself: no growth of costs, no idle nodes.
+    /// Skips the scaling and idle measurements.
     #[arg(long)]
     quick: bool,
 }
 
-/// How many rounds each side has.
+/// The number of rounds per system.
 const ROUNDS: u32 = 3;
-/// How many clients there are.
+/// The numbers of concurrent clients to measure.
 const CLIENTS: [usize; 3] = [1, 16, 64];
 
 /// Runs the benchmark.
@@ -105,7 +105,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     Ok(())
 }
 
-/// What is to be reached against etcd with 64 clients: puts by durability, and gets.
+/// Returns the target throughput ratio to etcd, which is defined for 64 clients.
 fn goal(side: &str, operation: Operation, clients: usize) -> Option<f64> {
     match (side, operation, clients) {
         ("kvs", _, 64) => Some(3.0),
@@ -114,10 +114,10 @@ fn goal(side: &str, operation: Operation, clients: usize) -> Option<f64> {
     }
 }
 
-/// The sides of a comparison, by name.
+/// The systems in a comparison, with their names.
 type Sides = [(&'static str, Box<dyn Target>)];
 
-/// Puts all sides under the same load, in turns, and reports what came of it.
+/// Runs the same load on each system in alternating rounds, and reports the results.
 async fn compare(
     report: &mut Report,
     what: &str,

@@ -1,4 +1,4 @@
-//! A whole cluster in one file, into another one.
+//! Backup and restore of a whole cluster.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -59,8 +59,8 @@ fn a_backup_goes_from_three_nodes_to_five_and_into_a_folder() {
     }
 }
 
-/// Writes the same number to four places, one after the other, then the next one; and moves as much from one account to
-/// another all the while.
+/// Writes an increasing number to four keys in a fixed order. Each iteration also transfers an amount between two
+/// accounts.
 fn write_in_turn(door: SocketAddr, writer: usize, written: &AtomicU64, is_over: &AtomicBool) {
     let mut client = Client::new(door);
     let bank = || Redis::open(format!("redis://{door}")).and_then(|it| it.get_connection());
@@ -72,7 +72,7 @@ fn write_in_turn(door: SocketAddr, writer: usize, written: &AtomicU64, is_over: 
         if is_over.load(Ordering::Relaxed) {
             return;
         }
-        // It is done as a whole or not at all, whatever the answer.
+        // The transfer is atomic, so its outcome doesn't matter.
         let _ = transfer.query::<(i64, i64)>(&mut bank);
         let steps: [Cmd; 4] = [
             cmd("RING.PUT").arg(format!("a/{writer}")).arg(number).to_owned(),
@@ -92,7 +92,7 @@ fn write_in_turn(door: SocketAddr, writer: usize, written: &AtomicU64, is_over: 
     }
 }
 
-/// What an archive of such writes has of each place.
+/// Returns one writer's four numbers from a restored backup.
 async fn numbers(kvs: &Kvs, writer: usize) -> [i64; 4] {
     let number = |bytes: Option<Vec<u8>>| {
         bytes.map_or(0, |bytes| String::from_utf8(bytes).unwrap().parse::<i64>().unwrap())
@@ -191,7 +191,7 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_broken_off() {
         assert!(signal == "-KILL" || error.contains("it was stopped"), "{error}");
         writes();
     }
-    // Who says nothing more is waited for in vain.
+    // A client that stops sending `KEEP` blocks writes only until its lease expires.
     let stop = cmd("RING.WRITES").arg("STOP").arg(7).arg("somebody").to_owned();
     let mut saver = Client::new(cluster.doors()[2]);
     until(

@@ -1,4 +1,4 @@
-//! Certificates that are renewed, damaged or expired while a node runs.
+//! Certificates that are renewed, corrupted or expired while a node runs.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Nodes die, stand still, stop and start while clients write.
+//! Nodes are killed, paused and restarted while clients write.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -9,7 +9,7 @@ use crate::cluster::Cluster;
 use crate::load::Load;
 use crate::until;
 
-/// Writes that have to be acknowledged between two events.
+/// The number of acknowledged writes to wait for between two faults.
 const SOME: u64 = 60;
 
 #[test]
@@ -18,7 +18,7 @@ fn nodes_that_die_or_stand_still_cost_no_acknowledged_write() {
     let load = Load::start(2, &cluster.doors());
     load.goes_on(SOME);
 
-    // Dead, and back before or after the others have noticed.
+    // Kill nodes, and restart one before and one after the others have detected the failure.
     cluster[1].kill();
     load.goes_on(SOME);
     cluster[1].start();
@@ -29,7 +29,7 @@ fn nodes_that_die_or_stand_still_cost_no_acknowledged_write() {
     cluster[0].start();
     cluster.wait_for_all();
 
-    // Frozen until all others take it for dead, which is what it wakes up to.
+    // Pause a node until all others have marked it down.
     for frozen in [3, 0] {
         cluster[frozen].freeze();
         let others: Vec<usize> = (0..5).filter(|n| *n != frozen).collect();
@@ -87,9 +87,8 @@ fn nodes_that_are_told_to_stop_finish_what_they_do() {
     cluster.is_unharmed();
 }
 
-/// The requests in flight when a node dies may wait for it; those that begin later may not. The best of
-/// three rounds counts: the machine may be busy with other things for a second, but who waits for a dead node
-/// does so each time.
+/// Requests in flight when a node dies may wait for it, but later ones must not. The best of three rounds counts,
+/// because a busy machine can delay one round, whereas waiting for a dead node would delay all of them.
 #[test]
 fn no_request_waits_for_a_dead_node() {
     let mut cluster = Cluster::start(5, &[]);
@@ -102,11 +101,11 @@ fn no_request_waits_for_a_dead_node() {
     assert!(slowest.iter().any(|it| *it < Duration::from_secs(1)), "{slowest:?}");
 }
 
-/// How many keys each client has.
+/// Keys per client.
 const KEYS: usize = 500;
 
-/// Kills a node, and gives the longest time that a request through another one takes until all know
-/// that it is dead, and for each key once more after.
+/// Kills a node, and returns the highest latency through the other nodes. The measurement lasts until all of them have
+/// detected the failure, plus one request per key.
 fn slowest_beside(cluster: &mut Cluster, victim: usize) -> Duration {
     let others: Vec<usize> = (0..5).filter(|n| *n != victim).collect();
     let (answers, stop) = (AtomicUsize::default(), AtomicBool::default());
@@ -129,8 +128,8 @@ fn slowest_beside(cluster: &mut Cluster, victim: usize) -> Duration {
     })
 }
 
-/// When requests began, and how long each of them took until it succeeded. After the word to stop there is one more for
-/// each key.
+/// Returns the start time and latency of each request, including retries. After `stop` is set, sends one more request
+/// per key.
 fn times(
     name: usize,
     mut client: Client,
@@ -147,7 +146,7 @@ fn times(
         }
         let key = format!("{name}-{}", n % KEYS);
         let begun = Instant::now();
-        // A write that was on its way to the dead node is reported as unknown: it isn't done yet.
+        // A write that was in flight to the dead node has an unknown outcome, so retry it.
         until(
             || format!("{key} gets no answer"),
             || {

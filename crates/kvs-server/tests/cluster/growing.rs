@@ -1,4 +1,4 @@
-//! Clusters that hold data, and get further nodes and lose some, while clients work.
+//! Adding and removing nodes while a cluster holds data and serves clients.
 
 use std::sync::Mutex;
 
@@ -8,7 +8,7 @@ use crate::history::{History, all_are_read_through};
 use crate::load::Load;
 use crate::until;
 
-/// Waits until each node knows these members, and no data moves.
+/// Waits until every node has the expected number of members and no rebalance in progress.
 pub(crate) fn has_settled(cluster: &Cluster) {
     for node in cluster.nodes() {
         let mut client = Client::new(node.addresses().resp);
@@ -26,7 +26,7 @@ pub(crate) fn has_settled(cluster: &Cluster) {
     }
 }
 
-/// Each node shows all that was acknowledged, in an order that makes sense.
+/// Asserts that every node returns all acknowledged writes, and that the history is linearizable.
 pub(crate) fn nothing_is_lost(cluster: &mut Cluster, load: Load, history: &History) {
     let written = load.stop();
     written.is_read_through(&cluster.doors());
@@ -38,7 +38,7 @@ pub(crate) fn nothing_is_lost(cluster: &mut Cluster, load: Load, history: &Histo
 
 #[test]
 fn three_nodes_become_five_and_then_four() {
-    // Few, for the clients leave little time for anything else.
+    // Few buckets, because the clients leave little CPU time for the rebalance.
     let mut cluster = Cluster::start(3, &["--buckets", "64"]);
     let doors = cluster.doors();
     let load = Load::start(2, &doors);
@@ -50,7 +50,7 @@ fn three_nodes_become_five_and_then_four() {
             node.start();
             cluster.add(node);
         }
-        // One that comes, and the one that has founded the cluster.
+        // Restart a joining node, and the node that bootstrapped the cluster.
         for victim in [4, 0] {
             cluster[victim].kill();
             history.goes_on();

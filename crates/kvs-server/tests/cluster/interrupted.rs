@@ -1,4 +1,4 @@
-//! What takes a while, and meets a `kill -9` in the middle: nodes that leave or are repaired, and loads.
+//! Long operations that `kill -9` interrupts: decommissioning, repair and restore.
 
 use std::process::{Child, Stdio};
 
@@ -12,7 +12,7 @@ use crate::history::{History, shown};
 use crate::load::{Load, Written};
 use crate::until;
 
-/// What a command about the ring says.
+/// Runs `kvs ring` and returns its output.
 #[track_caller]
 fn ring(cluster: &Cluster, words: &[&str]) -> String {
     let words = [&["ring"][..], words].concat();
@@ -29,7 +29,7 @@ fn a_node_is_removed_and_one_that_is_killed_leaves_after_a_change_of_mind() {
         history.goes_on();
         cluster[4].kill();
         drop(cluster.remove(4));
-        // It is refused while one of the others is too busy to say that it has all.
+        // Retry, because the removal is refused while a remaining node has not confirmed that it has all data.
         let remove = || {
             let ended = cluster.command_line(&["ring", "remove", "n4"]).output().unwrap();
             let said = String::from_utf8_lossy(&ended.stdout);
@@ -39,7 +39,7 @@ fn a_node_is_removed_and_one_that_is_killed_leaves_after_a_change_of_mind() {
         has_settled(&cluster);
         load.goes_on(100);
 
-        // Some buckets are to go to a node that is down: until it is back, the change is halfway.
+        // Some buckets must move to a node that is down, so the rebalance can't finish until that node is back.
         cluster[2].kill();
         assert!(ring(&cluster, &["leave", "n1"]).contains("n1 is leaving"));
         assert!(ring(&cluster, &["cancel"]).contains("the rebalance is cancelled"));
@@ -68,7 +68,7 @@ fn a_node_is_removed_and_one_that_is_killed_leaves_after_a_change_of_mind() {
     nothing_is_lost(&mut cluster, load, &history);
 }
 
-/// The one node of four that has no vote on the layout.
+/// Returns the one node of four that is not a voter.
 fn learner(cluster: &Cluster) -> usize {
     let mut client = Client::new(cluster[0].addresses().resp);
     until(
@@ -92,7 +92,7 @@ fn a_node_that_is_killed_as_it_is_repaired_is_repaired_after_that() {
     let history = History::of(&doors, |history| {
         history.goes_on();
         let wiped = learner(&cluster);
-        // Of what the two have in common only one copy is left, and that isn't enough to repair it.
+        // Buckets that these two nodes share have only one replica left, which is not enough for a repair.
         let away = if wiped == 1 { 2 } else { 1 };
         cluster[away].kill();
         cluster[wiped].kill();
@@ -121,7 +121,7 @@ fn a_node_that_is_killed_as_it_is_repaired_is_repaired_after_that() {
     nothing_is_lost(&mut cluster, load, &history);
 }
 
-/// More than are loaded in one step.
+/// More entries than a restore writes in one batch.
 const POSTS: u64 = 6_000;
 const RECORDS: u64 = 300;
 
@@ -129,7 +129,7 @@ fn record(n: u64) -> (String, String) {
     (format!("record-{n:03}"), format!("{n:01000}"))
 }
 
-/// Loads an archive, and gives the command while it is at work: this record is there again by then.
+/// Starts a restore, and returns its process once it has restored `record` and is still running.
 fn loading(cluster: &Cluster, file: &str, record: &str) -> Child {
     let mut client = Client::new(cluster.doors()[0]);
     let load = || {
@@ -163,10 +163,10 @@ fn a_load_that_was_killed_is_mended_by_another_one() {
     let mut loader = loading(&cluster, &file, &first);
     loader.kill().unwrap();
     loader.wait().unwrap();
-    // The feed comes after the records.
+    // The feed is restored after the records.
     let mut loader = loading(&cluster, &file, &last);
     cluster[1].kill();
-    // Whether it has waited for another owner or given up, the next one finds everything as it is left.
+    // The restore may fail over or give up; the next one must cope with either result.
     loader.wait().unwrap();
     cluster[1].start();
     cluster.wait_for_all();

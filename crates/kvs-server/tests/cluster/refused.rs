@@ -1,4 +1,4 @@
-//! Nodes that must not join: each is told why, and the cluster goes on.
+//! Nodes that must not join. Each reports why, and the cluster is unaffected.
 
 use tempfile::TempDir;
 
@@ -11,21 +11,21 @@ use crate::until;
 
 const KEY: &str = "--cluster-key-file";
 
-/// Starts a node, which has to end by itself, and say this.
+/// Starts a node, and asserts that it exits with an error that contains each of `expected`.
 #[track_caller]
 fn ends(node: &mut Node, expected: &[&str]) {
     node.spawn();
     let code = node.ended().code();
     let log = node.log();
     assert!(matches!(code, Some(1 | 2)), "{code:?}:\n{log}");
-    // What a person sees last.
+    // The last line is the error that the operator sees.
     let told = log.lines().last().unwrap_or_default();
     for expected in expected {
         assert!(told.contains(expected), "{told:?} does not say {expected:?}\n{log}");
     }
 }
 
-/// Starts a node, which has to say this, and may try again.
+/// Starts a node, and waits until it logs `expected`. The node may exit or keep retrying.
 #[track_caller]
 fn is_told(node: &mut Node, expected: &str) {
     node.spawn();
@@ -58,12 +58,12 @@ fn strangers_do_not_join() {
     is_told(&mut wrong_key, "key");
     let mut wrong_name = cluster.newcomer("wrong-name", &[KEY, &key, "--cluster-name", "cup"]);
     is_told(&mut wrong_name, "league");
-    // Both sides say it.
+    // The cluster logs the rejections too.
     let told = cluster[0].log();
     assert!(told.contains("cup") && told.contains("key"), "{told}");
     cluster.is_unharmed();
 
-    // A member with another name, as after a mistake in a script.
+    // An existing member restarts with the wrong cluster name.
     cluster[1].terminate();
     let flags = cluster[1].flags.clone();
     let named = |name: &str| flags.iter().map(|flag| flag.replace("league", name)).collect();
@@ -82,7 +82,7 @@ fn settings_that_are_not_the_clusters_are_refused() {
         (["--buckets", "512"], ["buckets", "1024", "512"]),
         (["--virtual-nodes", "64"], ["virtual nodes", "128", "64"]),
         (["--hash-length", "16"], ["hash length", "32", "16"]),
-        // Rules that no cluster changes.
+        // These flags are invalid for any cluster.
         (["--quorum", "3,1,1"], ["--quorum", "3,1,1", "--allow-weak-quorum"]),
         (["--rpc-addr", "0.0.0.0:0"], ["--rpc-addr", "0.0.0.0:0", KEY]),
         (["--resp-addr", "0.0.0.0:0"], ["--resp-addr", "0.0.0.0:0", "--password-file"]),
@@ -115,7 +115,7 @@ fn an_address_has_one_node() {
     let written = Written::fill(&mut Client::new(cluster.doors()[0]), "k", 20, 100);
     written.is_read_through(&cluster.doors());
 
-    // One data folder has one process, too.
+    // A data directory can't be shared either.
     let mut twin = cluster.newcomer("twin", &[]);
     twin.data.clone_from(&cluster[1].data);
     ends(&mut twin, &["data directory"]);

@@ -1,4 +1,4 @@
-//! Nodes that come back without their data, or with data of long ago.
+//! Nodes that restart with an empty or stale data directory.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ fn wiped_nodes_take_their_places_again_and_nothing_is_lost() {
     let mut cluster = Cluster::start(5, &[]);
     let load = Load::start(2, &cluster.doors());
     load.goes_on(200);
-    // The founder, too. As all others should be, it is then told whom to join.
+    // The first node is wiped too, so it needs `--join` like the others.
     let others: Vec<_> = cluster.nodes()[1..].iter().map(|node| node.addresses().rpc).collect();
     let join = others.iter().flat_map(|other| ["--join".to_owned(), other.to_string()]);
     cluster[0].flags.extend(join);
@@ -41,7 +41,7 @@ fn wiped_nodes_take_their_places_again_and_nothing_is_lost() {
     let written = load.stop();
     written.is_read_through(&cluster.doors());
     cluster.is_unharmed();
-    // Nor does it rest on those who were never away.
+    // The data doesn't depend on the nodes that were never wiped.
     for away in [1, 2] {
         cluster[away].kill();
         let up: Vec<usize> = (0..5).filter(|n| *n != away).collect();
@@ -53,7 +53,7 @@ fn wiped_nodes_take_their_places_again_and_nothing_is_lost() {
     }
 }
 
-/// The id of a node.
+/// Returns a node's id.
 fn id_of(cluster: &Cluster, n: usize) -> String {
     let node = &cluster[n];
     let ring = Client::new(node.addresses().resp).ring().unwrap();
@@ -62,8 +62,7 @@ fn id_of(cluster: &Cluster, n: usize) -> String {
     member["id"].as_str().unwrap().to_owned()
 }
 
-/// A node that was told to join nobody founds a cluster of its own. The one that it was of must not
-/// take it for a member.
+/// A wiped node without `--join` bootstraps a new cluster. Its former cluster must not accept it as a member.
 #[test]
 fn a_wiped_founder_is_a_stranger() {
     let mut cluster = Cluster::start(3, &[]);
@@ -80,7 +79,7 @@ fn a_wiped_founder_is_a_stranger() {
             (ring["members"].as_array()?.len() == 1).then_some(())
         },
     );
-    // Both sides say why they don't talk to each other.
+    // Both sides log why they reject each other.
     for node in cluster.nodes() {
         until(
             || format!("{} does not say what is wrong:\n{}", node.name, node.log()),
@@ -92,12 +91,12 @@ fn a_wiped_founder_is_a_stranger() {
     load.goes_on(50);
     let written = load.stop();
     written.is_read_through(&cluster.doors()[1..]);
-    // It has one replica, and a quorum that needs three.
+    // The new cluster has one node, which is too few for its quorum.
     assert_eq!(stranger.ring().unwrap()["state"], "unsatisfied");
 }
 
-/// An old copy of a node's folder does not know what the node did since. If it went on as if nothing
-/// had happened, new writes would be taken for old ones, and be lost.
+/// A stale copy of a data directory lacks the node's later versions. If the node continued from it, it would reuse
+/// those versions, and its new writes would be discarded as old.
 #[test]
 fn an_old_copy_of_a_folder_is_found_out() {
     let mut cluster = Cluster::start(3, &[]);
@@ -122,7 +121,7 @@ fn an_old_copy_of_a_folder_is_found_out() {
     until(
         || format!("nobody notices:\n{}", cluster[2].log()),
         || {
-            // What others know comes to it with reads and writes.
+            // Reads and writes show the node the versions that its peers have.
             let _ = (0..20).map(|n| client.get(&format!("same-{n}"))).collect::<Vec<_>>();
             cluster[2].log().contains("is a stale copy").then_some(())
         },

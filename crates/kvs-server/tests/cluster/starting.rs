@@ -1,4 +1,4 @@
-//! What a node tells before it is a member, and a ring before its first write.
+//! The status of a node before it has joined, and the warnings of a new ring.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::node::Node;
 use crate::until;
 
-/// The answer of an HTTP port.
+/// Sends an HTTP `GET` and returns the whole response.
 pub(crate) fn get(port: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(port).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n").unwrap();
@@ -48,7 +48,7 @@ fn a_node_that_waits_says_so() {
     until(metrics, || metrics().contains("\nkvs_ready 1\n").then_some(()));
 }
 
-/// `kvs ring` with these words.
+/// Runs `kvs ring` with these arguments.
 pub(crate) fn ring(door: SocketAddr, words: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
     command.arg("ring").args(words).args(["--connect", &door.to_string()]);
@@ -102,7 +102,7 @@ fn a_ring_without_second_copies_is_warned_of_until_it_has_them() {
     let mut client = Client::new(door);
     until(|| "no write is taken".to_owned(), || client.put("greeting", "hello").ok());
     refused("2,2,1", "already so");
-    // With data it is no different: that moves.
+    // The quorum can also be changed once the ring holds data.
     let changed = ring(door, &["quorum", "2,2,2"]);
     assert!(changed.status.success(), "{changed:?}");
     until(status, || {

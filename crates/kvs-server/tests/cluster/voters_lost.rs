@@ -1,4 +1,4 @@
-//! A majority of the voters is lost for good.
+//! Recovery after a majority of the voters is permanently lost.
 
 use std::process::{Command, Output};
 
@@ -23,7 +23,7 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
     let load = Load::start(2, &cluster.doors());
     load.goes_on(100);
     let written = load.stop();
-    // All three have it: what two lost disks take with them is not the question here.
+    // Make sure that all three nodes have the data, because this test is not about data loss.
     written.is_read_through(&cluster.doors());
     let version = |node: &Node| {
         let ring = Client::new(node.addresses().resp).ring().ok()?;
@@ -32,7 +32,7 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
     let before = version(&cluster[2]).unwrap();
     let sure = ["--majority-is-lost-for-good"];
 
-    // Not while it runs.
+    // Recovery is refused while the node runs.
     let refused = recover(&cluster[2], &sure);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     for n in [0, 1, 2] {
@@ -41,7 +41,7 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
     for n in [0, 1] {
         cluster[n].wipe();
     }
-    // The others are not there any more, and without them it can only wait.
+    // The survivor has no quorum without the others, which will rejoin through it.
     let joins: Vec<_> = cluster.nodes().iter().map(|node| node.addresses().rpc).collect();
     for n in [0, 1] {
         let join = ["--join".to_owned(), joins[2].to_string()];
@@ -82,7 +82,7 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
     );
     written.is_read_through(&cluster.doors());
     cluster.is_unharmed();
-    // With their votes they can do without the one that was left.
+    // The rejoined nodes are voters, so the cluster now tolerates losing the survivor.
     let load = Load::start(1, &cluster.doors()[..2]);
     cluster[2].kill();
     cluster.wait_for(&[0, 1]);
