@@ -51,7 +51,7 @@ enum Command {
     /// One server with millions of keys, compared with Kvrocks.
     Scale(cluster::scale::Settings),
     /// Rebalancing to a third node, compared with a copy into raw RocksDB.
-    Move(cluster::moving::Settings),
+    Move(cluster::rebalance::Settings),
     /// Full-text indexes, compared with plain tantivy.
     Search(search::Settings),
     /// How evenly the ring places buckets, and how much data moves when nodes join or leave.
@@ -62,7 +62,7 @@ enum Command {
         /// The listen address.
         address: SocketAddr,
         /// The data directory.
-        folder: PathBuf,
+        directory: PathBuf,
     },
     /// Loads keys and prints the process's peak memory in bytes; started by `embedded`.
     #[command(hide = true)]
@@ -81,10 +81,10 @@ fn main() -> ExitCode {
         Command::Entities(settings) => cluster::entities::run(&settings),
         Command::Server(settings) => cluster::server::run(&settings),
         Command::Scale(settings) => cluster::scale::run(&settings),
-        Command::Move(settings) => cluster::moving::run(&settings),
+        Command::Move(settings) => cluster::rebalance::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),
-        Command::BareServer { address, folder } => cluster::bare::serve(address, &folder),
+        Command::BareServer { address, directory } => cluster::bare::serve(address, &directory),
         Command::Load { engine, keys } => memory::load(engine, keys),
     };
     match done {

@@ -45,7 +45,7 @@ impl Speed {
 }
 
 /// Times both sides on the operations `0..n`, in alternating rounds.
-pub(crate) fn in_turns(
+pub(crate) fn interleaved(
     n: u64,
     mut one: impl FnMut(Range<u64>) -> Result,
     mut other: impl FnMut(Range<u64>) -> Result,

@@ -10,8 +10,8 @@ use crate::{Result, embedded};
 
 /// Loads `keys` keys into `engine`, and prints this process's peak resident set size in bytes.
 pub(crate) fn load(engine: Engine, keys: u64) -> Result {
-    let folder = tempfile::tempdir()?;
-    embedded::load(engine, folder.path(), keys)?;
+    let directory = tempfile::tempdir()?;
+    embedded::load(engine, directory.path(), keys)?;
     println!("{}", peak_bytes()?);
     Ok(())
 }

@@ -37,8 +37,8 @@ pub(crate) fn run(settings: &Settings) -> Result {
         "nodes",
         "fullest node / mean",
         "most primaries / mean",
-        "moved by a join / least",
-        "moved by a leave / least",
+        "moved by a join / minimum",
+        "moved by a leave / minimum",
         "goal",
     ]);
     for figures in measured {

@@ -93,7 +93,15 @@ impl Report {
         }
         let mut table = Table::new();
         table.load_style(comfy_table::presets::ASCII_MARKDOWN);
-        table.set_header([&self.engine, "unit", "compared with", "theirs", "kvs", "ratio", "goal"]);
+        table.set_header([
+            &self.engine,
+            "unit",
+            "baseline",
+            "baseline value",
+            "kvs",
+            "ratio",
+            "goal",
+        ]);
         for line in &self.lines {
             let number = |number: Option<f64>, digits: usize| {
                 number.map_or_else(String::new, |number| format!("{number:.digits$}"))

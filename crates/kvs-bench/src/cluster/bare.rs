@@ -25,31 +25,35 @@ use crate::raw::{self, Engine, Pair, Synced};
 pub(super) struct BareServer {
     pub(super) address: SocketAddr,
     _server: Server,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl BareServer {
     pub(super) async fn start() -> Result<Self> {
-        let (folder, address) = (tempfile::tempdir()?, free_address()?);
+        let (directory, address) = (tempfile::tempdir()?, free_address()?);
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg("bare-server").arg(address.to_string()).arg(folder.path());
-        Ok(Self { address, _server: Server::start(&mut command, address).await?, _folder: folder })
+        command.arg("bare-server").arg(address.to_string()).arg(directory.path());
+        Ok(Self {
+            address,
+            _server: Server::start(&mut command, address).await?,
+            _directory: directory,
+        })
     }
 }
 
 /// Serves `SET` and `FEED.ADD` at `address` until the process is killed.
-pub(crate) fn serve(address: SocketAddr, folder: &Path) -> Result {
-    let store = Arc::new(Store::open(folder)?);
+pub(crate) fn serve(address: SocketAddr, directory: &Path) -> Result {
+    let store = Arc::new(Store::open(directory)?);
     Runtime::new()?.block_on(async {
         let listener = TcpListener::bind(address).await?;
         loop {
             // An error closes the connection, which fails the benchmark.
-            kvs::env::spawn(answer(listener.accept().await?.0, store.clone()));
+            kvs::env::spawn(serve_connection(listener.accept().await?.0, store.clone()));
         }
     })
 }
 
-async fn answer(mut stream: TcpStream, store: Arc<Store>) -> Result {
+async fn serve_connection(mut stream: TcpStream, store: Arc<Store>) -> Result {
     stream.set_nodelay(true)?;
     let mut input = Vec::with_capacity(16 << 10);
     while stream.read_buf(&mut input).await? > 0 {
@@ -82,8 +86,8 @@ struct Store {
 }
 
 impl Store {
-    fn open(folder: &Path) -> Result<Self> {
-        let engine = Mutex::new(raw::open(Engine::RawRocksdb, folder)?);
+    fn open(directory: &Path) -> Result<Self> {
+        let engine = Mutex::new(raw::open(Engine::RawRocksdb, directory)?);
         Ok(Self { engine, unwritten: Mutex::default(), entries: AtomicU64::new(0) })
     }
 
@@ -111,11 +115,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_stored_once_it_is_whole() {
+    fn a_request_is_stored_once_it_is_complete() {
         let whole = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nvalue\r\n";
         assert!((0..whole.len()).all(|cut| request(&whole[..cut]).is_none()));
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::open(folder.path()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path()).unwrap();
         store.add(request(whole).unwrap().0);
         store.write().unwrap();
         assert_eq!(store.engine.lock().unwrap().get(b"k").unwrap(), 5);

@@ -12,37 +12,38 @@ use crate::Result;
 use crate::report::Report;
 
 /// How long after the last command nodes still exchange its commit state.
-const REST: Duration = Duration::from_secs(30);
+const QUIESCE: Duration = Duration::from_secs(30);
 /// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(10);
 
 /// Reports the number of commands per quorum round trip, and the requests that idle nodes send.
 pub(super) async fn measure(nodes: &Processes, time: Duration, report: &mut Report) -> Result {
     let load = Load { operation: Operation::Put, keys: Keys::Among(1), clients: 64, time };
-    let before = counted(nodes.addresses()).await?;
+    let before = read_counters(nodes.addresses()).await?;
     load::run(&nodes.feeds(), load).await?;
-    let after = counted(nodes.addresses()).await?;
-    let commands = grown("commands", &before, &after)? / grown("rounds", &before, &after)?.max(1.0);
-    report.add("round trip shared by", "commands", None, commands, None);
+    let after = read_counters(nodes.addresses()).await?;
+    let commands =
+        increase("commands", &before, &after)? / increase("rounds", &before, &after)?.max(1.0);
+    report.add("commands per round trip", "commands", None, commands, None);
 
-    sleep(REST).await;
-    let before = counted(nodes.addresses()).await?;
+    sleep(QUIESCE).await;
+    let before = read_counters(nodes.addresses()).await?;
     sleep(IDLE).await;
-    let after = counted(nodes.addresses()).await?;
-    let calls = grown("calls", &before, &after)?;
+    let after = read_counters(nodes.addresses()).await?;
+    let calls = increase("calls", &before, &after)?;
     report.add("idle for 10 s, all nodes", "requests", None, calls, None);
     Ok(())
 }
 
 type Counters = BTreeMap<String, f64>;
 
-fn grown(name: &str, before: &Counters, after: &Counters) -> Result<f64> {
-    let of = |counters: &Counters| counters.get(name).copied().ok_or("the nodes don't count it");
+fn increase(name: &str, before: &Counters, after: &Counters) -> Result<f64> {
+    let of = |counters: &Counters| counters.get(name).copied().ok_or("INFO lacks a counter");
     Ok(of(after)? - of(before)?)
 }
 
 /// Returns the counters of `INFO entities`, summed over all nodes.
-async fn counted(addresses: &[SocketAddr]) -> Result<Counters> {
+async fn read_counters(addresses: &[SocketAddr]) -> Result<Counters> {
     let mut counters = Counters::new();
     for address in addresses {
         let client = redis::Client::open(format!("redis://{address}/"))?;

@@ -11,7 +11,7 @@ use tokio::runtime::Builder;
 
 use super::load::{Keys, Load, Operation, Target};
 use super::resp::Resp;
-use super::{CLIENTS, compare, counters, figures, kvs, peers, wakeup};
+use super::{CLIENTS, compare, counters, kvs, peers, results, wakeup};
 use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
@@ -65,7 +65,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     ];
     let etcd = peers::etcd().await?;
     if let Some(etcd) = &etcd {
-        sides.push((figures::ETCD, Box::new(etcd.clients())));
+        sides.push((results::ETCD, Box::new(etcd.clients())));
     }
     let redis = peers::redis().await?;
     if let Some(redis) = &redis {
@@ -76,7 +76,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         for clients in CLIENTS {
             for (operation, verb) in [(Operation::Put, "add to"), (Operation::Get, "head of")] {
                 let load = Load { operation, keys, clients, time };
-                let what = format!("{verb} {where_to} by {clients} clients");
+                let what = format!("{verb} {where_to}, {clients} clients");
                 compare(report, &what, |side| goal(side, load), &sides, load).await?;
             }
         }
@@ -115,7 +115,7 @@ async fn fail_over(mut processes: kvs::Processes, report: &mut Report) -> Result
     for task in futures_util::future::join_all(tasks).await {
         longest = longest.max(task?);
     }
-    let what = format!("fail-over of {FEEDS_TO_FAIL_OVER} feeds, the slowest");
+    let what = format!("slowest failover of {FEEDS_TO_FAIL_OVER} feeds");
     let most = Some(("at most".to_owned(), 2_000.0));
     report.add(&what, "ms", most, longest.as_secs_f64() * 1e3, None);
     Ok(())

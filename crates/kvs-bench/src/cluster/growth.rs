@@ -5,10 +5,10 @@ use std::time::Duration;
 use kvs::cluster::Hashing;
 use kvs::{ClusterConfig, Key, Kvs};
 
-use super::figures::Figures;
 use super::kvs::{Durability, Processes};
 use super::load::{self, Keys, Load, Operation};
 use super::process::free_address;
+use super::results::Results;
 use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
@@ -48,15 +48,15 @@ pub(super) async fn measure(report: &mut Report) -> Result {
     let mut first: Option<f64> = None;
     for nodes in [3, 5] {
         let (processes, _) = Processes::of(nodes, Durability::Interval).await?;
-        processes.settled().await?;
+        processes.wait_until_ready().await?;
         let clients = processes.clients();
         let (operation, keys, time) = (Operation::Put, Keys::Own, Duration::from_secs(4));
         let load = Load { operation, keys, clients: 16, time };
-        let figures: Figures = load::run(&clients, load).await?;
-        let speed = figures.per_second();
+        let results: Results = load::run(&clients, load).await?;
+        let speed = results.per_second();
         let reference = first.map(|first| ("3 nodes".to_owned(), first));
         report.add(
-            &format!("put by 16 clients, {nodes} nodes"),
+            &format!("put, 16 clients, {nodes} nodes"),
             "operations/s",
             reference,
             speed,
@@ -69,8 +69,8 @@ pub(super) async fn measure(report: &mut Report) -> Result {
 
 /// Returns the sequential puts per second on one node with `buckets` buckets and `keys` existing keys.
 async fn puts(buckets: u32, keys: u64) -> Result<f64> {
-    let folder = tempfile::tempdir()?;
-    let mut config = ClusterConfig::new(folder.path(), free_address()?);
+    let directory = tempfile::tempdir()?;
+    let mut config = ClusterConfig::new(directory.path(), free_address()?);
     config.node.hashing = Some(Hashing::new(32, buckets)?);
     let kvs = Kvs::cluster(config).await?;
     let records = kvs.records();

@@ -20,7 +20,7 @@ pub(crate) struct Nodes {
 impl Nodes {
     pub(crate) async fn start() -> Result<Self> {
         let processes = Processes::start(Durability::Interval).await?;
-        processes.settled().await?;
+        processes.wait_until_ready().await?;
         let addresses = processes.addresses().iter().map(ToString::to_string);
         Ok(Self { kvs: Kvs::connect(addresses, None).await?, processes })
     }
@@ -33,7 +33,7 @@ impl Nodes {
             let index = node.existing_index::<serde_json::Value>(index).await?;
             while index.len().await? < documents {
                 if began.elapsed() > FOUND_MAX {
-                    return Err("a node doesn't find all documents".into());
+                    return Err("timed out waiting for a node to index all documents".into());
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }

@@ -9,7 +9,7 @@ use kvs::{ClusterConfig, Dba, Key, Kvs};
 use tempfile::TempDir;
 
 use super::load::{Client, Target};
-use super::node::{ALONE, Node, Places, THREE_COPIES};
+use super::node::{Addresses, Node, SINGLE_NODE, THREE_REPLICAS};
 use super::process::{Server, free_address};
 use super::resp::Resp;
 use crate::Result;
@@ -18,7 +18,7 @@ use crate::measure::now;
 /// The read lease of clusters that use one.
 const READ_LEASE: &str = "2s";
 /// Maximum time for a new cluster to accept writes.
-const SETTLE_MAX: Duration = Duration::from_secs(60);
+const READY_MAX: Duration = Duration::from_secs(60);
 
 /// The value of `--durability`.
 #[derive(Clone, Copy)]
@@ -71,27 +71,27 @@ impl Processes {
             Durability::Interval => "interval",
             Durability::Always => "always",
         };
-        let quorum = if nodes == 1 { ALONE } else { THREE_COPIES };
+        let quorum = if nodes == 1 { SINGLE_NODE } else { THREE_REPLICAS };
         let founding = ["--quorum", quorum];
         let mut processes = Self { nodes: vec![], resp: vec![] };
         let mut founder = None;
         for _ in 0..nodes {
             let given: &[&str] = if founder.is_none() { &founding } else { &[] };
             let flags = [&["--durability", durability], flags, given].concat();
-            let node = Node::start(Places::free()?, founder, &flags).await?;
-            founder = founder.or(Some(node.places.rpc));
-            processes.resp.push(node.places.resp);
+            let node = Node::start(Addresses::free()?, founder, &flags).await?;
+            founder = founder.or(Some(node.addresses.rpc));
+            processes.resp.push(node.addresses.resp);
             processes.nodes.push(node);
         }
         Ok((processes, founder.map(|rpc| rpc.to_string()).unwrap_or_default()))
     }
 
     /// Waits until every server accepts writes, which are refused while nodes join.
-    pub(super) async fn settled(&self) -> Result {
+    pub(super) async fn wait_until_ready(&self) -> Result {
         let clients = self.clients();
         for n in 0..self.nodes.len() {
             let mut client = clients.client(n).await?;
-            let until = now() + SETTLE_MAX;
+            let until = now() + READY_MAX;
             while let Err(error) = client.put(b"settled", b"").await {
                 if now() > until {
                     return Err(error);
@@ -103,8 +103,8 @@ impl Processes {
     }
 
     /// Returns the total CPU time of all servers.
-    pub(super) fn processor_seconds(&self) -> Result<f64> {
-        self.servers().map(Server::processor_seconds).sum()
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+        self.servers().map(Server::cpu_seconds).sum()
     }
 
     fn servers(&self) -> impl Iterator<Item = &Server> {
@@ -141,16 +141,16 @@ impl Processes {
 pub(super) struct Library {
     kvs: Kvs,
     _others: Processes,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Library {
     pub(super) async fn start() -> Result<Self> {
         let (others, join) = Processes::of(2, Durability::Interval).await?;
-        let folder = tempfile::tempdir()?;
-        let mut config = ClusterConfig::new(folder.path(), free_address()?);
+        let directory = tempfile::tempdir()?;
+        let mut config = ClusterConfig::new(directory.path(), free_address()?);
         config.node.join = vec![join];
-        Ok(Self { kvs: Kvs::cluster(config).await?, _others: others, _folder: folder })
+        Ok(Self { kvs: Kvs::cluster(config).await?, _others: others, _directory: directory })
     }
 
     pub(super) fn clients(&self) -> Records {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 
-use super::figures::Figures;
+use super::results::Results;
 use crate::Result;
 use crate::measure::now;
 
@@ -87,7 +87,7 @@ fn key(n: u64) -> Vec<u8> {
 }
 
 /// Runs `load` against `target`.
-pub(super) async fn run(target: &dyn Target, load: Load) -> Result<Figures> {
+pub(super) async fn run(target: &dyn Target, load: Load) -> Result<Results> {
     if load.operation == Operation::Get {
         fill(target, load.keys).await?;
     }
@@ -102,12 +102,12 @@ pub(super) async fn run(target: &dyn Target, load: Load) -> Result<Figures> {
         }));
     }
     let start = now();
-    let mut figures = Figures::default();
+    let mut results = Results::default();
     for task in tasks {
-        figures.latencies.extend(task.await??);
+        results.latencies.extend(task.await??);
     }
-    figures.took = start.elapsed();
-    Ok(figures)
+    results.took = start.elapsed();
+    Ok(results)
 }
 
 async fn work(

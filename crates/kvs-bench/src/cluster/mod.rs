@@ -8,20 +8,20 @@ pub(crate) mod bare;
 mod counters;
 pub(crate) mod entities;
 mod etcd;
-mod figures;
 mod growth;
 mod idle;
 pub(crate) mod indexes;
 mod kvs;
 mod load;
 mod metrics;
-pub(crate) mod moving;
 mod node;
 mod peers;
 mod pipeline;
 mod process;
+pub(crate) mod rebalance;
 mod redis_benchmark;
 mod resp;
+mod results;
 pub(crate) mod scale;
 pub(crate) mod server;
 mod wakeup;
@@ -33,8 +33,8 @@ use tokio::runtime::Builder;
 
 use crate::Result;
 use crate::report::Report;
-use figures::Figures;
 use load::{Keys, Load, Operation, Target};
+use results::Results;
 
 /// Options of the benchmark.
 #[derive(Args)]
@@ -64,7 +64,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
         peers::install()?;
     }
     let runtime = Builder::new_multi_thread().enable_all().build()?;
-    let report = Report::new("cluster of three", settings.json);
+    let report = Report::new("three-node cluster", settings.json);
     report.fill(&runtime, async |report| measure(settings, report).await)
 }
 
@@ -82,7 +82,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     ];
     let etcd = peers::etcd().await?;
     if let Some(etcd) = &etcd {
-        sides.push((figures::ETCD, Box::new(etcd.clients())));
+        sides.push((results::ETCD, Box::new(etcd.clients())));
     }
     let redis = peers::redis().await?;
     if let Some(redis) = &redis {
@@ -92,7 +92,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     for clients in CLIENTS {
         for operation in [Operation::Put, Operation::Get] {
             let load = Load { operation, keys: Keys::Own, clients, time };
-            let what = format!("{} by {clients} clients", operation.name());
+            let what = format!("{}, {clients} clients", operation.name());
             let goal = |side: &str| goal(side, operation, clients);
             compare(report, &what, goal, &sides, load).await?;
         }
@@ -125,13 +125,13 @@ async fn compare(
     sides: &Sides,
     load: Load,
 ) -> Result {
-    let mut figures = vec![Figures::default(); sides.len()];
+    let mut results = vec![Results::default(); sides.len()];
     for _ in 0..ROUNDS {
-        for ((_, side), figures) in sides.iter().zip(&mut figures) {
-            figures.join(load::run(&**side, load).await?);
+        for ((_, side), results) in sides.iter().zip(&mut results) {
+            results.join(load::run(&**side, load).await?);
         }
     }
     let names = sides.iter().map(|(name, _)| *name);
-    figures::report(report, what, goal, names.zip(figures));
+    results::report(report, what, goal, names.zip(results));
     Ok(())
 }

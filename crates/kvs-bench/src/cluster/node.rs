@@ -11,19 +11,19 @@ use crate::Result;
 /// A server. Dropping it kills the process and deletes its directory.
 pub(super) struct Node {
     pub(super) server: Server,
-    pub(super) places: Places,
-    pub(super) folder: TempDir,
+    pub(super) addresses: Addresses,
+    pub(super) directory: TempDir,
 }
 
 /// The listen addresses of a server.
 #[derive(Clone, Copy)]
-pub(super) struct Places {
+pub(super) struct Addresses {
     pub(super) rpc: SocketAddr,
     pub(super) resp: SocketAddr,
     pub(super) http: SocketAddr,
 }
 
-impl Places {
+impl Addresses {
     /// Picks ports that are currently free.
     pub(super) fn free() -> Result<Self> {
         Ok(Self { rpc: free_address()?, resp: free_address()?, http: free_address()? })
@@ -33,28 +33,28 @@ impl Places {
 impl Node {
     /// Starts a server that joins `member`'s cluster or bootstraps a new one, and waits until it accepts clients.
     pub(super) async fn start(
-        places: Places,
+        addresses: Addresses,
         member: Option<SocketAddr>,
         flags: &[&str],
     ) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let Places { rpc, resp, http } = places;
+        let directory = tempfile::tempdir()?;
+        let Addresses { rpc, resp, http } = addresses;
         let mut command = Command::new(process::kvs()?);
-        command.arg("serve").arg("--data-dir").arg(folder.path());
+        command.arg("serve").arg("--data-dir").arg(directory.path());
         command.args(["--node-name", &rpc.to_string(), "--rpc-addr", &rpc.to_string()]);
         command.args(["--resp-addr", &resp.to_string(), "--http-addr", &http.to_string()]);
         if let Some(member) = member {
             command.args(["--join", &member.to_string()]);
         }
-        if !flags.contains(&ALONE) {
+        if !flags.contains(&SINGLE_NODE) {
             process::share_cores(&mut command, "TOKIO_WORKER_THREADS");
         }
         let server = Server::start(command.args(flags), resp).await?;
-        Ok(Self { server, places, folder })
+        Ok(Self { server, addresses, directory })
     }
 }
 
 /// The quorum of a single node, which may use all cores.
-pub(super) const ALONE: &str = "1,1,1";
+pub(super) const SINGLE_NODE: &str = "1,1,1";
 /// The quorum of a cluster of three or more nodes.
-pub(super) const THREE_COPIES: &str = "3,2,2";
+pub(super) const THREE_REPLICAS: &str = "3,2,2";

@@ -15,7 +15,7 @@ pub(super) fn install() -> Result {
     let status = Command::new("apt-get")
         .args(["install", "--yes", "--no-install-recommends", "etcd-server", "redis-server"])
         .status()?;
-    if status.success() { Ok(()) } else { Err(format!("apt-get ended with {status}").into()) }
+    if status.success() { Ok(()) } else { Err(format!("apt-get exited with {status}").into()) }
 }
 
 fn is_installed(program: &str) -> bool {
@@ -25,7 +25,7 @@ fn is_installed(program: &str) -> bool {
 /// The running processes of another system.
 pub(super) struct Peer {
     _servers: Vec<Server>,
-    _folder: TempDir,
+    _directory: TempDir,
     addresses: Vec<SocketAddr>,
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn etcd() -> Result<Option<EtcdCluster>> {
     if !is_installed("etcd") {
         return Ok(None);
     }
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let mut nodes = Vec::new();
     for n in 0..3 {
         nodes.push((format!("n{n}"), free_address()?, free_address()?));
@@ -80,7 +80,7 @@ pub(super) async fn etcd() -> Result<Option<EtcdCluster>> {
     for (name, client, peer) in &nodes {
         let (client, peer) = (format!("http://{client}"), format!("http://{peer}"));
         let mut command = Command::new("etcd");
-        command.arg("--name").arg(name).arg("--data-dir").arg(folder.path().join(name));
+        command.arg("--name").arg(name).arg("--data-dir").arg(directory.path().join(name));
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
         command.args(["--initial-cluster", &all.join(","), "--initial-cluster-state", "new"]);
@@ -92,7 +92,7 @@ pub(super) async fn etcd() -> Result<Option<EtcdCluster>> {
     let starts = starts.map(|(command, (_, client, _))| Server::start(command, *client));
     let servers = futures_util::future::try_join_all(starts).await?;
     let addresses = nodes.iter().map(|(_, client, _)| *client).collect();
-    Ok(Some(EtcdCluster(Peer { _servers: servers, _folder: folder, addresses })))
+    Ok(Some(EtcdCluster(Peer { _servers: servers, _directory: directory, addresses })))
 }
 
 /// Starts Redis, if it is installed.
@@ -100,14 +100,14 @@ pub(super) async fn redis() -> Result<Option<RedisServer>> {
     if !is_installed("redis-server") {
         return Ok(None);
     }
-    let (folder, address) = (tempfile::tempdir()?, free_address()?);
+    let (directory, address) = (tempfile::tempdir()?, free_address()?);
     let mut command = Command::new("redis-server");
     command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
     command.args(["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""]);
-    command.arg("--dir").arg(folder.path());
+    command.arg("--dir").arg(directory.path());
     let server = Server::start(&mut command, address).await?;
     let (_servers, addresses) = (vec![server], vec![address]);
-    Ok(Some(RedisServer(Peer { _servers, _folder: folder, addresses })))
+    Ok(Some(RedisServer(Peer { _servers, _directory: directory, addresses })))
 }
 
 /// Starts Kvrocks, if it is installed, with the cache size, compression and number of threads that kvs has.
@@ -115,13 +115,13 @@ pub(super) async fn kvrocks() -> Result<Option<Kvrocks>> {
     if !is_installed("kvrocks") {
         return Ok(None);
     }
-    let (folder, address) = (tempfile::tempdir()?, free_address()?);
+    let (directory, address) = (tempfile::tempdir()?, free_address()?);
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let mut command = Command::new("kvrocks");
     command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
     command.args(["--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"]);
-    command.args(["--workers", &cores.to_string(), "--dir"]).arg(folder.path());
+    command.args(["--workers", &cores.to_string(), "--dir"]).arg(directory.path());
     let server = Server::start(&mut command, address).await?;
     let (_servers, addresses) = (vec![server], vec![address]);
-    Ok(Some(Kvrocks(Peer { _servers, _folder: folder, addresses })))
+    Ok(Some(Kvrocks(Peer { _servers, _directory: directory, addresses })))
 }

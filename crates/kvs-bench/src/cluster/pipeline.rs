@@ -47,7 +47,7 @@ pub(super) struct Connection {
     random_values: Vec<usize>,
     commands: u64,
     replies: Vec<u8>,
-    turns: Arc<AtomicU64>,
+    sequence: Arc<AtomicU64>,
 }
 
 impl Connection {
@@ -56,7 +56,7 @@ impl Connection {
         address: SocketAddr,
         words: &[&str],
         commands: usize,
-        turns: Arc<AtomicU64>,
+        sequence: Arc<AtomicU64>,
     ) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
@@ -83,13 +83,13 @@ impl Connection {
         }
         let commands = u64::try_from(commands)?;
         let replies = Vec::new();
-        Ok(Self { stream, requests, keys, numbers, random_values, commands, replies, turns })
+        Ok(Self { stream, requests, keys, numbers, random_values, commands, replies, sequence })
     }
 
     /// Sends the pipeline once and waits for the replies.
     pub(super) async fn round(&mut self) -> Result {
-        let turns = self.turns.clone();
-        let next_key = || turns.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
+        let sequence = self.sequence.clone();
+        let next_key = || sequence.fetch_add(1, Ordering::Relaxed) % KEYS * STEP % KEYS;
         self.round_with(next_key).await.map(drop)
     }
 
@@ -116,7 +116,7 @@ impl Connection {
         let (mut missing, mut reply_bytes) = (self.commands, 0);
         while missing > 0 {
             if self.stream.read_buf(&mut self.replies).await? == 0 {
-                return Err("the server has ended the connection".into());
+                return Err("the server closed the connection".into());
             }
             let taken = take(&self.replies, &mut missing)?;
             self.replies.drain(..taken);
@@ -171,16 +171,17 @@ fn take(replies: &[u8], missing: &mut u64) -> Result<usize> {
 pub(super) struct Load<'a> {
     pub(super) words: &'a [&'a str],
     pub(super) clients: usize,
-    pub(super) at_once: usize,
+    pub(super) depth: usize,
     pub(super) time: Duration,
 }
 
 /// Runs `load` against the server at `address`.
 pub(super) async fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
-    let turns = Arc::new(AtomicU64::new(0));
+    let sequence = Arc::new(AtomicU64::new(0));
     let mut connections = Vec::new();
     for _ in 0..load.clients {
-        connections.push(Connection::open(address, load.words, load.at_once, turns.clone()).await?);
+        connections
+            .push(Connection::open(address, load.words, load.depth, sequence.clone()).await?);
     }
     let start = now();
     let working = connections.into_iter().map(|mut connection| {
@@ -205,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_are_counted_however_they_are_cut() {
+    fn replies_are_counted_however_they_are_fragmented() {
         let replies =
             b"+OK\r\n$-1\r\n$4\r\na\r\nb\r\n$0\r\n\r\n*2\r\n:1\r\n$1\r\nx\r\n*0\r\n:7\r\n+OK\r\n";
         for cut in 0..replies.len() {

@@ -26,10 +26,10 @@ impl Server {
         let until = now() + START_MAX;
         while TcpStream::connect(address).is_err() {
             if let Some(status) = server.0.try_wait()? {
-                return Err(format!("{name} ended with {status} before it listened").into());
+                return Err(format!("{name} exited with {status} during startup").into());
             }
             if now() > until {
-                return Err(format!("{name} does not listen at {address}").into());
+                return Err(format!("{name} is not listening on {address}").into());
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -41,7 +41,7 @@ impl Server {
     }
 
     /// Returns the CPU time that the process has used.
-    pub(super) fn processor_seconds(&self) -> Result<f64> {
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()))?;
         let (_, fields) = stat.rsplit_once(") ").ok_or("no fields in stat")?;
         // `fields` starts at field 3; user and system time are fields 14 and 15.
@@ -76,7 +76,7 @@ pub(super) fn kvs() -> Result<PathBuf> {
     let path = std::env::current_exe()?.with_file_name("kvs");
     if !Path::exists(&path) {
         let path = path.display();
-        return Err(format!("{path} is not there: `cargo xtask bench` builds it").into());
+        return Err(format!("{path} does not exist: `cargo xtask bench` builds it").into());
     }
     Ok(path)
 }

@@ -23,9 +23,9 @@ pub(super) fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
 
 /// Sends this many commands with random keys.
 fn send(address: SocketAddr, load: Load<'_>, commands: u64) -> Result<Speed> {
-    let (host, port, Load { clients, at_once, .. }) = (address.ip(), address.port(), load);
+    let (host, port, Load { clients, depth, .. }) = (address.ip(), address.port(), load);
     let flags =
-        format!("--csv -h {host} -p {port} -c {clients} -P {at_once} -n {commands} -r {KEYS}");
+        format!("--csv -h {host} -p {port} -c {clients} -P {depth} -n {commands} -r {KEYS}");
     let value = ".".repeat(100);
     let words = load.words.iter().map(|word| match *word {
         KEY => "key:__rand_int__",
@@ -36,8 +36,8 @@ fn send(address: SocketAddr, load: Load<'_>, commands: u64) -> Result<Speed> {
     let output = Command::new("redis-benchmark").args(flags.split(' ')).args(words).output();
     let output = output.map_err(|error| format!("redis-benchmark can't be started: {error}"))?;
     let Some(rate) = rate(&output.stdout).filter(|_| output.status.success()) else {
-        let said = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("redis-benchmark has told no rate: {said}").into());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("redis-benchmark printed no rate: {stderr}").into());
     };
     Ok(Speed::new(commands, Duration::try_from_secs_f64(commands as f64 / rate)?))
 }

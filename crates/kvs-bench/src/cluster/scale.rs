@@ -99,7 +99,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         }
         for backend in &settings.backend {
             let node = kvs::Processes::single_on(backend).await?;
-            node.settled().await?;
+            node.wait_until_ready().await?;
             let address = *node.addresses().first().ok_or("no address")?;
             let mut server = Server { address, value, keys: 0 };
             for (index, size) in sizes.iter().enumerate() {

@@ -56,9 +56,9 @@ const ROUNDS: u32 = 6;
 /// The number of concurrent clients.
 const CLIENTS: usize = 50;
 /// The pipeline depths to measure.
-const AT_ONCE: [usize; 2] = [1, 16];
+const DEPTHS: [usize; 2] = [1, 16];
 /// The pipeline depth of the initial load.
-const FILL_AT_ONCE: usize = 1_000;
+const FILL_DEPTH: usize = 1_000;
 /// The number of rounds for the metrics overhead, which is small and needs more samples.
 const METRICS_ROUNDS: u32 = 10;
 /// The number of keys per `MGET`.
@@ -123,11 +123,11 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         if [SET, ADD].contains(&case.ours) {
             servers.bare = Some(BareServer::start().await?);
         }
-        for (at_once, goal) in AT_ONCE.into_iter().zip(case.goals) {
-            let load = |words| Load { words, clients: CLIENTS, at_once, time };
+        for (depth, goal) in DEPTHS.into_iter().zip(case.goals) {
+            let load = |words| Load { words, clients: CLIENTS, depth, time };
             let Speeds { ours, theirs, bare } =
                 servers.compare(settings.client, load(case.ours), load(case.theirs)).await?;
-            let how = if at_once == 1 { "one at a time" } else { "16 in a pipeline" };
+            let how = if depth == 1 { "one at a time" } else { "16 in a pipeline" };
             let what = format!("{}, {how}", case.name);
             match theirs {
                 Some(theirs) => report.compare(&what, ("redis", theirs), ours, goal),
@@ -153,7 +153,7 @@ async fn mget(of: &str, nodes: kvs::Processes, settings: &Settings, report: &mut
     let servers = Servers::start(nodes).await?;
     servers.fill().await?;
     let words: Vec<_> = std::iter::once("MGET").chain([KEY; MGET_KEYS]).collect();
-    let load = Load { words: &words, clients: 1, at_once: 1, time };
+    let load = Load { words: &words, clients: 1, depth: 1, time };
     let Speeds { ours, theirs, .. } = servers.compare(settings.client, load, load).await?;
     let ms = |speed: Speed| 1e3 / speed.per_second();
     let what = format!("MGET of {MGET_KEYS} keys, {of}");
@@ -168,28 +168,28 @@ async fn mget(of: &str, nodes: kvs::Processes, settings: &Settings, report: &mut
 async fn metrics(time: Duration, report: &mut Report) -> Result {
     let sides = [kvs::Processes::without_metrics().await?, kvs::Processes::single().await?];
     for side in &sides {
-        side.settled().await?;
+        side.wait_until_ready().await?;
         fill(*side.addresses().first().ok_or("no address")?).await?;
     }
     for (name, words) in [("GET", GET), ("SET", SET)] {
-        let load = Load { words, clients: CLIENTS, at_once: 16, time };
-        let mut figures = [(0.0, 0); 2];
+        let load = Load { words, clients: CLIENTS, depth: 16, time };
+        let mut results = [(0.0, 0); 2];
         for round in 0..METRICS_ROUNDS {
-            let mut turns: Vec<_> = sides.iter().zip(&mut figures).collect();
+            let mut order: Vec<_> = sides.iter().zip(&mut results).collect();
             // The second server runs during the first one's compactions, so alternate the order.
             if round % 2 == 1 {
-                turns.reverse();
+                order.reverse();
             }
-            for (side, (seconds, commands)) in turns {
-                let before = side.processor_seconds()?;
+            for (side, (seconds, commands)) in order {
+                let before = side.cpu_seconds()?;
                 let address = *side.addresses().first().ok_or("no address")?;
                 *commands += pipeline::run(address, load).await?.operations();
-                *seconds += side.processor_seconds()? - before;
+                *seconds += side.cpu_seconds()? - before;
             }
         }
         let cost = |(seconds, commands): (f64, u64)| 1e9 * seconds / commands as f64;
-        let [without, with] = figures.map(cost);
-        let what = format!("{name} with metrics, processor time");
+        let [without, with] = results.map(cost);
+        let what = format!("{name} with metrics, CPU time");
         report.add(&what, "ns", Some(("without".to_owned(), without)), with, Some(1.02));
     }
     Ok(())
@@ -212,7 +212,7 @@ struct Servers {
 
 impl Servers {
     async fn start(kvs: kvs::Processes) -> Result<Self> {
-        kvs.settled().await?;
+        kvs.wait_until_ready().await?;
         Ok(Self { kvs, redis: peers::redis().await?, bare: None })
     }
 
@@ -249,8 +249,8 @@ impl Servers {
 }
 
 async fn fill(address: SocketAddr) -> Result {
-    let mut client = Connection::open(address, SET, FILL_AT_ONCE, Default::default()).await?;
-    for _ in 0..KEYS / FILL_AT_ONCE as u64 {
+    let mut client = Connection::open(address, SET, FILL_DEPTH, Default::default()).await?;
+    for _ in 0..KEYS / FILL_DEPTH as u64 {
         client.round().await?;
     }
     Ok(())

@@ -6,8 +6,8 @@ use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, cmd};
 use tokio::time::sleep;
 
-use super::figures::Figures;
 use super::kvs::Processes;
+use super::results::Results;
 use crate::Result;
 use crate::measure::now;
 use crate::report::Report;
@@ -21,7 +21,7 @@ const GOAL: f64 = 3.0;
 
 /// Reports the median latencies of the watcher and of the add. Both count from the start of the add.
 pub(super) async fn measure(processes: &Processes, report: &mut Report) -> Result {
-    processes.settled().await?;
+    processes.wait_until_ready().await?;
     let config = AsyncConnectionConfig::new().set_response_timeout(Some(30 * QUIET));
     let mut nodes = Vec::new();
     for address in processes.addresses() {
@@ -37,7 +37,7 @@ pub(super) async fn measure(processes: &Processes, report: &mut Report) -> Resul
     }
     let [add, wakeup] = [adds, wakeups].map(|mut latencies| {
         latencies.sort();
-        Figures::percentile(&latencies, 0.5) * 1e3
+        Results::percentile(&latencies, 0.5) * 1e3
     });
     let reference = Some(("the add".to_owned(), add));
     report.add("add to watcher on another node, p50", "µs", reference, wakeup, Some(GOAL));

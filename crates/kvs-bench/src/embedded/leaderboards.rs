@@ -9,27 +9,27 @@ use tokio::runtime::Runtime;
 use super::open;
 use super::rows::{load_raw, shuffled};
 use crate::Result;
-use crate::measure::{in_turns, now};
+use crate::measure::{interleaved, now};
 use crate::raw::{self, Engine};
 use crate::report::Report;
 
 /// The size of the small leaderboard. The large one has `--keys` members.
 const FEW_MEMBERS: u64 = 1_000;
 /// The number of timed operations of each kind.
-const QUESTIONS: u64 = 200_000;
+const OPERATIONS: u64 = 200_000;
 /// The exclusive upper bound of scores.
 const SCORES: u64 = 1 << 40;
 
 /// Measures a small leaderboard and one with `n` members.
 pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut Report) -> Result {
-    let (raw_folder, folder) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let raw = raw::open(Engine::under(backend), raw_folder.path())?;
-    let kvs = open(runtime, backend, folder.path())?;
+    let (raw_directory, directory) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let raw = raw::open(Engine::under(backend), raw_directory.path())?;
+    let kvs = open(runtime, backend, directory.path())?;
     // The baseline keeps its data between comparisons, as the leaderboards do.
     let mut keys = 0;
     let mut compare = |what: &str, operations, ours: &dyn Fn(Range<u64>) -> Result, goal| {
         let put = |range: Range<u64>| load_raw(&*raw, keys + range.start..keys + range.end);
-        let (theirs, ours) = in_turns(operations, put, ours)?;
+        let (theirs, ours) = interleaved(operations, put, ours)?;
         keys += operations;
         report.compare(what, ("raw put", theirs), ours, Some(goal));
         Result::Ok(())
@@ -41,25 +41,25 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
     compare(&format!("leaderboard load in batches, {n} members"), n, &|i| large.load(i), 1.35)?;
     for (board, goal) in [(&small, 0.54), (&large, 0.4)] {
         let what = format!("leaderboard update, {} members", board.members);
-        compare(&what, QUESTIONS, &|i| board.update(i), goal)?;
+        compare(&what, OPERATIONS, &|i| board.update(i), goal)?;
     }
     for (board, goal) in [(&small, 0.68), (&large, 0.68)] {
         let what = format!("leaderboard rank, {} members", board.members);
-        compare(&what, QUESTIONS, &|i| board.rank(i), goal)?;
+        compare(&what, OPERATIONS, &|i| board.rank(i), goal)?;
     }
     for board in [&small, &large] {
         let what = format!("leaderboard top 10, {} members", board.members);
-        compare(&what, QUESTIONS, &|i| board.top(i), 0.5)?;
+        compare(&what, OPERATIONS, &|i| board.top(i), 0.5)?;
     }
 
-    let last = runtime.block_on(large.board.at(n))?.ok_or("the table is too short")?;
+    let last = runtime.block_on(large.board.at(n))?.ok_or("the leaderboard has too few members")?;
     drop((small, large, kvs));
-    let kvs = open(runtime, backend, folder.path())?;
+    let kvs = open(runtime, backend, directory.path())?;
     let start = now();
     if runtime.block_on(kvs.leaderboard::<u64>("large").rank(&last.member))? != Some(n) {
-        return Err("the last member has another rank after a start".into());
+        return Err("the last member has a different rank after reopening".into());
     }
-    let what = format!("leaderboard first rank after a start, {n} members");
+    let what = format!("leaderboard first rank after reopening, {n} members");
     report.add(&what, "ms", None, start.elapsed().as_secs_f64() * 1e3, None);
     Ok(())
 }
@@ -87,9 +87,9 @@ impl<'a> Board<'a> {
     }
 
     /// Changes the scores of existing members.
-    fn update(&self, questions: Range<u64>) -> Result {
+    fn update(&self, operations: Range<u64>) -> Result {
         self.runtime.block_on(async {
-            for i in questions {
+            for i in operations {
                 let score = shuffled(i + self.members, SCORES) as f64;
                 self.board.set(&shuffled(i, self.members), score).await?;
             }
@@ -97,18 +97,18 @@ impl<'a> Board<'a> {
         })
     }
 
-    fn rank(&self, questions: Range<u64>) -> Result {
+    fn rank(&self, operations: Range<u64>) -> Result {
         self.runtime.block_on(async {
-            for i in questions {
+            for i in operations {
                 self.board.rank(&shuffled(i, self.members)).await?;
             }
             Ok(())
         })
     }
 
-    fn top(&self, questions: Range<u64>) -> Result {
+    fn top(&self, operations: Range<u64>) -> Result {
         self.runtime.block_on(async {
-            for _ in questions {
+            for _ in operations {
                 self.board.top(10).await?;
             }
             Ok(())

@@ -1,6 +1,6 @@
 //! The embedded store against the raw storage engines.
 
-mod features;
+mod collections;
 mod leaderboards;
 mod rows;
 mod tables;
@@ -23,7 +23,7 @@ pub(crate) struct Settings {
     json: bool,
     /// Measures only this backend.
     #[arg(long)]
-    backend: Option<Chosen>,
+    backend: Option<BackendArg>,
     /// Runs only this part of the benchmark.
     #[arg(long)]
     only: Option<Part>,
@@ -33,7 +33,7 @@ pub(crate) struct Settings {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Chosen {
+enum BackendArg {
     Rocksdb,
     Fjall,
 }
@@ -56,8 +56,8 @@ enum Part {
 pub(crate) fn run(settings: &Settings) -> Result {
     let backends = match settings.backend {
         None => vec![Backend::RocksDb, Backend::Fjall],
-        Some(Chosen::Rocksdb) => vec![Backend::RocksDb],
-        Some(Chosen::Fjall) => vec![Backend::Fjall],
+        Some(BackendArg::Rocksdb) => vec![Backend::RocksDb],
+        Some(BackendArg::Fjall) => vec![Backend::Fjall],
     };
     let runtime = Builder::new_multi_thread().enable_all().build()?;
     for backend in backends {
@@ -67,7 +67,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
             rows::measure(&runtime, backend, settings.keys, &mut report)?;
         }
         if wants(Part::Features) {
-            features::measure(&runtime, backend, settings.keys, &mut report)?;
+            collections::measure(&runtime, backend, settings.keys, &mut report)?;
         }
         if wants(Part::Leaderboards) {
             leaderboards::measure(&runtime, backend, settings.keys, &mut report)?;
@@ -78,7 +78,7 @@ pub(crate) fn run(settings: &Settings) -> Result {
         if wants(Part::Memory) {
             let raw = memory::peak_of_load(Engine::under(backend), settings.keys)?;
             let ours = memory::peak_of_load(Engine::on(backend), settings.keys)?;
-            report.memory("peak memory of loading", raw, ours);
+            report.memory("peak memory of a bulk load", raw, ours);
         }
         report.print();
     }
@@ -86,16 +86,16 @@ pub(crate) fn run(settings: &Settings) -> Result {
 }
 
 /// Loads `keys` keys into `engine`, for the memory measurement.
-pub(crate) fn load(engine: Engine, folder: &Path, keys: u64) -> Result {
+pub(crate) fn load(engine: Engine, directory: &Path, keys: u64) -> Result {
     if matches!(engine, Engine::RawRocksdb | Engine::RawFjall) {
-        return rows::load_raw(&*raw::open(engine, folder)?, 0..keys);
+        return rows::load_raw(&*raw::open(engine, directory)?, 0..keys);
     }
     let backend = if engine == Engine::Fjall { Backend::Fjall } else { Backend::RocksDb };
     let runtime = Builder::new_multi_thread().enable_all().build()?;
-    let kvs = open(&runtime, backend, folder)?;
+    let kvs = open(&runtime, backend, directory)?;
     rows::load(&runtime, &*kvs.records(), 0..keys)
 }
 
-fn open(runtime: &Runtime, backend: Backend, folder: &Path) -> Result<Kvs> {
-    Ok(runtime.block_on(kvs::Options::new().backend(backend).open(folder))?)
+fn open(runtime: &Runtime, backend: Backend, directory: &Path) -> Result<Kvs> {
+    Ok(runtime.block_on(kvs::Options::new().backend(backend).open(directory))?)
 }

@@ -7,7 +7,7 @@ use tokio::runtime::Runtime;
 
 use super::open;
 use crate::Result;
-use crate::measure::in_turns;
+use crate::measure::interleaved;
 use crate::raw::{self, Engine, Pair, Raw};
 use crate::report::Report;
 
@@ -15,13 +15,13 @@ const BATCH: u64 = 100;
 
 /// Measures puts, gets and batches of `n` keys.
 pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut Report) -> Result {
-    let (raw_folder, folder) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let raw = raw::open(Engine::under(backend), raw_folder.path())?;
-    let kvs = open(runtime, backend, folder.path())?;
+    let (raw_directory, directory) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let raw = raw::open(Engine::under(backend), raw_directory.path())?;
+    let kvs = open(runtime, backend, directory.path())?;
     let records = kvs.records();
 
     let (theirs, ours) =
-        in_turns(n, |keys| load_raw(&*raw, keys), |keys| load(runtime, &*records, keys))?;
+        interleaved(n, |keys| load_raw(&*raw, keys), |keys| load(runtime, &*records, keys))?;
     report.compare("put", ("raw put", theirs), ours, Some(0.85));
 
     let get_raw = |keys: Range<u64>| {
@@ -35,7 +35,7 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
             Ok(())
         })
     };
-    let (theirs, ours) = in_turns(n, get_raw, get)?;
+    let (theirs, ours) = interleaved(n, get_raw, get)?;
     report.compare("get", ("raw get", theirs), ours, Some(0.95));
 
     // A batch must stay in one partition, so the 16 key bytes are split into partition and clustering key.
@@ -59,7 +59,7 @@ pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut 
             Ok(())
         })
     };
-    let (theirs, ours) = in_turns(n / BATCH, batch_raw, batch)?;
+    let (theirs, ours) = interleaved(n / BATCH, batch_raw, batch)?;
     report.compare("batches of 100", ("raw batch", theirs), ours, Some(0.95));
     Ok(())
 }

@@ -8,31 +8,31 @@ use tokio::runtime::Runtime;
 use super::open;
 use super::rows::shuffled;
 use crate::Result;
-use crate::measure::in_turns;
+use crate::measure::interleaved;
 use crate::report::Report;
 
 /// The number of records that each query returns.
-const FOUND: u64 = 10;
+const RESULTS: u64 = 10;
 /// The baseline for one query, in reads by key.
 const GETS: u64 = 15;
 /// The number of timed queries.
-const QUESTIONS: u64 = 20_000;
+const OPERATIONS: u64 = 20_000;
 /// The batch size of the initial load.
-const AT_ONCE: usize = 250;
+const BATCH: usize = 250;
 
 /// Measures tables of `n` records.
 pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut Report) -> Result {
-    let folder = tempfile::tempdir()?;
-    let kvs = open(runtime, backend, folder.path())?;
+    let directory = tempfile::tempdir()?;
+    let kvs = open(runtime, backend, directory.path())?;
     let plain = Players::new(runtime, &kvs, "plain", &Indexes::new(), n)?;
     let indexes = Indexes::new().on(["team", "rating"]).on(["name"]);
     let indexed = Players::new(runtime, &kvs, "indexed", &indexes, n)?;
 
-    let (theirs, ours) = in_turns(n.min(200_000), |i| plain.put(i), |i| indexed.put(i))?;
+    let (theirs, ours) = interleaved(n.min(200_000), |i| plain.put(i), |i| indexed.put(i))?;
     report.compare("table put, two indexes", ("put, no index", theirs), ours, Some(0.5));
     indexed.load(0..n)?;
-    let (theirs, ours) = in_turns(QUESTIONS, |i| indexed.get(i), |i| indexed.find(i))?;
-    let what = format!("table find {FOUND} of {n}");
+    let (theirs, ours) = interleaved(OPERATIONS, |i| indexed.get(i), |i| indexed.find(i))?;
+    let what = format!("table find {RESULTS} of {n}");
     report.compare(&what, (&format!("{GETS} gets"), theirs), ours, Some(1.0));
     Ok(())
 }
@@ -56,7 +56,7 @@ impl<'a> Players<'a> {
 
     /// Builds a player record. Each team has ten players.
     fn player(&self, number: u64) -> (u64, JsonRecord) {
-        let (team, rating) = (number / FOUND, shuffled(number, 100));
+        let (team, rating) = (number / RESULTS, shuffled(number, 100));
         let text = format!(
             r#"{{"name":"player {number}","team":"team {team}","rating":{rating},"country":"England","foot":"left"}}"#
         );
@@ -77,28 +77,28 @@ impl<'a> Players<'a> {
     fn load(&self, numbers: Range<u64>) -> Result {
         let numbers: Vec<_> = numbers.collect();
         self.runtime.block_on(async {
-            for some in numbers.chunks(AT_ONCE) {
-                let players: Vec<_> = some.iter().map(|number| self.player(*number)).collect();
+            for batch in numbers.chunks(BATCH) {
+                let players: Vec<_> = batch.iter().map(|number| self.player(*number)).collect();
                 self.table.put_all(&players).await?;
             }
             Ok(())
         })
     }
 
-    fn get(&self, questions: Range<u64>) -> Result {
+    fn get(&self, operations: Range<u64>) -> Result {
         self.runtime.block_on(async {
-            for i in questions.start * GETS..questions.end * GETS {
+            for i in operations.start * GETS..operations.end * GETS {
                 self.table.get(&shuffled(i, self.records)).await?;
             }
             Ok(())
         })
     }
 
-    fn find(&self, questions: Range<u64>) -> Result {
+    fn find(&self, operations: Range<u64>) -> Result {
         self.runtime.block_on(async {
-            for i in questions {
-                let team = format!("team {}", shuffled(i, self.records / FOUND));
-                self.table.find(["team", "rating"]).equal(team).limit(FOUND as usize).await?;
+            for i in operations {
+                let team = format!("team {}", shuffled(i, self.records / RESULTS));
+                self.table.find(["team", "rating"]).equal(team).limit(RESULTS as usize).await?;
             }
             Ok(())
         })

@@ -13,9 +13,9 @@ pub(super) struct Fjall {
     rows: Keyspace,
 }
 
-pub(super) fn open(folder: &Path) -> Result<Fjall> {
+pub(super) fn open(directory: &Path) -> Result<Fjall> {
     let tuning = Tuning::default();
-    let db = tuning.database(folder).open()?;
+    let db = tuning.database(directory).open()?;
     let rows = db.keyspace("rows", || tuning.keyspace())?;
     Ok(Fjall { db, rows })
 }

@@ -66,10 +66,10 @@ pub(crate) trait Raw: Send + Sync {
 }
 
 /// Opens a raw engine. It is synced once a second, as `kvs` does by default.
-pub(crate) fn open(engine: Engine, folder: &Path) -> Result<Synced> {
+pub(crate) fn open(engine: Engine, directory: &Path) -> Result<Synced> {
     let engine: Arc<dyn Raw> = match engine {
-        Engine::RawRocksdb | Engine::Rocksdb => Arc::new(rocksdb::open(folder)?),
-        Engine::RawFjall | Engine::Fjall => Arc::new(fjall::open(folder)?),
+        Engine::RawRocksdb | Engine::Rocksdb => Arc::new(rocksdb::open(directory)?),
+        Engine::RawFjall | Engine::Fjall => Arc::new(fjall::open(directory)?),
     };
     Ok(Synced::new(engine))
 }

@@ -9,10 +9,10 @@ use rocksdb::{DB, ReadOptions, WriteBatch};
 use super::{Pair, Raw};
 use crate::Result;
 
-pub(super) fn open(folder: &Path) -> Result<DB> {
+pub(super) fn open(directory: &Path) -> Result<DB> {
     let mut options = Tuning::default().options();
     options.create_if_missing(true);
-    Ok(DB::open(&options, folder)?)
+    Ok(DB::open(&options, directory)?)
 }
 
 impl Raw for DB {

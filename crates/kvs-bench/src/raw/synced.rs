@@ -27,7 +27,7 @@ impl Synced {
             move || {
                 while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     if let Err(error) = engine.sync() {
-                        eprintln!("a bare engine can't be synced: {error}");
+                        eprintln!("failed to sync the raw engine: {error}");
                     }
                 }
             }

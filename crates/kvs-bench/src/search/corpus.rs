@@ -17,11 +17,11 @@ pub(super) struct Document {
 }
 
 /// A SplitMix64 generator.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     /// Returns a number below `end`.
-    fn roll(&mut self, end: u64) -> u64 {
+    fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
@@ -30,8 +30,8 @@ impl Dice {
 
     /// Returns a word from a skewed distribution.
     fn word(&mut self) -> String {
-        let most = self.roll(WORDS) + 1;
-        word(self.roll(most))
+        let most = self.below(WORDS) + 1;
+        word(self.below(most))
     }
 
     fn words(&mut self, count: u64) -> String {
@@ -54,11 +54,11 @@ fn word(mut number: u64) -> String {
 
 impl Document {
     pub(super) fn new(number: u64) -> Self {
-        let mut dice = Dice(number);
-        let (title, text) = (dice.words(5), dice.words(35));
-        let (year, month, day) = (2000 + dice.roll(20), 1 + dice.roll(12), 1 + dice.roll(28));
-        let (team, date) = (word(dice.roll(500)), format!("{year}-{month:02}-{day:02}"));
-        Self { number, title, text, team, date, goals: dice.roll(8) as i64 }
+        let mut rng = Rng(number);
+        let (title, text) = (rng.words(5), rng.words(35));
+        let (year, month, day) = (2000 + rng.below(20), 1 + rng.below(12), 1 + rng.below(28));
+        let (team, date) = (word(rng.below(500)), format!("{year}-{month:02}-{day:02}"));
+        Self { number, title, text, team, date, goals: rng.below(8) as i64 }
     }
 
     pub(super) fn key(&self) -> String {
@@ -68,10 +68,10 @@ impl Document {
 
 /// Returns queries of varying selectivity.
 pub(super) fn queries() -> Vec<String> {
-    let mut dice = Dice(7);
+    let mut rng = Rng(7);
     let mut queries = Vec::new();
     for _ in 0..10 {
-        let (one, other, team) = (dice.word(), dice.word(), word(dice.roll(500)));
+        let (one, other, team) = (rng.word(), rng.word(), word(rng.below(500)));
         queries.extend([
             one.clone(),
             format!("{one} {other}"),

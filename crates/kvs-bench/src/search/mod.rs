@@ -1,6 +1,6 @@
 //! Full-text indexes in a store, against plain tantivy on its own directory.
 
-mod bare;
+mod baseline;
 mod corpus;
 
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::Result;
 use crate::cluster::indexes::Nodes;
 use crate::measure::{Speed, now};
 use crate::report::Report;
-use bare::Bare;
+use baseline::Bare;
 use corpus::Document;
 
 /// Options of the benchmark.
@@ -32,14 +32,14 @@ pub(crate) struct Settings {
 }
 
 /// The number of documents per batch.
-const PART: u64 = 10_000;
+const BATCH: u64 = 10_000;
 /// The number of single-document updates.
 const UPDATES: u64 = 100;
 /// The number of times that each query runs.
 const ROUNDS: u64 = 20;
 
 /// The name of the baseline.
-const THEIRS: &str = "tantivy";
+const BASELINE: &str = "tantivy";
 
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
@@ -58,15 +58,16 @@ async fn put(index: &Index<Document>, numbers: std::ops::Range<u64>) -> Result {
 }
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
-    let folder = tempfile::tempdir()?;
-    let open = || async { kvs::Options::new().backend(Backend::RocksDb).open(folder.path()).await };
+    let directory = tempfile::tempdir()?;
+    let open =
+        || async { kvs::Options::new().backend(Backend::RocksDb).open(directory.path()).await };
     let mut kvs: Kvs = open().await?;
     let index = kvs.index::<Document>("bench", &fields()).await?;
     let mut bare = Bare::new()?;
 
     let (mut ours, mut theirs) = (Speed::default(), Speed::default());
-    for start in (0..settings.documents).step_by(PART as usize) {
-        let part = start..settings.documents.min(start + PART);
+    for start in (0..settings.documents).step_by(BATCH as usize) {
+        let part = start..settings.documents.min(start + BATCH);
         let count = part.end - part.start;
         let began = now();
         bare.put(part.clone())?;
@@ -76,7 +77,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         ours.join(Speed::new(count, began.elapsed()));
     }
     let bare_speed = theirs.per_second();
-    report.compare("documents indexed", (THEIRS, theirs), ours, Some(0.8));
+    report.compare("documents indexed", (BASELINE, theirs), ours, Some(0.8));
     kvs.shutdown().await;
     bare.merge()?;
 
@@ -103,7 +104,9 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
             let began = now();
             let found = index.search(query).await?;
             if found.total != expected {
-                return Err(format!("{query} finds {} and not {expected}", found.total).into());
+                return Err(
+                    format!("{query} has {} matches, expected {expected}", found.total).into()
+                );
             }
             if round > 0 {
                 ours.push(began.elapsed());
@@ -116,8 +119,8 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
 
     let stored = index.verify().await?.bytes;
     let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
-    let alone = Some((THEIRS.to_owned(), mib(bare.bytes()?)));
-    report.add("stored", "MiB", alone, mib(stored), Some(1.05));
+    let baseline = Some((BASELINE.to_owned(), mib(bare.bytes()?)));
+    report.add("index size", "MiB", baseline, mib(stored), Some(1.05));
 
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     drop(index);
@@ -129,22 +132,22 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
         ours.push(began.elapsed());
         theirs.push(bare.first(query)?);
     }
-    compare(report, "first query of an opened store, p50", &mut theirs, &mut ours, 50, 1.5);
+    compare(report, "first query after opening, p50", &mut theirs, &mut ours, 50, 1.5);
     drop(kvs);
 
     if !settings.quick {
         let nodes = Nodes::start().await?;
         let index = nodes.kvs.index::<Document>("bench", &fields()).await?;
         let began = now();
-        for start in (0..settings.documents).step_by(5 * PART as usize) {
-            put(&index, start..settings.documents.min(start + 5 * PART)).await?;
+        for start in (0..settings.documents).step_by(5 * BATCH as usize) {
+            put(&index, start..settings.documents.min(start + 5 * BATCH)).await?;
         }
         let speed = Speed::new(settings.documents, began.elapsed()).per_second();
-        let alone = Some((THEIRS.to_owned(), bare_speed));
-        report.add("documents indexed, three nodes", "operations/s", alone, speed, Some(0.5));
+        let baseline = Some((BASELINE.to_owned(), bare_speed));
+        report.add("documents indexed, three nodes", "operations/s", baseline, speed, Some(0.5));
         let seconds = nodes.found("bench", settings.documents).await?.as_secs_f64();
         let goal = Some(("at most".to_owned(), 2_000.0));
-        report.add("until all nodes find them", "ms", goal, 1e3 * seconds, None);
+        report.add("time until searchable on all nodes", "ms", goal, 1e3 * seconds, None);
     }
     Ok(())
 }
@@ -163,6 +166,6 @@ fn compare(
         let time = times.get(times.len() * percent / 100).copied().unwrap_or_default();
         1e6 * time.as_secs_f64()
     };
-    let theirs = Some((THEIRS.to_owned(), at(theirs)));
+    let theirs = Some((BASELINE.to_owned(), at(theirs)));
     report.add(what, "µs", theirs, at(ours), Some(goal));
 }

@@ -4,8 +4,8 @@
 //! The harness: [`node`] runs a process, [`cluster`] runs several, and [`client`] talks to one. [`load`] writes records
 //! and verifies them afterwards, [`history`] records entity operations and checks that they are linearizable, and
 //! [`links`] injects network partitions. Every other module is a group of tests.
-//! No test depends on the machine's speed: each polls for its conditions, for up to [`PATIENCE`].
 //!
+//! No test depends on the machine's speed: each polls for its conditions, for up to [`PATIENCE`].
 
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 #![allow(

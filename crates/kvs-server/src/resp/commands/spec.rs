@@ -59,6 +59,7 @@ pub(crate) enum Flag {
     NoMandatoryKeys,
     /// Is rejected inside `MULTI`, which aborts the transaction. A transaction covers only the entities that its
     /// commands name as keys, so this is set on commands that use records, files, indexes or the whole key space.
+    /// It is also set on commands that would block while the transaction holds its locks.
     NoMulti,
     /// Runs immediately inside `MULTI` instead of being queued.
     NotQueued,

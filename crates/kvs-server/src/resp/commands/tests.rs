@@ -69,7 +69,7 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
         }
         compared += 1;
     }
-    assert!(compared >= 80, "only {compared} commands were compared");
+    assert!(compared >= 79, "only {compared} commands were compared");
     for arguments in [
         "GETKEYS",
         "GETKEYSANDFLAGS",

@@ -28,28 +28,28 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Measures the traffic between the last two nodes, neither of which is the leader. The last node is restarted inside
 /// this process, because only the library can write to a single replica.
 pub(super) async fn measure(mut ring: Ring, rows: &Rows, report: &mut Report) -> Result {
-    let node::Node { server, places, folder } = ring.0.pop().ok_or("no node")?;
+    let node::Node { server, addresses, directory } = ring.0.pop().ok_or("no node")?;
     drop(server);
-    let kvs = Kvs::cluster(ClusterConfig::new(folder.path(), places.rpc)).await?;
+    let kvs = Kvs::cluster(ClusterConfig::new(directory.path(), addresses.rpc)).await?;
     let last = kvs.node().ok_or("no node")?;
-    let other = ring.0.last().ok_or("no node")?.places.http;
+    let other = ring.0.last().ok_or("no node")?.addresses.http;
 
     // Skip the first round, which loads the digests from disk.
     round(other).await?;
     let equal = traffic_of_round(other, last).await?;
     let reference = Some(("at most".to_owned(), EQUAL_MAX));
-    report.add("equal replicas compared, a pair", "KiB", reference, equal, None);
+    report.add("anti-entropy of identical replicas, per pair", "KiB", reference, equal, None);
 
-    differ(last, rows).await?;
+    diverge(last, rows).await?;
     let different = traffic_of_round(other, last).await? - equal;
-    let reference = Some(("the rows alone".to_owned(), kib(DIFFERENT as f64 * ROW_BYTES as f64)));
-    report.add("100 records different", "KiB", reference, different, None);
+    let reference = Some(("row data".to_owned(), kib(DIFFERENT as f64 * ROW_BYTES as f64)));
+    report.add("anti-entropy of 100 divergent records", "KiB", reference, different, None);
     kvs.shutdown().await;
     Ok(())
 }
 
 /// Writes records to this node's replica only.
-async fn differ(node: &Node, rows: &Rows) -> Result {
+async fn diverge(node: &Node, rows: &Rows) -> Result {
     let coordinator = node.ring().coordinator();
     let layout = coordinator.layout().ok_or("no layout")?;
     for n in 0..DIFFERENT {
@@ -92,7 +92,7 @@ async fn round(http: SocketAddr) -> Result<Metrics> {
         }
         last = now_compared;
         if now() > until {
-            return Err("replicas aren't compared".into());
+            return Err("timed out waiting for an anti-entropy round".into());
         }
     }
 }

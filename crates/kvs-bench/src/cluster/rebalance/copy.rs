@@ -17,8 +17,8 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 /// Copies the rows and returns the duration.
 pub(super) fn copy(rows: &Rows) -> Result<Duration> {
-    let folder = tempfile::tempdir()?;
-    let db = raw::open(Engine::RawRocksdb, folder.path())?;
+    let directory = tempfile::tempdir()?;
+    let db = raw::open(Engine::RawRocksdb, directory.path())?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let sender = TcpStream::connect(listener.local_addr()?)?;
     let receiver = listener.accept()?.0;

@@ -2,10 +2,10 @@
 //!
 //! The nodes are processes on loopback. The replication factor is 3, so the new node receives every row.
 
-mod comparing;
+mod anti_entropy;
+mod bootstrap;
 mod copy;
-mod forming;
-mod joining;
+mod join;
 mod memory;
 mod requests;
 mod ring;
@@ -39,7 +39,7 @@ const LARGE_BUCKET_PART: u64 = 4;
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
     let runtime = Builder::new_multi_thread().enable_all().build()?;
-    let report = Report::new(&format!("{} keys on the move", settings.keys), settings.json);
+    let report = Report::new(&format!("rebalance of {} keys", settings.keys), settings.json);
     report.fill(&runtime, async |report| {
         // On Ctrl-C, dropping the future kills the nodes and deletes their directories.
         tokio::select! {
@@ -52,17 +52,17 @@ pub(crate) fn run(settings: &Settings) -> Result {
 
 async fn measure(settings: &Settings, report: &mut Report) -> Result {
     let rows = Rows::new(settings.keys);
-    let mut ring = Ring::found(&[]).await?;
+    let mut ring = Ring::bootstrap(&[]).await?;
     rows.fill(&ring).await?;
-    joining::unthrottled(&mut ring, &rows, report).await?;
-    joining::beside_clients(&mut ring, &rows, report).await?;
+    join::unthrottled(&mut ring, &rows, report).await?;
+    join::under_load(&mut ring, &rows, report).await?;
     if !settings.quick {
-        comparing::measure(ring, &rows, report).await?;
-        forming::measure(report).await?;
+        anti_entropy::measure(ring, &rows, report).await?;
+        bootstrap::measure(report).await?;
     }
 
     let rows = Rows::new(settings.keys / LARGE_BUCKET_PART);
-    let mut ring = Ring::found(&["--buckets", "1"]).await?;
+    let mut ring = Ring::bootstrap(&["--buckets", "1"]).await?;
     rows.fill(&ring).await?;
-    joining::of_one_bucket(&mut ring, report).await
+    join::single_bucket(&mut ring, report).await
 }

@@ -6,12 +6,12 @@ use crate::report::Report;
 
 /// The latency of each request, and the total duration.
 #[derive(Clone, Default)]
-pub(super) struct Figures {
+pub(super) struct Results {
     pub(super) latencies: Vec<Duration>,
     pub(super) took: Duration,
 }
 
-impl Figures {
+impl Results {
     pub(super) fn join(&mut self, other: Self) {
         self.latencies.extend(other.latencies);
         self.took += other.took;
@@ -33,25 +33,25 @@ pub(super) fn report<'a>(
     report: &mut Report,
     what: &str,
     goal: impl Fn(&str) -> Option<f64>,
-    sides: impl Iterator<Item = (&'a str, Figures)>,
+    sides: impl Iterator<Item = (&'a str, Results)>,
 ) {
     let mut sides: Vec<_> = sides.collect();
-    for (_, figures) in &mut sides {
-        figures.latencies.sort_unstable();
+    for (_, results) in &mut sides {
+        results.latencies.sort_unstable();
     }
-    let etcd = sides.iter().find(|(name, _)| *name == ETCD).map(|(_, figures)| figures.clone());
-    for (name, figures) in &sides {
+    let etcd = sides.iter().find(|(name, _)| *name == ETCD).map(|(_, results)| results.clone());
+    for (name, results) in &sides {
         let what = format!("{what}, {name}");
-        let reference = |value: fn(&Figures) -> f64| {
+        let reference = |value: fn(&Results) -> f64| {
             let etcd = etcd.as_ref().filter(|_| *name != ETCD)?;
             Some((ETCD.to_owned(), value(etcd)))
         };
-        let speed = reference(Figures::per_second);
-        report.add(&what, "operations/s", speed, figures.per_second(), goal(name));
-        let p50 = |it: &Figures| Figures::percentile(&it.latencies, 0.5);
-        let p99 = |it: &Figures| Figures::percentile(&it.latencies, 0.99);
-        report.add(&format!("{what}, p50"), "ms", reference(p50), p50(figures), None);
-        report.add(&format!("{what}, p99"), "ms", reference(p99), p99(figures), None);
+        let speed = reference(Results::per_second);
+        report.add(&what, "operations/s", speed, results.per_second(), goal(name));
+        let p50 = |it: &Results| Results::percentile(&it.latencies, 0.5);
+        let p99 = |it: &Results| Results::percentile(&it.latencies, 0.99);
+        report.add(&format!("{what}, p50"), "ms", reference(p50), p50(results), None);
+        report.add(&format!("{what}, p99"), "ms", reference(p99), p99(results), None);
     }
 }
 

@@ -4,7 +4,7 @@ use futures_util::future::try_join_all;
 
 use super::ring::Ring;
 use crate::Result;
-use crate::cluster::node::{Node, Places, THREE_COPIES};
+use crate::cluster::node::{Addresses, Node, THREE_REPLICAS};
 use crate::measure::now;
 use crate::report::Report;
 
@@ -13,14 +13,14 @@ const NODES: usize = 7;
 const MAX: f64 = 10_000.0;
 
 pub(super) async fn measure(report: &mut Report) -> Result {
-    let founder = Places::free()?;
+    let founder = Addresses::free()?;
     let began = now();
-    let mut starts = vec![Node::start(founder, None, &["--quorum", THREE_COPIES])];
+    let mut starts = vec![Node::start(founder, None, &["--quorum", THREE_REPLICAS])];
     for _ in 1..NODES {
-        starts.push(Node::start(Places::free()?, Some(founder.rpc), &[]));
+        starts.push(Node::start(Addresses::free()?, Some(founder.rpc), &[]));
     }
     let ring = Ring(try_join_all(starts).await?);
-    ring.settled().await?;
+    ring.wait_until_ready().await?;
     let reference = Some(("at most".to_owned(), MAX));
     let took = began.elapsed().as_secs_f64();
     report.add("seven empty nodes form a ring", "ms", reference, took * 1e3, None);

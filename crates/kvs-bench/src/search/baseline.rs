@@ -33,7 +33,7 @@ pub(super) struct Bare {
     fields: Fields,
     writer: Option<IndexWriter>,
     reader: IndexReader,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 fn schema() -> (Schema, Fields) {
@@ -68,11 +68,11 @@ fn reader(index: &Index) -> Result<IndexReader> {
 
 impl Bare {
     pub(super) fn new() -> Result<Self> {
-        let ((schema, fields), folder) = (schema(), tempfile::tempdir()?);
-        let index = Index::create_in_dir(folder.path(), schema)?;
+        let ((schema, fields), directory) = (schema(), tempfile::tempdir()?);
+        let index = Index::create_in_dir(directory.path(), schema)?;
         with_words(&index);
         let writer = Some(index.writer_with_num_threads(1, BUFFER_BYTES)?);
-        Ok(Self { fields, writer, reader: reader(&index)?, folder })
+        Ok(Self { fields, writer, reader: reader(&index)?, directory })
     }
 
     /// Indexes these documents, replacing any with the same keys.
@@ -113,7 +113,7 @@ impl Bare {
     /// Returns the time to open the index and run one query.
     pub(super) fn first(&self, query: &str) -> Result<Duration> {
         let began = now();
-        let index = Index::open_in_dir(self.folder.path())?;
+        let index = Index::open_in_dir(self.directory.path())?;
         with_words(&index);
         find(&reader(&index)?, &self.fields, query)?;
         Ok(began.elapsed())
@@ -123,7 +123,7 @@ impl Bare {
     pub(super) fn bytes(&mut self) -> Result<u64> {
         self.merge()?;
         let mut bytes = 0;
-        for file in std::fs::read_dir(self.folder.path())? {
+        for file in std::fs::read_dir(self.directory.path())? {
             bytes += file?.metadata()?.len();
         }
         Ok(bytes)

@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 
 use super::open;
 use crate::Result;
-use crate::measure::in_turns;
+use crate::measure::interleaved;
 use crate::raw::{self, Engine, Raw};
 use crate::report::Report;
 
@@ -22,9 +22,9 @@ const ELEMENTS: u64 = 100_000;
 
 /// Measures feeds of `n` entries, and sorted sets.
 pub(super) fn measure(runtime: &Runtime, backend: Backend, n: u64, report: &mut Report) -> Result {
-    let (raw_folder, folder) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let raw = raw::open(Engine::under(backend), raw_folder.path())?;
-    let kvs = open(runtime, backend, folder.path())?;
+    let (raw_directory, directory) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let raw = raw::open(Engine::under(backend), raw_directory.path())?;
+    let kvs = open(runtime, backend, directory.path())?;
     feeds(runtime, &*raw, &kvs, n, report)?;
     sorted_sets(runtime, &*raw, &kvs, report)
 }
@@ -62,7 +62,7 @@ fn feeds(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, n: u64, report: &mut Repor
             Ok(())
         })
     };
-    let (theirs, ours) = in_turns(n, add_raw, add)?;
+    let (theirs, ours) = interleaved(n, add_raw, add)?;
     report.compare("feed add", ("raw batch", theirs), ours, Some(0.85));
 
     let all_raw = |passes: Range<u64>| {
@@ -90,18 +90,22 @@ fn feeds(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, n: u64, report: &mut Repor
             Ok(())
         })
     };
-    let (theirs, ours) = in_turns(READINGS, all_raw, all)?;
+    let (theirs, ours) = interleaved(SCANS, all_raw, all)?;
     let name = format!("feed all, {n} entries");
     report.compare(&name, ("raw iterator", theirs), ours, Some(0.9));
     Ok(())
 }
 
 /// The number of full scans of each feed and set.
-const READINGS: u64 = 20;
+const SCANS: u64 = 20;
 
 /// Checks that `sum` is the sum of `0..n`, which shows that every row was read.
 fn check(sum: u64, n: u64) -> Result {
-    if sum == n * (n - 1) / 2 { Ok(()) } else { Err(format!("read a sum of {sum}").into()) }
+    if sum == n * (n - 1) / 2 {
+        Ok(())
+    } else {
+        Err(format!("the scan missed rows: their sum is {sum}").into())
+    }
 }
 
 fn sorted_sets(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, report: &mut Report) -> Result {
@@ -117,7 +121,7 @@ fn sorted_sets(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, report: &mut Report)
         }
     };
     let random = insert("random", spread);
-    let (theirs, ours) = in_turns(ELEMENTS, random, insert("ascending", |i| i))?;
+    let (theirs, ours) = interleaved(ELEMENTS, random, insert("ascending", |i| i))?;
     report.compare("sorted insert, ascending", ("random order", theirs), ours, Some(1.0));
 
     // Write the same rows as the two sets did, so that both sides read from the same number of SSTables.
@@ -158,7 +162,7 @@ fn sorted_sets(runtime: &Runtime, raw: &dyn Raw, kvs: &Kvs, report: &mut Report)
             Ok(())
         })
     };
-    let (theirs, ours) = in_turns(READINGS, flatten_raw, flatten)?;
+    let (theirs, ours) = interleaved(SCANS, flatten_raw, flatten)?;
     let name = format!("sorted flatten, {ELEMENTS} elements");
     report.compare(&name, ("raw iterator", theirs), ours, Some(0.7));
     Ok(())

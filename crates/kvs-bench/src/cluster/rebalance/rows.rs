@@ -68,7 +68,7 @@ impl Rows {
         for task in tasks {
             task.await??;
         }
-        ring.rest().await
+        ring.wait_for_compactions().await
     }
 }
 

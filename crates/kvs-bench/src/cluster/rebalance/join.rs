@@ -5,19 +5,19 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::copy::copy;
-use super::memory::{Watch, beside_engine};
+use super::memory::{Watch, memory_outside_engine};
 use super::requests::Requests;
 use super::ring::Ring;
 use super::rows::Rows;
 use crate::Result;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::node::{Node, Places};
+use crate::cluster::node::{Addresses, Node};
 use crate::report::Report;
 
 /// The flags that disable the transfer rate limit.
 const UNTHROTTLED: &[&str] = &["--transfer-rate", "0"];
 /// The maximum age of a node's metrics.
-const LOOK: Duration = Duration::from_secs(1);
+const METRICS_AGE: Duration = Duration::from_secs(1);
 /// How long the baseline latency is measured before the join.
 const BEFORE: Duration = Duration::from_secs(20);
 /// The limit on a node's memory growth, excluding caches and write buffers, in MiB.
@@ -34,57 +34,57 @@ pub(super) async fn unthrottled(ring: &mut Ring, rows: &Rows, report: &mut Repor
     let (took, memory) = join(ring).await?;
     let (ours, theirs) = (took.as_secs_f64(), copied.as_secs_f64());
     let reference = Some(("a copy into RocksDB".to_owned(), theirs * 1e3));
-    report.add("join without a limit", "ms", reference, ours * 1e3, Some(2.0));
+    report.add("unthrottled join", "ms", reference, ours * 1e3, Some(2.0));
 
     let third = metrics_of_last(ring).await?;
     let mib = |bytes: f64| bytes / f64::from(1 << 20);
     let received = third.sum("kvs_peer_received_bytes_total", "");
-    let reference = Some(("the rows alone".to_owned(), mib(rows.bytes() as f64)));
+    let reference = Some(("row data".to_owned(), mib(rows.bytes() as f64)));
     report.add("received by the new node", "MiB", reference, mib(received), Some(1.1));
-    report_memory("memory of a node for that", memory, report);
+    report_memory("memory growth per node", memory, report);
     ring.leave().await
 }
 
 /// Measures a join at the default transfer rate, and its effect on client latency.
-pub(super) async fn beside_clients(ring: &mut Ring, rows: &Rows, report: &mut Report) -> Result {
+pub(super) async fn under_load(ring: &mut Ring, rows: &Rows, report: &mut Report) -> Result {
     let requests = Requests::begin(ring, rows).await?;
     sleep(BEFORE).await;
     let before = requests.end().await?;
     let requests = Requests::begin(ring, rows).await?;
-    let took = ring.join(Places::free()?, &[]).await?;
-    let meanwhile = requests.end().await?;
-    report.add("join beside 16 clients", "ms", None, took.as_secs_f64() * 1e3, None);
-    for ((name, before), (_, ms)) in before.p99().into_iter().zip(meanwhile.p99()) {
+    let took = ring.join(Addresses::free()?, &[]).await?;
+    let during = requests.end().await?;
+    report.add("join with 16 active clients", "ms", None, took.as_secs_f64() * 1e3, None);
+    for ((name, before), (_, ms)) in before.p99().into_iter().zip(during.p99()) {
         let reference = Some(("before".to_owned(), before));
-        report.add(&format!("{name} meanwhile, p99"), "ms", reference, ms, Some(3.0));
+        report.add(&format!("{name} during the join, p99"), "ms", reference, ms, Some(3.0));
     }
     let joint = longest(&metrics_of_last(ring).await?)?;
     let reference = Some(("at most".to_owned(), JOINT_MAX));
-    report.add("a bucket joint, the longest", "ms", reference, joint * 1e3, None);
+    report.add("longest joint configuration", "ms", reference, joint * 1e3, None);
     Ok(())
 }
 
 /// Measures the memory of a join when all rows are in one bucket.
-pub(super) async fn of_one_bucket(ring: &mut Ring, report: &mut Report) -> Result {
+pub(super) async fn single_bucket(ring: &mut Ring, report: &mut Report) -> Result {
     let (_, memory) = join(ring).await?;
-    report_memory("memory of a node, one bucket", memory, report);
+    report_memory("memory growth per node, one bucket", memory, report);
     Ok(())
 }
 
 /// Adds a node without throttling. Returns the duration and the largest memory growth in MiB.
 async fn join(ring: &mut Ring) -> Result<(Duration, f64)> {
-    let places = Places::free()?;
-    let members = ring.0.iter().map(|node| node.places.http);
-    let watch = Watch::begin(members.collect(), places.http, of_an_empty_node().await?);
-    let took = ring.join(places, UNTHROTTLED).await?;
+    let addresses = Addresses::free()?;
+    let members = ring.0.iter().map(|node| node.addresses.http);
+    let watch = Watch::begin(members.collect(), addresses.http, empty_node_memory().await?);
+    let took = ring.join(addresses, UNTHROTTLED).await?;
     Ok((took, watch.growth_mib()))
 }
 
 /// Returns the memory use of an empty node.
-async fn of_an_empty_node() -> Result<f64> {
-    let node = Node::start(Places::free()?, None, &[]).await?;
-    sleep(LOOK).await;
-    beside_engine(node.places.http).await
+async fn empty_node_memory() -> Result<f64> {
+    let node = Node::start(Addresses::free()?, None, &[]).await?;
+    sleep(METRICS_AGE).await;
+    memory_outside_engine(node.addresses.http).await
 }
 
 fn report_memory(what: &str, mib: f64, report: &mut Report) {
@@ -93,8 +93,8 @@ fn report_memory(what: &str, mib: f64, report: &mut Report) {
 
 /// Returns the up-to-date metrics of the newest node.
 async fn metrics_of_last(ring: &Ring) -> Result<Metrics> {
-    sleep(LOOK).await;
-    Metrics::of(ring.0.last().ok_or("no node")?.places.http).await
+    sleep(METRICS_AGE).await;
+    Metrics::of(ring.0.last().ok_or("no node")?.addresses.http).await
 }
 
 /// Returns the longest joint configuration in seconds, rounded up to a histogram bound.
@@ -105,5 +105,5 @@ fn longest(metrics: &Metrics) -> Result<f64> {
         labels.split_once("le=\"")?.1.split_once('"')?.0.parse::<f64>().ok()
     });
     let longest = bounds.fold(f64::INFINITY, f64::min);
-    if all > 0.0 { Ok(longest) } else { Err("no bucket was joint".into()) }
+    if all > 0.0 { Ok(longest) } else { Err("no bucket entered a joint configuration".into()) }
 }

@@ -10,8 +10,8 @@ use tokio::time::sleep;
 use super::ring::Ring;
 use super::rows::{Numbers, Rows};
 use crate::Result;
-use crate::cluster::figures::Figures;
 use crate::cluster::load::{Client, Target};
+use crate::cluster::results::Results;
 use crate::measure::now;
 
 /// The number of clients, each with one request in flight.
@@ -66,7 +66,7 @@ impl Latencies {
     /// Returns the p99 latency of gets and of puts, in milliseconds.
     pub(super) fn p99(&self) -> [(&'static str, f64); 2] {
         [("get", &self.gets), ("put", &self.puts)]
-            .map(|(name, sorted)| (name, Figures::percentile(sorted, 0.99)))
+            .map(|(name, sorted)| (name, Results::percentile(sorted, 0.99)))
     }
 }
 
