@@ -7,9 +7,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use tempfile::TempDir;
 
+use crate::authentication::write;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::secured::write;
 
 /// Sends a request that makes the server close the connection, and returns the response.
 pub(crate) fn exchange(port: SocketAddr, request: &str) -> String {
@@ -22,9 +22,9 @@ pub(crate) fn exchange(port: SocketAddr, request: &str) -> String {
 
 #[test]
 fn clients_are_logged_and_cannot_forge_lines() {
-    let folder = TempDir::new().unwrap();
-    let password = write(folder.path(), "password", "secret");
-    let mut node = Node::new(folder.path(), "n", &["--password-file", &password]);
+    let directory = TempDir::new().unwrap();
+    let password = write(directory.path(), "password", "secret");
+    let mut node = Node::new(directory.path(), "n", &["--password-file", &password]);
     node.start();
     let (http, resp) = (node.addresses().http, node.addresses().resp);
     for login in ["ann\nFORGED \x1b[31m status=200:secret", "ann:guess"] {

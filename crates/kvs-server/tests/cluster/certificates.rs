@@ -7,9 +7,9 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair,
 use tempfile::TempDir;
 
 use crate::audit::exchange;
+use crate::authentication::write;
 use crate::cluster::Cluster;
 use crate::node::Node;
-use crate::secured::write;
 use crate::until;
 
 /// A self-signed CA certificate for `name` that expires at the start of `year`.
@@ -21,28 +21,31 @@ fn authority(name: &str, year: i32) -> CertifiedIssuer<'static, KeyPair> {
 }
 
 /// Writes a node's certificate and key, and returns their paths.
-fn issue(folder: &Path, authority: &CertifiedIssuer<'_, KeyPair>) -> [String; 2] {
+fn issue(directory: &Path, authority: &CertifiedIssuer<'_, KeyPair>) -> [String; 2] {
     let key = KeyPair::generate().unwrap();
     let params = CertificateParams::new(["kvs".to_owned()]).unwrap();
     let certificate = params.signed_by(&key, authority).unwrap();
-    [write(folder, "node.pem", &certificate.pem()), write(folder, "node.key", &key.serialize_pem())]
+    [
+        write(directory, "node.pem", &certificate.pem()),
+        write(directory, "node.key", &key.serialize_pem()),
+    ]
 }
 
 #[test]
 fn running_nodes_switch_to_a_new_authority() {
     let (old, new) = (authority("old", 2100), authority("new", 2200));
-    let folder = TempDir::new().unwrap();
-    let ca = write(folder.path(), "ca.pem", &old.pem());
-    let [cert, key] = issue(folder.path(), &old);
+    let directory = TempDir::new().unwrap();
+    let ca = write(directory.path(), "ca.pem", &old.pem());
+    let [cert, key] = issue(directory.path(), &old);
     let flags = ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &key].map(str::to_owned);
-    let mut cluster = Cluster::start_with(folder, 3, |_, _| flags.to_vec());
+    let mut cluster = Cluster::start_with(directory, 3, |_, _| flags.to_vec());
 
     // The other nodes would refuse this certificate: it is not signed by the CA in the file.
-    issue(cluster.folder(), &new);
+    issue(cluster.directory(), &new);
     cluster[0].wait_for_log("invalid peer certificate");
     assert!(!cluster[0].log().contains("reloaded a certificate"));
 
-    write(cluster.folder(), "ca.pem", &new.pem());
+    write(cluster.directory(), "ca.pem", &new.pem());
     cluster.nodes().iter().for_each(|node| node.wait_for_log("reloaded a certificate"));
     cluster[2].kill();
     cluster[2].start();
@@ -55,21 +58,22 @@ fn running_nodes_switch_to_a_new_authority() {
 
 #[test]
 fn the_certificate_for_clients_is_renewed() {
-    let folder = TempDir::new().unwrap();
+    let directory = TempDir::new().unwrap();
     let install = |own: &CertifiedIssuer<'_, KeyPair>| {
         [
-            write(folder.path(), "cert.pem", &own.pem()),
-            write(folder.path(), "key.pem", &own.key().serialize_pem()),
+            write(directory.path(), "cert.pem", &own.pem()),
+            write(directory.path(), "key.pem", &own.key().serialize_pem()),
         ]
     };
     let (expired, renewed) = (authority("127.0.0.1", 2001), authority("127.0.0.1", 2100));
     let [cert, key] = install(&expired);
-    let mut node = Node::new(folder.path(), "n", &["--client-cert", &cert, "--client-key", &key]);
+    let mut node =
+        Node::new(directory.path(), "n", &["--client-cert", &cert, "--client-key", &key]);
     node.resp_addr("127.0.0.1:0".parse().unwrap());
     node.start();
     let port = node.addresses().resp.port();
     let connects = |host: &str, trusted: &CertifiedIssuer<'_, KeyPair>| {
-        let ca = write(folder.path(), "trusted.pem", &trusted.pem());
+        let ca = write(directory.path(), "trusted.pem", &trusted.pem());
         let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
         command.args([
             "ring",
@@ -92,7 +96,7 @@ fn the_certificate_for_clients_is_renewed() {
 
     install(&expired);
     node.wait_for_log("the certificate expired at 2001-01-01");
-    write(folder.path(), "cert.pem", "not a certificate");
+    write(directory.path(), "cert.pem", "not a certificate");
     node.hang_up();
     node.wait_for_log("SIGHUP");
     node.wait_for_log("the PEM file contains no certificate");

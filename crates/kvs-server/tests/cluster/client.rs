@@ -8,7 +8,7 @@ use redis::{Client as Redis, Cmd, Connection, FromRedisValue, RedisError, cmd};
 use serde_json::Value;
 
 /// The default reply timeout.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A failed request.
 #[derive(Debug)]
@@ -18,40 +18,40 @@ pub(crate) struct Failure {
     not_applied: bool,
 }
 
-pub(crate) type Answer<T> = Result<T, Failure>;
+pub(crate) type CallResult<T> = Result<T, Failure>;
 
 /// A client of one node, which reconnects after a connection failure.
 pub(crate) struct Client {
     address: SocketAddr,
-    answer_max: Duration,
+    reply_timeout: Duration,
     connection: Option<Connection>,
 }
 
 impl Client {
     pub(crate) fn new(address: SocketAddr) -> Self {
-        Self { address, answer_max: ANSWER_MAX, connection: None }
+        Self { address, reply_timeout: REPLY_TIMEOUT, connection: None }
     }
 
     /// Sets the reply timeout.
-    pub(crate) fn answer_max(self, answer_max: Duration) -> Self {
-        Self { answer_max, ..self }
+    pub(crate) fn reply_timeout(self, reply_timeout: Duration) -> Self {
+        Self { reply_timeout, ..self }
     }
 
-    pub(crate) fn put(&mut self, key: &str, value: &str) -> Answer<()> {
-        self.ask(cmd("RING.PUT").arg(key).arg(value)).map(|answer: String| assert_eq!(answer, "OK"))
+    pub(crate) fn put(&mut self, key: &str, value: &str) -> CallResult<()> {
+        self.send(cmd("RING.PUT").arg(key).arg(value)).map(|reply: String| assert_eq!(reply, "OK"))
     }
 
-    pub(crate) fn delete(&mut self, key: &str) -> Answer<()> {
-        self.ask(cmd("RING.DELETE").arg(key)).map(|answer: String| assert_eq!(answer, "OK"))
+    pub(crate) fn delete(&mut self, key: &str) -> CallResult<()> {
+        self.send(cmd("RING.DELETE").arg(key)).map(|reply: String| assert_eq!(reply, "OK"))
     }
 
-    pub(crate) fn get(&mut self, key: &str) -> Answer<Option<String>> {
-        self.ask(cmd("RING.GET").arg(key))
+    pub(crate) fn get(&mut self, key: &str) -> CallResult<Option<String>> {
+        self.send(cmd("RING.GET").arg(key))
     }
 
     /// Returns the node's `RING.STATUS`.
-    pub(crate) fn ring(&mut self) -> Answer<Value> {
-        let json: String = self.ask(&cmd("RING.STATUS"))?;
+    pub(crate) fn ring(&mut self) -> CallResult<Value> {
+        let json: String = self.send(&cmd("RING.STATUS"))?;
         Ok(serde_json::from_str(&json).unwrap())
     }
 
@@ -63,23 +63,23 @@ impl Client {
                 Err(_) => return Outcome::NotApplied,
             }
         }
-        match self.ask(command) {
-            Ok(answer) => Outcome::Ok(answer),
+        match self.send(command) {
+            Ok(reply) => Outcome::Ok(reply),
             Err(Failure { not_applied: true, .. }) => Outcome::NotApplied,
             Err(_) => Outcome::Unknown,
         }
     }
 
-    fn ask<T: FromRedisValue>(&mut self, command: &Cmd) -> Answer<T> {
+    fn send<T: FromRedisValue>(&mut self, command: &Cmd) -> CallResult<T> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect().map_err(|error| self.failure(&error))?,
         };
-        let answer = command.query(&mut connection);
-        let error = match answer {
-            Ok(answer) => {
+        let reply = command.query(&mut connection);
+        let error = match reply {
+            Ok(reply) => {
                 self.connection = Some(connection);
-                return Ok(answer);
+                return Ok(reply);
             }
             Err(error) => error,
         };
@@ -87,15 +87,15 @@ impl Client {
             // An I/O error or a timeout: drop the connection.
             None => {}
             Some("UNAVAILABLE" | "UNKNOWN") => self.connection = Some(connection),
-            Some(_) => panic!("{} refuses what it should take: {error}", self.address),
+            Some(_) => panic!("{} rejected a valid request: {error}", self.address),
         }
         Err(self.failure(&error))
     }
 
     fn connect(&self) -> Result<Connection, RedisError> {
         let redis = Redis::open(format!("redis://{}", self.address))?;
-        let connection = redis.get_connection_with_timeout(self.answer_max)?;
-        connection.set_read_timeout(Some(self.answer_max))?;
+        let connection = redis.get_connection_with_timeout(self.reply_timeout)?;
+        connection.set_read_timeout(Some(self.reply_timeout))?;
         Ok(connection)
     }
 

@@ -17,7 +17,7 @@ use crate::until;
 pub(crate) struct Cluster {
     // Declared first, so that the processes are killed before the directory is deleted.
     nodes: Vec<Node>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Cluster {
@@ -31,64 +31,64 @@ impl Cluster {
     /// Starts a cluster in an existing directory. `flags` gets that directory and a node's index, and returns the
     /// node's flags.
     pub(crate) fn start_with(
-        folder: TempDir,
+        directory: TempDir,
         count: usize,
         flags: impl Fn(&Path, usize) -> Vec<String>,
     ) -> Self {
-        let mut nodes = nodes(folder.path(), count);
+        let mut nodes = nodes(directory.path(), count);
         for (n, node) in nodes.iter_mut().enumerate() {
-            node.flags.extend(flags(folder.path(), n));
+            node.flags.extend(flags(directory.path(), n));
         }
-        Self::found(folder, nodes)
+        Self::bootstrap(directory, nodes)
     }
 
     /// Starts a cluster with the binary of another release.
     pub(crate) fn start_program(program: &Path, count: usize) -> Self {
-        let folder = TempDir::new().unwrap();
-        let mut nodes = nodes(folder.path(), count);
+        let directory = TempDir::new().unwrap();
+        let mut nodes = nodes(directory.path(), count);
         for node in &mut nodes {
             node.program = program.to_owned();
         }
-        Self::found(folder, nodes)
+        Self::bootstrap(directory, nodes)
     }
 
     /// Starts a cluster whose links can be cut.
     pub(crate) fn start_linked(count: usize) -> (Self, Links) {
         let links = Links::new(count);
-        let folder = TempDir::new().unwrap();
-        let mut nodes = nodes(folder.path(), count);
+        let directory = TempDir::new().unwrap();
+        let mut nodes = nodes(directory.path(), count);
         for (n, node) in nodes.iter_mut().enumerate() {
             node.rpc_addr(links.own(n));
-            node.reached_at(links.relay(n));
+            node.advertise(links.relay(n));
         }
         nodes[0].start();
-        (Self::form(folder, nodes, links.relay(0)), links)
+        (Self::form(directory, nodes, links.relay(0)), links)
     }
 
     /// Bootstraps a cluster on the first node, and joins the others to it.
-    fn found(folder: TempDir, mut nodes: Vec<Node>) -> Self {
+    fn bootstrap(directory: TempDir, mut nodes: Vec<Node>) -> Self {
         nodes[0].start();
         let founder = nodes[0].addresses().rpc;
-        Self::form(folder, nodes, founder)
+        Self::form(directory, nodes, founder)
     }
 
     /// Joins the other nodes to the first one, which is already running.
-    fn form(folder: TempDir, mut nodes: Vec<Node>, founder: SocketAddr) -> Self {
+    fn form(directory: TempDir, mut nodes: Vec<Node>, founder: SocketAddr) -> Self {
         for node in &mut nodes[1..] {
             node.flags.extend(["--join".to_owned(), founder.to_string()]);
             node.spawn();
         }
         for node in &mut nodes[1..] {
-            node.served();
+            node.wait_until_serving();
         }
-        let cluster = Self { nodes, folder };
+        let cluster = Self { nodes, directory };
         cluster.wait_for_all();
         cluster
     }
 
     /// Returns the parent of the nodes' data directories.
-    pub(crate) fn folder(&self) -> &Path {
-        self.folder.path()
+    pub(crate) fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     pub(crate) fn nodes(&self) -> &[Node] {
@@ -100,7 +100,7 @@ impl Cluster {
     }
 
     /// Returns the nodes' Redis addresses.
-    pub(crate) fn doors(&self) -> Vec<SocketAddr> {
+    pub(crate) fn resp_addrs(&self) -> Vec<SocketAddr> {
         self.nodes.iter().map(|node| node.addresses().resp).collect()
     }
 
@@ -108,15 +108,15 @@ impl Cluster {
     pub(crate) fn command_line(&self, words: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
         command.args(words).env_remove("KVS_DATA_DIR").env_remove("KVS_PASSWORD_FILE");
-        for door in self.doors() {
-            command.args(["--connect", &door.to_string()]);
+        for addr in self.resp_addrs() {
+            command.args(["--connect", &addr.to_string()]);
         }
         command
     }
 
     /// Creates a node that will join this cluster when it is started.
-    pub(crate) fn newcomer(&self, name: &str, flags: &[&str]) -> Node {
-        let mut node = Node::new(self.folder(), name, flags);
+    pub(crate) fn new_member(&self, name: &str, flags: &[&str]) -> Node {
+        let mut node = Node::new(self.directory(), name, flags);
         node.flags.extend(["--join".to_owned(), self[0].addresses().rpc.to_string()]);
         node
     }
@@ -151,7 +151,7 @@ impl Cluster {
             let mut client = Client::new(self[*n].addresses().resp);
             let last = std::cell::RefCell::default();
             until(
-                || format!("n{n} does not see {expected:?}, but {:?}", last.borrow()),
+                || format!("n{n} should see {expected:?}, but sees {:?}", last.borrow()),
                 || {
                     let ring = client.ring().ok()?;
                     let found = states(&ring);
@@ -165,15 +165,15 @@ impl Cluster {
 
     /// Asserts that all nodes are running, are the only members, and serve reads and writes.
     #[track_caller]
-    pub(crate) fn is_unharmed(&mut self) {
+    pub(crate) fn assert_healthy(&mut self) {
         for node in &mut self.nodes {
-            assert!(node.runs(), "{} ended:\n{}", node.name, node.log());
+            assert!(node.is_running(), "{} exited:\n{}", node.name, node.log());
         }
         self.wait_for_all();
         for n in 0..self.nodes.len() {
             let mut client = Client::new(self[n].addresses().resp);
-            until(|| format!("n{n} takes no writes"), || client.put("unharmed", "yes").ok());
-            let found = until(|| format!("n{n} reads nothing"), || client.get("unharmed").ok());
+            until(|| format!("n{n} accepts no writes"), || client.put("unharmed", "yes").ok());
+            let found = until(|| format!("n{n} serves no reads"), || client.get("unharmed").ok());
             assert_eq!(found.as_deref(), Some("yes"));
         }
     }
@@ -181,15 +181,15 @@ impl Cluster {
 
 /// Asserts that a command succeeded, and returns its standard output.
 #[track_caller]
-pub(crate) fn done(ended: Output) -> String {
-    let error = String::from_utf8_lossy(&ended.stderr);
-    assert!(ended.status.success(), "{error}");
-    String::from_utf8(ended.stdout).unwrap()
+pub(crate) fn stdout_of(output: Output) -> String {
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{error}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 /// Creates nodes without starting them.
-fn nodes(folder: &Path, count: usize) -> Vec<Node> {
-    (0..count).map(|n| Node::new(folder, &format!("n{n}"), &["--quorum", "3,2,2"])).collect()
+fn nodes(directory: &Path, count: usize) -> Vec<Node> {
+    (0..count).map(|n| Node::new(directory, &format!("n{n}"), &["--quorum", "3,2,2"])).collect()
 }
 
 impl Index<usize> for Cluster {

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 use crate::client::Client;
-use crate::cluster::{Cluster, done};
+use crate::cluster::{Cluster, stdout_of};
 use crate::libraries::command;
 use crate::node::Node;
 use crate::until;
@@ -24,7 +24,8 @@ fn browser(program: &str) -> Option<Command> {
     let (Some(libraries), Some(browser)) = (env::var_os("TEST_LIBRARIES"), browser) else {
         // The test harness would capture the output of `eprintln!`.
         let (program, mut stderr) = (program.display(), io::stderr());
-        writeln!(stderr, "SKIPPED {program}: `cargo xtask test` installs what it takes").unwrap();
+        writeln!(stderr, "SKIPPED {program}: `cargo xtask test` installs its dependencies")
+            .unwrap();
         return None;
     };
     let mut command = command(&program, Path::new(&libraries)).unwrap();
@@ -34,8 +35,8 @@ fn browser(program: &str) -> Option<Command> {
 
 /// Runs a browser script against a node's console, and asserts that it succeeds.
 #[track_caller]
-fn click(mut program: Command, folder: &Path, node: &Node) {
-    let output = folder.join("output");
+fn run_script(mut program: Command, directory: &Path, node: &Node) {
+    let output = directory.join("output");
     let file = File::create(&output).unwrap();
     program.env("CONSOLE", format!("http://{}/", node.addresses().http));
     program.stdout(file.try_clone().unwrap()).stderr(file);
@@ -46,29 +47,29 @@ fn click(mut program: Command, folder: &Path, node: &Node) {
 }
 
 #[test]
-fn a_person_clicks_through_it() {
+fn the_data_pages_work_in_a_browser() {
     let Some(program) = browser("console.mjs") else { return };
-    let folder = TempDir::new().unwrap();
-    let mut node = Node::new(folder.path(), "n", &[]);
+    let directory = TempDir::new().unwrap();
+    let mut node = Node::new(directory.path(), "n", &[]);
     node.start();
     let add =
         ["feed", "add", "match/7", "12' Saka", "--connect", &node.addresses().resp.to_string()];
     let added = Command::new(env!("CARGO_BIN_EXE_kvs")).args(add).stdout(Stdio::null()).status();
     assert!(added.unwrap().success());
-    click(program, folder.path(), &node);
+    run_script(program, directory.path(), &node);
 }
 
 #[test]
 fn an_operator_changes_the_ring() {
     let Some(program) = browser("ring.mjs") else { return };
     let mut cluster = Cluster::start(3, &["--buckets", "64"]);
-    let mut client = Client::new(cluster.doors()[0]);
-    until(|| "no write is taken".to_owned(), || client.put("greeting", "hello").ok());
-    done(cluster.command_line(&["ring", "quorum", "2,2,1"]).output().unwrap());
+    let mut client = Client::new(cluster.resp_addrs()[0]);
+    until(|| "no write is accepted".to_owned(), || client.put("greeting", "hello").ok());
+    stdout_of(cluster.command_line(&["ring", "quorum", "2,2,1"]).output().unwrap());
     until(
-        || "data goes on moving".to_owned(),
+        || "the rebalance does not finish".to_owned(),
         || client.ring().ok().filter(|it| it["quorum"]["n"] == 2 && it["moving"].is_null()),
     );
     cluster[1].kill();
-    click(program, cluster.folder(), &cluster[0]);
+    run_script(program, cluster.directory(), &cluster[0]);
 }

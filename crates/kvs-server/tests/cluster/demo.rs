@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, done};
+use crate::cluster::{Cluster, stdout_of};
 
 #[track_caller]
 fn kvs(cluster: &Cluster, words: &[&str]) -> String {
-    done(cluster.command_line(words).output().unwrap())
+    stdout_of(cluster.command_line(words).output().unwrap())
 }
 
 /// Returns the numbers of matches found, matches loaded and entries added.

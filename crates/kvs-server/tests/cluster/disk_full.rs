@@ -1,7 +1,7 @@
-//! No room left on the disk of one replica, or of all.
+//! A full disk on one replica, or on all of them.
 //!
-//! Each test mounts a small file system of its own, in memory, which takes root. Where that is not
-//! permitted it says so and is skipped.
+//! Each test mounts its own small tmpfs, which requires root. Without that permission, the test reports that it is
+//! skipped.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -17,17 +17,17 @@ use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::load::{Load, Written};
 use crate::node::Node;
-use crate::starting::get;
+use crate::startup::get;
 use crate::until;
 
-/// So many that each node owns some of them.
+/// Enough feeds that each node owns some.
 const FEEDS: u64 = 30;
 
-/// A small file system at a path, gone when this is dropped.
+/// A small mounted file system, unmounted on drop.
 struct Disk(PathBuf);
 
 impl Disk {
-    /// Mounts one of so many MiB; `None`, with a word on stderr, if that is not permitted.
+    /// Mounts a file system of `mib` MiB. If that is not permitted, reports the skipped test and returns `None`.
     fn mount(at: &Path, mib: u64) -> Option<Self> {
         std::fs::create_dir(at).unwrap();
         let mount = Command::new("mount")
@@ -39,14 +39,14 @@ impl Disk {
             Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Err(error) => error.to_string(),
         };
-        // Not through `eprintln`, whose output the test harness keeps to itself.
+        // The test harness would capture the output of `eprintln!`.
         let test = thread::current().name().unwrap_or_default().to_owned();
         let mut stderr = io::stderr();
-        writeln!(stderr, "SKIPPED {test}: it takes root to mount a small disk: {why_not}").unwrap();
+        writeln!(stderr, "SKIPPED {test}: mounting a tmpfs requires root: {why_not}").unwrap();
         None
     }
 
-    /// Takes all the room that is left.
+    /// Fills the remaining space with one file, and returns its path.
     fn fill(&self) -> PathBuf {
         let ballast = self.0.join("ballast");
         let mut file = File::create(&ballast).unwrap();
@@ -57,12 +57,12 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // Lazily: a test that failed may still hold files open.
+        // Unmount lazily, because a failed test may still have files open.
         let _ = Command::new("umount").arg("-l").arg(&self.0).status();
     }
 }
 
-/// A text of so many bytes that takes as many on disk.
+/// Returns a pseudo-random string that the storage engine can't compress.
 fn incompressible(bytes: usize) -> String {
     let mut state = 1_u64;
     let next = || {
@@ -73,12 +73,12 @@ fn incompressible(bytes: usize) -> String {
     std::iter::repeat_with(next).take(bytes).collect()
 }
 
-/// On a server without any room for more, all that can be removed can be.
+/// Every kind of deletion works on a full disk.
 #[test]
-fn a_full_server_lets_things_be_removed() {
-    let folder = TempDir::new().unwrap();
-    let Some(_disk) = Disk::mount(&folder.path().join("n"), 128) else { return };
-    let mut node = Node::new(folder.path(), "n", &[]);
+fn deletions_work_on_a_full_disk() {
+    let directory = TempDir::new().unwrap();
+    let Some(_disk) = Disk::mount(&directory.path().join("n"), 128) else { return };
+    let mut node = Node::new(directory.path(), "n", &[]);
     node.start();
     let mut client = Client::new(node.addresses().resp);
     let value = incompressible(48 << 10);
@@ -88,7 +88,7 @@ fn a_full_server_lets_things_be_removed() {
             command.arg(word);
         });
         match client.call::<redis::Value>(&command) {
-            Outcome::Ok(answer) => Some(answer),
+            Outcome::Ok(response) => Some(response),
             _ => None,
         }
     };
@@ -113,21 +113,24 @@ fn a_full_server_lets_things_be_removed() {
     }
     while done(&["FEED.ADD", "many", &value]).is_some() {}
     for words in removals {
-        until(|| format!("{} is refused for ever", words[0]), || done(words));
+        until(|| format!("{} keeps failing", words[0]), || done(words));
     }
-    // Removed data keeps its room until then.
-    until(|| "FEED.CLEAR is refused for ever".to_owned(), || done(&["FEED.CLEAR", "many"]));
-    until(|| "FEED.CLEANUP is refused for ever".to_owned(), || done(&["FEED.CLEANUP", "many"]));
-    until(|| "RING.COMPACT is refused for ever".to_owned(), || done(&["RING.COMPACT"]));
-    until(|| "nothing is added any more".to_owned(), || done(&["FEED.ADD", "many", &value]));
+    // Deleted data occupies disk space until cleanup and compaction.
+    until(|| "FEED.CLEAR keeps failing".to_owned(), || done(&["FEED.CLEAR", "many"]));
+    until(|| "FEED.CLEANUP keeps failing".to_owned(), || done(&["FEED.CLEANUP", "many"]));
+    until(|| "RING.COMPACT keeps failing".to_owned(), || done(&["RING.COMPACT"]));
+    until(
+        || "writes still fail after compaction".to_owned(),
+        || done(&["FEED.ADD", "many", &value]),
+    );
 }
 
-/// It doesn't give up, and says what it waits for.
+/// The node keeps retrying, and logs the reason once.
 #[test]
-fn a_node_starts_once_there_is_room() {
-    let folder = TempDir::new().unwrap();
-    let Some(disk) = Disk::mount(&folder.path().join("n"), 128) else { return };
-    let mut node = Node::new(folder.path(), "n", &[]);
+fn a_node_starts_once_there_is_disk_space() {
+    let directory = TempDir::new().unwrap();
+    let Some(disk) = Disk::mount(&directory.path().join("n"), 128) else { return };
+    let mut node = Node::new(directory.path(), "n", &[]);
     node.start();
     let mut client = Client::new(node.addresses().resp);
     client.put("greeting", "hello").ok().unwrap();
@@ -135,85 +138,88 @@ fn a_node_starts_once_there_is_room() {
 
     let ballast = disk.fill();
     node.spawn();
-    let told = || node.log().matches("not ready: the node cannot start: the disk of").count();
-    until(|| node.log(), || (told() == 1).then_some(()));
-    let answer = get(node.addresses().http, "/readyz");
-    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("make room there"), "{answer}");
+    let logged = || node.log().matches("not ready: the node cannot start: the disk of").count();
+    until(|| node.log(), || (logged() == 1).then_some(()));
+    let response = get(node.addresses().http, "/readyz");
+    assert!(
+        response.starts_with("HTTP/1.1 503 ") && response.contains("make room there"),
+        "{response}"
+    );
     std::fs::remove_file(ballast).unwrap();
-    let door = node.served().resp;
-    assert_eq!(Client::new(door).get("greeting").ok().flatten().as_deref(), Some("hello"));
+    let addr = node.wait_until_serving().resp;
+    assert_eq!(Client::new(addr).get("greeting").ok().flatten().as_deref(), Some("hello"));
     assert_eq!(node.log().matches("not ready").count(), 1, "{}", node.log());
 }
 
 #[test]
-fn one_replica_without_room_harms_nobody() {
-    let folder = TempDir::new().unwrap();
-    let Some(disk) = Disk::mount(&folder.path().join("n2"), 128) else { return };
-    let mut cluster = Cluster::start_with(folder, 3, |_, _| vec![]);
-    let mut client = Client::new(cluster.doors()[0]);
+fn the_cluster_tolerates_one_full_disk() {
+    let directory = TempDir::new().unwrap();
+    let Some(disk) = Disk::mount(&directory.path().join("n2"), 128) else { return };
+    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
+    let mut client = Client::new(cluster.resp_addrs()[0]);
     let before = Written::fill(&mut client, "before", 50, 1000);
 
     let ballast = disk.fill();
-    let load = Load::start(2, &cluster.doors());
-    load.goes_on(100);
-    // Larger than whatever room the engine has set aside.
+    let load = Load::start(2, &cluster.resp_addrs());
+    load.wait_for_progress(100);
+    // More than the space that the engine has preallocated.
     let during = Written::fill(&mut client, "during", 200, 60_000);
-    load.goes_on(100);
+    load.wait_for_progress(100);
     let full = cluster[2].log();
-    assert!(full.contains("this replica takes no writes"), "nothing of it in the log:\n{full}");
+    assert!(full.contains("this replica takes no writes"), "the full disk is not logged:\n{full}");
     let ready = || get(cluster[2].addresses().http, "/readyz");
     until(ready, || ready().contains("make room there").then_some(()));
-    let is_told = || cluster[2].log().contains("not ready").then_some(());
-    until(|| cluster[2].log(), is_told);
+    let is_logged = || cluster[2].log().contains("not ready").then_some(());
+    until(|| cluster[2].log(), is_logged);
     let written = load.stop().and(before).and(during);
-    written.is_read_through(&cluster.doors()[..2]);
+    written.assert_readable_on(&cluster.resp_addrs()[..2]);
 
     std::fs::remove_file(ballast).unwrap();
-    if cluster[2].runs() {
+    if cluster[2].is_running() {
         cluster[2].kill();
     }
     cluster[2].start();
     cluster.wait_for_all();
-    written.is_read_through(&cluster.doors());
-    let load = Load::start(2, &cluster.doors());
-    load.goes_on(100);
-    written.and(load.stop()).is_read_through(&cluster.doors());
+    written.assert_readable_on(&cluster.resp_addrs());
+    let load = Load::start(2, &cluster.resp_addrs());
+    load.wait_for_progress(100);
+    written.and(load.stop()).assert_readable_on(&cluster.resp_addrs());
     let ready = || get(cluster[2].addresses().http, "/readyz");
     until(ready, || ready().starts_with("HTTP/1.1 200 ").then_some(()));
-    cluster.is_unharmed();
+    cluster.assert_healthy();
     drop((cluster, disk));
 }
 
-/// Nobody can vote, and the leader dies: once there is room again there is another one.
+/// The leader dies while no node can persist a vote. A new leader is elected once there is space again.
 #[test]
-fn full_disks_end_no_consensus() {
-    let folder = TempDir::new().unwrap();
-    let mount = |n| Disk::mount(&folder.path().join(format!("n{n}")), 128);
+fn consensus_resumes_after_all_disks_were_full() {
+    let directory = TempDir::new().unwrap();
+    let mount = |n| Disk::mount(&directory.path().join(format!("n{n}")), 128);
     let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
-    let mut cluster = Cluster::start_with(folder, 3, |_, _| vec![]);
-    let doors = cluster.doors();
-    let leader = |door| {
-        let ring = Client::new(door).ring().ok()?;
+    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
+    let resp_addrs = cluster.resp_addrs();
+    let leader = |addr| {
+        let ring = Client::new(addr).ring().ok()?;
         let leader =
             ring["members"].as_array()?.iter().find(|member| member["role"] == "leader")?;
         (0..3).find(|n| leader["name"] == format!("n{n}"))
     };
-    for door in &doors {
+    for addr in &resp_addrs {
         let all_vote = || {
-            let ring = Client::new(*door).ring().ok()?;
+            let ring = Client::new(*addr).ring().ok()?;
             let mut roles =
                 ring["members"].as_array()?.iter().map(|member| member["role"].as_str());
             roles.all(|role| matches!(role, Some("leader" | "voter"))).then_some(())
         };
-        until(|| "not all of them vote".to_owned(), all_vote);
+        until(|| "not all nodes are voters".to_owned(), all_vote);
     }
-    let first = until(|| "there is no leader".to_owned(), || leader(doors[0]));
+    let first = until(|| "there is no leader".to_owned(), || leader(resp_addrs[0]));
 
     let ballast: Vec<_> = disks.iter().map(Disk::fill).collect();
     let others: Vec<usize> = (0..3).filter(|n| *n != first).collect();
-    let mut client = Client::new(doors[others[0]]);
+    let mut client = Client::new(resp_addrs[others[0]]);
     until(
-        || "the disks take all of it".to_owned(),
+        || "the disks do not fill up".to_owned(),
         || {
             let _ = client.put("large", &"x".repeat(100_000));
             let is_full = |n: &usize| cluster[*n].log().contains("takes no writes");
@@ -228,30 +234,30 @@ fn full_disks_end_no_consensus() {
     ballast.iter().for_each(|ballast| std::fs::remove_file(ballast).unwrap());
     until(
         || "there is no new leader".to_owned(),
-        || leader(doors[others[0]]).filter(|leader| *leader != first),
+        || leader(resp_addrs[others[0]]).filter(|leader| *leader != first),
     );
     cluster[first].start();
     cluster.wait_for_all();
-    cluster.is_unharmed();
+    cluster.assert_healthy();
     drop((cluster, disks));
 }
 
-/// Nor does it hold up an entity, even if it owns it.
+/// A full disk doesn't block the entities that the node owns.
 #[test]
-fn an_owner_without_room_leaves_its_entities_to_others() {
-    let folder = TempDir::new().unwrap();
-    let Some(disk) = Disk::mount(&folder.path().join("n2"), 128) else { return };
-    let mut cluster = Cluster::start_with(folder, 3, |_, _| vec![]);
-    let doors = cluster.doors();
+fn an_owner_with_a_full_disk_hands_over_its_entities() {
+    let directory = TempDir::new().unwrap();
+    let Some(disk) = Disk::mount(&directory.path().join("n2"), 128) else { return };
+    let mut cluster = Cluster::start_with(directory, 3, |_, _| vec![]);
+    let resp_addrs = cluster.resp_addrs();
     let mut added: Vec<Vec<(u64, String)>> = vec![vec![]; FEEDS as usize];
     let mut add = |bytes: usize, rounds: usize| {
-        let mut clients: Vec<_> = doors[..2].iter().map(|door| Client::new(*door)).collect();
+        let mut clients: Vec<_> = resp_addrs[..2].iter().map(|addr| Client::new(*addr)).collect();
         for round in 0..rounds {
             for (feed, added) in added.iter_mut().enumerate() {
                 let value = format!("{feed}/{bytes}/{round}/").repeat(bytes / 8);
                 let name = format!("full/{feed}");
                 let number = until(
-                    || format!("{name} takes no entries"),
+                    || format!("{name} accepts no entries"),
                     || {
                         clients.rotate_left(1);
                         match clients[0].call(cmd("FEED.ADD").arg(&name).arg(&value)) {
@@ -268,21 +274,21 @@ fn an_owner_without_room_leaves_its_entities_to_others() {
     let ballast = disk.fill();
     add(50_000, 10);
     let full = cluster[2].log();
-    assert!(full.contains("can't write its logs"), "nothing of it in the log:\n{full}");
+    assert!(full.contains("can't write its logs"), "the full disk is not logged:\n{full}");
 
     std::fs::remove_file(ballast).unwrap();
-    if cluster[2].runs() {
+    if cluster[2].is_running() {
         cluster[2].kill();
     }
     cluster[2].start();
     cluster.wait_for_all();
     add(10, 2);
-    for door in &doors {
-        let mut client = Client::new(*door);
+    for addr in &resp_addrs {
+        let mut client = Client::new(*addr);
         for (feed, added) in added.iter().enumerate() {
             let name = format!("full/{feed}");
             let mut entries = until(
-                || format!("{name} can't be read at {door}"),
+                || format!("{name} can't be read at {addr}"),
                 || match client.call::<Vec<(u64, String)>>(cmd("FEED.ALL").arg(&name)) {
                     Outcome::Ok(entries) => Some(entries),
                     Outcome::NotApplied | Outcome::Unknown => None,
@@ -291,10 +297,10 @@ fn an_owner_without_room_leaves_its_entities_to_others() {
             entries.reverse();
             assert!(entries.iter().map(|(number, _)| *number).eq(1..=entries.len() as u64));
             for (number, value) in added {
-                assert_eq!(&entries[*number as usize - 1].1, value, "{name} at {door}");
+                assert_eq!(&entries[*number as usize - 1].1, value, "{name} at {addr}");
             }
         }
     }
-    cluster.is_unharmed();
+    cluster.assert_healthy();
     drop((cluster, disk));
 }

@@ -10,22 +10,22 @@ use crate::load::Load;
 use crate::until;
 
 /// The number of acknowledged writes to wait for between two faults.
-const SOME: u64 = 60;
+const WRITES_PER_STEP: u64 = 60;
 
 #[test]
-fn nodes_that_die_or_stand_still_cost_no_acknowledged_write() {
+fn killed_and_paused_nodes_lose_no_acknowledged_write() {
     let mut cluster = Cluster::start(5, &[]);
-    let load = Load::start(2, &cluster.doors());
-    load.goes_on(SOME);
+    let load = Load::start(2, &cluster.resp_addrs());
+    load.wait_for_progress(WRITES_PER_STEP);
 
     // Kill nodes, and restart one before and one after the others have detected the failure.
     cluster[1].kill();
-    load.goes_on(SOME);
+    load.wait_for_progress(WRITES_PER_STEP);
     cluster[1].start();
-    load.goes_on(SOME);
+    load.wait_for_progress(WRITES_PER_STEP);
     cluster[0].kill();
     cluster.wait_for(&[1, 2, 3, 4]);
-    load.goes_on(SOME);
+    load.wait_for_progress(WRITES_PER_STEP);
     cluster[0].start();
     cluster.wait_for_all();
 
@@ -34,22 +34,22 @@ fn nodes_that_die_or_stand_still_cost_no_acknowledged_write() {
         cluster[frozen].freeze();
         let others: Vec<usize> = (0..5).filter(|n| *n != frozen).collect();
         cluster.wait_for(&others);
-        load.goes_on(SOME);
+        load.wait_for_progress(WRITES_PER_STEP);
         cluster[frozen].thaw();
         cluster.wait_for_all();
-        load.goes_on(SOME);
+        load.wait_for_progress(WRITES_PER_STEP);
     }
 
     let written = load.stop();
-    written.is_read_through(&cluster.doors());
-    cluster.is_unharmed();
+    written.assert_readable_on(&cluster.resp_addrs());
+    cluster.assert_healthy();
 }
 
 #[test]
 fn all_nodes_may_die_at_once() {
     let mut cluster = Cluster::start(5, &[]);
-    let load = Load::start(2, &cluster.doors());
-    load.goes_on(5 * SOME);
+    let load = Load::start(2, &cluster.resp_addrs());
+    load.wait_for_progress(5 * WRITES_PER_STEP);
     let written = load.stop();
     for node in cluster.nodes_mut() {
         node.kill();
@@ -58,33 +58,33 @@ fn all_nodes_may_die_at_once() {
         node.spawn();
     }
     for node in cluster.nodes_mut() {
-        node.served();
+        node.wait_until_serving();
     }
-    written.is_read_through(&cluster.doors());
-    cluster.is_unharmed();
-    written.is_read_through(&cluster.doors());
+    written.assert_readable_on(&cluster.resp_addrs());
+    cluster.assert_healthy();
+    written.assert_readable_on(&cluster.resp_addrs());
 }
 
 #[test]
-fn nodes_that_are_told_to_stop_finish_what_they_do() {
+fn a_rolling_restart_shuts_each_node_down_cleanly() {
     let mut cluster = Cluster::start(3, &[]);
-    let load = Load::start(2, &cluster.doors());
+    let load = Load::start(2, &cluster.resp_addrs());
     for n in [1, 0, 2] {
-        load.goes_on(SOME);
+        load.wait_for_progress(WRITES_PER_STEP);
         assert_eq!(cluster[n].terminate(), Some(0), "{}", cluster[n].log());
-        load.goes_on(SOME);
+        load.wait_for_progress(WRITES_PER_STEP);
         cluster[n].start();
         cluster.wait_for_all();
     }
     let written = load.stop();
-    written.is_read_through(&cluster.doors());
+    written.assert_readable_on(&cluster.resp_addrs());
     for node in cluster.nodes() {
         let log = node.log();
         for trouble in ["panicked", "aborted some requests", "could not be recorded", "unclean"] {
             assert!(!log.contains(trouble), "{trouble}:\n{log}");
         }
     }
-    cluster.is_unharmed();
+    cluster.assert_healthy();
 }
 
 /// Requests in flight when a node dies may wait for it, but later ones must not. The best of three rounds counts,
@@ -93,7 +93,7 @@ fn nodes_that_are_told_to_stop_finish_what_they_do() {
 fn no_request_waits_for_a_dead_node() {
     let mut cluster = Cluster::start(5, &[]);
     let slowest = [1, 3, 4].map(|victim| {
-        let slowest = slowest_beside(&mut cluster, victim);
+        let slowest = max_latency_after_killing(&mut cluster, victim);
         cluster[victim].start();
         cluster.wait_for_all();
         slowest
@@ -106,37 +106,37 @@ const KEYS: usize = 500;
 
 /// Kills a node, and returns the highest latency through the other nodes. The measurement lasts until all of them have
 /// detected the failure, plus one request per key.
-fn slowest_beside(cluster: &mut Cluster, victim: usize) -> Duration {
+fn max_latency_after_killing(cluster: &mut Cluster, victim: usize) -> Duration {
     let others: Vec<usize> = (0..5).filter(|n| *n != victim).collect();
-    let (answers, stop) = (AtomicUsize::default(), AtomicBool::default());
+    let (replies, stop) = (AtomicUsize::default(), AtomicBool::default());
     thread::scope(|scope| {
         let clients: Vec<_> = others
             .iter()
             .map(|n| {
-                let (door, answers, stop) = (cluster[*n].addresses().resp, &answers, &stop);
-                scope.spawn(move || times(*n, Client::new(door), answers, stop))
+                let (addr, replies, stop) = (cluster[*n].addresses().resp, &replies, &stop);
+                scope.spawn(move || latencies(*n, Client::new(addr), replies, stop))
             })
             .collect();
-        let are_at_work = || (answers.load(Ordering::Relaxed) > KEYS).then_some(());
-        until(|| "the clients get no answers".to_owned(), are_at_work);
+        let are_running = || (replies.load(Ordering::Relaxed) > KEYS).then_some(());
+        until(|| "the clients get no replies".to_owned(), are_running);
         cluster[victim].kill();
         let killed = Instant::now();
         cluster.wait_for(&others);
         stop.store(true, Ordering::Relaxed);
-        let times = clients.into_iter().flat_map(|client| client.join().unwrap());
-        times.filter(|(begun, _)| *begun >= killed).map(|(_, took)| took).max().unwrap()
+        let latencies = clients.into_iter().flat_map(|client| client.join().unwrap());
+        latencies.filter(|(begun, _)| *begun >= killed).map(|(_, took)| took).max().unwrap()
     })
 }
 
 /// Returns the start time and latency of each request, including retries. After `stop` is set, sends one more request
 /// per key.
-fn times(
+fn latencies(
     name: usize,
     mut client: Client,
-    answers: &AtomicUsize,
+    replies: &AtomicUsize,
     stop: &AtomicBool,
 ) -> Vec<(Instant, Duration)> {
-    let (mut times, mut left) = (Vec::new(), KEYS);
+    let (mut latencies, mut left) = (Vec::new(), KEYS);
     for n in 0.. {
         if stop.load(Ordering::Relaxed) {
             if left == 0 {
@@ -148,7 +148,7 @@ fn times(
         let begun = Instant::now();
         // A write that was in flight to the dead node has an unknown outcome, so retry it.
         until(
-            || format!("{key} gets no answer"),
+            || format!("{key} gets no reply"),
             || {
                 if n % 2 == 0 {
                     client.put(&key, "value").ok()
@@ -157,8 +157,8 @@ fn times(
                 }
             },
         );
-        times.push((begun, begun.elapsed()));
-        answers.fetch_add(1, Ordering::Relaxed);
+        latencies.push((begun, begun.elapsed()));
+        replies.fetch_add(1, Ordering::Relaxed);
     }
-    times
+    latencies
 }

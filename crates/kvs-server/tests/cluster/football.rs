@@ -5,12 +5,12 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, done};
+use crate::cluster::{Cluster, stdout_of};
 use crate::until;
 
 const MATCHES: &str = include_str!("../../data/football.json");
 /// The number of records to load before the node is killed.
-const SOME: usize = 300;
+const LOADED_BEFORE_KILL: usize = 300;
 
 /// The best of three rounds counts, because a busy machine can delay one round, whereas waiting for a dead node would
 /// delay all of them.
@@ -18,7 +18,7 @@ const SOME: usize = 300;
 fn matches_are_loaded_whichever_node_dies() {
     let mut cluster = Cluster::start(5, &[]);
     let slowest = [0, 2, 4].map(|victim| {
-        let slowest = loaded_beside(&mut cluster, victim);
+        let slowest = load_while_killing(&mut cluster, victim);
         cluster[victim].start();
         cluster.wait_for_all();
         slowest
@@ -28,21 +28,22 @@ fn matches_are_loaded_whichever_node_dies() {
 
 /// Kills a node during a load with fresh keys, and verifies every record. Returns the highest latency in seconds,
 /// including retries.
-fn loaded_beside(cluster: &mut Cluster, victim: usize) -> f64 {
-    let folder = cluster.folder();
-    let matches = folder.join(format!("matches {victim}.json"));
-    let acknowledged = folder.join(format!("acknowledged {victim}"));
+fn load_while_killing(cluster: &mut Cluster, victim: usize) -> f64 {
+    let directory = cluster.directory();
+    let matches = directory.join(format!("matches {victim}.json"));
+    let acknowledged = directory.join(format!("acknowledged {victim}"));
     let division = "\"division\":\"";
     fs::write(&matches, MATCHES.replace(division, &format!("{division}{victim}. "))).unwrap();
     let mut load = cluster.command_line(&["load", "--json", "--verify"]);
     load.arg("--file").arg(&matches).arg("--acknowledged").arg(&acknowledged);
     let load = load.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let loaded = || fs::read_to_string(&acknowledged).unwrap_or_default().lines().count();
-    until(|| "nothing is loaded".to_owned(), || (loaded() >= SOME).then_some(()));
+    until(|| "nothing is loaded".to_owned(), || (loaded() >= LOADED_BEFORE_KILL).then_some(()));
     cluster[victim].kill();
     let before = loaded();
 
-    let summary: Value = serde_json::from_str(&done(load.wait_with_output().unwrap())).unwrap();
+    let summary: Value =
+        serde_json::from_str(&stdout_of(load.wait_with_output().unwrap())).unwrap();
     let number = |field: &str| summary[field].as_u64().unwrap() as usize;
     assert!(before < number("found"), "all was loaded before the node died");
     assert_eq!([number("found"), number("loaded"), number("verified")], [6_508; 3], "{summary}");

@@ -19,11 +19,11 @@ use crate::until;
 /// The number of concurrent clients.
 const CLIENTS: u64 = 8;
 /// The number of successful calls to wait for between two faults.
-const SOME: usize = 150;
+const CALLS_PER_STEP: usize = 150;
 /// The pause between a client's calls, so that a history spans many faults without growing too large to check.
 const PAUSE: Duration = Duration::from_millis(10);
 /// The reply timeout.
-const ANSWER_MAX: Duration = Duration::from_secs(8);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(8);
 
 const FEED: &str = "cup/feed";
 /// A feed from which entries are removed.
@@ -36,30 +36,30 @@ const REGISTERS: [&str; 2] = ["cup/holder", "cup/referee"];
 /// The operations of all clients.
 pub(crate) struct History {
     start: Instant,
-    answers: AtomicUsize,
+    successes: AtomicUsize,
     stop: AtomicBool,
     records: Mutex<Vec<Record>>,
 }
 
 impl Default for History {
     fn default() -> Self {
-        let (answers, stop, records) = Default::default();
-        Self { start: Instant::now(), answers, stop, records }
+        let (successes, stop, records) = Default::default();
+        Self { start: Instant::now(), successes, stop, records }
     }
 }
 
 impl History {
     /// Records the operations of clients on these nodes while `scenario` runs.
-    pub(crate) fn of(doors: &[SocketAddr], something: impl FnOnce(&Self)) -> Self {
+    pub(crate) fn of(resp_addrs: &[SocketAddr], scenario: impl FnOnce(&Self)) -> Self {
         let history = Self::default();
         thread::scope(|scope| {
             for number in 0..CLIENTS {
-                let caller = Caller::new(number, doors, &history);
+                let caller = Caller::new(number, resp_addrs, &history);
                 scope.spawn(move || caller.work());
             }
             // Stop the clients even if the scenario panics.
             let _stop = Stop(&history);
-            something(&history);
+            scenario(&history);
         });
         history
     }
@@ -70,31 +70,31 @@ impl History {
 
     /// Waits for [`CALLS_PER_STEP`] more successful calls.
     #[track_caller]
-    pub(crate) fn goes_on(&self) {
-        self.goes_on_for(SOME);
+    pub(crate) fn wait_for_progress(&self) {
+        self.wait_for_calls(CALLS_PER_STEP);
     }
 
     /// Waits for `more` successful calls.
     #[track_caller]
-    pub(crate) fn goes_on_for(&self, more: usize) {
-        let goal = self.answers.load(Ordering::Relaxed) + more;
-        let here = || self.answers.load(Ordering::Relaxed);
+    pub(crate) fn wait_for_calls(&self, more: usize) {
+        let goal = self.successes.load(Ordering::Relaxed) + more;
+        let count = || self.successes.load(Ordering::Relaxed);
         until(
-            || format!("{} calls are answered, not {goal}", here()),
-            || (here() >= goal).then_some(()),
+            || format!("only {} of {goal} calls succeeded", count()),
+            || (count() >= goal).then_some(()),
         );
     }
 
     /// Asserts that all nodes return the same feed, that its ids are 1, 2, 3, …, and that each acknowledged entry
     /// appears once, under the id that was returned.
     #[track_caller]
-    pub(crate) fn is_what_all_show(&self, doors: &[SocketAddr]) {
-        let feeds: Vec<_> = doors.iter().map(|door| shown(door, FEED)).collect();
+    pub(crate) fn assert_feed_matches(&self, resp_addrs: &[SocketAddr]) {
+        let feeds: Vec<_> = resp_addrs.iter().map(|addr| shown(addr, FEED)).collect();
         let [feed, others @ ..] = feeds.as_slice() else { panic!("no nodes") };
-        assert!(others.iter().all(|other| other == feed), "nodes differ");
+        assert!(others.iter().all(|other| other == feed), "the nodes return different feeds");
         assert!(feed.iter().rev().map(|(eid, _)| *eid).eq(1..=feed.len() as u64), "{feed:?}");
         let values: BTreeSet<_> = feed.iter().map(|(_, value)| value).collect();
-        assert_eq!(values.len(), feed.len(), "an entry is there twice");
+        assert_eq!(values.len(), feed.len(), "an entry is duplicated");
         for record in self.records().iter().filter(|record| record.entity == FEED) {
             let Call::Feed(Exchange { command: feed::Command::Add { value }, outcome }) =
                 &record.call
@@ -103,14 +103,14 @@ impl History {
             };
             if let Outcome::Ok(feed::Answer::Number(eid)) = outcome {
                 let entry = (*eid, String::from(value.clone()));
-                assert!(feed.contains(&entry), "{entry:?} is not there");
+                assert!(feed.contains(&entry), "{entry:?} is missing");
             }
         }
     }
 
     /// Asserts that each entity's history is linearizable.
     #[track_caller]
-    pub(crate) fn is_linearizable(&self) {
+    pub(crate) fn assert_linearizable(&self) {
         for report in kvs_check::check(&self.records(), Limits::default()).unwrap() {
             assert!(report.verdict.holds(), "{report}");
         }
@@ -123,14 +123,14 @@ impl History {
 
 /// Waits until every entity can be read through each of these nodes.
 #[track_caller]
-pub(crate) fn all_are_read_through(doors: &[SocketAddr]) {
+pub(crate) fn wait_until_readable(resp_addrs: &[SocketAddr]) {
     let registers = COUNTERS.iter().chain(&REGISTERS).map(|name| ("GET", *name));
     let reads: Vec<_> = registers.chain([("FEED.LEN", FEED)]).collect();
-    for door in doors {
-        let mut client = Client::new(*door).answer_max(ANSWER_MAX);
+    for addr in resp_addrs {
+        let mut client = Client::new(*addr).reply_timeout(REPLY_TIMEOUT);
         for (command, name) in &reads {
             until(
-                || format!("{door} does not read {name}"),
+                || format!("{addr} does not read {name}"),
                 || match client.call::<redis::Value>(cmd(command).arg(name)) {
                     Outcome::Ok(_) => Some(()),
                     Outcome::NotApplied | Outcome::Unknown => None,
@@ -141,10 +141,10 @@ pub(crate) fn all_are_read_through(doors: &[SocketAddr]) {
 }
 
 /// Reads a whole feed through one node, retrying until that succeeds.
-pub(crate) fn shown(door: &SocketAddr, feed: &str) -> Vec<(u64, String)> {
-    let mut client = Client::new(*door);
+pub(crate) fn shown(addr: &SocketAddr, feed: &str) -> Vec<(u64, String)> {
+    let mut client = Client::new(*addr);
     until(
-        || format!("{door} does not show {feed}"),
+        || format!("{addr} does not return {feed}"),
         || match client.call(cmd("FEED.ALL").arg(feed)) {
             Outcome::Ok(entries) => Some(entries),
             Outcome::NotApplied | Outcome::Unknown => None,
@@ -174,9 +174,9 @@ struct Caller<'a> {
 }
 
 impl<'a> Caller<'a> {
-    fn new(number: u64, doors: &[SocketAddr], history: &'a History) -> Self {
-        let client = |door: &SocketAddr| Client::new(*door).answer_max(ANSWER_MAX);
-        let clients = doors.iter().map(client).collect();
+    fn new(number: u64, resp_addrs: &[SocketAddr], history: &'a History) -> Self {
+        let client = |addr: &SocketAddr| Client::new(*addr).reply_timeout(REPLY_TIMEOUT);
+        let clients = resp_addrs.iter().map(client).collect();
         Self { number, clients, at: 0, seed: number, posted: 1, history }
     }
 
@@ -185,9 +185,9 @@ impl<'a> Caller<'a> {
             if self.history.stop.load(Ordering::Relaxed) {
                 return;
             }
-            self.at = usize::try_from(self.draw(self.clients.len() as u64)).unwrap();
+            self.at = usize::try_from(self.random(self.clients.len() as u64)).unwrap();
             let value = format!("{}-{n}", self.number);
-            match self.draw(4) {
+            match self.random(4) {
                 0 | 1 => self.feed(&value),
                 2 => self.counter(),
                 _ => self.register(&value),
@@ -196,56 +196,56 @@ impl<'a> Caller<'a> {
         }
     }
 
-    fn draw(&mut self, below: u64) -> u64 {
+    fn random(&mut self, below: u64) -> u64 {
         self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.seed >> 33) % below
     }
 
     fn feed(&mut self, value: &str) {
         use feed::{Answer, Command};
-        let name = if self.draw(2) == 0 { WALL } else { FEED };
+        let name = if self.random(2) == 0 { WALL } else { FEED };
         let call = |command| |outcome| Call::Feed(Exchange { command, outcome });
-        match self.draw(8) {
+        match self.random(8) {
             0 => {
                 let command = Command::All { from: None, limit: Some(PAGE) };
-                let ask = cmd("FEED.ALL").arg(name).arg("LIMIT").arg(PAGE).to_owned();
+                let request = cmd("FEED.ALL").arg(name).arg("LIMIT").arg(PAGE).to_owned();
                 let answer = |entries: Vec<(u64, String)>| {
                     Answer::Entries(
                         entries.into_iter().map(|(eid, value)| (eid, value.into())).collect(),
                     )
                 };
-                self.call(name, &ask, answer, call(command));
+                self.call(name, &request, answer, call(command));
             }
             1 => {
-                let ask = cmd("FEED.LEN").arg(name).to_owned();
-                self.call(name, &ask, Answer::Number, call(Command::Len));
+                let request = cmd("FEED.LEN").arg(name).to_owned();
+                self.call(name, &request, Answer::Number, call(Command::Len));
             }
             2 if name == WALL => {
-                let eid = self.posted.saturating_sub(self.draw(PAGE)).max(1);
-                let ask = cmd("FEED.REMOVE").arg(name).arg(eid).to_owned();
+                let eid = self.posted.saturating_sub(self.random(PAGE)).max(1);
+                let request = cmd("FEED.REMOVE").arg(name).arg(eid).to_owned();
                 let answer = |removed: u64| Answer::Done(removed == 1);
-                self.call(name, &ask, answer, call(Command::Remove { eid }));
+                self.call(name, &request, answer, call(Command::Remove { eid }));
             }
             _ => {
-                let ask = cmd("FEED.ADD").arg(name).arg(value).to_owned();
+                let request = cmd("FEED.ADD").arg(name).arg(value).to_owned();
                 let mut posted = self.posted;
                 let answer = |eid| {
                     posted = eid;
                     Answer::Number(eid)
                 };
-                self.call(name, &ask, answer, call(Command::Add { value: value.into() }));
+                self.call(name, &request, answer, call(Command::Add { value: value.into() }));
                 self.posted = if name == WALL { posted } else { self.posted };
             }
         }
     }
 
     fn counter(&mut self) {
-        let name = COUNTERS[usize::from(self.draw(2) == 0)];
-        let ask = cmd("INCR").arg(name).to_owned();
+        let name = COUNTERS[usize::from(self.random(2) == 0)];
+        let request = cmd("INCR").arg(name).to_owned();
         let command = counter::Command::Add { by: 1 };
         self.call(
             name,
-            &ask,
+            &request,
             |sum: i64| sum,
             |outcome| Call::Counter(Exchange { command, outcome }),
         );
@@ -253,27 +253,27 @@ impl<'a> Caller<'a> {
 
     fn register(&mut self, value: &str) {
         use register::{Answer, Command, When};
-        let name = REGISTERS[usize::from(self.draw(2) == 0)];
+        let name = REGISTERS[usize::from(self.random(2) == 0)];
         let done = |answer: Option<String>| Answer::Done(answer.is_some());
         let set = |when| Command::Set { value: value.into(), when };
         let call = |command| |outcome| Call::Register(Exchange { command, outcome });
-        match self.draw(6) {
+        match self.random(6) {
             0 => {
-                let ask = cmd("SET").arg(name).arg(value).arg("NX").to_owned();
-                self.call(name, &ask, done, call(set(When::Absent)));
+                let request = cmd("SET").arg(name).arg(value).arg("NX").to_owned();
+                self.call(name, &request, done, call(set(When::Absent)));
             }
             1 => {
-                let ask = cmd("SET").arg(name).arg(value).to_owned();
-                self.call(name, &ask, done, call(set(When::Always)));
+                let request = cmd("SET").arg(name).arg(value).to_owned();
+                self.call(name, &request, done, call(set(When::Always)));
             }
             2 => {
-                let ask = cmd("DEL").arg(name).to_owned();
-                self.call(name, &ask, |n: u64| Answer::Done(n == 1), call(Command::Delete));
+                let request = cmd("DEL").arg(name).to_owned();
+                self.call(name, &request, |n: u64| Answer::Done(n == 1), call(Command::Delete));
             }
             _ => {
-                let ask = cmd("GET").arg(name).to_owned();
+                let request = cmd("GET").arg(name).to_owned();
                 let answer = |found: Option<String>| Answer::Value(found.map(Text::from));
-                self.call(name, &ask, answer, call(Command::Get));
+                self.call(name, &request, answer, call(Command::Get));
             }
         }
     }
@@ -282,14 +282,14 @@ impl<'a> Caller<'a> {
     fn call<T: FromRedisValue, A>(
         &mut self,
         entity: &str,
-        ask: &redis::Cmd,
+        request: &redis::Cmd,
         answer: impl FnOnce(T) -> A,
         note: impl FnOnce(Outcome<A>) -> Call,
     ) {
         let invoked = self.history.now();
-        let outcome = match self.clients[self.at].call(ask) {
+        let outcome = match self.clients[self.at].call(request) {
             Outcome::Ok(found) => {
-                self.history.answers.fetch_add(1, Ordering::Relaxed);
+                self.history.successes.fetch_add(1, Ordering::Relaxed);
                 Outcome::Ok(answer(found))
             }
             Outcome::NotApplied => Outcome::NotApplied,

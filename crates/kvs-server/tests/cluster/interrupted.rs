@@ -6,38 +6,38 @@ use kvs::Kvs;
 use serde_json::Value;
 
 use crate::client::Client;
-use crate::cluster::{Cluster, done};
-use crate::growing::{has_settled, nothing_is_lost};
+use crate::cluster::{Cluster, stdout_of};
 use crate::history::{History, shown};
 use crate::load::{Load, Written};
+use crate::membership::{assert_nothing_lost, wait_for_rebalance};
 use crate::until;
 
 /// Runs `kvs ring` and returns its output.
 #[track_caller]
 fn ring(cluster: &Cluster, words: &[&str]) -> String {
     let words = [&["ring"][..], words].concat();
-    done(cluster.command_line(&words).output().unwrap())
+    stdout_of(cluster.command_line(&words).output().unwrap())
 }
 
 #[test]
-fn a_node_is_removed_and_one_that_is_killed_leaves_after_a_change_of_mind() {
+fn removal_and_decommissioning_survive_a_cancel_and_crashes() {
     let mut cluster = Cluster::start(5, &["--buckets", "64"]);
-    let doors = cluster.doors();
-    let load = Load::start(2, &doors);
-    load.goes_on(200);
-    let history = History::of(&doors, |history| {
-        history.goes_on();
+    let resp_addrs = cluster.resp_addrs();
+    let load = Load::start(2, &resp_addrs);
+    load.wait_for_progress(200);
+    let history = History::of(&resp_addrs, |history| {
+        history.wait_for_progress();
         cluster[4].kill();
         drop(cluster.remove(4));
         // Retry, because the removal is refused while a remaining node has not confirmed that it has all data.
         let remove = || {
-            let ended = cluster.command_line(&["ring", "remove", "n4"]).output().unwrap();
-            let said = String::from_utf8_lossy(&ended.stdout);
-            said.contains("n4 was removed").then_some(())
+            let output = cluster.command_line(&["ring", "remove", "n4"]).output().unwrap();
+            let output = String::from_utf8_lossy(&output.stdout);
+            output.contains("n4 was removed").then_some(())
         };
         until(|| "n4 is not removed".to_owned(), remove);
-        has_settled(&cluster);
-        load.goes_on(100);
+        wait_for_rebalance(&cluster);
+        load.wait_for_progress(100);
 
         // Some buckets must move to a node that is down, so the rebalance can't finish until that node is back.
         cluster[2].kill();
@@ -53,26 +53,26 @@ fn a_node_is_removed_and_one_that_is_killed_leaves_after_a_change_of_mind() {
                 (members.len() == 4 && members.iter().all(stays)).then_some(())
             },
         );
-        load.goes_on(100);
+        load.wait_for_progress(100);
 
         assert!(ring(&cluster, &["leave", "n1"]).contains("n1 is leaving"));
         cluster[1].kill();
         cluster[1].start();
         cluster[2].start();
         let gone = cluster.remove(1);
-        has_settled(&cluster);
+        wait_for_rebalance(&cluster);
         drop(gone);
-        load.goes_on(100);
-        history.goes_on();
+        load.wait_for_progress(100);
+        history.wait_for_progress();
     });
-    nothing_is_lost(&mut cluster, load, &history);
+    assert_nothing_lost(&mut cluster, load, &history);
 }
 
 /// Returns the one node of four that is not a voter.
 fn learner(cluster: &Cluster) -> usize {
     let mut client = Client::new(cluster[0].addresses().resp);
     until(
-        || "three of four nodes don't get to vote".to_owned(),
+        || "there is not exactly one learner".to_owned(),
         || {
             let ring = client.ring().ok()?;
             let members = ring["members"].as_array()?.iter();
@@ -84,13 +84,13 @@ fn learner(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn a_node_that_is_killed_as_it_is_repaired_is_repaired_after_that() {
+fn an_interrupted_repair_resumes() {
     let mut cluster = Cluster::start(4, &["--buckets", "64"]);
-    let doors = cluster.doors();
-    let load = Load::start(2, &doors);
-    load.goes_on(200);
-    let history = History::of(&doors, |history| {
-        history.goes_on();
+    let resp_addrs = cluster.resp_addrs();
+    let load = Load::start(2, &resp_addrs);
+    load.wait_for_progress(200);
+    let history = History::of(&resp_addrs, |history| {
+        history.wait_for_progress();
         let wiped = learner(&cluster);
         // Buckets that these two nodes share have only one replica left, which is not enough for a repair.
         let away = if wiped == 1 { 2 } else { 1 };
@@ -115,10 +115,10 @@ fn a_node_that_is_killed_as_it_is_repaired_is_repaired_after_that() {
         cluster[wiped].start();
         cluster[away].start();
         cluster.wait_for_all();
-        load.goes_on(100);
-        history.goes_on();
+        load.wait_for_progress(100);
+        history.wait_for_progress();
     });
-    nothing_is_lost(&mut cluster, load, &history);
+    assert_nothing_lost(&mut cluster, load, &history);
 }
 
 /// More entries than a restore writes in one batch.
@@ -130,8 +130,8 @@ fn record(n: u64) -> (String, String) {
 }
 
 /// Starts a restore, and returns its process once it has restored `record` and is still running.
-fn loading(cluster: &Cluster, file: &str, record: &str) -> Child {
-    let mut client = Client::new(cluster.doors()[0]);
+fn start_restore(cluster: &Cluster, file: &str, record: &str) -> Child {
+    let mut client = Client::new(cluster.resp_addrs()[0]);
     let load = || {
         until(|| format!("{record} isn't deleted"), || client.delete(record).ok());
         let mut load = cluster.command_line(&["dump", "load", file]);
@@ -139,13 +139,13 @@ fn loading(cluster: &Cluster, file: &str, record: &str) -> Child {
         until(|| format!("{record} isn't loaded"), || client.get(record).ok().flatten());
         loader.try_wait().unwrap().is_none().then_some(loader)
     };
-    until(|| "each load is over at once".to_owned(), load)
+    until(|| "every restore finishes too quickly".to_owned(), load)
 }
 
 #[test]
-fn a_load_that_was_killed_is_mended_by_another_one() {
+fn an_interrupted_restore_can_be_repeated() {
     let mut cluster = Cluster::start(3, &["--buckets", "64"]);
-    let file = cluster.folder().join("all.zip").display().to_string();
+    let file = cluster.directory().join("all.zip").display().to_string();
     let posts: Vec<_> = (1..=POSTS).map(|n| n.to_string()).collect();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
@@ -160,24 +160,24 @@ fn a_load_that_was_killed_is_mended_by_another_one() {
     });
 
     let (first, last) = (record(0).0, record(RECORDS - 1).0);
-    let mut loader = loading(&cluster, &file, &first);
+    let mut loader = start_restore(&cluster, &file, &first);
     loader.kill().unwrap();
     loader.wait().unwrap();
     // The feed is restored after the records.
-    let mut loader = loading(&cluster, &file, &last);
+    let mut loader = start_restore(&cluster, &file, &last);
     cluster[1].kill();
     // The restore may fail over or give up; the next one must cope with either result.
     loader.wait().unwrap();
     cluster[1].start();
     cluster.wait_for_all();
-    done(cluster.command_line(&["dump", "load", &file]).output().unwrap());
+    stdout_of(cluster.command_line(&["dump", "load", &file]).output().unwrap());
 
-    Written::of((0..RECORDS).map(record)).is_read_through(&cluster.doors());
+    Written::of((0..RECORDS).map(record)).assert_readable_on(&cluster.resp_addrs());
     let mut newest_first: Vec<(u64, String)> = (1..).zip(posts).collect();
     newest_first.reverse();
-    for door in cluster.doors() {
-        let shown = shown(&door, "posts");
-        assert!(shown == newest_first, "{door} shows {} posts", shown.len());
+    for addr in cluster.resp_addrs() {
+        let shown = shown(&addr, "posts");
+        assert!(shown == newest_first, "{addr} shows {} posts", shown.len());
     }
-    cluster.is_unharmed();
+    cluster.assert_healthy();
 }

@@ -17,14 +17,15 @@ const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/librari
 fn programs_of_other_languages_run_unchanged() {
     let Some(libraries) = std::env::var_os("TEST_LIBRARIES") else {
         // The test harness would capture the output of `eprintln!`.
-        writeln!(io::stderr(), "SKIPPED {PROGRAMS}: `cargo xtask test` installs what it takes")
+        writeln!(io::stderr(), "SKIPPED {PROGRAMS}: `cargo xtask test` installs its dependencies")
             .unwrap();
         return;
     };
-    let folder = TempDir::new().unwrap();
-    let password = folder.path().join("password");
+    let directory = TempDir::new().unwrap();
+    let password = directory.path().join("password");
     fs::write(&password, "secret").unwrap();
-    let mut node = Node::new(folder.path(), "n", &["--password-file", password.to_str().unwrap()]);
+    let mut node =
+        Node::new(directory.path(), "n", &["--password-file", password.to_str().unwrap()]);
     node.start();
     let url = format!("redis://:secret@{}", node.addresses().resp);
 
@@ -32,7 +33,7 @@ fn programs_of_other_languages_run_unchanged() {
     let mut count = 0;
     for program in files {
         let Some(mut command) = command(&program, Path::new(&libraries)) else { continue };
-        let output = folder.path().join("output");
+        let output = directory.path().join("output");
         let file = File::create(&output).unwrap();
         command.env("REDIS_URL", &url).stdout(file.try_clone().unwrap()).stderr(file);
         let mut child = command.spawn().unwrap();

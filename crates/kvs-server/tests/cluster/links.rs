@@ -23,14 +23,14 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub(crate) struct Links(Arc<Shared>);
 
 struct Shared {
-    places: Vec<Place>,
+    endpoints: Vec<Endpoint>,
     /// The `(from, to)` pairs that are cut.
     cut: Mutex<BTreeSet<(usize, usize)>>,
     changed: Condvar,
 }
 
 /// The addresses of one node.
-struct Place {
+struct Endpoint {
     /// The node's listen address.
     own: SocketAddr,
     /// The node's advertised address.
@@ -41,12 +41,12 @@ struct Place {
 impl Links {
     /// Starts a relay for each node.
     pub(crate) fn new(nodes: usize) -> Self {
-        let (places, listeners): (Vec<_>, Vec<_>) = (0..nodes).map(|_| Place::new()).unzip();
+        let (endpoints, listeners): (Vec<_>, Vec<_>) = (0..nodes).map(|_| Endpoint::new()).unzip();
         let (cut, changed) = Default::default();
-        let shared = Arc::new(Shared { places, cut, changed });
+        let shared = Arc::new(Shared { endpoints, cut, changed });
         for (to, listener) in listeners.into_iter().enumerate() {
             let connections = shared.clone();
-            thread::spawn(move || connections.take_in(&listener, to));
+            thread::spawn(move || connections.accept(&listener, to));
             let datagrams = shared.clone();
             thread::spawn(move || datagrams.pass_datagrams(to));
         }
@@ -55,12 +55,12 @@ impl Links {
 
     /// Returns the address that the node must listen on.
     pub(crate) fn own(&self, node: usize) -> SocketAddr {
-        self.0.places[node].own
+        self.0.endpoints[node].own
     }
 
     /// Returns the address that the node must advertise.
     pub(crate) fn relay(&self, node: usize) -> SocketAddr {
-        self.0.places[node].relay
+        self.0.endpoints[node].relay
     }
 
     /// Blocks traffic from each node in `from` to each node in `to`.
@@ -70,7 +70,7 @@ impl Links {
     }
 
     /// Blocks traffic between two sets of nodes, in both directions.
-    pub(crate) fn part(&self, some: &[usize], others: &[usize]) {
+    pub(crate) fn partition(&self, some: &[usize], others: &[usize]) {
         self.cut(some, others);
         self.cut(others, some);
     }
@@ -82,7 +82,7 @@ impl Links {
     }
 }
 
-impl Place {
+impl Endpoint {
     fn new() -> (Self, TcpListener) {
         let listener = TcpListener::bind(own_address()).unwrap();
         let relay = listener.local_addr().unwrap();
@@ -93,9 +93,9 @@ impl Place {
     }
 
     /// Returns the relay address as it appears in a handshake: the IP octets, then the port as a postcard varint.
-    fn as_said(&self) -> Vec<u8> {
+    fn encoded(&self) -> Vec<u8> {
         let (SocketAddr::V4(relay), port) = (self.relay, self.relay.port()) else {
-            panic!("{} is not of IPv4", self.relay)
+            panic!("{} is not an IPv4 address", self.relay)
         };
         let low_bits = |shift: u16| (port >> shift) as u8 & 0x7f;
         let port = match port {
@@ -122,20 +122,21 @@ impl Shared {
         let mut buffer = vec![0; BUFFER_BYTES];
         loop {
             // An error here refers to an earlier datagram that was sent to a dead node.
-            let Ok((length, sender)) = self.places[to].datagrams.recv_from(&mut buffer) else {
+            let Ok((length, sender)) = self.endpoints[to].datagrams.recv_from(&mut buffer) else {
                 continue;
             };
-            let Some(from) = self.places.iter().position(|place| place.own == sender) else {
+            let Some(from) = self.endpoints.iter().position(|endpoint| endpoint.own == sender)
+            else {
                 continue;
             };
             if !self.is_cut(from, to) {
                 let datagram = &buffer[..length];
-                let _ = self.places[from].datagrams.send_to(datagram, self.places[to].own);
+                let _ = self.endpoints[from].datagrams.send_to(datagram, self.endpoints[to].own);
             }
         }
     }
 
-    fn take_in(self: Arc<Self>, listener: &TcpListener, to: usize) {
+    fn accept(self: Arc<Self>, listener: &TcpListener, to: usize) {
         for stream in listener.incoming().flatten() {
             let shared = self.clone();
             thread::spawn(move || {
@@ -146,31 +147,31 @@ impl Shared {
     }
 
     /// Forwards a connection to the node `to`, in both directions.
-    fn join(self: Arc<Self>, mut near: TcpStream, to: usize) -> std::io::Result<()> {
+    fn join(self: Arc<Self>, mut downstream: TcpStream, to: usize) -> std::io::Result<()> {
         let mut first = vec![0; BUFFER_BYTES];
         let mut length = 0;
         let from = loop {
-            match near.read(&mut first[length..])? {
+            match downstream.read(&mut first[length..])? {
                 0 => return Ok(()),
                 more => length += more,
             }
-            let said = &first[..length];
-            let is_from = |place: &Place| {
-                let address = place.as_said();
-                said.windows(address.len()).any(|part| part == address)
+            let received = &first[..length];
+            let is_from = |endpoint: &Endpoint| {
+                let address = endpoint.encoded();
+                received.windows(address.len()).any(|part| part == address)
             };
-            if let Some(from) = self.places.iter().position(is_from) {
+            if let Some(from) = self.endpoints.iter().position(is_from) {
                 break from;
             }
         };
         self.wait(from, to);
-        let far = TcpStream::connect(self.places[to].own)?;
-        near.set_nodelay(true)?;
-        far.set_nodelay(true)?;
-        (&far).write_all(&first[..length])?;
-        let (shared, back) = (self.clone(), (far.try_clone()?, near.try_clone()?));
+        let upstream = TcpStream::connect(self.endpoints[to].own)?;
+        downstream.set_nodelay(true)?;
+        upstream.set_nodelay(true)?;
+        (&upstream).write_all(&first[..length])?;
+        let (shared, back) = (self.clone(), (upstream.try_clone()?, downstream.try_clone()?));
         thread::spawn(move || shared.pass(back.0, back.1, to, from));
-        self.pass(near, far, from, to);
+        self.pass(downstream, upstream, from, to);
         Ok(())
     }
 

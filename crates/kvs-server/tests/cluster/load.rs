@@ -15,7 +15,7 @@ use crate::until;
 const KEYS: u64 = 150;
 
 /// The reply timeout. It is short, so that a paused node doesn't stall a writer.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The acceptable values of each key.
 #[derive(Default)]
@@ -51,14 +51,16 @@ pub(crate) struct Load {
 
 impl Load {
     /// Starts the writers, each on its own keys. A writer retries each write on random nodes until it is acknowledged.
-    pub(crate) fn start(writers: u64, doors: &[SocketAddr]) -> Self {
+    pub(crate) fn start(writers: u64, resp_addrs: &[SocketAddr]) -> Self {
         let stop = Arc::<AtomicBool>::default();
         let acknowledged = Arc::<AtomicU64>::default();
         let writers = (0..writers)
             .map(|writer| {
                 let (stop, acknowledged) = (stop.clone(), acknowledged.clone());
-                let mut clients: Vec<_> =
-                    doors.iter().map(|door| Client::new(*door).answer_max(ANSWER_MAX)).collect();
+                let mut clients: Vec<_> = resp_addrs
+                    .iter()
+                    .map(|addr| Client::new(*addr).reply_timeout(REPLY_TIMEOUT))
+                    .collect();
                 thread::spawn(move || write(writer, &mut clients, &stop, &acknowledged))
             })
             .collect();
@@ -67,14 +69,14 @@ impl Load {
 
     /// Waits for `more` acknowledged writes.
     #[track_caller]
-    pub(crate) fn goes_on(&self, more: u64) {
+    pub(crate) fn wait_for_progress(&self, more: u64) {
         let goal = self.acknowledged.load(Ordering::Relaxed) + more;
         let here = || self.acknowledged.load(Ordering::Relaxed);
         until(
-            || format!("{} writes are acknowledged, not {goal}", here()),
+            || format!("only {} of {goal} writes were acknowledged", here()),
             || {
                 let failed = self.writers.iter().any(JoinHandle::is_finished);
-                assert!(!failed, "a writer met what it should not");
+                assert!(!failed, "a writer panicked");
                 (here() >= goal).then_some(())
             },
         );
@@ -148,18 +150,18 @@ impl Written {
 
     /// Asserts that each of these nodes returns an acceptable value for every key.
     #[track_caller]
-    pub(crate) fn is_read_through(&self, doors: &[SocketAddr]) {
+    pub(crate) fn assert_readable_on(&self, resp_addrs: &[SocketAddr]) {
         assert!(!self.0.is_empty());
         thread::scope(|scope| {
-            for door in doors {
+            for addr in resp_addrs {
                 scope.spawn(move || {
-                    let mut client = Client::new(*door);
+                    let mut client = Client::new(*addr);
                     for (key, expected) in &self.0 {
                         let found = read(&mut client, key);
                         let last = &expected.acknowledged;
                         assert!(
                             expected.allows(&found),
-                            "{key} at {door}: {found:?}, not {last:?}"
+                            "{key} at {addr}: {found:?}, not {last:?}"
                         );
                     }
                 });

@@ -5,7 +5,7 @@
 //! and verifies them afterwards, [`history`] records entity operations and checks that they are linearizable, and
 //! [`links`] injects network partitions. Every other module is a group of tests.
 //!
-//! No test depends on the machine's speed: each polls for its conditions, for up to [`PATIENCE`].
+//! No test depends on the machine's speed: each polls for its conditions, for up to [`TIMEOUT`].
 
 #![allow(clippy::disallowed_methods, reason = "real processes live in real time")]
 #![allow(
@@ -15,58 +15,58 @@
     reason = "a test that meets something unexpected fails"
 )]
 
-mod archives;
 mod audit;
+mod authentication;
+mod backup;
 mod certificates;
 mod client;
 mod cluster;
 mod console;
-mod crowd;
-mod cuts;
-mod damaged;
+mod contention;
+mod corruption;
 mod demo;
 mod disk_full;
 mod entities;
 mod failures;
 mod football;
-mod growing;
 mod history;
-mod hostile;
-mod idle;
 mod interrupted;
+mod join_errors;
 mod libraries;
 mod links;
 mod load;
+mod malformed_input;
+mod membership;
 mod node;
-mod refused;
+mod open_files;
+mod partitions;
 mod rejoin;
 #[cfg(feature = "search")]
 mod search;
-mod secured;
-mod starting;
+mod startup;
 mod tables;
 mod transactions;
-mod upgrading;
+mod upgrade;
 mod voters_lost;
-mod watching;
+mod watch;
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Maximum time to wait for a condition.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// The polling interval.
 const PERIOD: Duration = Duration::from_millis(50);
 
 /// Polls until `poll` returns a value. Panics with the message from `problem` on timeout.
 #[track_caller]
-fn until<T>(problem: impl Fn() -> String, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + PATIENCE;
+fn until<T>(problem: impl Fn() -> String, mut poll: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
-        assert!(Instant::now() < end, "{}", problem());
+        assert!(Instant::now() < deadline, "{}", problem());
         sleep(PERIOD);
     }
 }

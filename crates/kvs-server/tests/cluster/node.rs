@@ -42,16 +42,16 @@ impl Node {
     /// Creates a stopped node with its data and log in `directory`.
     ///
     /// Each node has its own IP address, so that no other process takes its ports while it is down.
-    pub(crate) fn new(folder: &Path, name: &str, flags: &[&str]) -> Self {
+    pub(crate) fn new(directory: &Path, name: &str, flags: &[&str]) -> Self {
         let own = own_address();
         let addresses = Addresses { rpc: own, resp: own, http: own };
         Self {
             name: name.to_owned(),
             program: env!("CARGO_BIN_EXE_kvs").into(),
-            data: folder.join(name),
+            data: directory.join(name),
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
             open_files: None,
-            log: folder.join(format!("{name}.log")),
+            log: directory.join(format!("{name}.log")),
             addresses,
             child: None,
             first_line: None,
@@ -96,15 +96,15 @@ impl Node {
 
     /// Waits until the node prints its addresses, which it does once it serves.
     #[track_caller]
-    pub(crate) fn served(&mut self) -> &Addresses {
-        let line = self.first_line.take().expect("started, and not yet waited for");
+    pub(crate) fn wait_until_serving(&mut self) -> &Addresses {
+        let line = self.first_line.take().expect("the node was just spawned");
         let name = self.name.clone();
         let line = until(
             || format!("{name} does not serve"),
             || match line.try_recv() {
                 Ok(line) => Some(line),
                 Err(TryRecvError::Empty) => None,
-                Err(TryRecvError::Disconnected) => panic!("{name} ended:\n{}", self.log()),
+                Err(TryRecvError::Disconnected) => panic!("{name} exited:\n{}", self.log()),
             },
         );
         self.addresses = serde_json::from_str(&line).unwrap();
@@ -114,7 +114,7 @@ impl Node {
     #[track_caller]
     pub(crate) fn start(&mut self) {
         self.spawn();
-        self.served();
+        self.wait_until_serving();
     }
 
     pub(crate) fn addresses(&self) -> &Addresses {
@@ -127,7 +127,7 @@ impl Node {
     }
 
     /// Sets the address that the node advertises to its peers.
-    pub(crate) fn reached_at(&mut self, relay: SocketAddr) {
+    pub(crate) fn advertise(&mut self, relay: SocketAddr) {
         self.flags.extend(["--advertise-addr".to_owned(), relay.to_string()]);
     }
 
@@ -138,7 +138,7 @@ impl Node {
 
     /// Kills the process with SIGKILL.
     pub(crate) fn kill(&mut self) {
-        let mut child = self.child.take().expect("it runs");
+        let mut child = self.child.take().expect("the node is running");
         child.kill().unwrap();
         child.wait().unwrap();
     }
@@ -156,26 +156,26 @@ impl Node {
     /// Sends SIGTERM, and returns the exit code.
     pub(crate) fn terminate(&mut self) -> Option<i32> {
         self.signal("-TERM");
-        self.ended().code()
+        self.wait_for_exit().code()
     }
 
     /// Waits for the process to exit.
     #[track_caller]
-    pub(crate) fn ended(&mut self) -> ExitStatus {
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
         let name = self.name.clone();
-        until(|| format!("{name} does not end"), || self.try_ended())
+        until(|| format!("{name} does not exit"), || self.exit_status())
     }
 
     /// Returns the exit status if the process has exited.
-    pub(crate) fn try_ended(&mut self) -> Option<ExitStatus> {
-        let ended = self.child.as_mut().expect("it was started").try_wait().unwrap();
-        if ended.is_some() {
+    pub(crate) fn exit_status(&mut self) -> Option<ExitStatus> {
+        let status = self.child.as_mut().expect("the node was started").try_wait().unwrap();
+        if status.is_some() {
             self.child = None;
         }
-        ended
+        status
     }
 
-    pub(crate) fn runs(&mut self) -> bool {
+    pub(crate) fn is_running(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| child.try_wait().unwrap().is_none())
     }
 
@@ -206,14 +206,14 @@ impl Node {
     /// Returns the resident set size in MiB.
     #[cfg(target_os = "linux")]
     pub(crate) fn memory_mib(&self) -> u64 {
-        let id = self.child.as_ref().expect("it runs").id();
+        let id = self.child.as_ref().expect("the node is running").id();
         let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
     }
 
     fn signal(&self, signal: &str) {
-        let id = self.child.as_ref().expect("it runs").id().to_string();
+        let id = self.child.as_ref().expect("the node is running").id().to_string();
         assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
     }
 }

@@ -7,21 +7,21 @@ use std::thread;
 use redis::{Client as Redis, Connection, FromRedisValue, Value, cmd};
 use serde_json::json;
 
-use crate::cluster::{Cluster, done};
+use crate::cluster::{Cluster, stdout_of};
 use crate::until;
 
 /// Connects to every node except `dead`.
-fn doors(cluster: &Cluster, dead: Option<usize>) -> Vec<Connection> {
-    let doors = (0..).zip(cluster.doors()).filter(|(n, _)| Some(*n) != dead);
-    let open = |door| Redis::open(format!("redis://{door}")).unwrap().get_connection().unwrap();
-    doors.map(|(_, door)| open(door)).collect()
+fn connect_all(cluster: &Cluster, dead: Option<usize>) -> Vec<Connection> {
+    let resp_addrs = (0..).zip(cluster.resp_addrs()).filter(|(n, _)| Some(*n) != dead);
+    let open = |addr| Redis::open(format!("redis://{addr}")).unwrap().get_connection().unwrap();
+    resp_addrs.map(|(_, addr)| open(addr)).collect()
 }
 
 /// Returns the number of matches that a node reports.
-fn found(door: &mut Connection, query: &str) -> Option<u64> {
-    let answer = cmd("SEARCH.QUERY").arg("notes").arg(query).arg("LIMIT").arg(0).query(door);
-    let answer: Vec<Value> = answer.ok()?;
-    u64::from_redis_value_ref(&answer[1]).ok()
+fn found(connection: &mut Connection, query: &str) -> Option<u64> {
+    let reply = cmd("SEARCH.QUERY").arg("notes").arg(query).arg("LIMIT").arg(0).query(connection);
+    let reply: Vec<Value> = reply.ok()?;
+    u64::from_redis_value_ref(&reply[1]).ok()
 }
 
 #[test]
@@ -29,62 +29,71 @@ fn an_index_outlives_the_node_that_writes_it() {
     let mut cluster = Cluster::start(3, &[]);
     let mut create = cmd("SEARCH.CREATE");
     create.arg("notes").arg("TEXT").arg("text").arg("INTEGER").arg("number");
-    let mut door = doors(&cluster, None).swap_remove(0);
-    until(|| "no index is made".to_owned(), || create.query::<String>(&mut door).ok());
+    let mut connection = connect_all(&cluster, None).swap_remove(0);
+    until(
+        || "the index can't be created".to_owned(),
+        || create.query::<String>(&mut connection).ok(),
+    );
 
     // Several clients per node, whose writes share the commits of one index writer.
-    let put = |door: &mut Connection, number: usize| -> Option<()> {
+    let put = |connection: &mut Connection, number: usize| -> Option<()> {
         let note = json!({ "text": format!("note number{number}"), "number": number }).to_string();
         let key = number.to_string();
-        cmd("SEARCH.PUT").arg("notes").arg(key).arg(note).query::<u64>(door).ok().map(drop)
+        cmd("SEARCH.PUT").arg("notes").arg(key).arg(note).query::<u64>(connection).ok().map(drop)
     };
     let clients = (0..12).map(|client| {
-        let mut door = doors(&cluster, None).swap_remove(client % 3);
+        let mut connection = connect_all(&cluster, None).swap_remove(client % 3);
         thread::spawn(move || {
             for n in 0..3 {
-                until(|| "a note isn't taken".to_owned(), || put(&mut door, 3 * client + n));
+                until(
+                    || "a note can't be written".to_owned(),
+                    || put(&mut connection, 3 * client + n),
+                );
             }
         })
     });
     clients.collect::<Vec<_>>().into_iter().for_each(|client| client.join().unwrap());
-    for door in &mut doors(&cluster, None) {
+    for connection in &mut connect_all(&cluster, None) {
         until(
             || "not all notes are found".to_owned(),
-            || (found(door, "note") == Some(36)).then_some(()),
+            || (found(connection, "note") == Some(36)).then_some(()),
         );
     }
 
     // Kill every node in sequence, which includes the index writer.
     let mut all = 36;
-    for dying in 0..3 {
-        cluster[dying].kill();
-        for mut door in doors(&cluster, Some(dying)) {
+    for victim in 0..3 {
+        cluster[victim].kill();
+        for mut connection in connect_all(&cluster, Some(victim)) {
             all += 1;
-            until(|| "no note is taken after a death".to_owned(), || put(&mut door, all));
+            until(
+                || "a note can't be written after a node was killed".to_owned(),
+                || put(&mut connection, all),
+            );
             until(
                 || format!("not all {all} notes are found"),
-                || (found(&mut door, "note") == Some(all as u64)).then_some(()),
+                || (found(&mut connection, "note") == Some(all as u64)).then_some(()),
             );
         }
-        cluster[dying].start();
+        cluster[victim].start();
         cluster.wait_for_all();
     }
     let verified: Vec<Value> =
-        cmd("SEARCH.VERIFY").arg("notes").query(&mut doors(&cluster, None)[1]).unwrap();
+        cmd("SEARCH.VERIFY").arg("notes").query(&mut connect_all(&cluster, None)[1]).unwrap();
     assert_eq!(u64::from_redis_value_ref(&verified[1]).unwrap(), 42);
 }
 
 #[test]
 fn every_node_finds_the_matches_of_the_demo() {
     let cluster = Cluster::start(3, &[]);
-    done(cluster.command_line(&["demo", "--json"]).output().unwrap());
+    stdout_of(cluster.command_line(&["demo", "--json"]).output().unwrap());
     let answers: BTreeSet<String> = cluster
-        .doors()
+        .resp_addrs()
         .iter()
-        .map(|door| {
+        .map(|addr| {
             let mut search = Command::new(env!("CARGO_BIN_EXE_kvs"));
             search.args(["search", "matches", "salzburg AND home_score:[5 TO *]", "--limit", "20"]);
-            done(search.args(["--connect", &door.to_string()]).output().unwrap())
+            stdout_of(search.args(["--connect", &addr.to_string()]).output().unwrap())
         })
         .collect();
     assert_eq!(answers.len(), 1, "{answers:?}");
@@ -92,11 +101,11 @@ fn every_node_finds_the_matches_of_the_demo() {
 }
 
 /// Returns the keys of the hashes that match `query` on one node.
-fn hashes(door: &mut Connection, query: &str) -> Option<BTreeSet<String>> {
+fn hashes(connection: &mut Connection, query: &str) -> Option<BTreeSet<String>> {
     let mut search = cmd("FT.SEARCH");
     search.arg("hashes").arg(query).arg("NOCONTENT").arg("LIMIT").arg(0).arg(1_000);
-    let answer: Vec<Value> = search.query(door).ok()?;
-    answer.get(1..)?.iter().map(|it| String::from_redis_value_ref(it).ok()).collect()
+    let reply: Vec<Value> = search.query(connection).ok()?;
+    reply.get(1..)?.iter().map(|it| String::from_redis_value_ref(it).ok()).collect()
 }
 
 #[test]
@@ -104,50 +113,51 @@ fn every_node_finds_the_hashes_that_were_acknowledged() {
     let mut cluster = Cluster::start(3, &["--buckets", "64"]);
     let mut create = cmd("FT.CREATE");
     create.arg("hashes").arg("PREFIX").arg(1).arg("h:").arg("SCHEMA").arg("n").arg("NUMERIC");
-    let mut door = doors(&cluster, None).swap_remove(0);
-    let created = |door: &mut Connection| match create.query::<String>(door) {
+    let mut connection = connect_all(&cluster, None).swap_remove(0);
+    let created = |connection: &mut Connection| match create.query::<String>(connection) {
         Ok(_) => Some(()),
         Err(error) => error.to_string().contains("already exists").then_some(()),
     };
-    until(|| "no index is made".to_owned(), || created(&mut door));
+    until(|| "the index can't be created".to_owned(), || created(&mut connection));
 
     // Kill each node in sequence, and write while it is down.
     let mut expected = BTreeSet::new();
-    for dying in 0..3 {
-        cluster[dying].kill();
-        for (client, mut door) in doors(&cluster, Some(dying)).into_iter().enumerate() {
+    for victim in 0..3 {
+        cluster[victim].kill();
+        for (client, mut connection) in connect_all(&cluster, Some(victim)).into_iter().enumerate()
+        {
             for n in 0..40 {
-                let name = format!("h:{dying}-{client}-{n}");
-                let set = |door: &mut Connection| {
-                    cmd("HSET").arg(&name).arg("n").arg(n).query::<u64>(door).ok()
+                let name = format!("h:{victim}-{client}-{n}");
+                let set = |connection: &mut Connection| {
+                    cmd("HSET").arg(&name).arg("n").arg(n).query::<u64>(connection).ok()
                 };
-                until(|| "a hash isn't taken".to_owned(), || set(&mut door));
+                until(|| "a hash can't be written".to_owned(), || set(&mut connection));
                 expected.insert(name);
             }
         }
-        for door in &mut doors(&cluster, Some(dying)) {
+        for connection in &mut connect_all(&cluster, Some(victim)) {
             until(
                 || format!("not all {} hashes are found", expected.len()),
-                || (hashes(door, "*")? == expected).then_some(()),
+                || (hashes(connection, "*")? == expected).then_some(()),
             );
         }
-        cluster[dying].start();
+        cluster[victim].start();
         cluster.wait_for_all();
     }
     // Deleted hashes disappear from the index.
-    let mut door = doors(&cluster, None).swap_remove(1);
+    let mut connection = connect_all(&cluster, None).swap_remove(1);
     expected.retain(|name| {
         let is_removed = name.ends_with('7');
         if is_removed {
-            let removed = || cmd("DEL").arg(name).query::<u64>(&mut door).ok();
+            let removed = || cmd("DEL").arg(name).query::<u64>(&mut connection).ok();
             until(|| "a hash isn't removed".to_owned(), removed);
         }
         !is_removed
     });
-    for door in &mut doors(&cluster, None) {
+    for connection in &mut connect_all(&cluster, None) {
         until(
-            || "hashes are found that are gone".to_owned(),
-            || (hashes(door, "@n:[0 100]")? == expected).then_some(()),
+            || "deleted hashes are still found".to_owned(),
+            || (hashes(connection, "@n:[0 100]")? == expected).then_some(()),
         );
     }
 }

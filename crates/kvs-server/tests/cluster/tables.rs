@@ -14,9 +14,9 @@ fn run(cluster: &Cluster, words: &[&str], input: &str) -> Output {
     let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
     child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    let ended = child.wait_with_output().unwrap();
-    assert!(ended.status.success(), "{words:?}: {}", String::from_utf8_lossy(&ended.stderr));
-    ended
+    let output = child.wait_with_output().unwrap();
+    assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+    output
 }
 
 /// Builds records with these keys, whose other fields all equal `n`.
@@ -25,7 +25,7 @@ fn records(keys: impl Iterator<Item = u64>, n: usize) -> String {
 }
 
 #[test]
-fn an_index_is_what_the_records_say_whoever_dies() {
+fn indexes_match_the_records_whichever_process_dies() {
     let mut cluster = Cluster::start(5, &[]);
     run(&cluster, &["table", "create", "t", "--key", "id"], "");
     run(&cluster, &["table", "put", "t", "-"], &records(0..RECORDS, 9));

@@ -8,23 +8,25 @@ use redis::{Client as Redis, Connection, FromRedisValue, Pipeline, Value, cmd, p
 use crate::cluster::Cluster;
 
 /// Executes a transaction, with retries: a node that has just started may not be connected to its peers yet.
-fn execute<T: FromRedisValue>(step: &Pipeline, door: &mut Connection) -> T {
+fn execute<T: FromRedisValue>(step: &Pipeline, connection: &mut Connection) -> T {
     for _ in 0..600 {
-        match step.query(door) {
+        match step.query(connection) {
             Ok(done) => return done,
             Err(_refused) => sleep(Duration::from_millis(50)),
         }
     }
-    step.query(door).unwrap()
+    step.query(connection).unwrap()
 }
 
 #[test]
-fn every_node_takes_transactions_on_all_keys() {
+fn every_node_accepts_transactions_on_any_keys() {
     let cluster = Cluster::start(3, &["--buckets", "1"]);
-    let mut doors: Vec<Connection> = cluster
-        .doors()
+    let mut connections: Vec<Connection> = cluster
+        .resp_addrs()
         .iter()
-        .map(|door| Redis::open(format!("redis://{door}")).unwrap().get_connection().unwrap())
+        .map(|connection| {
+            Redis::open(format!("redis://{connection}")).unwrap().get_connection().unwrap()
+        })
         .collect();
     for n in 0..6_usize {
         let (number, name) = (n as u64 + 1, format!("name {n}"));
@@ -32,33 +34,34 @@ fn every_node_takes_transactions_on_all_keys() {
         step.atomic().cmd("INCR").arg("goals").cmd("FEED.ADD").arg("match").arg("goal");
         step.cmd("LEADERBOARD.ADD").arg("table").arg("ann").arg(1);
         step.cmd("SET").arg(&name).arg("here").cmd("GET").arg(&name);
-        let done: (u64, u64, String, String, String) = execute(&step, &mut doors[n % 3]);
+        let done: (u64, u64, String, String, String) = execute(&step, &mut connections[n % 3]);
         assert_eq!(done, (number, number, number.to_string(), "OK".into(), "here".into()));
         let renamed: String =
-            cmd("RENAME").arg(&name).arg("renamed").query(&mut doors[(n + 1) % 3]).unwrap();
+            cmd("RENAME").arg(&name).arg("renamed").query(&mut connections[(n + 1) % 3]).unwrap();
         assert_eq!(renamed, "OK");
     }
 
     // One client watches a key, and another changes it through a different node.
     for n in 0..3 {
         for is_changed in [false, true] {
-            let _: () = cmd("WATCH").arg("goals").query(&mut doors[n]).unwrap();
+            let _: () = cmd("WATCH").arg("goals").query(&mut connections[n]).unwrap();
             if is_changed {
-                let _: u64 = cmd("INCR").arg("goals").query(&mut doors[(n + 1) % 3]).unwrap();
+                let _: u64 = cmd("INCR").arg("goals").query(&mut connections[(n + 1) % 3]).unwrap();
             }
             let mut step = pipe();
             step.atomic().cmd("GET").arg("goals");
-            let done: Option<Vec<Value>> = step.query(&mut doors[n]).unwrap();
+            let done: Option<Vec<Value>> = step.query(&mut connections[n]).unwrap();
             assert_eq!(done.is_none(), is_changed);
         }
     }
 }
 
 #[test]
-fn several_nodes_refuse_keys_of_several_groups() {
+fn a_cluster_rejects_keys_with_different_hash_tags() {
     let cluster = Cluster::start(3, &[]);
-    let door = &cluster.doors()[0];
-    let mut door = Redis::open(format!("redis://{door}")).unwrap().get_connection().unwrap();
+    let connection = &cluster.resp_addrs()[0];
+    let mut connection =
+        Redis::open(format!("redis://{connection}")).unwrap().get_connection().unwrap();
     let set = |key: fn(u64) -> String| {
         let mut set = cmd("MSETNX");
         for n in 0..10 {
@@ -68,7 +71,7 @@ fn several_nodes_refuse_keys_of_several_groups() {
     };
     let mut step = pipe();
     step.add_command(set(|n| format!("{{match}}{n}")));
-    assert_eq!(execute::<(u64,)>(&step, &mut door), (1,));
-    let refused = set(|n| format!("match {n}")).query::<u64>(&mut door).unwrap_err();
+    assert_eq!(execute::<(u64,)>(&step, &mut connection), (1,));
+    let refused = set(|n| format!("match {n}")).query::<u64>(&mut connection).unwrap_err();
     assert_eq!(refused.code(), Some("CROSSSLOT"), "{refused}");
 }

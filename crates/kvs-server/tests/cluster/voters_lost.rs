@@ -18,22 +18,22 @@ fn recover(node: &Node, flags: &[&str]) -> Output {
 }
 
 #[test]
-fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
+fn the_survivor_recovers_and_accepts_new_voters() {
     let mut cluster = Cluster::start(3, &[]);
-    let load = Load::start(2, &cluster.doors());
-    load.goes_on(100);
+    let load = Load::start(2, &cluster.resp_addrs());
+    load.wait_for_progress(100);
     let written = load.stop();
     // Make sure that all three nodes have the data, because this test is not about data loss.
-    written.is_read_through(&cluster.doors());
+    written.assert_readable_on(&cluster.resp_addrs());
     let version = |node: &Node| {
         let ring = Client::new(node.addresses().resp).ring().ok()?;
         ring["layout_version"].as_u64()
     };
     let before = version(&cluster[2]).unwrap();
-    let sure = ["--majority-is-lost-for-good"];
+    let confirmation = ["--majority-is-lost-for-good"];
 
     // Recovery is refused while the node runs.
-    let refused = recover(&cluster[2], &sure);
+    let refused = recover(&cluster[2], &confirmation);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     for n in [0, 1, 2] {
         cluster[n].kill();
@@ -48,16 +48,19 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
         cluster[n].flags.retain(|flag| flag != "--join" && *flag != joins[0].to_string());
         cluster[n].flags.extend(join);
     }
-    let asked = recover(&cluster[2], &[]);
-    let said = String::from_utf8_lossy(&asked.stderr).into_owned();
-    assert_eq!(asked.status.code(), Some(1), "{said}");
-    assert!(said.contains("Nothing was changed") && said.contains("permanently lost"), "{said}");
-    let done = recover(&cluster[2], &sure);
-    let said = String::from_utf8_lossy(&done.stdout).into_owned();
+    let unconfirmed = recover(&cluster[2], &[]);
+    let output = String::from_utf8_lossy(&unconfirmed.stderr).into_owned();
+    assert_eq!(unconfirmed.status.code(), Some(1), "{output}");
+    assert!(
+        output.contains("Nothing was changed") && output.contains("permanently lost"),
+        "{output}"
+    );
+    let done = recover(&cluster[2], &confirmation);
+    let output = String::from_utf8_lossy(&done.stdout).into_owned();
     assert_eq!(done.status.code(), Some(0), "{done:?}");
     assert!(
-        said.contains("only voter") && said.contains("Never restart the lost voters"),
-        "{said}"
+        output.contains("only voter") && output.contains("Never restart the lost voters"),
+        "{output}"
     );
 
     cluster[2].start();
@@ -65,7 +68,7 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
         cluster[n].spawn();
     }
     for n in [0, 1] {
-        cluster[n].served();
+        cluster[n].wait_until_serving();
     }
     cluster.wait_for_all();
     until(
@@ -73,32 +76,32 @@ fn the_one_that_is_left_goes_on_and_takes_new_ones_in() {
         || (version(&cluster[2])? >= before + 2).then_some(()),
     );
     until(
-        || "not all vote again".to_owned(),
+        || "not all nodes are voters again".to_owned(),
         || {
             let ring = Client::new(cluster[0].addresses().resp).ring().ok()?;
             let members = ring["members"].as_array()?;
             members.iter().all(|member| member["role"] != "learner").then_some(())
         },
     );
-    written.is_read_through(&cluster.doors());
-    cluster.is_unharmed();
+    written.assert_readable_on(&cluster.resp_addrs());
+    cluster.assert_healthy();
     // The rejoined nodes are voters, so the cluster now tolerates losing the survivor.
-    let load = Load::start(1, &cluster.doors()[..2]);
+    let load = Load::start(1, &cluster.resp_addrs()[..2]);
     cluster[2].kill();
     cluster.wait_for(&[0, 1]);
-    load.goes_on(50);
+    load.wait_for_progress(50);
     let later = load.stop();
-    later.is_read_through(&cluster.doors()[..2]);
+    later.assert_readable_on(&cluster.resp_addrs()[..2]);
 }
 
 #[test]
-fn only_a_node_has_voters() {
-    let folder = tempfile::TempDir::new().unwrap();
-    let node = Node::new(folder.path(), "nobody", &[]);
+fn recover_voters_requires_the_data_directory_of_a_node() {
+    let directory = tempfile::TempDir::new().unwrap();
+    let node = Node::new(directory.path(), "nobody", &[]);
     let refused = recover(&node, &["--majority-is-lost-for-good"]);
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert_eq!(refused.status.code(), Some(1), "{said}");
-    assert!(said.contains("doesn't belong to a cluster member"), "{said}");
+    let output = String::from_utf8_lossy(&refused.stderr).into_owned();
+    assert_eq!(refused.status.code(), Some(1), "{output}");
+    assert!(output.contains("doesn't belong to a cluster member"), "{output}");
     assert!(!node.data.exists());
     let refused = recover(&node, &["--connect", "127.0.0.1:1"]);
     assert_eq!(refused.status.code(), Some(2), "{refused:?}");

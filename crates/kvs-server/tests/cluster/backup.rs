@@ -10,18 +10,18 @@ use kvs::{Kvs, Raw};
 use redis::{Client as Redis, Cmd, Connection, cmd, pipe};
 
 use crate::client::Client;
-use crate::cluster::{Cluster, done};
+use crate::cluster::{Cluster, stdout_of};
 use crate::until;
 
 #[track_caller]
 fn at(cluster: &Cluster, words: &[&str]) -> String {
-    done(cluster.command_line(words).output().unwrap())
+    stdout_of(cluster.command_line(words).output().unwrap())
 }
 
 #[test]
-fn a_backup_goes_from_three_nodes_to_five_and_into_a_folder() {
+fn a_backup_restores_to_a_larger_cluster_and_to_an_embedded_store() {
     let cluster = Cluster::start(3, &[]);
-    let file = cluster.folder().join("all.zip");
+    let file = cluster.directory().join("all.zip");
     let file = file.to_str().unwrap();
     at(&cluster, &["put", "greeting", "hello"]);
     for n in 0..50 {
@@ -33,10 +33,10 @@ fn a_backup_goes_from_three_nodes_to_five_and_into_a_folder() {
 
     let larger = Cluster::start(5, &[]);
     at(&larger, &["dump", "load", file]);
-    let folder = larger.folder().join("embedded");
+    let directory = larger.directory().join("embedded");
     let embedded = |words: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-        done(command.args(words).arg("--data-dir").arg(&folder).output().unwrap())
+        stdout_of(command.args(words).arg("--data-dir").arg(&directory).output().unwrap())
     };
     embedded(&["dump", "load", file]);
     let all: [&[&str]; 5] = [
@@ -61,15 +61,15 @@ fn a_backup_goes_from_three_nodes_to_five_and_into_a_folder() {
 
 /// Writes an increasing number to four keys in a fixed order. Each iteration also transfers an amount between two
 /// accounts.
-fn write_in_turn(door: SocketAddr, writer: usize, written: &AtomicU64, is_over: &AtomicBool) {
-    let mut client = Client::new(door);
-    let bank = || Redis::open(format!("redis://{door}")).and_then(|it| it.get_connection());
+fn write_in_order(addr: SocketAddr, writer: usize, written: &AtomicU64, stop: &AtomicBool) {
+    let mut client = Client::new(addr);
+    let bank = || Redis::open(format!("redis://{addr}")).and_then(|it| it.get_connection());
     let mut bank: Connection = until(|| "no connection".to_owned(), || bank().ok());
     let mut transfer = pipe();
     transfer.atomic().cmd("HINCRBY").arg("{bank}from").arg("sum").arg(-7);
     transfer.cmd("HINCRBY").arg("{bank}to").arg("sum").arg(7);
     for number in 1.. {
-        if is_over.load(Ordering::Relaxed) {
+        if stop.load(Ordering::Relaxed) {
             return;
         }
         // The transfer is atomic, so its outcome doesn't matter.
@@ -82,7 +82,7 @@ fn write_in_turn(door: SocketAddr, writer: usize, written: &AtomicU64, is_over: 
         ];
         for step in &steps {
             while !matches!(client.call::<redis::Value>(step), kvs_check::history::Outcome::Ok(_)) {
-                if is_over.load(Ordering::Relaxed) {
+                if stop.load(Ordering::Relaxed) {
                     return;
                 }
                 sleep(Duration::from_millis(5));
@@ -108,29 +108,30 @@ async fn numbers(kvs: &Kvs, writer: usize) -> [i64; 4] {
 }
 
 #[test]
-fn all_is_saved_as_of_one_moment_while_clients_write() {
+fn a_backup_is_point_in_time_while_clients_write() {
     let cluster = Cluster::start(3, &[]);
-    let doors = cluster.doors();
-    let (written, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
-    let files: Vec<_> =
-        (0..3).map(|n| cluster.folder().join(format!("{n}.zip")).display().to_string()).collect();
+    let resp_addrs = cluster.resp_addrs();
+    let (written, stop) = (AtomicU64::new(0), AtomicBool::new(false));
+    let files: Vec<_> = (0..3)
+        .map(|n| cluster.directory().join(format!("{n}.zip")).display().to_string())
+        .collect();
     scope(|scope| {
-        for (writer, door) in doors.iter().copied().enumerate() {
-            let (written, is_over) = (&written, &is_over);
-            scope.spawn(move || write_in_turn(door, writer, written, is_over));
+        for (writer, addr) in resp_addrs.iter().copied().enumerate() {
+            let (written, stop) = (&written, &stop);
+            scope.spawn(move || write_in_order(addr, writer, written, stop));
         }
         for file in &files {
             let before = written.load(Ordering::Relaxed);
             let writes = || (written.load(Ordering::Relaxed) > before + 5).then_some(());
-            until(|| "nobody writes".to_owned(), writes);
+            until(|| "the writers make no progress".to_owned(), writes);
             // With snapshots, an online backup is point-in-time too.
             let online = file.ends_with("1.zip").then_some("--online");
             let words: Vec<&str> = ["dump", "save", file].into_iter().chain(online).collect();
             let saved = cluster.command_line(&words).output().unwrap();
-            is_over.store(!saved.status.success(), Ordering::Relaxed);
-            done(saved);
+            stop.store(!saved.status.success(), Ordering::Relaxed);
+            stdout_of(saved);
         }
-        is_over.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
     });
     assert!((0..3).any(|n| cluster[n].log().contains("took a snapshot")));
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -138,10 +139,10 @@ fn all_is_saved_as_of_one_moment_while_clients_write() {
         for file in &files {
             let kvs = Kvs::memory();
             kvs.load(file, |_| {}).await.unwrap();
-            for writer in 0..doors.len() {
+            for writer in 0..resp_addrs.len() {
                 let found = numbers(&kvs, writer).await;
-                let is_in_turn = found.is_sorted_by(|a, b| a >= b) && found[0] <= found[3] + 1;
-                assert!(is_in_turn && found[0] > 0, "{found:?}");
+                let is_in_order = found.is_sorted_by(|a, b| a >= b) && found[0] <= found[3] + 1;
+                assert!(is_in_order && found[0] > 0, "{found:?}");
             }
             let sum = async |name: &str| {
                 let Raw(sum) = kvs.hash::<Raw>(name).get("sum").await.unwrap().unwrap();
@@ -154,8 +155,8 @@ fn all_is_saved_as_of_one_moment_while_clients_write() {
 
 /// Starts backups until one is seen to block writes.
 #[cfg(feature = "leveldb")]
-fn saving(cluster: &Cluster, client: &mut Client) -> std::process::Child {
-    let file = cluster.folder().join("unsaved.zip");
+fn start_backup(cluster: &Cluster, client: &mut Client) -> std::process::Child {
+    let file = cluster.directory().join("unsaved.zip");
     let save = || {
         let mut save = cluster.command_line(&["dump", "save", file.to_str().unwrap()]);
         save.stderr(std::process::Stdio::piped()).spawn().unwrap()
@@ -176,36 +177,36 @@ fn saving(cluster: &Cluster, client: &mut Client) -> std::process::Child {
 
 #[cfg(feature = "leveldb")]
 #[test]
-fn a_backup_without_snapshots_blocks_writes_until_it_is_broken_off() {
+fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     let cluster = Cluster::start(3, &["--backend", "leveldb"]);
-    done(cluster.command_line(&["load", "--json"]).output().unwrap());
-    let mut client = Client::new(cluster.doors()[0]);
-    let mut writes = || until(|| "no write is taken".to_owned(), || client.put("a", "b").ok());
+    stdout_of(cluster.command_line(&["load", "--json"]).output().unwrap());
+    let mut client = Client::new(cluster.resp_addrs()[0]);
+    let mut writes = || until(|| "no write is accepted".to_owned(), || client.put("a", "b").ok());
     writes();
     for signal in ["-INT", "-KILL"] {
-        let saver = saving(&cluster, &mut Client::new(cluster.doors()[1]));
+        let saver = start_backup(&cluster, &mut Client::new(cluster.resp_addrs()[1]));
         let id = saver.id().to_string();
         assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
-        let ended = saver.wait_with_output().unwrap();
-        let error = String::from_utf8_lossy(&ended.stderr);
+        let output = saver.wait_with_output().unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
         assert!(signal == "-KILL" || error.contains("it was stopped"), "{error}");
         writes();
     }
     // A client that stops sending `KEEP` blocks writes only until its lease expires.
     let stop = cmd("RING.WRITES").arg("STOP").arg(7).arg("somebody").to_owned();
-    let mut saver = Client::new(cluster.doors()[2]);
+    let mut saver = Client::new(cluster.resp_addrs()[2]);
     until(
-        || "writing doesn't stop".to_owned(),
+        || "writes are not blocked".to_owned(),
         || matches!(saver.call::<String>(&stop), kvs_check::history::Outcome::Ok(_)).then_some(()),
     );
     let shown = cluster.command_line(&["ring", "status"]).output().unwrap();
     let shown = String::from_utf8_lossy(&shown.stdout);
     assert!(shown.contains("blocked while somebody, through n2, backs up the cluster"), "{shown}");
     assert!(shown.contains("readonly"), "{shown}");
-    let file = cluster.folder().join("all.zip").display().to_string();
+    let file = cluster.directory().join("all.zip").display().to_string();
     let refused = cluster.command_line(&["dump", "save", &file]).output().unwrap();
     let error = String::from_utf8_lossy(&refused.stderr);
     assert!(error.contains("somebody, through n2, saves") && error.contains("--online"), "{error}");
-    done(cluster.command_line(&["dump", "save", &file, "--online"]).output().unwrap());
+    stdout_of(cluster.command_line(&["dump", "save", &file, "--online"]).output().unwrap());
     writes();
 }

@@ -2,80 +2,80 @@
 
 use tempfile::TempDir;
 
+use crate::authentication::write;
 use crate::client::Client;
 use crate::cluster::Cluster;
 use crate::load::Written;
 use crate::node::Node;
-use crate::secured::write;
 use crate::until;
 
 const KEY: &str = "--cluster-key-file";
 
 /// Starts a node, and asserts that it exits with an error that contains each of `expected`.
 #[track_caller]
-fn ends(node: &mut Node, expected: &[&str]) {
+fn assert_exits(node: &mut Node, expected: &[&str]) {
     node.spawn();
-    let code = node.ended().code();
+    let code = node.wait_for_exit().code();
     let log = node.log();
     assert!(matches!(code, Some(1 | 2)), "{code:?}:\n{log}");
     // The last line is the error that the operator sees.
-    let told = log.lines().last().unwrap_or_default();
+    let logged = log.lines().last().unwrap_or_default();
     for expected in expected {
-        assert!(told.contains(expected), "{told:?} does not say {expected:?}\n{log}");
+        assert!(logged.contains(expected), "{logged:?} does not contain {expected:?}\n{log}");
     }
 }
 
 /// Starts a node, and waits until it logs `expected`. The node may exit or keep retrying.
 #[track_caller]
-fn is_told(node: &mut Node, expected: &str) {
+fn assert_logs(node: &mut Node, expected: &str) {
     node.spawn();
     until(
-        || format!("{} does not say {expected:?}:\n{}", node.name, node.log()),
+        || format!("{} does not contain {expected:?}:\n{}", node.name, node.log()),
         || node.log().contains(expected).then_some(()),
     );
-    if node.runs() {
+    if node.is_running() {
         node.kill();
     } else {
-        assert_eq!(node.ended().code(), Some(1));
+        assert_eq!(node.wait_for_exit().code(), Some(1));
     }
 }
 
-fn secured(folder: TempDir, count: usize) -> (Cluster, String) {
-    let key = write(folder.path(), "key", "the key of this cluster\n");
+fn secured(directory: TempDir, count: usize) -> (Cluster, String) {
+    let key = write(directory.path(), "key", "the key of this cluster\n");
     let flags = vec![KEY.to_owned(), key.clone(), "--cluster-name".to_owned(), "league".to_owned()];
-    (Cluster::start_with(folder, count, |_, _| flags.clone()), key)
+    (Cluster::start_with(directory, count, |_, _| flags.clone()), key)
 }
 
 #[test]
-fn strangers_do_not_join() {
+fn nodes_with_the_wrong_key_or_cluster_name_do_not_join() {
     let (mut cluster, key) = secured(TempDir::new().unwrap(), 3);
-    let other = write(cluster.folder(), "other", "the key of another cluster\n");
+    let other = write(cluster.directory(), "other", "the key of another cluster\n");
     let league = ["--cluster-name", "league"];
 
-    let mut keyless = cluster.newcomer("keyless", &league);
-    is_told(&mut keyless, "handshake");
-    let mut wrong_key = cluster.newcomer("wrong-key", &[&league[..], &[KEY, &other]].concat());
-    is_told(&mut wrong_key, "key");
-    let mut wrong_name = cluster.newcomer("wrong-name", &[KEY, &key, "--cluster-name", "cup"]);
-    is_told(&mut wrong_name, "league");
+    let mut keyless = cluster.new_member("keyless", &league);
+    assert_logs(&mut keyless, "handshake");
+    let mut wrong_key = cluster.new_member("wrong-key", &[&league[..], &[KEY, &other]].concat());
+    assert_logs(&mut wrong_key, "key");
+    let mut wrong_name = cluster.new_member("wrong-name", &[KEY, &key, "--cluster-name", "cup"]);
+    assert_logs(&mut wrong_name, "league");
     // The cluster logs the rejections too.
-    let told = cluster[0].log();
-    assert!(told.contains("cup") && told.contains("key"), "{told}");
-    cluster.is_unharmed();
+    let logged = cluster[0].log();
+    assert!(logged.contains("cup") && logged.contains("key"), "{logged}");
+    cluster.assert_healthy();
 
     // An existing member restarts with the wrong cluster name.
     cluster[1].terminate();
     let flags = cluster[1].flags.clone();
     let named = |name: &str| flags.iter().map(|flag| flag.replace("league", name)).collect();
     cluster[1].flags = named("cup");
-    ends(&mut cluster[1], &["league", "cup", "data directory"]);
+    assert_exits(&mut cluster[1], &["league", "cup", "data directory"]);
     cluster[1].flags = named("league");
     cluster[1].start();
-    cluster.is_unharmed();
+    cluster.assert_healthy();
 }
 
 #[test]
-fn settings_that_are_not_the_clusters_are_refused() {
+fn settings_that_differ_from_the_cluster_are_refused() {
     let mut cluster = Cluster::start(3, &[]);
     for (flags, expected) in [
         (["--quorum", "3,3,1"], ["quorum", "3,2,2", "3,3,1"]),
@@ -87,37 +87,37 @@ fn settings_that_are_not_the_clusters_are_refused() {
         (["--rpc-addr", "0.0.0.0:0"], ["--rpc-addr", "0.0.0.0:0", KEY]),
         (["--resp-addr", "0.0.0.0:0"], ["--resp-addr", "0.0.0.0:0", "--password-file"]),
     ] {
-        let mut node =
-            cluster.newcomer(flags.concat().replace([':', ','], "-").trim_start_matches('-'), &[]);
+        let mut node = cluster
+            .new_member(flags.concat().replace([':', ','], "-").trim_start_matches('-'), &[]);
         match flags[0] {
             "--rpc-addr" => node.rpc_addr(flags[1].parse().unwrap()),
             "--resp-addr" => node.resp_addr(flags[1].parse().unwrap()),
             _ => node.flags.extend(flags.map(str::to_owned)),
         }
-        ends(&mut node, &expected);
-        cluster.is_unharmed();
+        assert_exits(&mut node, &expected);
+        cluster.assert_healthy();
     }
 }
 
 #[test]
-fn an_address_has_one_node() {
+fn two_nodes_cannot_share_an_address_or_a_directory() {
     let mut cluster = Cluster::start(3, &[]);
     let taken = cluster[1].addresses().rpc;
 
-    let mut second = cluster.newcomer("second", &[]);
+    let mut second = cluster.new_member("second", &[]);
     second.rpc_addr(taken);
-    ends(&mut second, &[&taken.to_string()]);
+    assert_exits(&mut second, &[&taken.to_string()]);
 
-    let mut impostor = cluster.newcomer("impostor", &["--advertise-addr", &taken.to_string()]);
-    ends(&mut impostor, &[&taken.to_string(), "is the address of"]);
-    cluster.is_unharmed();
+    let mut impostor = cluster.new_member("impostor", &["--advertise-addr", &taken.to_string()]);
+    assert_exits(&mut impostor, &[&taken.to_string(), "is the address of"]);
+    cluster.assert_healthy();
 
-    let written = Written::fill(&mut Client::new(cluster.doors()[0]), "k", 20, 100);
-    written.is_read_through(&cluster.doors());
+    let written = Written::fill(&mut Client::new(cluster.resp_addrs()[0]), "k", 20, 100);
+    written.assert_readable_on(&cluster.resp_addrs());
 
     // A data directory can't be shared either.
-    let mut twin = cluster.newcomer("twin", &[]);
+    let mut twin = cluster.new_member("twin", &[]);
     twin.data.clone_from(&cluster[1].data);
-    ends(&mut twin, &["data directory"]);
-    cluster.is_unharmed();
+    assert_exits(&mut twin, &["data directory"]);
+    cluster.assert_healthy();
 }

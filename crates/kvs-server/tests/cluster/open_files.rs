@@ -13,17 +13,17 @@ const RECORDS: usize = 150;
 
 /// Runs with a soft limit, which the node can raise, and with a hard one.
 #[test]
-fn clients_leave_files_for_the_store() {
+fn connections_leave_file_descriptors_for_the_store() {
     for limit in ["-S -n 256", "-n 256"] {
-        let folder = TempDir::new().unwrap();
-        let mut node = Node::new(folder.path(), "n", &[]);
+        let directory = TempDir::new().unwrap();
+        let mut node = Node::new(directory.path(), "n", &[]);
         node.open_files = Some(limit);
         node.start();
-        let door = node.addresses().resp;
-        let mut client = Client::new(door);
+        let addr = node.addresses().resp;
+        let mut client = Client::new(addr);
         client.put("first", "value").unwrap();
         // The node may reject the last ones.
-        let idle: Vec<_> = (0..CLIENTS).map(|_| TcpStream::connect(door).unwrap()).collect();
+        let idle: Vec<_> = (0..CLIENTS).map(|_| TcpStream::connect(addr).unwrap()).collect();
         let value = "v".repeat(1 << 20);
         for n in 0..RECORDS {
             client.put(&format!("record {n}"), &value).unwrap();

@@ -14,7 +14,7 @@ fn add(cluster: &Cluster, from: u32, to: u32) {
 }
 
 #[test]
-fn each_entry_is_printed_once_whoever_dies() {
+fn each_entry_is_printed_once_whichever_node_dies() {
     let mut cluster = Cluster::start(5, &[]);
     add(&cluster, 1, 5);
     let mut watch = cluster.command_line(&["feed", "watch", "news", "--after", "2"]);

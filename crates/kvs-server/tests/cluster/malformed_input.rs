@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
+use crate::authentication::write;
 use crate::cluster::Cluster;
 use crate::load::Load;
 use crate::node::Addresses;
-use crate::secured::write;
 
 /// The memory growth that this input may cause.
 #[cfg(target_os = "linux")]
@@ -19,66 +19,66 @@ const LOG_BYTES_MAX: usize = 4 << 20;
 /// How many times each message is sent.
 const TIMES: usize = 20;
 /// Connections that request large replies and never read them.
-const GLUTTONS: usize = 3;
+const NON_READERS: usize = 3;
 /// Connections that stay open without sending anything.
-const IDLERS: usize = 50;
+const IDLE_CONNECTIONS: usize = 50;
 
 #[test]
-fn strangers_harm_nobody() {
-    besieged(Cluster::start(3, &[]));
+fn malformed_input_does_not_affect_other_clients() {
+    send_malformed_input(Cluster::start(3, &[]));
 }
 
 #[test]
-fn strangers_harm_nobody_behind_a_key() {
-    let folder = TempDir::new().unwrap();
-    let key = write(folder.path(), "key", "the key of this cluster\n");
+fn malformed_input_does_not_affect_a_cluster_with_a_key() {
+    let directory = TempDir::new().unwrap();
+    let key = write(directory.path(), "key", "the key of this cluster\n");
     let flags = vec!["--cluster-key-file".to_owned(), key];
-    besieged(Cluster::start_with(folder, 3, |_, _| flags.clone()));
+    send_malformed_input(Cluster::start_with(directory, 3, |_, _| flags.clone()));
 }
 
-fn besieged(mut cluster: Cluster) {
-    let load = Load::start(2, &cluster.doors());
-    load.goes_on(100);
+fn send_malformed_input(mut cluster: Cluster) {
+    let load = Load::start(2, &cluster.resp_addrs());
+    load.wait_for_progress(100);
     let log_before = cluster[0].log().len();
     #[cfg(target_os = "linux")]
     let memory_before = cluster[0].memory_mib();
 
     // These connections stay open for the whole test.
     let addresses = cluster[0].addresses().clone();
-    let mut guests = Guests::default();
+    let mut bad_clients = BadClients::default();
     for (port, messages) in ports(&addresses) {
         for message in messages {
             for _ in 0..TIMES {
-                guests.send(port, &message);
+                bad_clients.send(port, &message);
             }
         }
-        for _ in 0..IDLERS {
-            guests.send(port, b"");
+        for _ in 0..IDLE_CONNECTIONS {
+            bad_clients.send(port, b"");
         }
-        load.goes_on(10);
+        load.wait_for_progress(10);
     }
     datagrams(addresses.rpc);
-    glutton(&mut guests, addresses.resp);
-    load.goes_on(100);
+    request_without_reading(&mut bad_clients, addresses.resp);
+    load.wait_for_progress(100);
     // Trickle one byte at a time.
     for _ in 0..10 {
-        guests.dawdle();
-        load.goes_on(5);
+        bad_clients.trickle();
+        load.wait_for_progress(5);
     }
 
     #[cfg(target_os = "linux")]
     {
         let memory = cluster[0].memory_mib();
-        let most = memory_before + MEMORY_MIB_MAX;
-        assert!(memory < most, "{memory} MiB, {memory_before} MiB before");
+        let limit = memory_before + MEMORY_MIB_MAX;
+        assert!(memory < limit, "{memory} MiB, {memory_before} MiB before");
     }
     let logged = cluster[0].log().len() - log_before;
     assert!(logged < LOG_BYTES_MAX, "{logged} bytes of log");
     cluster.wait_for_all();
     let written = load.stop();
-    written.is_read_through(&cluster.doors());
-    drop(guests);
-    cluster.is_unharmed();
+    written.assert_readable_on(&cluster.resp_addrs());
+    drop(bad_clients);
+    cluster.assert_healthy();
     for node in cluster.nodes() {
         assert!(!node.log().contains("panicked"), "{}", node.log());
     }
@@ -124,9 +124,9 @@ fn ports(addresses: &Addresses) -> [(SocketAddr, Vec<Vec<u8>>); 3] {
 
 /// Misbehaving connections, which are kept open.
 #[derive(Default)]
-struct Guests(Vec<TcpStream>);
+struct BadClients(Vec<TcpStream>);
 
-impl Guests {
+impl BadClients {
     fn send(&mut self, port: SocketAddr, message: &[u8]) {
         // The node may reject a connection, or close it during the write.
         let Ok(mut stream) = TcpStream::connect_timeout(&port, Duration::from_secs(5)) else {
@@ -137,7 +137,7 @@ impl Guests {
         self.0.push(stream);
     }
 
-    fn dawdle(&mut self) {
+    fn trickle(&mut self) {
         for stream in &mut self.0 {
             let _ = stream.write(&[7]);
         }
@@ -145,17 +145,17 @@ impl Guests {
 }
 
 /// Opens connections that request large replies and never read them.
-fn glutton(guests: &mut Guests, port: SocketAddr) {
+fn request_without_reading(bad_clients: &mut BadClients, port: SocketAddr) {
     let value = vec![b'v'; 64 << 10];
     let mut stream = TcpStream::connect(port).unwrap();
-    stream.set_read_timeout(Some(crate::PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(crate::TIMEOUT)).unwrap();
     write!(stream, "*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n${}\r\n", value.len()).unwrap();
     stream.write_all(&value).unwrap();
     stream.write_all(b"\r\n").unwrap();
     let mut answer = [0; 5];
     stream.read_exact(&mut answer).unwrap();
-    for _ in 0..GLUTTONS {
-        guests.send(port, &b"*2\r\n$3\r\nGET\r\n$5\r\nlarge\r\n".repeat(1_000));
+    for _ in 0..NON_READERS {
+        bad_clients.send(port, &b"*2\r\n$3\r\nGET\r\n$5\r\nlarge\r\n".repeat(1_000));
     }
 }
 

@@ -15,7 +15,7 @@ use crate::until;
 const ENTRIES: u64 = 300;
 
 /// Flips a bit in the middle of the largest write-ahead log in `data`.
-fn damage(data: &Path) {
+fn corrupt(data: &Path) {
     let files = fs::read_dir(data.join("rocksdb")).unwrap().map(|file| file.unwrap().path());
     let logs = files.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
     let log = logs.max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap();
@@ -27,7 +27,7 @@ fn damage(data: &Path) {
 
 /// One node is down during the writes and another one afterwards, so the result depends on the corrupted node.
 #[test]
-fn a_node_gets_back_from_others_what_its_disk_has_lost() {
+fn a_node_recovers_lost_writes_from_its_peers() {
     let mut cluster = Cluster::start(3, &[]);
     // The restart flushes the ring's metadata to SSTables, so that the write-ahead log holds only the test's writes.
     cluster[1].terminate();
@@ -45,14 +45,14 @@ fn a_node_gets_back_from_others_what_its_disk_has_lost() {
             },
         )
     };
-    let mut client = Client::new(cluster.doors()[1]);
+    let mut client = Client::new(cluster.resp_addrs()[1]);
     for n in 1..=ENTRIES {
         assert_eq!(add(&mut client, n), n);
         client.put(&format!("record {n}"), &n.to_string()).unwrap();
     }
 
     cluster[1].terminate();
-    damage(&cluster[1].data);
+    corrupt(&cluster[1].data);
     cluster[1].start();
     assert!(cluster[1].log().contains("synced writes are missing"));
     cluster[2].start();
@@ -60,7 +60,7 @@ fn a_node_gets_back_from_others_what_its_disk_has_lost() {
     cluster[0].terminate();
     cluster.wait_for(&[1, 2]);
 
-    let mut client = Client::new(cluster.doors()[1]);
+    let mut client = Client::new(cluster.resp_addrs()[1]);
     assert_eq!(add(&mut client, ENTRIES + 1), ENTRIES + 1);
     for n in 1..=ENTRIES {
         let found = until(
@@ -77,9 +77,9 @@ fn a_node_gets_back_from_others_what_its_disk_has_lost() {
 
 /// No other replica has the lost writes.
 #[test]
-fn a_node_alone_does_not_go_on_without_what_its_disk_has_lost() {
-    let folder = TempDir::new().unwrap();
-    let mut node = Node::new(folder.path(), "n", &[]);
+fn a_single_node_refuses_to_start_after_losing_writes() {
+    let directory = TempDir::new().unwrap();
+    let mut node = Node::new(directory.path(), "n", &[]);
     node.start();
     // The restart flushes the ring's metadata to SSTables.
     node.terminate();
@@ -89,10 +89,10 @@ fn a_node_alone_does_not_go_on_without_what_its_disk_has_lost() {
         client.put(&format!("record {n}"), "value").unwrap();
     }
     node.terminate();
-    damage(&node.data);
+    corrupt(&node.data);
     for _ in 0..2 {
         node.spawn();
-        assert_eq!(node.ended().code(), Some(1));
+        assert_eq!(node.wait_for_exit().code(), Some(1));
         assert!(node.log().contains("delete its file LOST"), "{}", node.log());
     }
     fs::remove_file(node.data.join("LOST")).unwrap();

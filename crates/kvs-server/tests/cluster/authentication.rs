@@ -15,22 +15,22 @@ use crate::node::Node;
 const NODES: &str = "kvs";
 
 fn serves(mut cluster: Cluster) {
-    let load = Load::start(2, &cluster.doors());
-    load.goes_on(50);
+    let load = Load::start(2, &cluster.resp_addrs());
+    load.wait_for_progress(50);
     cluster[1].kill();
-    load.goes_on(50);
+    load.wait_for_progress(50);
     cluster[1].start();
     cluster.wait_for_all();
-    load.goes_on(50);
-    load.stop().is_read_through(&cluster.doors());
-    cluster.is_unharmed();
+    load.wait_for_progress(50);
+    load.stop().assert_readable_on(&cluster.resp_addrs());
+    cluster.assert_healthy();
 }
 
 #[test]
 fn with_a_key() {
-    let folder = TempDir::new().unwrap();
-    let key = write(folder.path(), "key", "the key of this cluster\n");
-    serves(Cluster::start_with(folder, 3, |_, _| {
+    let directory = TempDir::new().unwrap();
+    let key = write(directory.path(), "key", "the key of this cluster\n");
+    serves(Cluster::start_with(directory, 3, |_, _| {
         vec!["--cluster-key-file".to_owned(), key.clone()]
     }));
 }
@@ -40,15 +40,15 @@ fn with_certificates() {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let folder = TempDir::new().unwrap();
-    let ca = write(folder.path(), "ca.pem", &authority.pem());
-    let key = write(folder.path(), "key", "the key of this cluster\n");
-    serves(Cluster::start_with(folder, 3, |folder, n| {
+    let directory = TempDir::new().unwrap();
+    let ca = write(directory.path(), "ca.pem", &authority.pem());
+    let key = write(directory.path(), "key", "the key of this cluster\n");
+    serves(Cluster::start_with(directory, 3, |directory, n| {
         let own = KeyPair::generate().unwrap();
         let params = CertificateParams::new([NODES.to_owned()]).unwrap();
         let certificate = params.signed_by(&own, &authority).unwrap();
-        let cert = write(folder, &format!("{n}.pem"), &certificate.pem());
-        let own = write(folder, &format!("{n}.key"), &own.serialize_pem());
+        let cert = write(directory, &format!("{n}.pem"), &certificate.pem());
+        let own = write(directory, &format!("{n}.key"), &own.serialize_pem());
         // Gossip uses UDP rather than TLS, so it still needs the key.
         ["--tls-ca", &ca, "--tls-cert", &cert, "--tls-key", &own, "--cluster-key-file", &key]
             .map(str::to_owned)
@@ -56,26 +56,27 @@ fn with_certificates() {
     }));
 }
 
-pub(crate) fn write(folder: &Path, name: &str, text: &str) -> String {
-    let path = folder.join(name);
+pub(crate) fn write(directory: &Path, name: &str, text: &str) -> String {
+    let path = directory.join(name);
     fs::write(&path, text).unwrap();
     path.to_str().unwrap().to_owned()
 }
 
 #[test]
 fn clients_see_a_certificate() {
-    let folder = TempDir::new().unwrap();
+    let directory = TempDir::new().unwrap();
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
     let own = KeyPair::generate().unwrap();
     let params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     let certificate = params.signed_by(&own, &authority).unwrap();
-    let ca = write(folder.path(), "ca.pem", &authority.pem());
-    let cert = write(folder.path(), "cert.pem", &certificate.pem());
-    let key = write(folder.path(), "key.pem", &own.serialize_pem());
+    let ca = write(directory.path(), "ca.pem", &authority.pem());
+    let cert = write(directory.path(), "cert.pem", &certificate.pem());
+    let key = write(directory.path(), "key.pem", &own.serialize_pem());
 
-    let mut node = Node::new(folder.path(), "n", &["--client-cert", &cert, "--client-key", &key]);
+    let mut node =
+        Node::new(directory.path(), "n", &["--client-cert", &cert, "--client-key", &key]);
     node.resp_addr("127.0.0.1:0".parse().unwrap());
     node.start();
     let kvs = |more: &[&str]| {

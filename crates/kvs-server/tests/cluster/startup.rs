@@ -16,54 +16,58 @@ use crate::until;
 pub(crate) fn get(port: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(port).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 #[test]
-fn a_node_that_waits_says_so() {
-    let folder = TempDir::new().unwrap();
-    let mut founder = Node::new(folder.path(), "founder", &[]);
+fn a_joining_node_is_healthy_but_not_ready() {
+    let directory = TempDir::new().unwrap();
+    let mut founder = Node::new(directory.path(), "founder", &[]);
     founder.start();
     let seed = founder.addresses().rpc.to_string();
     founder.terminate();
 
-    let mut joiner = Node::new(folder.path(), "joiner", &["--join", &seed, "--log-format", "json"]);
+    let mut joiner =
+        Node::new(directory.path(), "joiner", &["--join", &seed, "--log-format", "json"]);
     joiner.spawn();
     let port_in = |line: &str| -> Option<SocketAddr> {
         serde_json::from_str::<Value>(line).ok()?["http"].as_str()?.parse().ok()
     };
     let http = until(|| "no HTTP port".to_owned(), || joiner.log().lines().find_map(port_in));
     assert!(get(http, "/healthz").starts_with("HTTP/1.1 200 "));
-    let answer = get(http, "/readyz");
-    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("waiting to join"), "{answer}");
+    let response = get(http, "/readyz");
+    assert!(
+        response.starts_with("HTTP/1.1 503 ") && response.contains("waiting to join"),
+        "{response}"
+    );
     let metrics = || get(http, "/metrics");
     assert!(metrics().contains("\nkvs_ready 0\n"), "{}", metrics());
 
     founder.start();
-    assert_eq!(joiner.served().http, http);
+    assert_eq!(joiner.wait_until_serving().http, http);
     let is_ready = || get(http, "/readyz").starts_with("HTTP/1.1 200 ").then_some(());
     until(|| get(http, "/readyz"), is_ready);
     until(metrics, || metrics().contains("\nkvs_ready 1\n").then_some(()));
 }
 
 /// Runs `kvs ring` with these arguments.
-pub(crate) fn ring(door: SocketAddr, words: &[&str]) -> Output {
+pub(crate) fn ring(addr: SocketAddr, words: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvs"));
-    command.arg("ring").args(words).args(["--connect", &door.to_string()]);
+    command.arg("ring").args(words).args(["--connect", &addr.to_string()]);
     command.env_remove("KVS_PASSWORD_FILE").output().unwrap()
 }
 
 #[test]
-fn a_ring_with_fewer_members_than_replicas_is_warned_of() {
+fn status_warns_of_fewer_members_than_replicas() {
     let mut cluster = Cluster::start(2, &[]);
-    let door = cluster.doors()[0];
-    let status = || String::from_utf8(ring(door, &["status"]).stdout).unwrap();
+    let addr = cluster.resp_addrs()[0];
+    let status = || String::from_utf8(ring(addr, &["status"]).stdout).unwrap();
     let warning = "fewer members than N";
     assert!(status().contains(warning), "{}", status());
 
-    let mut node = cluster.newcomer("n2", &[]);
+    let mut node = cluster.new_member("n2", &[]);
     node.start();
     cluster.add(node);
     cluster.wait_for_all();
@@ -73,37 +77,37 @@ fn a_ring_with_fewer_members_than_replicas_is_warned_of() {
 }
 
 #[test]
-fn a_ring_without_second_copies_is_warned_of_until_it_has_them() {
-    let folder = TempDir::new().unwrap();
-    let mut first = Node::new(folder.path(), "first", &[]);
+fn status_warns_of_unreplicated_data_until_the_quorum_changes() {
+    let directory = TempDir::new().unwrap();
+    let mut first = Node::new(directory.path(), "first", &[]);
     first.start();
-    let mut second = Node::new(folder.path(), "second", &[]);
+    let mut second = Node::new(directory.path(), "second", &[]);
     second.flags.extend(["--join".to_owned(), first.addresses().rpc.to_string()]);
     second.start();
-    let door = second.addresses().resp;
-    let status = || String::from_utf8(ring(door, &["status"]).stdout).unwrap();
+    let addr = second.addresses().resp;
+    let status = || String::from_utf8(ring(addr, &["status"]).stdout).unwrap();
     let warning = "each record is on one node only";
     assert!(status().contains(warning), "{}", status());
     until(|| "no warning in the log".to_owned(), || first.log().contains(warning).then_some(()));
 
     let refused = |quorum: &str, reason: &str| {
-        let ended = ring(door, &["quorum", quorum]);
-        let error = String::from_utf8_lossy(&ended.stderr);
-        assert!(!ended.status.success() && error.contains(reason), "{error}");
+        let output = ring(addr, &["quorum", quorum]);
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && error.contains(reason), "{error}");
     };
     refused("2,1,1", "2,1,1");
-    let changed = ring(door, &["quorum", "2,2,1"]);
+    let changed = ring(addr, &["quorum", "2,2,1"]);
     assert!(changed.status.success(), "{changed:?}");
-    let said = String::from_utf8(changed.stdout).unwrap();
-    assert!(said.starts_with("the quorum is changing to 2,2,1; "), "{said}");
+    let output = String::from_utf8(changed.stdout).unwrap();
+    assert!(output.starts_with("the quorum is changing to 2,2,1; "), "{output}");
     let is_changed = || (status().contains("2,2,1") && !status().contains(warning)).then_some(());
     until(status, is_changed);
 
-    let mut client = Client::new(door);
-    until(|| "no write is taken".to_owned(), || client.put("greeting", "hello").ok());
+    let mut client = Client::new(addr);
+    until(|| "no write is accepted".to_owned(), || client.put("greeting", "hello").ok());
     refused("2,2,1", "already so");
     // The quorum can also be changed once the ring holds data.
-    let changed = ring(door, &["quorum", "2,2,2"]);
+    let changed = ring(addr, &["quorum", "2,2,2"]);
     assert!(changed.status.success(), "{changed:?}");
     until(status, || {
         (status().contains("2,2,2") && !status().contains("buckets moved")).then_some(())

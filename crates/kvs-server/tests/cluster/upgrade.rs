@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use crate::client::Client;
-use crate::cluster::{Cluster, done};
-use crate::growing::{has_settled, nothing_is_lost};
+use crate::cluster::{Cluster, stdout_of};
 use crate::history::History;
 use crate::load::Load;
+use crate::membership::{assert_nothing_lost, wait_for_rebalance};
 use crate::until;
 
 #[test]
@@ -30,18 +30,18 @@ fn release(variable: &str) -> PathBuf {
 fn upgrade_from(old: &Path) {
     let new = Path::new(env!("CARGO_BIN_EXE_kvs"));
     let mut cluster = Cluster::start_program(old, 3);
-    let doors = cluster.doors();
-    let load = Load::start(2, &doors);
-    load.goes_on(200);
-    let history = History::of(&doors, |history| {
+    let resp_addrs = cluster.resp_addrs();
+    let load = Load::start(2, &resp_addrs);
+    load.wait_for_progress(200);
+    let history = History::of(&resp_addrs, |history| {
         let restart = |cluster: &mut Cluster, n: usize, binary: &Path| {
             cluster[n].terminate();
             cluster[n].program = binary.to_owned();
-            history.goes_on();
+            history.wait_for_progress();
             cluster[n].start();
             cluster.wait_for_all();
-            load.goes_on(100);
-            history.goes_on();
+            load.wait_for_progress(100);
+            history.wait_for_progress();
         };
         restart(&mut cluster, 0, new);
         restart(&mut cluster, 1, new);
@@ -55,38 +55,38 @@ fn upgrade_from(old: &Path) {
         restart(&mut cluster, 1, old);
         restart(&mut cluster, 1, new);
         restart(&mut cluster, 2, new);
-        let ring = || Client::new(doors[0]).ring().unwrap();
+        let ring = || Client::new(resp_addrs[0]).ring().unwrap();
         assert_eq!(ring()["level"], 1);
         let upgraded = || Some(upgrade(&cluster)).filter(|it| it.status.success());
-        assert!(done(until(|| "no upgrade".to_owned(), upgraded)).contains("feature level 2"));
+        assert!(stdout_of(until(|| "no upgrade".to_owned(), upgraded)).contains("feature level 2"));
         assert_eq!(ring()["level"], 2);
 
-        let mut node = cluster.newcomer("n3", &[]);
+        let mut node = cluster.new_member("n3", &[]);
         node.start();
         cluster.add(node);
-        has_settled(&cluster);
-        load.goes_on(100);
-        history.goes_on();
+        wait_for_rebalance(&cluster);
+        load.wait_for_progress(100);
+        history.wait_for_progress();
     });
-    let mut late = cluster.newcomer("late", &[]);
+    let mut late = cluster.new_member("late", &[]);
     late.program = old.to_owned();
     late.spawn();
-    assert!(!late.ended().success());
+    assert!(!late.wait_for_exit().success());
     assert!(late.log().contains("needs a newer release"), "{}", late.log());
-    nothing_is_lost(&mut cluster, load, &history);
+    assert_nothing_lost(&mut cluster, load, &history);
 }
 
 /// Runs `kvs ring upgrade` on node 0, which is the first to get the new release.
 fn upgrade(cluster: &Cluster) -> Output {
-    crate::starting::ring(cluster.doors()[0], &["upgrade"])
+    crate::startup::ring(cluster.resp_addrs()[0], &["upgrade"])
 }
 
 #[track_caller]
 fn is_refused(cluster: &Cluster, reason: &str) {
     let refused = || {
-        let ended = upgrade(cluster);
-        assert!(!ended.status.success());
-        String::from_utf8_lossy(&ended.stderr).contains(reason).then_some(())
+        let output = upgrade(cluster);
+        assert!(!output.status.success());
+        String::from_utf8_lossy(&output.stderr).contains(reason).then_some(())
     };
     until(|| format!("{:?}", upgrade(cluster)), refused);
 }

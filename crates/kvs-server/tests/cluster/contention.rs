@@ -8,7 +8,7 @@ use redis::cmd;
 
 use crate::client::Client;
 use crate::cluster::Cluster;
-use crate::{PATIENCE, until};
+use crate::{TIMEOUT, until};
 
 const CALLERS: usize = 1_000;
 const FEED: &str = "cup/crowd";
@@ -17,7 +17,7 @@ const FEED: &str = "cup/crowd";
 const MEMORY_MIB_MAX: u64 = 256;
 
 /// The reply that a client received.
-enum Told {
+enum Reply {
     /// The id of its entry.
     Added(u64),
     NotApplied,
@@ -25,44 +25,44 @@ enum Told {
 }
 
 #[test]
-fn a_crowd_before_an_owner_that_stands_still_is_answered() {
+fn every_client_of_a_paused_owner_gets_a_reply() {
     let mut cluster = Cluster::start(3, &[]);
-    let doors = cluster.doors();
-    let mut told = BTreeMap::new();
+    let resp_addrs = cluster.resp_addrs();
+    let mut replies = BTreeMap::new();
     // Pause each node in sequence, which includes the owner, and then a majority.
     for frozen in [&[0][..], &[1], &[2], &[0, 1]] {
-        let awake: Vec<_> = (0..3).filter(|n| !frozen.contains(n)).collect();
-        let doors: Vec<_> = awake.iter().map(|n| doors[*n]).collect();
+        let running: Vec<_> = (0..3).filter(|n| !frozen.contains(n)).collect();
+        let resp_addrs: Vec<_> = running.iter().map(|n| resp_addrs[*n]).collect();
         #[cfg(target_os = "linux")]
-        let before: Vec<_> = awake.iter().map(|n| cluster[*n].memory_mib()).collect();
+        let before: Vec<_> = running.iter().map(|n| cluster[*n].memory_mib()).collect();
         frozen.iter().for_each(|n| cluster[*n].freeze());
-        let callers = call(&doors, &format!("{frozen:?}"));
-        for door in &doors {
+        let callers = call(&resp_addrs, &format!("{frozen:?}"));
+        for addr in &resp_addrs {
             // The node still serves other clients.
-            let answer: String = redis::Client::open(format!("redis://{door}"))
-                .and_then(|redis| redis.get_connection_with_timeout(PATIENCE))
+            let pong: String = redis::Client::open(format!("redis://{addr}"))
+                .and_then(|redis| redis.get_connection_with_timeout(TIMEOUT))
                 .and_then(|mut connection| cmd("PING").query(&mut connection))
                 .unwrap();
-            assert_eq!(answer, "PONG");
+            assert_eq!(pong, "PONG");
         }
-        let answers = callers.into_iter().map(|(value, stream)| (value, answer(stream)));
-        let answers: Vec<_> = answers.collect();
+        let round = callers.into_iter().map(|(value, stream)| (value, read_reply(stream)));
+        let round: Vec<_> = round.collect();
         #[cfg(target_os = "linux")]
-        for (n, before) in awake.iter().zip(before) {
+        for (n, before) in running.iter().zip(before) {
             let now = cluster[*n].memory_mib();
             assert!(now < before + MEMORY_MIB_MAX, "n{n}: {now} MiB, {before} MiB before");
         }
         if frozen.len() > 1 {
-            let added = answers.iter().any(|(_, told)| matches!(told, Told::Added(_)));
-            assert!(!added, "an entry without a majority");
+            let added = round.iter().any(|(_, reply)| matches!(reply, Reply::Added(_)));
+            assert!(!added, "an entry was added without a quorum");
         }
-        told.extend(answers);
+        replies.extend(round);
         frozen.iter().for_each(|n| cluster[*n].thaw());
         cluster.wait_for_all();
         // Wait until the requests in flight have been committed or dropped.
-        let mut client = Client::new(doors[0]);
+        let mut client = Client::new(resp_addrs[0]);
         until(
-            || "the feed takes no entries".to_owned(),
+            || "the feed accepts no entries".to_owned(),
             || {
                 let value = format!("after {frozen:?}");
                 let added = client.call(cmd("FEED.ADD").arg(FEED).arg(value));
@@ -70,15 +70,15 @@ fn a_crowd_before_an_owner_that_stands_still_is_answered() {
             },
         );
     }
-    is_as_told(&entries(doors[0]), &told);
-    cluster.is_unharmed();
+    assert_matches_replies(&entries(resp_addrs[0]), &replies);
+    cluster.assert_healthy();
 }
 
 /// Sends every client's request without waiting for replies.
-fn call(doors: &[SocketAddr], round: &str) -> Vec<(String, TcpStream)> {
+fn call(resp_addrs: &[SocketAddr], round: &str) -> Vec<(String, TcpStream)> {
     let callers = (0..CALLERS).map(|n| {
-        let mut stream = TcpStream::connect(doors[n % doors.len()]).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        let mut stream = TcpStream::connect(resp_addrs[n % resp_addrs.len()]).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let value = format!("{round}/{n}");
         let length = value.len();
         write!(stream, "*3\r\n$8\r\nFEED.ADD\r\n$9\r\n{FEED}\r\n${length}\r\n{value}\r\n").unwrap();
@@ -87,20 +87,20 @@ fn call(doors: &[SocketAddr], round: &str) -> Vec<(String, TcpStream)> {
     callers.collect()
 }
 
-fn answer(stream: TcpStream) -> Told {
+fn read_reply(stream: TcpStream) -> Reply {
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line).unwrap();
     match line.trim_end().split_at(1) {
-        (":", number) => Told::Added(number.parse().unwrap()),
-        ("-", error) if error.starts_with("UNAVAILABLE not applied: ") => Told::NotApplied,
-        ("-", error) if error.starts_with("UNKNOWN it may have been applied: ") => Told::Unknown,
-        _ => panic!("no clear answer: {line:?}"),
+        (":", number) => Reply::Added(number.parse().unwrap()),
+        ("-", error) if error.starts_with("UNAVAILABLE not applied: ") => Reply::NotApplied,
+        ("-", error) if error.starts_with("UNKNOWN it may have been applied: ") => Reply::Unknown,
+        _ => panic!("unexpected reply: {line:?}"),
     }
 }
 
 /// Returns all entries by id.
-fn entries(door: SocketAddr) -> BTreeMap<u64, String> {
-    let mut client = Client::new(door);
+fn entries(addr: SocketAddr) -> BTreeMap<u64, String> {
+    let mut client = Client::new(addr);
     let entries = until(
         || "the feed can't be read".to_owned(),
         || match client.call::<Vec<(u64, String)>>(cmd("FEED.ALL").arg(FEED)) {
@@ -111,16 +111,18 @@ fn entries(door: SocketAddr) -> BTreeMap<u64, String> {
     entries.into_iter().collect()
 }
 
-fn is_as_told(entries: &BTreeMap<u64, String>, told: &BTreeMap<String, Told>) {
+fn assert_matches_replies(entries: &BTreeMap<u64, String>, replies: &BTreeMap<String, Reply>) {
     assert!(entries.keys().copied().eq(1..=entries.len() as u64), "{entries:?}");
     let values: BTreeSet<_> = entries.values().collect();
-    for (value, told) in told {
-        match told {
-            Told::Added(number) => assert_eq!(entries.get(number), Some(value)),
-            Told::NotApplied => assert!(!values.contains(value), "{value} was not applied"),
-            Told::Unknown => {}
+    for (value, reply) in replies {
+        match reply {
+            Reply::Added(number) => assert_eq!(entries.get(number), Some(value)),
+            Reply::NotApplied => {
+                assert!(!values.contains(value), "{value} was reported as not applied")
+            }
+            Reply::Unknown => {}
         }
     }
-    let added = told.values().filter(|told| matches!(told, Told::Added(_))).count();
+    let added = replies.values().filter(|reply| matches!(reply, Reply::Added(_))).count();
     assert!(added > 0, "nothing was added at all");
 }
