@@ -189,7 +189,7 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
         assert!(Command::new("kill").args([signal, &id]).status().unwrap().success());
         let output = saver.wait_with_output().unwrap();
         let error = String::from_utf8_lossy(&output.stderr);
-        assert!(signal == "-KILL" || error.contains("it was stopped"), "{error}");
+        assert!(signal == "-KILL" || error.contains("the backup was stopped"), "{error}");
         writes();
     }
     // A client that stops sending `KEEP` blocks writes only until its lease expires.

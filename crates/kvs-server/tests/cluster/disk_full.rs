@@ -142,7 +142,7 @@ fn a_node_starts_once_there_is_disk_space() {
     until(|| node.log(), || (logged() == 1).then_some(()));
     let response = get(node.addresses().http, "/readyz");
     assert!(
-        response.starts_with("HTTP/1.1 503 ") && response.contains("make room there"),
+        response.starts_with("HTTP/1.1 503 ") && response.contains("free up disk space"),
         "{response}"
     );
     std::fs::remove_file(ballast).unwrap();
@@ -168,7 +168,7 @@ fn the_cluster_tolerates_one_full_disk() {
     let full = cluster[2].log();
     assert!(full.contains("this replica takes no writes"), "the full disk is not logged:\n{full}");
     let ready = || get(cluster[2].addresses().http, "/readyz");
-    until(ready, || ready().contains("make room there").then_some(()));
+    until(ready, || ready().contains("free up disk space").then_some(()));
     let is_logged = || cluster[2].log().contains("not ready").then_some(());
     until(|| cluster[2].log(), is_logged);
     let written = load.stop().and(before).and(during);

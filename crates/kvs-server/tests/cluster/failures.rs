@@ -80,7 +80,13 @@ fn a_rolling_restart_shuts_each_node_down_cleanly() {
     written.assert_readable_on(&cluster.resp_addrs());
     for node in cluster.nodes() {
         let log = node.log();
-        for trouble in ["panicked", "aborted some requests", "could not be recorded", "unclean"] {
+        for trouble in [
+            "panicked",
+            "aborted some requests",
+            "aborting connections",
+            "could not be recorded",
+            "unclean",
+        ] {
             assert!(!log.contains(trouble), "{trouble}:\n{log}");
         }
     }
