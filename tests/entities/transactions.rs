@@ -55,7 +55,7 @@ async fn all_is_applied_or_nothing() {
     assert_eq!(kvs.type_of("feed").await.unwrap(), None);
     drop(step);
     let over = board.set(&member, 1.0).await.unwrap_err();
-    assert!(over.to_string().contains("it is over"), "{over}");
+    assert!(over.to_string().contains("the transaction has ended"), "{over}");
     assert_eq!(kvs.leaderboard::<String>("board").len().await.unwrap(), 0);
 
     let step = kvs.transaction(["board", "feed"]).await.unwrap();

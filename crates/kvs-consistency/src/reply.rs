@@ -106,6 +106,11 @@ impl Answer {
         Self(Repr::Value(output))
     }
 
+    /// Returns whether the owner failed to decode the command or the entity's rows.
+    pub(crate) fn is_decode_failure(&self) -> bool {
+        matches!(self.failure(), Some(Failure::Dba(DbaError::Decode { .. })))
+    }
+
     /// Returns the failure, if the command failed.
     pub fn failure(&self) -> Option<Failure> {
         match &self.0 {

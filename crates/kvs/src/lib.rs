@@ -91,6 +91,7 @@ pub mod entities {
         Answer, Command, Entities, Executor, Failure, PAGE_ITEMS_MAX, Unchanged, Waiter, Watched,
     };
     pub use kvs_core::codec::Bytes;
+    pub use kvs_core::entity::operation;
     pub use kvs_core::entity::{Changed, Changes, Names, Place};
 }
 
@@ -110,6 +111,8 @@ pub use crate::error::{Error, Result};
 pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};
 
+/// The commands of registers and hashes, on plain bytes. [`Register`] and [`Hash`](struct@Hash) are their typed handles.
+pub use kvs_collections as collections;
 pub use kvs_consistency::{
     Condition, Counter, Expiry, ExpiryCondition, Feed, Hash, Leaderboard, Lifetime, Register,
     RegisterError, Registers, SortedSet, Table, TableQuery, TableRow, Transaction,

@@ -11,7 +11,8 @@
 //!
 //! Older nodes don't know every command; [`Command::since`] says which do. A command of feature level 2 is refused
 //! before it is sent until the ring is upgraded. A node of the first release rejects newer commands as undecodable, and
-//! the sender explains that error from the protocol version that it negotiated with the node.
+//! the sender explains that error from the protocol version that it negotiated with the node. A client sends a probe
+//! instead (`routing/probe.rs`).
 
 pub(crate) mod dump;
 pub(crate) mod key;
@@ -32,6 +33,8 @@ use crate::reply::Answer;
 
 const VERSION: u8 = 1;
 const LENGTH: &str = "command length in bytes";
+/// The reason for refusing a command of a feature level that the ring hasn't reached.
+pub(crate) const BEFORE_UPGRADE: &str = "before `kvs ring upgrade`";
 
 impl Command {
     /// Encodes the command.
@@ -139,7 +142,7 @@ impl Command {
             Self::Key(KeyCommand::Overwrite { .. }) => "overwriting a key of another type",
             _ => "this command",
         };
-        Err(DbaError::Unsupported { operation, on: "before `kvs ring upgrade`" })
+        Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE })
     }
 
     /// Returns whether the command needs nothing but its entity's rows, and no service of the store.

@@ -70,8 +70,8 @@ impl Failure {
         }
     }
 
-    /// Returns whether the command was refused because the entity's owner runs a release that doesn't know it. The
-    /// forwarding node determines this from the protocol version that it negotiated with the owner.
+    /// Returns whether the command was refused because the entity's owner runs a release that doesn't know it. A
+    /// forwarding node determines this from the owner's protocol version, and a client by sending a probe.
     pub fn is_unknown_command(&self) -> bool {
         matches!(self, Self::Dba(DbaError::Unsupported { on: OLDER_OWNER, .. }))
     }

@@ -6,6 +6,7 @@
 mod entities;
 mod local;
 mod node;
+mod probe;
 mod region;
 mod remote_transaction;
 mod session;

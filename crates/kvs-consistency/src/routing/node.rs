@@ -232,10 +232,10 @@ impl NodeEntities {
         options: &CallOptions,
     ) -> Result<Answer> {
         let since = command.since();
-        let answer = self.region.run(name, command, options).await?;
+        let answer = self.region.execute(name, command.to_bytes()?, options).await?;
         // Checked after the call, because the owner's protocol version is known only once it is connected.
         let is_unknown = since > Since::FirstRelease
-            && matches!(answer.failure(), Some(Failure::Dba(DbaError::Decode { .. })))
+            && answer.is_decode_failure()
             && !self.store.supports(name, since);
         Ok(if is_unknown { Failure::unknown_command().into() } else { answer })
     }

@@ -10,7 +10,7 @@ use kvs_core::{Order, RowKind};
 use kvs_feed::Eid;
 use proptest::prelude::*;
 
-use crate::{Place, block_on};
+use crate::{Setup, block_on};
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -92,8 +92,8 @@ fn show<T: std::fmt::Debug, E: std::fmt::Display>(result: Result<T, E>) -> Strin
     }
 }
 
-async fn run(place: &Place, op: Op) -> String {
-    let Executors { feed, set, board, register, counter, decimal, files } = handles(place);
+async fn run(setup: &Setup, op: Op) -> String {
+    let Executors { feed, set, board, register, counter, decimal, files } = handles(setup);
     match op {
         Op::Add(text) => show(feed.add(&text).await),
         Op::AddAll(texts) => show(feed.add_all(&texts).await),
@@ -144,10 +144,10 @@ struct Executors {
     files: kvs_core::file::Files,
 }
 
-fn handles(place: &Place) -> Executors {
-    let entities: &Executor = &place.entities;
-    let chunks = Arc::new(place.store.rows(RowKind::Chunk));
-    let files = entities.files("files", chunks, place.env.clone()).chunk_bytes(1_024).unwrap();
+fn handles(setup: &Setup) -> Executors {
+    let entities: &Executor = &setup.entities;
+    let chunks = Arc::new(setup.store.rows(RowKind::Chunk));
+    let files = entities.files("files", chunks, setup.env.clone()).chunk_bytes(1_024).unwrap();
     Executors {
         feed: entities.feed("feed"),
         set: entities.sorted("set"),
@@ -160,11 +160,11 @@ fn handles(place: &Place) -> Executors {
 }
 
 /// Runs every query.
-async fn read(place: &Place) -> Vec<String> {
-    let Executors { feed, set, board, register, counter, decimal, files } = handles(place);
+async fn read(setup: &Setup) -> Vec<String> {
+    let Executors { feed, set, board, register, counter, decimal, files } = handles(setup);
     let mut all = Vec::new();
     for name in ["feed", "set", "board", "register", "counter", "files", "none"] {
-        all.push(show(place.entities.type_of(name).await));
+        all.push(show(setup.entities.type_of(name).await));
     }
     all.push(show(feed.all(None).try_collect::<Vec<_>>().await));
     all.push(show(feed.head().await));
@@ -226,16 +226,16 @@ proptest! {
     #[test]
     fn local_and_remote_are_the_same(ops in prop::collection::vec(op(), 1..40)) {
         block_on(async {
-            let [local, remote, sharded] = Place::all();
+            let [local, remote, sharded] = Setup::all();
             for op in ops {
                 let expected = run(&local, op.clone()).await;
                 assert_eq!(run(&remote, op.clone()).await, expected, "{op:?}");
                 assert_eq!(run(&sharded, op.clone()).await, expected, "{op:?}");
             }
             let (answers, rows) = (read(&local).await, local.rows().await);
-            for place in [remote, sharded] {
-                assert_eq!(read(&place).await, answers);
-                assert_eq!(place.rows().await, rows);
+            for setup in [remote, sharded] {
+                assert_eq!(read(&setup).await, answers);
+                assert_eq!(setup.rows().await, rows);
             }
         });
     }
@@ -245,7 +245,7 @@ proptest! {
 #[test]
 fn streams_read_all_pages() {
     block_on(async {
-        let remote = Place::new(true);
+        let remote = Setup::new(true);
         let Executors { feed, set, board, .. } = handles(&remote);
         for n in 0..1_500_u32 {
             feed.add(&format!("{n}")).await.unwrap();

@@ -12,7 +12,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, RowKind, Store};
 use proptest::prelude::*;
 
-use crate::{Place, block_on};
+use crate::{Setup, block_on};
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -76,8 +76,8 @@ proptest! {
     #[test]
     fn a_hash_is_a_map(ops in prop::collection::vec(op(), 1..30)) {
         block_on(async {
-            for place in Place::all() {
-                let hash = place.entities.hash::<i64>("h");
+            for setup in Setup::all() {
+                let hash = setup.entities.hash::<i64>("h");
                 let mut model = BTreeMap::new();
                 for op in ops.clone() {
                     let (found, expected) = run(&hash, &mut model, op.clone()).await;
@@ -85,7 +85,7 @@ proptest! {
                     let all: BTreeMap<_, _> = hash.all().try_collect().await.unwrap();
                     assert_eq!(all, model, "{op:?}");
                     assert_eq!(hash.len().await.unwrap(), model.len() as u64);
-                    assert_eq!(place.rows().await.len(), model.len() + usize::from(!model.is_empty()));
+                    assert_eq!(setup.rows().await.len(), model.len() + usize::from(!model.is_empty()));
                 }
                 let mut fields: Vec<_> = hash.fields().try_collect().await.unwrap();
                 fields.sort_unstable();
@@ -98,8 +98,8 @@ proptest! {
 #[test]
 fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
     block_on(async {
-        for place in Place::all() {
-            let hash = place.entities.hash::<i64>("h");
+        for setup in Setup::all() {
+            let hash = setup.entities.hash::<i64>("h");
             for n in 0..3 {
                 hash.put_all((0..2_500).map(|m| (format!("{n}/{m}"), m))).await.unwrap();
             }
@@ -110,9 +110,9 @@ fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
             let error = hash.get(vec![0; 1_014]).await.unwrap_err().to_string();
             assert!(error.contains("is 1014, the limit is 1013"), "{error}");
 
-            assert!(place.entities.remove("h", &CallOptions::default()).await.unwrap());
-            assert!(place.rows().await.is_empty());
-            assert!(!place.entities.remove("h", &CallOptions::default()).await.unwrap());
+            assert!(setup.entities.remove("h", &CallOptions::default()).await.unwrap());
+            assert!(setup.rows().await.is_empty());
+            assert!(!setup.entities.remove("h", &CallOptions::default()).await.unwrap());
         }
     });
 }

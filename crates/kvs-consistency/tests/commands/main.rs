@@ -1,4 +1,4 @@
-//! Commands give the same wherever they run.
+//! Tests of commands with local, remote and sharded executors.
 
 #![cfg(test)]
 
@@ -21,7 +21,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, EntityStore, Result, RowKind, Snapshot, Store, stream};
 use kvs_sharding::LocalSharding;
 
-/// An owner at the other end of a wire that loses nothing.
+/// An owner that is reached through encoded commands, over a lossless link.
 struct Owner {
     store: Arc<dyn EntityStore>,
     env: Env,
@@ -40,25 +40,25 @@ impl Entities for Owner {
     }
 }
 
-/// Entities in a store of their own, near or far. What is random in them is the same in all.
-struct Place {
+/// An executor with its own store. All setups use the same random seed.
+struct Setup {
     store: Store,
     entities: Executor,
     env: Env,
 }
 
-impl Place {
-    /// Behind sharding within this process.
+impl Setup {
+    /// Creates a setup that routes through an in-process region.
     fn sharded() -> Self {
-        let mut place = Self::new(false);
-        let store = LocalEntities::new(Arc::new(place.store.rows(RowKind::Entity)));
-        let handler = EntityHandler::new(Arc::new(store), place.env.clone());
+        let mut setup = Self::new(false);
+        let store = LocalEntities::new(Arc::new(setup.store.rows(RowKind::Entity)));
+        let handler = EntityHandler::new(Arc::new(store), setup.env.clone());
         let region = LocalSharding::default().start(REGION, handler).unwrap();
-        place.entities = Executor::remote(Arc::new(region));
-        place
+        setup.entities = Executor::remote(Arc::new(region));
+        setup
     }
 
-    /// One of each kind.
+    /// Returns a local, a remote and a sharded setup.
     fn all() -> [Self; 3] {
         [Self::new(false), Self::new(true), Self::sharded()]
     }
@@ -76,7 +76,7 @@ impl Place {
         Self { store, entities, env }
     }
 
-    /// Everything that is stored.
+    /// Returns all stored rows.
     async fn rows(&self) -> Vec<kvs_core::StoredRow> {
         let (mut pages, mut rows) = (self.store.save(), Vec::new());
         while let Some(page) = stream::next(&mut pages).await {

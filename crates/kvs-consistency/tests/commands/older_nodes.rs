@@ -12,14 +12,14 @@ use kvs_consistency::{
 };
 use kvs_core::codec::Raw;
 use kvs_core::entity::operation::Since;
-use kvs_core::entity::{Begun, Turn};
+use kvs_core::entity::{Begun, Turn, header};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Outcome, Result, RowKind, Store};
 use kvs_feed::{Eid, Entry};
 use kvs_sharding::{Call, Handled, Handler, LocalSharding};
 use kvs_sort::table::Indexes;
 
-use crate::Place;
+use crate::Setup;
 
 /// The store of a node that owns no entity, and has negotiated the protocol of this release with the owner.
 struct NotOwner(Since);
@@ -83,7 +83,7 @@ fn node(owner: Executor, release: Since) -> (Executor, Arc<AtomicU32>) {
 
 #[tokio::test]
 async fn an_owner_of_the_first_release_is_reported() {
-    let node = || node(Place::new(false).entities, Since::FirstRelease).0;
+    let node = || node(Setup::new(false).entities, Since::FirstRelease).0;
     let (soon, condition) = (Expiry::After(Duration::from_secs(1)), ExpiryCondition::Always);
     for error in [
         node().register::<i64>("r").expire(soon, condition).await.unwrap_err().to_string(),
@@ -101,14 +101,14 @@ async fn an_owner_of_the_first_release_is_reported() {
 
 #[tokio::test]
 async fn a_decode_error_of_a_newer_owner_is_not_blamed_on_its_release() {
-    let (node, _) = node(Place::new(false).entities, Since::SecondRelease);
+    let (node, _) = node(Setup::new(false).entities, Since::SecondRelease);
     let error = node.hash::<i64>("h").len().await.unwrap_err();
     assert!(matches!(error, DbaError::Decode { .. }), "{error}");
 }
 
 #[tokio::test]
 async fn a_command_of_level_2_is_not_sent_before_the_upgrade() {
-    let (node, calls) = node(Place::new(false).entities, Since::SecondRelease);
+    let (node, calls) = node(Setup::new(false).entities, Since::SecondRelease);
     let (name, options) = (Arc::from(*b"a"), CallOptions::default());
     let decoded = node.run(&name, Command::Flush, &options).await;
     let encoded = node.execute(&name, Command::Flush.to_bytes().unwrap(), &options).await;
@@ -120,11 +120,32 @@ async fn a_command_of_level_2_is_not_sent_before_the_upgrade() {
 
 #[tokio::test(start_paused = true)]
 async fn a_watch_falls_back_for_an_owner_of_the_first_release() {
-    let owner = Place::new(false).entities;
+    let owner = Setup::new(false).entities;
     let feed = owner.feed::<u64>("f");
     let mut entries = node(owner, Since::FirstRelease).0.feed("f").watch(None);
     for n in 1..=20 {
         feed.add(&n).await.unwrap();
         assert_eq!(entries.try_next().await.unwrap(), Some(Entry { eid: Eid(n), value: n }));
     }
+}
+
+#[tokio::test]
+async fn a_client_reports_a_server_that_is_too_old() {
+    let client = || {
+        let owner = Owner(Setup::new(false).entities, Arc::default());
+        Executor::remote(Arc::new(LocalSharding::default().start(REGION, owner).unwrap()))
+    };
+    let error = client().hash::<i64>("h").len().await.unwrap_err();
+    assert!(error.to_string().contains("upgrade all nodes first"), "{error}");
+    let error = client().count().await.unwrap_err();
+    assert!(error.to_string().contains("before `kvs ring upgrade`"), "{error}");
+}
+
+#[tokio::test]
+async fn a_client_keeps_the_decode_error_of_a_current_server() {
+    let server = Setup::new(true);
+    let corrupt = Batch::new().put(header::CLUSTERING, [0xFF]);
+    server.store.rows(RowKind::Entity).write(b"h", corrupt).await.unwrap();
+    let error = server.entities.hash::<i64>("h").len().await.unwrap_err();
+    assert!(matches!(error, DbaError::Decode { .. }), "{error}");
 }

@@ -9,7 +9,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::limits::VALUE_BYTES_MAX;
 use kvs_core::{CallOptions, Order, Result, Session};
 
-use crate::{Place, block_on};
+use crate::{Setup, block_on};
 
 const MIB: usize = 1 << 20;
 
@@ -19,8 +19,8 @@ const ENTRY_OVERHEAD: usize = 128;
 #[test]
 fn a_page_ends_at_its_size_limit() {
     block_on(async {
-        for place in Place::all() {
-            let feed = place.entities.feed::<Bytes>("large");
+        for setup in Setup::all() {
+            let feed = setup.entities.feed::<Bytes>("large");
             let sizes = [14 * MIB, 4 * MIB - 9, 1, VALUE_BYTES_MAX - ENTRY_OVERHEAD, 3 * MIB];
             for size in sizes {
                 feed.add(&Bytes(vec![7; size])).await.unwrap();
@@ -39,10 +39,10 @@ fn a_page_ends_at_its_size_limit() {
 #[test]
 fn the_largest_entry_fits_in_a_command_and_a_reply() {
     block_on(async {
-        for place in Place::all() {
+        for setup in Setup::all() {
             let entry = Bytes(vec![7; VALUE_BYTES_MAX - ENTRY_OVERHEAD]);
             let options = CallOptions::default().session(Session::new());
-            let feed = place.entities.feed::<Bytes>("large").with(options);
+            let feed = setup.entities.feed::<Bytes>("large").with(options);
             let eid = feed.add(&entry).await.unwrap();
             assert_eq!(feed.get(eid).await.unwrap().unwrap().value, entry);
             let error = feed.add(&Bytes(vec![7; VALUE_BYTES_MAX])).await.unwrap_err().to_string();
@@ -54,8 +54,8 @@ fn the_largest_entry_fits_in_a_command_and_a_reply() {
 #[test]
 fn a_page_has_a_limit() {
     block_on(async {
-        for place in Place::all() {
-            let (feed, set) = (place.entities.feed::<u8>("f"), place.entities.sorted::<u8>("s"));
+        for setup in Setup::all() {
+            let (feed, set) = (setup.entities.feed::<u8>("f"), setup.entities.sorted::<u8>("s"));
             assert!(feed.page(None, 10_000).await.unwrap().is_empty());
             assert!(set.page(.., Order::Ascending, 10_000).await.unwrap().is_empty());
             let error = feed.page(None, 10_001).await.unwrap_err().to_string();
@@ -97,7 +97,7 @@ impl Entities for ClearsAfterQuery {
 #[test]
 fn a_page_is_a_snapshot() {
     block_on(async {
-        let restless = Executor::remote(Arc::new(ClearsAfterQuery(Place::new(false).entities)));
+        let restless = Executor::remote(Arc::new(ClearsAfterQuery(Setup::new(false).entities)));
         let feed = restless.feed::<u32>("feed");
         let (set, board) = (restless.sorted::<u32>("set"), restless.leaderboard::<u32>("board"));
         let numbers: Vec<u32> = (0..2_000).collect();

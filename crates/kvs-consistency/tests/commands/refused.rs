@@ -10,7 +10,7 @@ use kvs_core::env::Env;
 use kvs_core::{CallOptions, CommandId, DbaError, EntityStore, RowKind, Store};
 use kvs_feed::Eid;
 
-use crate::{Place, block_on};
+use crate::{Setup, block_on};
 
 fn with_id(number: u8) -> CallOptions {
     // An id with an old timestamp.
@@ -60,8 +60,8 @@ fn a_command_that_is_too_large_is_not_sent() {
 #[test]
 fn a_handle_of_another_type_is_refused_everywhere() {
     block_on(async {
-        for place in Place::all() {
-            let entities = &place.entities;
+        for setup in Setup::all() {
+            let entities = &setup.entities;
             entities.feed::<u8>("n").add(&1).await.unwrap();
             let is_wrong = |error: DbaError| matches!(error, DbaError::WrongType { .. });
             assert!(is_wrong(entities.sorted::<u8>("n").insert(&1).await.unwrap_err()));
@@ -71,8 +71,8 @@ fn a_handle_of_another_type_is_refused_everywhere() {
             assert!(is_wrong(entities.register::<u8>("n").get().await.unwrap_err()));
             let error = entities.register::<i64>("n").increment(1).await.unwrap_err();
             assert_eq!(error.to_string(), "\"n\" is of type feed, not register");
-            let chunks = Arc::new(place.store.rows(RowKind::Chunk));
-            let files = entities.files("n", chunks, place.env.clone());
+            let chunks = Arc::new(setup.store.rows(RowKind::Chunk));
+            let files = entities.files("n", chunks, setup.env.clone());
             let error = files.create("f").await.unwrap_err();
             assert_eq!(error.to_string(), "\"n\" is of type feed, not directory");
         }
@@ -82,8 +82,8 @@ fn a_handle_of_another_type_is_refused_everywhere() {
 #[test]
 fn a_repeated_command_is_applied_once_and_another_one_is_refused() {
     block_on(async {
-        for place in Place::all() {
-            let feed = || place.entities.feed::<String>("f").with(with_id(1));
+        for setup in Setup::all() {
+            let feed = || setup.entities.feed::<String>("f").with(with_id(1));
             let text = "text".to_owned();
             assert_eq!(feed().add(&text).await.unwrap(), Eid(1));
             assert_eq!(feed().add(&text).await.unwrap(), Eid(1));
@@ -96,12 +96,12 @@ fn a_repeated_command_is_applied_once_and_another_one_is_refused() {
             assert_eq!(feed().len().await.unwrap(), 1);
 
             // A retry of a refused command is refused again, and nothing was written.
-            let board = || place.entities.leaderboard::<u8>("b").with(with_id(2));
+            let board = || setup.entities.leaderboard::<u8>("b").with(with_id(2));
             for _ in 0..2 {
                 let error = board().add(&1, f64::INFINITY).await.unwrap_err();
                 assert!(error.to_string().contains("has to be finite"), "{error}");
             }
-            assert_eq!(place.entities.type_of("b").await.unwrap(), None);
+            assert_eq!(setup.entities.type_of("b").await.unwrap(), None);
         }
     });
 }
@@ -109,21 +109,21 @@ fn a_repeated_command_is_applied_once_and_another_one_is_refused() {
 #[test]
 fn a_counter_refuses_overflow_and_non_integers() {
     block_on(async {
-        for place in Place::all() {
-            let counter = place.entities.register::<i64>("c");
+        for setup in Setup::all() {
+            let counter = setup.entities.register::<i64>("c");
             assert_eq!(counter.increment(i64::MAX).await.unwrap(), i64::MAX);
             let error = counter.increment(1).await.unwrap_err().to_string();
-            assert!(error.contains("9223372036854775807 + 1 passes"), "{error}");
+            assert!(error.contains("9223372036854775807 + 1 overflows"), "{error}");
             assert_eq!(counter.get().await.unwrap(), Some(i64::MAX));
 
-            place.entities.register::<String>("t").set(&"seven".to_owned()).await.unwrap();
-            let error = place.entities.register::<i64>("t").increment(1).await.unwrap_err();
+            setup.entities.register::<String>("t").set(&"seven".to_owned()).await.unwrap();
+            let error = setup.entities.register::<i64>("t").increment(1).await.unwrap_err();
             assert!(error.to_string().contains("does not hold an integer"), "{error}");
 
             // Deleting a register frees its name.
             assert!(counter.delete().await.unwrap());
             assert!(!counter.delete().await.unwrap());
-            place.entities.feed::<u8>("c").add(&1).await.unwrap();
+            setup.entities.feed::<u8>("c").add(&1).await.unwrap();
         }
     });
 }
@@ -131,7 +131,7 @@ fn a_counter_refuses_overflow_and_non_integers() {
 #[test]
 fn replies_are_bounded() {
     block_on(async {
-        let remote = Place::new(true);
+        let remote = Setup::new(true);
         let board = remote.entities.leaderboard::<u8>("b");
         board.set(&1, 1.0).await.unwrap();
         assert_eq!(board.around(&1, AROUND_MAX).await.unwrap().len(), 1);
@@ -143,11 +143,11 @@ fn replies_are_bounded() {
 #[test]
 fn a_value_with_an_unstable_encoding_cannot_be_compared() {
     block_on(async {
-        for place in Place::all() {
+        for setup in Setup::all() {
             let points = || (0..100_u8).map(|n| (n, n));
             let (hashed, sorted): (HashMap<u8, u8>, BTreeMap<u8, u8>) =
                 (points().collect(), points().collect());
-            let register = place.entities.register("hashed");
+            let register = setup.entities.register("hashed");
             register.set(&hashed).await.unwrap();
             let found = register.get().await.unwrap();
             assert_eq!(found, Some(hashed));
@@ -155,7 +155,7 @@ fn a_value_with_an_unstable_encoding_cannot_be_compared() {
             assert!(error.to_string().contains("`BTreeMap`"), "{error}");
             assert_eq!(register.get().await.unwrap(), found);
 
-            let register = place.entities.register("sorted");
+            let register = setup.entities.register("sorted");
             register.set(&sorted).await.unwrap();
             assert!(!register.compare_and_set(Some(&BTreeMap::new()), None).await.unwrap());
             assert!(register.compare_and_set(Some(&sorted), None).await.unwrap());

@@ -10,7 +10,7 @@ use kvs_sort::table::Indexes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::{Place, block_on};
+use crate::{Setup, block_on};
 
 #[derive(Serialize, Deserialize)]
 struct Player {
@@ -62,7 +62,7 @@ impl Entities for Timed {
 #[test]
 fn an_upgrade_pauses_as_long_as_each_step_took() {
     block_on(async {
-        let entities = Place::new(false).entities;
+        let entities = Setup::new(false).entities;
         let players = entities.table::<u32, Player>("t", &Indexes::new()).await.unwrap();
         for first in [0, 200] {
             let records = (first..first + 200).map(|key| (key, Player { name: key.to_string() }));

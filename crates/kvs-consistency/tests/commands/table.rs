@@ -6,7 +6,7 @@ use kvs_core::{CallOptions, DbaError, Result};
 use kvs_sort::table::{Indexes, TableError};
 use serde_json::{Value, json};
 
-use crate::{Place, block_on};
+use crate::{Setup, block_on};
 
 fn player(name: &str, team: &str, rating: impl Into<Value>) -> Value {
     json!({ "name": name, "team": team, "rating": rating.into() })
@@ -54,15 +54,15 @@ async fn play(entities: &Executor) -> Result<Vec<String>, TableError> {
 #[test]
 fn local_and_remote_tables_return_the_same_results() {
     block_on(async {
-        let [local, others @ ..] = Place::all();
+        let [local, others @ ..] = Setup::all();
         let answers = play(&local.entities).await.unwrap();
         assert!(answers[0].contains("there is no table"));
         assert_eq!(answers[1..4], ["true", "false", "2"]);
         assert_eq!(answers[7..10], ["true", "1", "true"]);
         assert!(answers.iter().any(|answer| answer.contains("7 has the same name")));
-        for place in others {
-            assert_eq!(play(&place.entities).await.unwrap(), answers);
-            assert_eq!(place.rows().await, local.rows().await);
+        for setup in others {
+            assert_eq!(play(&setup.entities).await.unwrap(), answers);
+            assert_eq!(setup.rows().await, local.rows().await);
         }
         let options = CallOptions::default();
         assert!(local.entities.remove("players", &options).await.unwrap());
@@ -73,8 +73,8 @@ fn local_and_remote_tables_return_the_same_results() {
 #[test]
 fn many_records_are_loaded_indexed_and_read() {
     block_on(async {
-        for place in Place::all() {
-            let table = place.entities.table::<u32, Value>("t", &Indexes::new()).await.unwrap();
+        for setup in Setup::all() {
+            let table = setup.entities.table::<u32, Value>("t", &Indexes::new()).await.unwrap();
             let records: Vec<_> = (0..3_000).map(|n| (n, json!({ "n": n % 7 }))).collect();
             for some in records.chunks(250) {
                 assert_eq!(table.put_all(some).await.unwrap(), 250);
@@ -83,7 +83,7 @@ fn many_records_are_loaded_indexed_and_read() {
             assert!(matches!(error, TableError::Dba(DbaError::Limit(_))), "{error}");
 
             let table =
-                place.entities.table::<u32, Value>("t", &Indexes::new().on(["n"])).await.unwrap();
+                setup.entities.table::<u32, Value>("t", &Indexes::new().on(["n"])).await.unwrap();
             let found = table.find(["n"]).equal(3).stream();
             let found: Vec<u32> = found.map_ok(|row| row.key).try_collect().await.unwrap();
             assert_eq!(found, (0..3_000).filter(|n| n % 7 == 3).collect::<Vec<_>>());
@@ -97,17 +97,17 @@ fn many_records_are_loaded_indexed_and_read() {
 #[test]
 fn a_table_takes_part_in_transactions() {
     block_on(async {
-        for place in Place::all().into_iter().take(1) {
+        for setup in Setup::all().into_iter().take(1) {
             let indexes = Indexes::new().on(["team"]);
-            place.entities.table::<u32, Value>("players", &indexes).await.unwrap();
+            setup.entities.table::<u32, Value>("players", &indexes).await.unwrap();
             let options = CallOptions::default();
-            let step = place.entities.transaction(["players", "news"], &options).await.unwrap();
+            let step = setup.entities.transaction(["players", "news"], &options).await.unwrap();
             let players: Table<u32, Value> = step.existing_table("players");
             players.put(&7, &player("Saka", "Arsenal", 87)).await.unwrap();
             assert_eq!(players.find(["team"]).equal("Arsenal").await.unwrap().len(), 1);
             step.feed::<String>("news").add(&"Saka has come".to_owned()).await.unwrap();
             step.commit().await.unwrap();
-            let players: Table<u32, Value> = place.entities.existing_table("players");
+            let players: Table<u32, Value> = setup.entities.existing_table("players");
             assert_eq!(players.verify().await.unwrap().terms, 1);
         }
     });

@@ -19,9 +19,9 @@ fn values(entries: Vec<Entry<u64>>) -> Vec<u64> {
 
 #[tokio::test(start_paused = true)]
 async fn each_entry_comes_once_and_in_order() {
-    for place in Place::all() {
-        let feed = place.entities.feed::<u64>("f");
-        let other = place.entities.feed::<u64>("other");
+    for setup in Setup::all() {
+        let feed = setup.entities.feed::<u64>("f");
+        let other = setup.entities.feed::<u64>("other");
         let old: Vec<u64> = (1..=600).collect();
         feed.add_all(&old).await.unwrap();
         feed.remove(Eid(2)).await.unwrap();
@@ -49,12 +49,12 @@ async fn each_entry_comes_once_and_in_order() {
         feed.clear().await.unwrap();
         assert!(timeout(LONG, all.next()).await.is_err(), "a removal yields no entry");
         // The ids restart at 1.
-        place.entities.remove("f", &CallOptions::default()).await.unwrap();
+        setup.entities.remove("f", &CallOptions::default()).await.unwrap();
         feed.add(&1).await.unwrap();
         assert_eq!(timeout(LONG, all.next()).await.unwrap().unwrap().unwrap().eid, Eid(1));
 
-        place.entities.register::<u64>("r").set(&7).await.unwrap();
-        let mut wrong = place.entities.feed::<u64>("r").watch(None);
+        setup.entities.register::<u64>("r").set(&7).await.unwrap();
+        let mut wrong = setup.entities.feed::<u64>("r").watch(None);
         let error = wrong.next().await.unwrap().unwrap_err();
         assert!(matches!(error, DbaError::WrongType { .. }), "{error}");
         assert!(wrong.next().await.is_none());
