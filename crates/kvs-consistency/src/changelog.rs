@@ -23,7 +23,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use kvs_core::codec::Bytes;
-use kvs_core::entity::ledger::{self, FOLLOWERS};
+use kvs_core::entity::changelog::{self, FOLLOWERS};
 use kvs_core::entity::{self, Begun, Place};
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
@@ -39,9 +39,9 @@ use crate::reply::Answer;
 /// The maximum number of subscribed indexes.
 const FOLLOWERS_MAX: usize = 64;
 /// The maximum number of entries that one command reads or writes.
-const MARKS_MAX: usize = 1_000;
+const ENTRIES_MAX: usize = 1_000;
 /// The first byte of each entry's row key.
-const MARKS: u8 = ledger::ROWS + 1;
+const ENTRIES: u8 = changelog::ROWS + 1;
 
 impl LedgerCommand {
     /// Runs a query.
@@ -89,7 +89,7 @@ impl Follower {
     fn common_prefix(&self) -> &[u8] {
         let Some(Bytes(first)) = self.prefixes.first() else { return &[] };
         let shared = |Bytes(other): &Bytes| {
-            first.iter().zip(other).take_while(|(letter, other)| letter == other).count()
+            first.iter().zip(other).take_while(|(byte, other)| byte == other).count()
         };
         let length = self.prefixes.iter().map(shared).min().unwrap_or_default();
         first.get(..length).unwrap_or_default()
@@ -97,7 +97,7 @@ impl Follower {
 }
 
 fn entry_prefix(number: u32) -> Vec<u8> {
-    [&[MARKS][..], &number.to_be_bytes()].concat()
+    [&[ENTRIES][..], &number.to_be_bytes()].concat()
 }
 
 fn entry_key(number: u32, name: &[u8]) -> Vec<u8> {
@@ -119,8 +119,8 @@ fn decode_entry(value: &[u8]) -> Result<Mark> {
 /// The stored list of subscribers. `true` marks one that has unsubscribed and whose entries remained.
 type Stored = Vec<(Follower, bool)>;
 
-async fn followers(rows: &dyn Dba, ledger: &[u8]) -> Result<Vec<Follower>> {
-    let stored = rows.get(&Key::new(ledger, FOLLOWERS)).await?;
+async fn followers(rows: &dyn Dba, log: &[u8]) -> Result<Vec<Follower>> {
+    let stored = rows.get(&Key::new(log, FOLLOWERS)).await?;
     let stored = stored.map_or(Ok(Stored::new()), |bytes| Stored::from_bytes(&bytes))?;
     Ok(stored
         .into_iter()
@@ -143,10 +143,10 @@ pub(crate) async fn writes_for(
 ) -> Result<Vec<(Arc<[u8]>, Batch)>> {
     let mut writes = BTreeMap::<_, Batch>::new();
     for name in names {
-        let Some(ledger) = store.ledger(name) else { continue };
-        for follower in followers(&*store.rows(), &ledger).await? {
+        let Some(log) = store.ledger(name) else { continue };
+        for follower in followers(&*store.rows(), &log).await? {
             if follower.follows(name) {
-                put_entry(writes.entry(ledger.clone()).or_default(), follower.number, name, env);
+                put_entry(writes.entry(log.clone()).or_default(), follower.number, name, env);
             }
         }
     }
@@ -156,12 +156,12 @@ pub(crate) async fn writes_for(
 /// Deletes the given entries of one bucket, except those whose keys have changed again.
 async fn acknowledge(
     store: &dyn EntityStore,
-    ledger: Arc<[u8]>,
+    log: Arc<[u8]>,
     number: u32,
     marks: Vec<Mark>,
     options: &CallOptions,
 ) -> Result<()> {
-    at_most("dirty keys at once", marks.len(), MARKS_MAX)?;
+    at_most("dirty keys at once", marks.len(), ENTRIES_MAX)?;
     let names: BTreeSet<Arc<[u8]>> =
         marks.iter().map(|mark| mark.name.0.as_slice().into()).collect();
     if names.is_empty() {
@@ -171,12 +171,12 @@ async fn acknowledge(
     let (rows, mut batch) = (store.rows(), Batch::new());
     for mark in marks {
         let row = entry_key(number, &mark.name.0);
-        let found = rows.get(&Key::new(&*ledger, row.as_slice())).await?;
+        let found = rows.get(&Key::new(&*log, row.as_slice())).await?;
         if found.is_some_and(|found| found.starts_with(&mark.stamp.to_be_bytes())) {
             batch = batch.delete(row);
         }
     }
-    store.submit_all(turn, vec![(ledger, batch.making_room())], Vec::new()).await
+    store.submit_all(turn, vec![(log, batch.making_room())], Vec::new()).await
 }
 
 /// Subscribes an index to one bucket, and marks a page of existing keys as dirty, starting at `place`. Returns the
@@ -189,12 +189,12 @@ async fn follow(
     options: &CallOptions,
     env: &Env,
 ) -> Result<Option<Place>> {
-    let ledger = |scope| Changelog::new(scope, name.clone());
-    entity::run(store, name.clone(), options, |scope| ledger(scope).follow(&follower)).await?;
+    let log = |scope| Changelog::new(scope, name.clone());
+    entity::run(store, name.clone(), options, |scope| log(scope).follow(&follower)).await?;
     // Commands in flight may not have seen the subscription.
     store.settled().await;
     let Some(place) = place else { return Ok(None) };
-    let page = store.names(follower.common_prefix(), &place, MARKS_MAX, options).await?;
+    let page = store.names(follower.common_prefix(), &place, ENTRIES_MAX, options).await?;
     let mut batch = Batch::new();
     for found in page.names {
         if DataType::named(&found.kind).is_some_and(|data_type| data_type.has_changelog)
@@ -204,7 +204,7 @@ async fn follow(
         }
     }
     if !batch.is_empty() {
-        entity::run(store, name.clone(), options, |scope| ledger(scope).write(batch)).await?;
+        entity::run(store, name.clone(), options, |scope| log(scope).write(batch)).await?;
     }
     Ok(page.next)
 }
@@ -217,9 +217,8 @@ async fn unfollow(
     index: &str,
     options: &CallOptions,
 ) -> Result<bool> {
-    let ledger = |scope| Changelog::new(scope, name.clone());
-    let unfollowing =
-        entity::run(store, name.clone(), options, |scope| ledger(scope).unfollow(index));
+    let log = |scope| Changelog::new(scope, name.clone());
+    let unfollowing = entity::run(store, name.clone(), options, |scope| log(scope).unfollow(index));
     let more = unfollowing.await?;
     if more {
         // Commands in flight may still add entries.
@@ -273,11 +272,11 @@ impl Changelog {
     /// Returns the writes that delete a page of entries that belong to none of `followers`.
     async fn delete_orphans(&self, followers: &[Follower]) -> Result<Batch> {
         let numbers: BTreeSet<u32> = followers.iter().map(|follower| follower.number).collect();
-        let (mut from, end) = (vec![MARKS], vec![MARKS + 1]);
+        let (mut from, end) = (vec![ENTRIES], vec![ENTRIES + 1]);
         for next in numbers.into_iter().map(entry_prefix).chain([end]) {
             let after = prefix_end(&next).unwrap_or_default();
             let between = (Bound::Included(from), Bound::Excluded(next));
-            let page = self.rows.scan(&self.name, &Scan::range(between).limit(MARKS_MAX)).await?;
+            let page = self.rows.scan(&self.name, &Scan::range(between).limit(ENTRIES_MAX)).await?;
             if !page.is_empty() {
                 let delete = |batch: Batch, row: RowRef<'_>| batch.delete(row.clustering);
                 return Ok(page.rows().fold(Batch::new(), delete));
@@ -293,7 +292,7 @@ impl Changelog {
         if !followers.iter().any(|follower| follower.number == number) {
             return Ok(None);
         }
-        let page = Scan::prefix(entry_prefix(number)).limit(MARKS_MAX);
+        let page = Scan::prefix(entry_prefix(number)).limit(ENTRIES_MAX);
         let page = self.rows.scan(&self.name, &page).await?;
         let marks = page.rows().map(|row| decode_entry(row.value)).collect::<Result<_>>()?;
         Ok(Some(Marks { marks, more: page.resume.is_some() }))

@@ -40,7 +40,7 @@ enum State {
     Open(Open),
     /// One of its commands couldn't run.
     Failed(DbaError),
-    Over,
+    Ended,
 }
 
 #[async_trait]
@@ -61,14 +61,14 @@ impl OpenTransaction for Local {
     }
 
     async fn commit(&self) -> Result<()> {
-        let state = std::mem::replace(&mut *self.state.lock().await, State::Over);
+        let state = std::mem::replace(&mut *self.state.lock().await, State::Ended);
         match state {
             State::Open(open) => match open.submit(&*self.store, Vec::new(), &self.env).await? {
                 Some(submitted) => submitted.await,
                 None => Ok(()),
             },
             State::Failed(error) => Err(error),
-            State::Over => Err(refused("the transaction has ended")),
+            State::Ended => Err(refused("the transaction has ended")),
         }
     }
 }
