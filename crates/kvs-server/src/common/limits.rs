@@ -8,7 +8,7 @@ const STRING_LIMITS: [&str; 3] = ["value ", "element ", "member "];
 
 /// Returns a converter for errors from storing a string of `bytes` bytes. It subtracts the encoding overhead from both
 /// the size and the limit, so that the message matches what the user sent.
-pub(crate) fn of_text(bytes: usize) -> impl Fn(DbaError) -> DbaError {
+pub(crate) fn for_string(bytes: usize) -> impl Fn(DbaError) -> DbaError {
     move |error| match error {
         DbaError::Limit(LimitError { what, found, limit })
             if found > bytes && STRING_LIMITS.iter().any(|start| what.starts_with(start)) =>
@@ -20,11 +20,11 @@ pub(crate) fn of_text(bytes: usize) -> impl Fn(DbaError) -> DbaError {
     }
 }
 
-/// Like [`of_text`], for a leaderboard member.
-pub(crate) fn of_member(member: &str) -> impl Fn(LeaderboardError) -> LeaderboardError {
-    let of_text = of_text(member.len());
+/// Like [`for_string`], for a leaderboard member.
+pub(crate) fn for_member(member: &str) -> impl Fn(LeaderboardError) -> LeaderboardError {
+    let for_string = for_string(member.len());
     move |error| match error {
-        LeaderboardError::Dba(error) => LeaderboardError::Dba(of_text(error)),
+        LeaderboardError::Dba(error) => LeaderboardError::Dba(for_string(error)),
         error => error,
     }
 }
@@ -37,7 +37,7 @@ mod tests {
     fn encoding_overhead_is_subtracted() {
         let message = |what, found| {
             let error = DbaError::Limit(LimitError { what, found, limit: 1_000 });
-            of_text(990)(error).to_string()
+            for_string(990)(error).to_string()
         };
         assert_eq!(
             message("element length in bytes", 1_002),

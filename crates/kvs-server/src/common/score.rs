@@ -1,7 +1,7 @@
 //! Parses leaderboard scores without silently rounding them.
 
 /// Parses a score typed on the command line. Rejects a number that an `f64` would round.
-pub(crate) fn typed(text: &str) -> Result<f64, String> {
+pub(crate) fn from_argument(text: &str) -> Result<f64, String> {
     let invalid = || match text.replace(',', ".").parse::<f64>() {
         Ok(meant) => {
             format!("use a decimal point, as in {meant}, and no thousands separators")
@@ -13,7 +13,7 @@ pub(crate) fn typed(text: &str) -> Result<f64, String> {
 
 /// Parses a score sent by a Redis client. A fraction may be rounded, but an integer must be exact.
 #[cfg(any(feature = "server", test))]
-pub(crate) fn sent(text: &str) -> Result<f64, String> {
+pub(crate) fn from_client(text: &str) -> Result<f64, String> {
     let score = text.parse().map_err(|_no_number| "value is not a valid float".to_owned())?;
     let is_fraction = text.contains(['.', 'e', 'E']);
     if is_fraction { Ok(score) } else { exact(text, score) }
@@ -58,7 +58,7 @@ mod tests {
             ("9007199254740992", 9007199254740992.0),
             ("1000000000000000000000", 1e21),
         ] {
-            assert_eq!((typed(text), sent(text)), (Ok(value), Ok(value)));
+            assert_eq!((from_argument(text), from_client(text)), (Ok(value), Ok(value)));
         }
         for (text, problem) in [
             ("1,5", "as in 1.5"),
@@ -70,20 +70,20 @@ mod tests {
             ("1e-400", "rounded to 0"),
             ("-9007199254740993", "rounded to -9007199254740992"),
         ] {
-            let error = typed(text).unwrap_err();
+            let error = from_argument(text).unwrap_err();
             assert!(error.contains(problem), "{text}: {error}");
         }
     }
 
     #[test]
     fn sent_scores_round_only_fractions() {
-        assert_eq!(sent("0.1234567890123456789"), Ok(0.12345678901234568));
-        assert_eq!(sent("12345678901234567.89"), Ok(12345678901234568.0));
-        assert_eq!(sent("inf"), Ok(f64::INFINITY));
+        assert_eq!(from_client("0.1234567890123456789"), Ok(0.12345678901234568));
+        assert_eq!(from_client("12345678901234567.89"), Ok(12345678901234568.0));
+        assert_eq!(from_client("inf"), Ok(f64::INFINITY));
         for (text, problem) in
             [("9007199254740993", "rounded to 9007199254740992"), ("1,5", "not a valid float")]
         {
-            let error = sent(text).unwrap_err();
+            let error = from_client(text).unwrap_err();
             assert!(error.contains(problem), "{text}: {error}");
         }
     }

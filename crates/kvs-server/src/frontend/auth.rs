@@ -19,7 +19,7 @@ pub(crate) fn report_wrong_password(port: &'static str, from: SocketAddr) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     /// Read-only access.
-    Reading,
+    ReadOnly,
     /// Read, write and administrative access.
     Full,
 }
@@ -30,12 +30,12 @@ pub(crate) struct Passwords {
     /// The password for full access.
     pub(crate) full: Option<Secret>,
     /// The password for read-only access. It can only be set together with `full`.
-    pub(crate) reading: Option<Secret>,
+    pub(crate) read_only: Option<Secret>,
 }
 
 impl Passwords {
     /// Returns whether clients must authenticate.
-    pub(crate) fn are_needed(&self) -> bool {
+    pub(crate) fn are_required(&self) -> bool {
         self.full.is_some()
     }
 
@@ -44,18 +44,18 @@ impl Passwords {
     pub(crate) fn access(&self, given: &[u8]) -> Option<Access> {
         let is =
             |secret: &Option<Secret>| secret.as_ref().is_some_and(|secret| secret.matches(given));
-        let (is_full, is_reading) = (is(&self.full), is(&self.reading));
-        if is_full || !self.are_needed() {
+        let (is_full, is_read_only) = (is(&self.full), is(&self.read_only));
+        if is_full || !self.are_required() {
             Some(Access::Full)
         } else {
-            is_reading.then_some(Access::Reading)
+            is_read_only.then_some(Access::ReadOnly)
         }
     }
 }
 
 impl From<Option<Secret>> for Passwords {
     fn from(full: Option<Secret>) -> Self {
-        Self { full, reading: None }
+        Self { full, read_only: None }
     }
 }
 
@@ -65,10 +65,13 @@ mod tests {
 
     #[test]
     fn each_password_grants_its_access() {
-        let both = Passwords { full: Some("all".into()), reading: Some("some".into()) };
-        for (given, expected) in
-            [("all", Some(Access::Full)), ("some", Some(Access::Reading)), ("", None), ("al", None)]
-        {
+        let both = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
+        for (given, expected) in [
+            ("all", Some(Access::Full)),
+            ("some", Some(Access::ReadOnly)),
+            ("", None),
+            ("al", None),
+        ] {
             assert_eq!(both.access(given.as_bytes()), expected, "{given}");
             assert_eq!(Passwords::default().access(given.as_bytes()), Some(Access::Full));
         }

@@ -3,7 +3,7 @@
 use kvs::{Files, env};
 
 /// Deletes the directory's unreferenced chunks in the background. If that fails, the next call deletes them.
-pub(crate) fn clean(files: Files) {
+pub(crate) fn collect_garbage(files: Files) {
     env::spawn(async move {
         if let Err(error) = files.cleanup().await {
             tracing::debug!(%error, "file garbage collection failed; the next run will retry");

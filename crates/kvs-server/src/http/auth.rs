@@ -32,7 +32,7 @@ pub(super) async fn check(
     next: Next,
 ) -> Response {
     let headers = request.headers();
-    if let Err(refused) = check_origin(headers, passwords.are_needed()) {
+    if let Err(refused) = check_origin(headers, passwords.are_required()) {
         return refused.into_response();
     }
     let given = headers.get(AUTHORIZATION).and_then(|header| parse_credentials(header.as_bytes()));
@@ -54,7 +54,7 @@ pub(super) async fn check(
     let user = given.iter().flat_map(|(user, _)| user.chars()).take(USER_CHARS_MAX).collect();
     let (method, uri) = (request.method().clone(), request.uri().clone());
     let mut audit = Audit { user, from, method, uri, status: None };
-    let response = if access == Access::Reading {
+    let response = if access == Access::ReadOnly {
         let refused = "this password is read-only; nothing was done";
         ApiError::new(StatusCode::FORBIDDEN, refused).into_response()
     } else {

@@ -42,7 +42,7 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(server: Arc<Server>, info: Arc<ClientInfo>) -> Self {
-        let authenticated = !server.passwords.are_needed();
+        let authenticated = !server.passwords.are_required();
         Self {
             server,
             info,
@@ -67,7 +67,7 @@ impl Client {
     /// Restores the state of a new connection.
     pub(crate) fn reset(&mut self) {
         self.set_protocol(Protocol::Resp2);
-        self.authenticated = !self.server.passwords.are_needed();
+        self.authenticated = !self.server.passwords.are_required();
         self.is_read_only = false;
         self.info.activity().name.clear();
         self.transaction = None;

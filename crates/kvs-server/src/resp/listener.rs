@@ -87,7 +87,7 @@ async fn accept(listener: TcpListener, address: SocketAddr, server: Arc<Server>)
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
-                    let slot = server.passwords.are_needed().then(|| unauthenticated.enter());
+                    let slot = server.passwords.are_required().then(|| unauthenticated.enter());
                     let (server, stop) = (server.clone(), connections_stop.clone());
                     clients.spawn(serve_connection(stream, from, address, server, slot, stop));
                 }

@@ -60,7 +60,7 @@ pub(crate) struct ServeOptions {
     /// Replica count, write quorum and read quorum of a new cluster [default: 1,1,1]
     #[arg(long, env = "KVS_QUORUM", hide_env_values = true, value_name = "N,W,R")]
     pub(crate) quorum: Option<Quorum>,
-    /// Allow a quorum with R + W <= N, in which a read may miss an acknowledged write
+    /// Allow a quorum with R + W <= N or W <= N/2, in which reads or writes may miss an acknowledged write
     #[arg(long, env = "KVS_ALLOW_WEAK_QUORUM", hide_env_values = true)]
     #[arg(num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     #[arg(value_name = "BOOL", value_parser = BoolishValueParser::new(), hide_possible_values = true)]

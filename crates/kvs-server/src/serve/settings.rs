@@ -251,7 +251,7 @@ impl Settings {
         let secret = |password: String| Secret::from(&*password);
         Ok(Passwords {
             full: read(&self.password_file, "--password-file")?.map(secret),
-            reading: read(&self.read_password_file, "--read-password-file")?.map(secret),
+            read_only: read(&self.read_password_file, "--read-password-file")?.map(secret),
         })
     }
 

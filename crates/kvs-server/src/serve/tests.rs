@@ -3,23 +3,31 @@
 use clap::{Args, Parser};
 
 use super::*;
-use crate::cli::args::{Cli, Command};
+
+/// The arguments of `kvs serve`.
+#[derive(Parser)]
+struct ServeCommand {
+    #[command(flatten)]
+    store: StoreArgs,
+    #[command(flatten)]
+    options: ServeOptions,
+}
 
 /// Parses the settings from `args` and an optional config file with the given content.
 fn settings(args: &[&str], file: Option<&str>) -> Result<Settings, String> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("kvs.toml");
-    let mut all = vec!["kvs", "serve"];
+    let mut all = vec!["serve"];
     all.extend(args);
     if let Some(content) = file {
         std::fs::write(&path, content).unwrap();
         all.extend(["--config", path.to_str().unwrap()]);
     }
-    let cli = Cli::try_parse_from(all).map_err(|error| error.to_string())?;
-    let Command::Serve(options) = cli.command else { panic!("{cli:?}") };
-    let with_config_file =
-        options.with_store(cli.store).with_config_file().map_err(|error| error.to_string())?;
-    Settings::new(with_config_file).map_err(|error| error.to_string())
+    let ServeCommand { store, options } =
+        ServeCommand::try_parse_from(all).map_err(|error| error.to_string())?;
+    let options =
+        options.with_store(store).with_config_file().map_err(|error| error.to_string())?;
+    Settings::new(options).map_err(|error| error.to_string())
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Commands on a server.
+//! Commands run against a server with `--connect`.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
@@ -10,8 +10,8 @@ use crate::demo::record;
 use crate::serve::Node;
 use crate::store::{Ended, Store};
 
-/// An address at which nobody listens.
-fn nobody() -> String {
+/// Returns a loopback address with no listener.
+fn unused_address() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
@@ -71,9 +71,9 @@ fn typed_and_raw_records_on_a_server() {
     run(&store, &node, &["put", "plain", "three", "--raw"]).done();
     assert_eq!(node.redis("RING.GET plain"), "$5\r\nthree\r\n+OK\r\n");
     assert_eq!(node.redis("RING.PUT other four"), "+OK\r\n+OK\r\n");
-    // Redis' own strings are no records.
+    // Redis strings are separate from records.
     assert_eq!(node.redis("GET plain"), "$-1\r\n+OK\r\n");
-    run(&store, &node, &["get", "other"]).failed(1, "something else than text");
+    run(&store, &node, &["get", "other"]).failed(1, "holds a value of another type, not a string");
     assert_eq!(run(&store, &node, &["get", "other", "--raw"]).done().text(), "four");
 }
 
@@ -112,7 +112,7 @@ fn entities_on_a_server() {
 }
 
 #[test]
-fn the_folders_of_nodes_and_of_embedded_stores_are_told_apart() {
+fn node_and_embedded_directories_are_not_confused() {
     let store = Store::new();
     Node::start(&store, &[]).stop("-TERM");
     store.run(["get", "k"]).failed(1, "node");
@@ -126,7 +126,7 @@ fn the_folders_of_nodes_and_of_embedded_stores_are_told_apart() {
 }
 
 #[test]
-fn a_password_is_given() {
+fn the_password_file_authenticates() {
     let store = Store::new();
     let right = store.write("right", "pass word\n");
     let wrong = store.write("wrong", "password\n");
@@ -149,9 +149,9 @@ fn a_password_is_given() {
 }
 
 #[test]
-fn a_server_that_is_not_there_is_named() {
+fn an_unreachable_server_is_named() {
     let store = Store::new();
-    let nobody = nobody();
+    let unreachable = unused_address();
     for command in [
         &["get", "k"][..],
         &["put", "k", "v"],
@@ -160,18 +160,18 @@ fn a_server_that_is_not_there_is_named() {
         &["leaderboard", "top", "l"],
         &["demo"],
     ] {
-        let problem = format!("kvs: {nobody} can't be reached");
-        store.run([command, &["--connect", &nobody]].concat()).failed(1, &problem);
+        let problem = format!("kvs: {unreachable} can't be reached");
+        store.run([command, &["--connect", &unreachable]].concat()).failed(1, &problem);
     }
-    let failed = store.run(["put", "k", "v", "--json", "--connect", &nobody]);
+    let failed = store.run(["put", "k", "v", "--json", "--connect", &unreachable]);
     let error: Value = serde_json::from_str(&failed.err).unwrap();
     assert_eq!((&error["retryable"], &error["applied"]), (&json!(true), &json!("no")));
 
     let node = Node::start(&store, &[]);
-    let both = ["--connect", &nobody, "--connect", &node.resp];
+    let both = ["--connect", &unreachable, "--connect", &node.resp];
     store.run([&["put", "k", "v"][..], &both].concat()).done();
     assert_eq!(store.run([&["get", "k"][..], &both].concat()).done().text(), "v\n");
-    let both = format!("{nobody}, {}", node.resp);
+    let both = format!("{unreachable}, {}", node.resp);
     assert_eq!(store.run(["get", "k", "--connect", &both]).done().text(), "v\n");
 
     for command in [&["get", "k"][..], &["put", "k", "v"], &["feed", "len", "f"]] {
@@ -186,13 +186,13 @@ fn a_server_that_is_not_there_is_named() {
 }
 
 #[test]
-fn what_does_not_work_on_a_server_is_refused() {
+fn unsupported_targets_are_usage_errors() {
     let store = Store::new();
     let command = ["serve", "--connect", "127.0.0.1:1"];
-    store.run(command).failed(2, "doesn't work with --connect");
+    store.run(command).failed(2, "cannot be used with --connect");
     for flags in [["--data-dir", "d"], ["--backend", "fjall"], ["--durability", "os"]] {
         let command = [&["get", "k", "--connect", "127.0.0.1:1"], &flags[..]].concat();
-        store.run(command).failed(2, &format!("{} doesn't go with --connect", flags[0]));
+        store.run(command).failed(2, &format!("{} cannot be used with --connect", flags[0]));
     }
     for command in [&["load"][..], &["ring", "status"]] {
         store.run(command).failed(2, "--connect HOST:PORT");
@@ -203,7 +203,7 @@ fn what_does_not_work_on_a_server_is_refused() {
     assert!(!store.data().exists() && !store.path("d").exists());
 }
 
-/// So many matches.
+/// Returns a file of `count` matches.
 fn matches(count: usize) -> Vec<u8> {
     let one = |n: usize| {
         let date = format!("{}-{:02}-{:02}", 1900 + n / 336, 1 + n / 28 % 12, 1 + n % 28);
@@ -250,7 +250,7 @@ fn only_acknowledged_records_count() {
         std::thread::yield_now();
     }
     drop(node);
-    let ended = crate::store::ended(load).failed(1, "records are not loaded");
+    let ended = crate::store::ended(load).failed(1, "records were not loaded");
     let summary = &ended.json()[0];
     let keys = acknowledged();
     assert_eq!(summary["loaded"], keys.lines().count());
@@ -288,7 +288,7 @@ fn the_ring_as_a_table() {
     let lines: Vec<_> = table.text().lines().collect();
     assert!(lines.iter().any(|line| line.starts_with("state") && line.contains("effective")));
     assert!(lines.iter().any(|line| line.starts_with("quorum") && line.contains("1,1,1")));
-    assert!(lines.iter().any(|line| line.starts_with("groups") && line.contains("yes")));
+    assert!(lines.iter().any(|line| line.starts_with("hash tags") && line.contains("yes")));
     let header = lines.iter().position(|line| line.starts_with("NAME")).unwrap();
     assert!(lines[header].contains("BUCKETS") && lines[header + 1].starts_with("n1 "), "{lines:?}");
     let json = run(&store, &node, &["ring", "status", "--json"]).done().json();
@@ -308,6 +308,6 @@ fn a_feed_is_watched_on_a_server() {
     assert_eq!(lines.next().unwrap().unwrap(), r#"{"eid":2,"value":"Rice"}"#);
     watch.kill().unwrap();
     watch.wait().unwrap();
-    // Nobody else could write to a folder meanwhile.
-    store.run(["feed", "watch", "goals"]).failed(2, "feed watch works on a server");
+    // `watch` needs a server, because no other process could write to an open data directory.
+    store.run(["feed", "watch", "goals"]).failed(2, "feed watch needs a server");
 }

@@ -13,7 +13,7 @@ pub(crate) enum LeaderboardCommand {
         /// Member name of up to 1,000 bytes
         member: String,
         /// A finite number
-        #[arg(allow_negative_numbers = true, value_parser = score::typed)]
+        #[arg(allow_negative_numbers = true, value_parser = score::from_argument)]
         score: f64,
     },
     /// Add DELTA to a member's score (0 for a new member) and print the new score
@@ -23,7 +23,7 @@ pub(crate) enum LeaderboardCommand {
         /// Member name of up to 1,000 bytes
         member: String,
         /// A finite number
-        #[arg(allow_negative_numbers = true, value_parser = score::typed)]
+        #[arg(allow_negative_numbers = true, value_parser = score::from_argument)]
         delta: f64,
     },
     /// Print the members with the highest scores

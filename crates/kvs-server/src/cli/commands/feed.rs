@@ -16,7 +16,7 @@ pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output)
         FeedCommand::Add { id, value } => {
             let value = input::text(value)?;
             let added = feed(target.open_or_create().await?, &id).add(&value).await;
-            let eid = added.map_err(limits::of_text(value.len()))?;
+            let eid = added.map_err(limits::for_string(value.len()))?;
             out.line(eid, &json!({ "eid": eid }))
         }
         FeedCommand::All { id, from, limit } => {

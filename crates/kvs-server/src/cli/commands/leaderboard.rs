@@ -14,12 +14,12 @@ pub(crate) async fn run(command: LeaderboardCommand, target: &Target, out: &mut 
     match command {
         LeaderboardCommand::Set { id, member, score } => {
             let before = board(target.open_or_create().await?, &id).set(&member, score).await;
-            let before = before.map_err(limits::of_member(&member))?;
+            let before = before.map_err(limits::for_member(&member))?;
             out.quiet(&json!({ "member": member, "score": score, "before": before }))
         }
         LeaderboardCommand::Add { id, member, delta } => {
             let score = board(target.open_or_create().await?, &id).add(&member, delta).await;
-            let score = score.map_err(limits::of_member(&member))?;
+            let score = score.map_err(limits::for_member(&member))?;
             out.line(score, &json!({ "member": member, "score": score }))
         }
         LeaderboardCommand::Top { id, n } => {

@@ -33,12 +33,12 @@ pub(crate) async fn put(
     out: &mut Output,
 ) -> Result {
     let value = input::text(value)?;
-    let of_text = limits::of_text(value.len());
+    let for_string = limits::for_string(value.len());
     let bytes = if raw { value.into_bytes() } else { value.to_bytes()? };
     let mut options = CallOptions::default();
     options.lasting = ttl.map(|Period(time)| time);
     let records = target.open_or_create().await?.records();
-    records.put_with(&Key::from(key.as_str()), bytes, &options).await.map_err(of_text)?;
+    records.put_with(&Key::from(key.as_str()), bytes, &options).await.map_err(for_string)?;
     out.quiet(&json!({ "key": key }))
 }
 

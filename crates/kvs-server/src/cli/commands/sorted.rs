@@ -16,7 +16,7 @@ pub(crate) async fn run(command: SortedCommand, target: &Target, out: &mut Outpu
         SortedCommand::Insert { id, value } => {
             let value = input::text(value)?;
             let inserted = set(target.open_or_create().await?, &id).insert(&value).await;
-            let inserted = inserted.map_err(limits::of_text(value.len()))?;
+            let inserted = inserted.map_err(limits::for_string(value.len()))?;
             out.quiet(&json!({ "inserted": inserted }))
         }
         SortedCommand::Remove { id, value } => {

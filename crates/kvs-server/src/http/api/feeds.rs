@@ -62,7 +62,7 @@ pub(in crate::http) async fn add(
 ) -> ApiResult {
     let length = body.0.len();
     let added = kvs.feed(&*feed).add(&body.text("an entry")?).await;
-    let Eid(eid) = added.map_err(limits::of_text(length))?;
+    let Eid(eid) = added.map_err(limits::for_string(length))?;
     created(json!({ "eid": eid }))
 }
 

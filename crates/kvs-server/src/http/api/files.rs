@@ -11,7 +11,7 @@ use kvs::file::{FileError, FileInfo};
 use kvs::{Condition, Kvs};
 use serde_json::{Value, json};
 
-use crate::frontend::file_gc::clean;
+use crate::frontend::file_gc::collect_garbage;
 use crate::http::preconditions::{self, Preconditions, Validators};
 use crate::http::request::{Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, created, json, no_content, page};
@@ -130,7 +130,7 @@ pub(in crate::http) async fn put(
         }
     };
     // An upload that lost a race leaves chunks behind, too.
-    clean(files);
+    collect_garbage(files);
     match stored {
         Err(FileError::Exists { .. }) => Err(preconditions::failed()),
         size => created(json!({ "size": size? })),
@@ -151,7 +151,10 @@ pub(in crate::http) async fn append(
         _ => {
             let seen = files.stat(&name).await?;
             check(&kvs, &preconditions, &seen)?;
-            files.append_if_unchanged(&seen, source).await.inspect_err(|_| clean(files))?
+            files
+                .append_if_unchanged(&seen, source)
+                .await
+                .inspect_err(|_| collect_garbage(files))?
         }
     };
     json(json!({ "size": added.end }))
@@ -175,6 +178,6 @@ pub(in crate::http) async fn delete(
         check(&kvs, &preconditions, &seen)?;
         files.delete_if_unchanged(&seen).await?;
     }
-    clean(files);
+    collect_garbage(files);
     no_content()
 }

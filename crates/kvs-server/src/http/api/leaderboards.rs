@@ -57,7 +57,7 @@ pub(in crate::http) async fn set(
     JsonBody(Score { score }): JsonBody<Score>,
 ) -> ApiResult {
     let before = kvs.leaderboard::<String>(&*board).set(&member, score).await;
-    json(json!({ "before": before.map_err(limits::of_member(&member))? }))
+    json(json!({ "before": before.map_err(limits::for_member(&member))? }))
 }
 
 /// Removes a member.

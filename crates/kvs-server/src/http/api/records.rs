@@ -59,7 +59,7 @@ pub(in crate::http) async fn put(
         None => CallOptions::default(),
     };
     let put = kvs.records().put_with(&Key::from(&*key), value, &options).await;
-    put.map_err(limits::of_text(length))?;
+    put.map_err(limits::for_string(length))?;
     no_content()
 }
 

@@ -32,7 +32,7 @@ pub(in crate::http) async fn insert(
     Path((set, element)): Path<(String, String)>,
 ) -> ApiResult {
     let inserted = kvs.sorted::<String>(&*set).insert(&element).await;
-    json(json!({ "added": inserted.map_err(limits::of_text(element.len()))? }))
+    json(json!({ "added": inserted.map_err(limits::for_string(element.len()))? }))
 }
 
 /// Removes an element.

@@ -295,7 +295,7 @@ async fn cursors_resume_lists() {
 #[tokio::test]
 async fn the_read_only_password_cannot_write() {
     let dir = tempfile::tempdir().unwrap();
-    let passwords = Passwords { full: Some("all".into()), reading: Some("some".into()) };
+    let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
     let at = serve(dir.path(), passwords).await;
     let with = |password: &str| format!("Authorization: Bearer {password}\r\n");
     assert_eq!(ask(&at, "put", "/v1/records/a", &with("some"), "v").await.0, 403);

@@ -34,9 +34,9 @@ async fn add(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, value], mut options) = args_and_options(request, "feed.add")?;
     let raw = options.next_is("RAW");
     options.end()?;
-    let of_text = limits::of_text(value.len());
+    let for_string = limits::for_string(value.len());
     let value = if raw { value } else { text(value, "an entry")?.to_bytes()? };
-    let eid = feed(call, id).add(&Raw(value)).await.map_err(of_text)?;
+    let eid = feed(call, id).add(&Raw(value)).await.map_err(for_string)?;
     reply_eid(&mut call.reply, eid);
     Ok(())
 }

@@ -13,7 +13,7 @@ use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, number, text};
 use super::util::collect::{REPLY_BYTES_MAX, streamed};
 use super::{CommandResult, ErrorReply, Request};
-use crate::frontend::file_gc::clean;
+use crate::frontend::file_gc::collect_garbage;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 use crate::resp::store::error_text;
@@ -45,7 +45,7 @@ async fn put(call: &mut Call, request: Request) -> CommandResult {
     let [_, directory, file, bytes] = args(request, "file.put")?;
     let files = files(call, directory);
     let size = files.put(&name(file)?, source::bytes(&bytes)).await?;
-    clean(files);
+    collect_garbage(files);
     count(&mut call.reply, size)
 }
 
@@ -143,7 +143,7 @@ async fn delete(call: &mut Call, request: Request) -> CommandResult {
     let [_, directory, file] = args(request, "file.del")?;
     let files = files(call, directory);
     let deleted = files.delete(&name(file)?).await?;
-    clean(files);
+    collect_garbage(files);
     call.reply.integer(deleted.into());
     Ok(())
 }

@@ -28,7 +28,7 @@ fn board(call: &Call, id: Vec<u8>) -> Leaderboard<String> {
 async fn set(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, member, score] = args(request, "leaderboard.set")?;
     let (member, score) = (text(member, "a member")?, number(&score)?);
-    let before = board(call, id).set(&member, score).await.map_err(limits::of_member(&member))?;
+    let before = board(call, id).set(&member, score).await.map_err(limits::for_member(&member))?;
     call.reply.bulk_or_null(before.map(|score| score.to_string()));
     Ok(())
 }
@@ -37,7 +37,7 @@ async fn set(call: &mut Call, request: Request) -> CommandResult {
 async fn add(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, member, delta] = args(request, "leaderboard.add")?;
     let (member, delta) = (text(member, "a member")?, number(&delta)?);
-    let score = board(call, id).add(&member, delta).await.map_err(limits::of_member(&member))?;
+    let score = board(call, id).add(&member, delta).await.map_err(limits::for_member(&member))?;
     call.reply.bulk(score.to_string());
     Ok(())
 }
@@ -120,7 +120,7 @@ fn reply_standings(reply: &mut Reply, standings: Vec<Standing<String>>) {
 
 /// Parses a score. The leaderboard itself rejects scores that are not finite.
 fn number(word: &[u8]) -> Result<f64, ErrorReply> {
-    let number = score::sent(&String::from_utf8_lossy(word));
+    let number = score::from_client(&String::from_utf8_lossy(word));
     number.map_err(|problem| ErrorReply(format!("ERR {problem}")))
 }
 

@@ -22,7 +22,7 @@ fn set(call: &Call, id: Vec<u8>) -> SortedSet<String> {
 async fn insert(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, value] = args(request, "sorted.insert")?;
     let value = text(value, "an element")?;
-    let inserted = set(call, id).insert(&value).await.map_err(limits::of_text(value.len()))?;
+    let inserted = set(call, id).insert(&value).await.map_err(limits::for_string(value.len()))?;
     call.reply.integer(inserted.into());
     Ok(())
 }

@@ -127,7 +127,7 @@ async fn a_password_through_a_client_library() {
 
 #[tokio::test]
 async fn the_read_only_password_allows_only_reads() {
-    let passwords = Passwords { full: Some("all".into()), reading: Some("some".into()) };
+    let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
     let kvs = Kvs::memory();
     let (records, node) = (Arc::new(kvs.records()), Arc::new(Lonely));
     let strings = RedisStrings::Entity;

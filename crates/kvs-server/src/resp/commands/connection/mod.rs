@@ -77,7 +77,7 @@ fn reset(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
 /// `AUTH [user] password`
 fn auth(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     match request {
-        [_, _] if !client.server.passwords.are_needed() => {
+        [_, _] if !client.server.passwords.are_required() => {
             return Err(ErrorReply::new(
                 "ERR AUTH <password> called without any password configured for the default user. Are you sure \
                  your configuration is correct?",
@@ -102,7 +102,7 @@ fn log_in(client: &mut Client, user: &[u8], given: &[u8]) -> CommandResult {
         ));
     };
     client.authenticated = true;
-    client.is_read_only = access == Access::Reading;
+    client.is_read_only = access == Access::ReadOnly;
     Ok(())
 }
 

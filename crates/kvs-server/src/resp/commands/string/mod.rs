@@ -80,14 +80,14 @@ async fn set(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let register = register(call, key);
-    let (expiry, of_text) = (expiry.unwrap_or_default(), limits::of_text(value.len()));
+    let (expiry, for_string) = (expiry.unwrap_or_default(), limits::for_string(value.len()));
     if returning {
         let replaced = register.replace_until(&Raw(value), condition, expiry).await;
-        let (_, before) = replaced.map_err(of_text)?;
+        let (_, before) = replaced.map_err(for_string)?;
         call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
         return Ok(());
     }
-    match set_or_overwrite(&register, &Raw(value), condition, expiry).await.map_err(of_text)? {
+    match set_or_overwrite(&register, &Raw(value), condition, expiry).await.map_err(for_string)? {
         true => call.reply.simple("OK"),
         false => call.reply.null(),
     }
@@ -119,10 +119,10 @@ fn set_key_flags(request: &[Vec<u8>]) -> &'static [KeyFlag] {
 /// `SETNX key value`
 async fn setnx(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, value] = args(request, "setnx")?;
-    let (register, of_text) = (register(call, key), limits::of_text(value.len()));
+    let (register, for_string) = (register(call, key), limits::for_string(value.len()));
     let is_set = match register.set_if(&Raw(value), Condition::IfAbsent).await {
         Err(DbaError::WrongType { .. }) => false,
-        is_set => is_set.map_err(of_text)?,
+        is_set => is_set.map_err(for_string)?,
     };
     call.reply.integer(is_set.into());
     Ok(())
@@ -131,8 +131,8 @@ async fn setnx(call: &mut Call, request: Request) -> CommandResult {
 /// `GETSET key value`
 async fn getset(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, value] = args(request, "getset")?;
-    let of_text = limits::of_text(value.len());
-    let before = register(call, key).replace(&Raw(value)).await.map_err(of_text)?;
+    let for_string = limits::for_string(value.len());
+    let before = register(call, key).replace(&Raw(value)).await.map_err(for_string)?;
     call.reply.bulk_or_null(before.map(|Raw(bytes)| bytes));
     Ok(())
 }

@@ -60,7 +60,7 @@ fn too_long(error: DbaError, [before, after]: [usize; 2]) -> ErrorReply {
                  nothing was changed. Use SET to replace the whole string"
             ))
         }
-        error => limits::of_text(after)(error).into(),
+        error => limits::for_string(after)(error).into(),
     }
 }
 
