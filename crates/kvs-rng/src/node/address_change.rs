@@ -75,7 +75,7 @@ impl Announcement {
                 Err(error) => {
                     let (node, address) = (self.me.id, self.me.address);
                     tracing::error!(%node, %address, %error, "the cluster rejected this node's new \
-                 address; restart it at an address that no other node uses");
+                        address; restart it at an address that no other node uses");
                     return;
                 }
             }
@@ -117,7 +117,7 @@ impl Announcement {
         };
         if let Some(Member { weight, zone, .. }) = layout.member(me.id).filter(is_ignored) {
             tracing::warn!(node = %me.id, weight, zone, "the configured zone and weight are ignored, because they \
-                 apply only when a node joins; change them with `kvs ring place`");
+                apply only when a node joins; change them with `kvs ring place`");
         }
     }
 

@@ -125,7 +125,7 @@ impl AdmissionControl {
                 let Member { name, address, .. } = member;
                 Err(Denial::NotNow(format!(
                     "{name} can't be reached at its advertised address {address}: {error}. Give it an address that \
-                 all other nodes can reach (`--advertise-addr`)"
+                     all other nodes can reach (`--advertise-addr`)"
                 )))
             }
             _ => Ok(()),
@@ -172,7 +172,7 @@ impl AdmissionControl {
         }
         Err(Denial::NotNow(format!(
             "{address} is the address of node {old}, and the leader can't verify that node {id} \
-                 has replaced it: {last}"
+             has replaced it: {last}"
         )))
     }
 
@@ -221,7 +221,7 @@ pub(super) fn check_quorum_possible(layout: &Layout, change: &Change) -> Result<
     }
     Err(Denial::Refused(format!(
         "{nodes} nodes would be left, but the quorum {quorum} needs {needed} to read and write: add nodes \
-                 first, or choose another quorum"
+         first, or choose another quorum"
     )))
 }
 

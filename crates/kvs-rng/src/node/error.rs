@@ -25,8 +25,8 @@ pub enum NodeError {
     /// not retryable.
     #[error(
         "the data directory belongs to an embedded store, which a node can't use: start the node on \
-                 an empty directory; to migrate the data, save it to an archive and load that into the \
-                 cluster"
+         an empty directory; to migrate the data, save it to an archive and load that into the \
+         cluster"
     )]
     Embedded,
     /// The store has never belonged to a cluster member. Nothing changed; not retryable.
@@ -35,14 +35,14 @@ pub enum NodeError {
     /// The disk lost synced writes, including the node's identity. Not retryable.
     #[error(
         "the data directory has lost synced writes, including the node's identity: replace this node \
-                 with a new one on an empty directory"
+         with a new one on an empty directory"
     )]
     LostIdentity,
     /// The disk lost synced writes, and no other replica exists. The node won't start until the directory is restored
     /// or its `LOST` file is deleted.
     #[error(
         "the data directory has lost synced writes, and the cluster has no other replica: restore the \
-                 directory from a backup, or delete its file LOST to continue with the remaining data"
+         directory from a backup, or delete its file LOST to continue with the remaining data"
     )]
     LostAlone,
     /// The store failed while the node was applying its stored layout. Retryable.
@@ -66,7 +66,7 @@ pub enum NodeError {
     /// The data directory belongs to a cluster with a different name. Nothing changed; not retryable.
     #[error(
         "the data directory belongs to the cluster {found:?}, not {expected:?}; \
-                 start the node with that cluster name, or on an empty directory"
+         start the node with that cluster name, or on an empty directory"
     )]
     OtherCluster {
         /// The name in the directory.
@@ -136,7 +136,7 @@ pub enum NodeError {
     /// changed in the cluster. Not retryable while the other node runs.
     #[error(
         "{node} is already running at {address}, so one data directory is a copy of the other; \
-                 stop that node first, or start this one on an empty directory"
+         stop that node first, or start this one on an empty directory"
     )]
     RunsElsewhere {
         /// This node.

@@ -47,7 +47,7 @@ pub enum Unready {
     /// The node has bootstrapped its own cluster, and can see another one.
     #[error(
         "this node has formed its own cluster, but another cluster is at {address}: to join that one, restart this node \
-                 on an empty directory with --join {address}"
+         on an empty directory with --join {address}"
     )]
     Apart {
         /// The address of a node in the other cluster.
@@ -66,19 +66,19 @@ pub enum Unready {
     /// The data directory is a stale copy.
     #[error(
         "this node's data directory is a stale copy, so it serves no data; restart the node on an \
-                 empty directory with --join"
+         empty directory with --join"
     )]
     OldFolder,
     /// The node lost writes without noticing, so its entity logs can't tell which are missing.
     #[error(
         "this node's data directory was missing writes that other nodes have, so it serves no entities; \
-                 restart the node once its records are repaired"
+         restart the node once its records are repaired"
     )]
     LostWrites,
     /// The node may have lost data in a power or disk failure, and is fetching it from other replicas.
     #[error(
         "this node is recovering: {buckets} buckets of records and {logs} entity logs are not up to \
-                 date yet; if this persists, start the other nodes"
+         date yet; if this persists, start the other nodes"
     )]
     Recovering {
         /// The number of buckets whose records are not repaired yet.
@@ -101,7 +101,7 @@ pub enum Unready {
     /// Some buckets have no owner to execute commands on their entities.
     #[error(
         "{buckets} buckets of entities have no owner, because too few of their replicas are available; \
-                 check the other nodes"
+         check the other nodes"
     )]
     Entities {
         /// The number of buckets.

@@ -110,7 +110,7 @@ impl Joiner<'_> {
                 tracing::warn!(
                     node = %me.id, %old, address = %me.address,
                     "this node has the address of a member that lost its disk; it replaces that \
-                 member, and repairs its data from the other replicas"
+                     member, and repairs its data from the other replicas"
                 );
                 for previous in self.bucket_stores.iter() {
                     previous.begin_with_nothing().await?;

@@ -76,7 +76,7 @@ impl AdmissionControl {
         };
         Err(Denial::Refused(format!(
             "in {lost} buckets, {} may hold writes that too few other members have{why}: restart it, or accept \
-                 the loss (`kvs ring remove --accept-loss`)",
+             the loss (`kvs ring remove --accept-loss`)",
             gone.name
         )))
     }

@@ -108,7 +108,7 @@ fn snapshot_gone() -> DbaError {
         outcome: Outcome::NotApplied,
         is_retryable: false,
         reason: "the snapshot is gone, because the entity's owner changed, too many rows changed, or it was idle for \
-                 a minute; start again"
+            a minute; start again"
             .to_owned(),
     }
 }

@@ -118,7 +118,7 @@ impl LatencyTracker {
             if before + 1 >= LATE_MAX {
                 if !seen.is_slow() {
                     tracing::warn!(%node, "a node is slow, so its buckets will be taken over on their next \
-                 use; check the load on its machine");
+                        use; check the load on its machine");
                 }
                 seen.slow = Some(Instant::now());
             }

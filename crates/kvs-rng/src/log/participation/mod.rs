@@ -20,7 +20,7 @@ pub(crate) use leases::Leases;
 
 const SHUTTING_DOWN: &str = "it is shutting down";
 const STALE_DIRECTORY: &str = "its data directory is a stale copy, or has silently lost writes; restart it, and if that \
-                 doesn't help, restart it on an empty directory";
+    doesn't help, restart it on an empty directory";
 
 /// The current reasons for not participating.
 pub(crate) struct Participation {
