@@ -114,7 +114,7 @@ proptest! {
     #[test]
     fn a_leaderboard_answers_as_a_sorted_list_does(
         changes in changes(),
-        stranger in member(),
+        outsider in member(),
         seed: u64,
     ) {
         block_on(async {
@@ -148,10 +148,10 @@ proptest! {
             assert_eq!(board.at(0).await.unwrap(), None);
             assert_eq!(board.at(table.len() as u64 + 1).await.unwrap(), None);
             assert_eq!(all(board.standings_from(table.len() as u64 + 1)).await, []);
-            if !model.contains_key(&stranger) {
-                assert_eq!(board.score(&stranger).await.unwrap(), None);
-                assert_eq!(board.rank(&stranger).await.unwrap(), None);
-                assert_eq!(board.around(&stranger, 3).await.unwrap(), []);
+            if !model.contains_key(&outsider) {
+                assert_eq!(board.score(&outsider).await.unwrap(), None);
+                assert_eq!(board.rank(&outsider).await.unwrap(), None);
+                assert_eq!(board.around(&outsider, 3).await.unwrap(), []);
             }
         });
     }

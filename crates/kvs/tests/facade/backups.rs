@@ -4,7 +4,7 @@ use std::path::Path;
 
 use futures_util::TryStreamExt;
 use kvs::file::source;
-use kvs::{Backend, ClusterConfig, DbaError, Kvs, Options};
+use kvs::{Backend, ClusterConfig, DbaError, Expiry, ExpiryCondition, Kvs, Options};
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
@@ -64,6 +64,30 @@ async fn writes_succeed_during_a_backup_and_stay_out_of_it() {
         }
         kvs.shutdown().await;
     }
+}
+
+/// Goes from an embedded store to a cluster and back, while a deleted predecessor's rows are still stored.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_keeps_the_ttl_and_revives_no_deleted_rows() {
+    let directory = tempfile::tempdir().unwrap();
+    let (kvs, path) = (Kvs::memory(), directory.path().join("zip"));
+    let (set, at_ms) = (kvs.sorted::<u16>("set"), 9_000_000_000_000);
+    set.insert_all(&Vec::from_iter(0..500)).await.unwrap();
+    kvs.entities().remove("set", &Default::default()).await.unwrap();
+    set.insert(&7).await.unwrap();
+    set.expire(Expiry::AtMs(at_ms), ExpiryCondition::Always).await.unwrap();
+    kvs.save(&path, |_| {}).await.unwrap();
+
+    let config = ClusterConfig::new(directory.path().join("node"), "127.0.0.1:0".parse().unwrap());
+    let node = Kvs::cluster(config).await.unwrap();
+    node.load(&path, |_| {}).await.unwrap();
+    node.save(&path, |_| {}).await.unwrap();
+    for copy in [&node, &restored(&path).await] {
+        let set = copy.sorted::<u16>("set");
+        assert_eq!(set.flatten().try_collect::<Vec<_>>().await.unwrap(), [7]);
+        assert_eq!(set.lifetime().await.unwrap().unwrap().end_ms, Some(at_ms));
+    }
+    node.shutdown().await;
 }
 
 #[cfg(feature = "leveldb")]

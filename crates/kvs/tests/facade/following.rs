@@ -7,7 +7,7 @@ use std::task::Poll;
 
 use futures_util::TryStreamExt;
 use kvs::search::{Fields, Index, SearchError};
-use kvs::{Error, Indexes, Kvs, Table};
+use kvs::{Error, Expiry, ExpiryCondition, Indexes, Kvs, Table};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -124,6 +124,28 @@ async fn an_index_of_a_table_reports_misuse() {
         assert_eq!(found(&index).await.into_keys().collect::<Vec<_>>(), ["5"]);
         assert!(kvs.remove_index("i").await.unwrap());
     }
+}
+
+#[tokio::test]
+async fn an_index_shows_nothing_of_an_expired_table() {
+    let kvs = Kvs::memory();
+    let players = table(&kvs).await;
+    let records: Vec<_> = (0..200).map(|n| (n, json!({ "n": n }))).collect();
+    players.put_all(&records).await.unwrap();
+    let fields = Fields::new().integer("n");
+    let index = kvs.index_of_table::<Value>("i", &fields, "players").await.unwrap();
+    assert_eq!(index.len().await.unwrap(), 200);
+
+    assert!(players.expire(Expiry::AtMs(1), ExpiryCondition::Always).await.unwrap());
+    let gone = index.search("*").await.unwrap_err();
+    assert!(gone.to_string().contains("has expired"), "{gone}");
+    table(&kvs).await.put(&250, &json!({ "n": 250 })).await.unwrap();
+    assert_eq!(found(&index).await.into_keys().collect::<Vec<_>>(), ["250"]);
+
+    // The index can still be dropped after another type has taken the name.
+    kvs.entities().remove("players", &Default::default()).await.unwrap();
+    kvs.register::<u8>("players").set(&7).await.unwrap();
+    assert!(kvs.remove_index("i").await.unwrap());
 }
 
 /// Returns the number of rows of a table, including its header.
