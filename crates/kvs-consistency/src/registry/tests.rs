@@ -388,6 +388,22 @@ async fn the_removal_marks_of_a_deleted_feed_spare_its_successor() {
     f.assert_items("feed", "k", SMALL).await;
 }
 
+#[tokio::test]
+async fn clearing_a_copy_does_not_reach_the_generation_of_the_replaced_set() {
+    let f = Fixture::new();
+    let set = f.kvs.sorted::<u64>("to");
+    f.add("sorted", "to", SMALL).await;
+    set.clear().await.unwrap();
+    f.add("sorted", "to", MEDIUM).await;
+    f.add("sorted", "from", SMALL).await;
+    let step = f.kvs.transaction(["from", "to"], &CallOptions::default()).await.unwrap();
+    assert!(step.rename("from", "to").await.unwrap());
+    step.commit().await.unwrap();
+    set.clear().await.unwrap();
+    f.add("sorted", "to", SMALL).await;
+    f.assert_items("sorted", "to", SMALL).await;
+}
+
 /// An application may keep rows without a header through `entity::run`.
 #[tokio::test]
 async fn rows_that_never_had_a_header_are_not_garbage() {

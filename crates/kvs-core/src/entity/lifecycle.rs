@@ -143,8 +143,9 @@ pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows
     let from = (layout.live_rows)(header)?;
     let mut header = header.to_vec();
     let mut to = from.clone();
+    // Garbage under the marker may also be in a later generation, which the copy reaches when it is cleared.
     if let Some(with_generation) = layout.with_generation
-        && !target.scan(&scan(to.clone()).limit(1)).await?.is_empty()
+        && (has_marker(target).await? || !target.scan(&scan(to.clone()).limit(1)).await?.is_empty())
     {
         let expires_at_ms = header::expires_at_ms(&header);
         header = header::with_expiry(with_generation(&header, target.random())?, expires_at_ms);
