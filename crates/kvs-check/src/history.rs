@@ -1,26 +1,26 @@
-//! What clients did to one entity.
+//! The operations that clients performed on one entity.
 
 use serde::{Deserialize, Serialize};
 
-/// One call of one client.
+/// One call by one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<C, A> {
-    /// Who called. A client waits for one answer before it calls again; the checks of linearizability
-    /// don't need that, those of [sessions](crate::session) do.
+    /// The calling client. The [session](crate::session) checks require that a client waits for each response before
+    /// its next call. The linearizability check doesn't.
     pub client: u64,
-    /// When: in any unit, by a clock that all clients share.
+    /// The invocation time, in any unit, on a clock that all clients share.
     pub invoked: u64,
-    /// When the answer came. Not looked at unless the outcome is [`Ok`](Outcome::Ok); `None` then
-    /// means that nobody knows, and puts nothing after this call.
+    /// The response time. Ignored unless the outcome is [`Ok`](Outcome::Ok). `None` then means that it is unknown, so
+    /// no other call has to come after this one.
     pub returned: Option<u64>,
-    /// What was asked for.
+    /// The request.
     pub command: C,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome<A>,
 }
 
 impl<C, A> Operation<C, A> {
-    /// The answer, if there was one.
+    /// Returns the response, if there was one.
     pub fn answer(&self) -> Option<&A> {
         match &self.outcome {
             Outcome::Ok(answer) => Some(answer),
@@ -29,14 +29,14 @@ impl<C, A> Operation<C, A> {
     }
 }
 
-/// How a call ended.
+/// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome<A> {
-    /// It was answered.
+    /// The call succeeded with this response.
     Ok(A),
-    /// It surely had no effect, and never will.
+    /// The call had no effect and never will.
     NotApplied,
-    /// Nobody knows. It may take effect at any time after it was invoked, or never.
+    /// The call may take effect at any time after its invocation, or never.
     Unknown,
 }

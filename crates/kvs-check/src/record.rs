@@ -1,6 +1,7 @@
-//! Histories of many entities, as lines of JSON.
+//! Histories of many entities in JSON Lines format.
 //!
-//! A recorder writes a line for each operation once it has ended (or the recorder does), in any order:
+//! A recorder writes one line per operation, when the operation finishes or the recorder stops. The order doesn't
+//! matter:
 //!
 //! ```text
 //! {"entity":"cup","client":1,"invoked":12,"returned":40,"call":{"feed":{"command":{"add":{"value":"a"}},"outcome":{"ok":{"number":1}}}}}
@@ -9,7 +10,7 @@
 //! {"entity":"r","client":1,"invoked":70,"returned":72,"call":{"register":{"command":{"set":{"value":"x","when":"absent"}},"outcome":{"ok":{"done":true}}}}}
 //! ```
 //!
-//! All operations of an entity have to be of one model. Fields and names that aren't known are errors.
+//! All operations on an entity must use the same model. Unknown fields and names are errors.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -22,87 +23,87 @@ use crate::model::{Model, counter, feed, register};
 use crate::search::{Limits, linearizable};
 use crate::verdict::{Report, Stuck, Verdict};
 
-/// The longest line that is read.
+/// The maximum length of a line, in bytes.
 pub const LINE_BYTES_MAX: u64 = 64 << 20;
 
-/// How many of the last placed operations a report shows.
+/// The number of linearized operations that a report shows, counted from the end.
 const SHOWN_MAX: usize = 10;
 
-/// One call of one client to one entity.
+/// One call by one client to one entity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
-    /// The entity.
+    /// The entity's name.
     pub entity: String,
-    /// Who called; see [`Operation::client`].
+    /// See [`Operation::client`].
     pub client: u64,
-    /// When; see [`Operation::invoked`].
+    /// See [`Operation::invoked`].
     pub invoked: u64,
-    /// When the answer came; see [`Operation::returned`].
+    /// See [`Operation::returned`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returned: Option<u64>,
-    /// What was asked for, and how it ended.
+    /// The request and its outcome.
     pub call: Call,
 }
 
-/// A command and how it ended, by model.
+/// A command and its outcome, tagged with the model.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Call {
-    /// Of a register.
+    /// A call to a register.
     Register(Exchange<register::Command, register::Answer>),
-    /// Of a counter.
+    /// A call to a counter.
     Counter(Exchange<counter::Command, counter::Answer>),
-    /// Of a feed.
+    /// A call to a feed.
     Feed(Exchange<feed::Command, feed::Answer>),
 }
 
-/// A command and how it ended.
+/// A command and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exchange<C, A> {
-    /// What was asked for.
+    /// The request.
     pub command: C,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome<A>,
 }
 
-/// Why a history can't be read or checked.
+/// An error from reading or checking a history.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecordError {
-    /// The source failed.
+    /// Reading the source failed.
     #[error("the history can't be read at line {line}")]
     Io {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
     /// A line is longer than [`LINE_BYTES_MAX`].
     #[error("line {line} of the history is longer than {LINE_BYTES_MAX} bytes")]
     TooLong {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
     },
-    /// A line is no record.
-    #[error("line {line} of the history is no operation")]
+    /// A line is not a valid record.
+    #[error("line {line} of the history is not a valid operation")]
     Malformed {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// Why.
+        /// The parse error.
         source: serde_json::Error,
     },
-    /// An operation was answered before it was invoked, or answered at no time.
-    #[error("line {line} of the history: an answered operation has to return after it was invoked")]
+    /// A successful operation has no response time, or one before its invocation.
+    #[error("line {line} of the history: a successful operation must return after it was invoked")]
     Times {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
     },
-    /// Operations of one entity are of two models.
-    #[error("the operations of {entity:?} are of more than one model")]
+    /// The operations on one entity use different models.
+    #[error("the operations of {entity:?} use more than one model")]
     Mixed {
-        /// The entity.
+        /// The entity's name.
         entity: String,
     },
 }
@@ -141,7 +142,7 @@ pub fn write(record: &Record, mut to: impl Write) -> io::Result<()> {
     to.write_all(&line)
 }
 
-/// Checks each entity of a history for linearizability, in the order of their names.
+/// Checks each entity of a history for linearizability, in name order.
 pub fn check(records: &[Record], limits: Limits) -> Result<Vec<Report>, RecordError> {
     let mut entities: BTreeMap<&str, Vec<&Record>> = BTreeMap::new();
     for record in records {
@@ -182,7 +183,7 @@ impl Call {
 }
 
 impl Record {
-    /// The operation, if it is of a register.
+    /// Returns the operation if it is on a register.
     #[must_use]
     pub fn register(&self) -> Option<Operation<register::Command, register::Answer>> {
         match &self.call {
@@ -191,7 +192,7 @@ impl Record {
         }
     }
 
-    /// The operation, if it is of a counter.
+    /// Returns the operation if it is on a counter.
     #[must_use]
     pub fn counter(&self) -> Option<Operation<counter::Command, counter::Answer>> {
         match &self.call {
@@ -200,7 +201,7 @@ impl Record {
         }
     }
 
-    /// The operation, if it is of a feed.
+    /// Returns the operation if it is on a feed.
     #[must_use]
     pub fn feed(&self) -> Option<Operation<feed::Command, feed::Answer>> {
         match &self.call {
@@ -229,13 +230,15 @@ fn report<M: Model>(
     let verdict = linearizable(model, history, limits);
     let lines = match &verdict {
         Verdict::Holds { .. } => Vec::new(),
-        Verdict::Violated(stuck) | Verdict::Undecided { best: stuck, .. } => told(stuck, history),
+        Verdict::Violated(stuck) | Verdict::Undecided { best: stuck, .. } => {
+            describe(stuck, history)
+        }
     };
     Report { entity: entity.into(), operations: history.len(), verdict, lines }
 }
 
-/// The end of the best order, the state after it, and what can't come next.
-fn told<C: Debug, A: Debug>(stuck: &Stuck, history: &[Operation<C, A>]) -> Vec<String> {
+/// Describes the end of the longest valid order, the state after it, and the operations that can't follow.
+fn describe<C: Debug, A: Debug>(stuck: &Stuck, history: &[Operation<C, A>]) -> Vec<String> {
     let skipped = stuck.placed.len().saturating_sub(SHOWN_MAX);
     let placed = stuck.placed.iter().skip(skipped).filter_map(|at| history.get(*at));
     let next = stuck.next.iter().filter_map(|at| history.get(*at));
@@ -245,7 +248,7 @@ fn told<C: Debug, A: Debug>(stuck: &Stuck, history: &[Operation<C, A>]) -> Vec<S
     }
     lines.extend(placed.map(|operation| format!("placed     {}", line(operation))));
     lines.push(format!("state      {}", stuck.state));
-    lines.extend(next.map(|operation| format!("can't come {}", line(operation))));
+    lines.extend(next.map(|operation| format!("can't fit  {}", line(operation))));
     lines
 }
 

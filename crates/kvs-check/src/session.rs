@@ -1,13 +1,12 @@
-//! Order within sessions.
+//! Checks of session guarantees.
 //!
-//! Who reads at any replica may read old state. What it is promised then is *sequential consistency*
-//! (Lamport, *How to Make a Multiprocessor Computer That Correctly Executes Multiprocess Programs*,
-//! 1979): all clients see the changes in one order, and none goes back in it; nor does a client miss
-//! what it did itself. Here a client is a session.
+//! A read at an arbitrary replica may be stale. It is still *sequentially consistent* (Lamport, *How to Make a
+//! Multiprocessor Computer That Correctly Executes Multiprocess Programs*, 1979): all clients see the changes in one
+//! order, no client goes back in that order, and each sees its own writes. Here a client is a session.
 //!
-//! Checking that in general is a search; for feeds it isn't, because each entry carries its place. These
-//! checks look at what has to hold of feeds and of counters, in one pass. A history that passes need not
-//! be sequentially consistent in every respect; one that fails surely isn't.
+//! The general check requires a search. Feeds don't, because each entry carries its position. These checks verify
+//! necessary conditions for feeds and counters in one pass. A history that fails is not sequentially consistent, but
+//! one that passes may still violate it in other ways.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,85 +14,85 @@ use crate::history::{Operation, Outcome};
 use crate::model::{counter, feed};
 use crate::text::Text;
 
-/// How a history of sessions is wrong.
+/// A violation of the session guarantees.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Broken {
-    /// Clients saw two orders: two entries under one number.
+    /// Clients saw different entries under the same number.
     #[error("operation {operation}: entry {eid} is {found:?}, and elsewhere it is {other:?}")]
     TwoOrders {
-        /// The operation, as an index into the history.
+        /// The operation's index in the history.
         operation: usize,
-        /// The number.
+        /// The entry's number.
         eid: u64,
-        /// What this operation tells of it.
+        /// The value that this operation saw.
         found: Text,
-        /// What an earlier one in the history told.
+        /// The value that an earlier operation in the history saw.
         other: Text,
     },
-    /// Two commands were answered with one number.
+    /// Two adds returned the same number.
     #[error("operations {first} and {second} both added entry {eid}")]
     TwoAdds {
-        /// An operation, as an index into the history.
+        /// The first operation's index in the history.
         first: usize,
-        /// Another.
+        /// The second operation's index.
         second: usize,
-        /// The number.
+        /// The entry's number.
         eid: u64,
     },
-    /// A value is there more often than it was added.
-    #[error("{value:?} is there {found} times and was added {added} times")]
+    /// A value appears more often than it was added.
+    #[error("{value:?} appears {found} times but was added {added} times")]
     Doubled {
         /// The value.
         value: Text,
-        /// Under how many numbers it was seen.
+        /// The number of entries seen with this value.
         found: usize,
-        /// How many commands may have added it.
+        /// The number of commands that may have added it.
         added: usize,
     },
-    /// A client no longer sees what it saw or did, though nobody removed it.
-    #[error("operation {operation}: client {client} knew of entry {eid}, and now it is missing")]
+    /// A client no longer sees an entry that it had seen or added, and that was never removed.
+    #[error("operation {operation}: client {client} had seen entry {eid}, which is now missing")]
     Missing {
-        /// The operation, as an index into the history.
+        /// The operation's index in the history.
         operation: usize,
-        /// Whose.
+        /// The client.
         client: u64,
-        /// The entry.
+        /// The entry's number.
         eid: u64,
     },
-    /// A client sees again what it saw removed.
+    /// A client sees an entry again after it saw it removed.
     #[error(
         "operation {operation}: client {client} saw that entry {eid} was gone, and sees it again"
     )]
     BackAgain {
-        /// The operation, as an index into the history.
+        /// The operation's index in the history.
         operation: usize,
-        /// Whose.
+        /// The client.
         client: u64,
-        /// The entry.
+        /// The entry's number.
         eid: u64,
     },
-    /// A page isn't in the order of the feed, or not from where it was asked for.
-    #[error("operation {operation}: the entries are not newest first from where it was asked")]
+    /// A page is out of order, or doesn't start at the requested position.
+    #[error("operation {operation}: the entries are not newest first from the requested position")]
     Disordered {
-        /// The operation, as an index into the history.
+        /// The operation's index in the history.
         operation: usize,
     },
-    /// A client saw a counter that only grows fall.
+    /// A client saw an increment-only counter decrease.
     #[error("operation {operation}: client {client} read {before} before, and now {now}")]
     WentBack {
-        /// The operation, as an index into the history.
+        /// The operation's index in the history.
         operation: usize,
-        /// Whose.
+        /// The client.
         client: u64,
-        /// What it knew.
+        /// The value that it had seen before.
         before: i64,
-        /// What it read.
+        /// The value that it read.
         now: i64,
     },
 }
 
-/// Checks a feed's history: one order for all, and no client goes back in it.
+/// Checks that all clients see one order of a feed's entries, and that none goes back in it.
 pub fn feed(history: &[Operation<feed::Command, feed::Answer>]) -> Result<(), Broken> {
     let mut feed = Feed::of(history)?;
     let mut order: Vec<usize> = (0..history.len()).collect();
@@ -106,7 +105,7 @@ pub fn feed(history: &[Operation<feed::Command, feed::Answer>]) -> Result<(), Br
     Ok(())
 }
 
-/// Checks a counter's history: if nobody takes away from it, no client sees it fall.
+/// Checks that no client sees a counter decrease. Skipped if any command decrements it.
 pub fn counter(history: &[Operation<counter::Command, counter::Answer>]) -> Result<(), Broken> {
     let falls = |command: &_| matches!(command, counter::Command::Add { by } if *by < 0);
     if history.iter().any(|operation| falls(&operation.command)) {
@@ -125,28 +124,28 @@ pub fn counter(history: &[Operation<counter::Command, counter::Answer>]) -> Resu
     Ok(())
 }
 
-/// What is known of a feed.
+/// The checker's knowledge of a feed.
 #[derive(Default)]
 struct Feed {
-    /// Entries that someone may have removed.
+    /// Entries that may have been removed.
     removed: BTreeSet<u64>,
     sessions: BTreeMap<u64, Session>,
 }
 
-/// What a client knows.
+/// What one client has observed.
 #[derive(Default)]
 struct Session {
-    /// The highest number.
+    /// The highest entry number seen.
     newest: u64,
-    /// Entries up to it that it found missing.
+    /// The entries up to `newest` that the client found missing.
     gone: BTreeSet<u64>,
 }
 
 impl Feed {
-    /// What all clients together tell of the entries has to fit.
+    /// Checks that all clients' observations of the entries agree.
     fn of(history: &[Operation<feed::Command, feed::Answer>]) -> Result<Self, Broken> {
         let mut feed = Self::default();
-        let mut told: BTreeMap<u64, Text> = BTreeMap::new();
+        let mut observed: BTreeMap<u64, Text> = BTreeMap::new();
         let mut adds: BTreeMap<u64, usize> = BTreeMap::new();
         let mut added: BTreeMap<Text, usize> = BTreeMap::new();
         for (at, operation) in history.iter().enumerate() {
@@ -166,7 +165,7 @@ impl Feed {
                 _ => {}
             }
             for (eid, found) in entries(operation) {
-                let other = told.entry(eid).or_insert_with(|| found.clone());
+                let other = observed.entry(eid).or_insert_with(|| found.clone());
                 if *other != found {
                     let other = other.clone();
                     return Err(Broken::TwoOrders { operation: at, eid, found, other });
@@ -174,7 +173,7 @@ impl Feed {
             }
         }
         let mut found: BTreeMap<Text, usize> = BTreeMap::new();
-        for value in told.into_values() {
+        for value in observed.into_values() {
             *found.entry(value).or_default() += 1;
         }
         for (value, found) in found {
@@ -186,7 +185,7 @@ impl Feed {
         Ok(feed)
     }
 
-    /// One more answer for a client.
+    /// Checks a client's next response against its session.
     fn follow(
         &mut self,
         at: usize,
@@ -226,8 +225,8 @@ impl Feed {
 }
 
 impl Session {
-    /// The client gets a page: whatever is missing between its entries was removed, and after its last
-    /// one too, unless the page is full.
+    /// Checks a page. Entries missing between its entries must have been removed, and so must those after its last one
+    /// unless the page is full.
     fn page(
         &mut self,
         from: Option<u64>,
@@ -255,7 +254,7 @@ impl Session {
         Ok(())
     }
 
-    /// The client finds an entry missing. That is right if it was removed or may not be there yet.
+    /// Checks a missing entry, which must have been removed or be newer than the session.
     fn misses(
         &mut self,
         eid: u64,
@@ -274,7 +273,7 @@ impl Session {
     }
 }
 
-/// The entries that an answer tells of.
+/// Returns the entries that a response reveals.
 fn entries(operation: &Operation<feed::Command, feed::Answer>) -> Vec<(u64, Text)> {
     match (&operation.command, operation.answer()) {
         (feed::Command::Add { value }, Some(feed::Answer::Number(eid))) => {

@@ -1,4 +1,4 @@
-//! Texts that are copied often.
+//! Cheaply cloneable strings.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// A value or an entry: a text that costs little to copy.
+/// A reference-counted string, used for values and entries.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct Text(Arc<str>);

@@ -1,4 +1,4 @@
-//! What a check found.
+//! The results of a check.
 
 use std::fmt;
 
@@ -6,58 +6,58 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// It is: there is an order.
+    /// The history is linearizable.
     Holds {
-        /// One such order, as indexes into the history. Operations of unknown outcome that are not in
-        /// it need not have taken effect.
+        /// One valid order, as indexes into the history. Operations with an unknown outcome that are absent from it
+        /// need not have taken effect.
         order: Vec<usize>,
     },
-    /// It isn't: every order was ruled out.
+    /// The history is not linearizable: every order was ruled out.
     Violated(Stuck),
-    /// Nobody knows: the search gave up at one of its [limits](crate::Limits).
+    /// The search gave up at one of its [limits](crate::Limits).
     Undecided {
-        /// How many steps of the model were tried.
+        /// The number of model steps tried.
         steps: u64,
-        /// How far the best order came.
+        /// The longest valid order found.
         best: Stuck,
     },
 }
 
-/// How far the best order came.
+/// The point at which the search got stuck.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stuck {
-    /// The longest order found, as indexes into the history.
+    /// The longest valid order found, as indexes into the history.
     pub placed: Vec<usize>,
-    /// The operations one of which would have to come next, and none can.
+    /// The candidates for the next position, none of which fits.
     pub next: Vec<usize>,
-    /// The entity's state after the placed ones, for people.
+    /// A readable form of the entity's state after `placed`.
     pub state: String,
 }
 
 impl Verdict {
-    /// Whether the history is surely linearizable.
+    /// Returns whether the history was proved linearizable.
     #[must_use]
     pub fn holds(&self) -> bool {
         matches!(self, Self::Holds { .. })
     }
 
-    /// Whether the history surely isn't linearizable.
+    /// Returns whether the history was proved not linearizable.
     #[must_use]
     pub fn is_violated(&self) -> bool {
         matches!(self, Self::Violated(_))
     }
 }
 
-/// The verdict on one entity of a recorded history, told for people by its `Display`.
+/// The verdict on one entity of a recorded history. Its `Display` explains it.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The entity.
+    /// The entity's name.
     pub entity: String,
-    /// How many operations it had.
+    /// The number of operations on the entity.
     pub operations: usize,
     /// The verdict.
     pub verdict: Verdict,
-    /// The end of the best order, and what can't come next, each operation a line.
+    /// The end of the longest valid order and the operations that can't follow, one per line.
     pub(crate) lines: Vec<String>,
 }
 

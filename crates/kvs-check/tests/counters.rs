@@ -12,7 +12,7 @@ fn every_acknowledged_sum_counts_once() {
         ok(2, 0, 10, Add { by: 2 }, 2),
         ok(3, 20, 21, Get, 3),
     ]);
-    // A lost one, and one that was counted twice.
+    // A lost increment, and one that was applied twice.
     for wrong in [2, 1, 4, 6] {
         fails::<Counter>(&[
             ok(1, 0, 10, Add { by: 1 }, 3),

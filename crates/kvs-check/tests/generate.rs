@@ -1,5 +1,5 @@
-//! Histories that are right by construction: clients take turns at random to invoke, to take effect,
-//! and to return. What takes effect does so on the model itself.
+//! Generates histories that are correct by construction. Clients randomly interleave invoking, taking effect and
+//! returning, against a sequential implementation.
 
 use kvs_check::history::{Operation, Outcome};
 use kvs_check::model::Model;
@@ -25,13 +25,13 @@ impl Random {
     }
 }
 
-/// An entity that is called by one client at a time, and says what it answers.
+/// A sequential implementation of an entity.
 pub(crate) trait Sequential<M: Model> {
     fn draw(&mut self, random: &mut Random) -> M::Command;
     fn run(&mut self, command: &M::Command) -> M::Answer;
 }
 
-/// How large, and how bad.
+/// The size of a history and its share of lost responses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape {
     pub(crate) clients: u64,
@@ -44,7 +44,7 @@ struct Running<C, A> {
     invoked: u64,
     command: C,
     answer: Option<A>,
-    /// Its client got no answer and went on.
+    /// Whether the client gave up waiting for the response.
     abandoned: bool,
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn history<M: Model>(
                 });
             }
             Some(at) if random.percent(shape.lost_percent) => {
-                // No answer. It may have happened, may happen later, or never.
+                // The response is lost. The call may have taken effect, may do so later, or never.
                 let call = &mut running[at];
                 let (invoked, command) = (call.invoked, call.command.clone());
                 let not_applied = call.answer.is_none() && random.percent(30);
@@ -95,7 +95,7 @@ pub(crate) fn history<M: Model>(
                 }
             },
         }
-        // What was abandoned may take effect whenever it likes.
+        // An abandoned call may take effect at any time.
         if random.percent(10)
             && let Some(at) = running.iter().position(|call| call.abandoned)
         {

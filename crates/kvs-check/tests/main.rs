@@ -1,4 +1,4 @@
-//! The checks against histories that are right and histories that are wrong.
+//! Tests of the checkers on correct and incorrect histories.
 
 #![cfg(test)]
 
@@ -39,17 +39,17 @@ fn verdict<M: Model + Default>(history: &[Operation<M::Command, M::Answer>]) -> 
 #[track_caller]
 fn holds<M: Model + Default>(history: &[Operation<M::Command, M::Answer>]) {
     let verdict = verdict::<M>(history);
-    assert!(verdict.holds(), "{}", told(&verdict, history));
+    assert!(verdict.holds(), "{}", describe(&verdict, history));
 }
 
 #[track_caller]
 fn fails<M: Model + Default>(history: &[Operation<M::Command, M::Answer>]) {
     let verdict = verdict::<M>(history);
-    assert!(verdict.is_violated(), "{}", told(&verdict, history));
+    assert!(verdict.is_violated(), "{}", describe(&verdict, history));
 }
 
-/// Where a search got stuck.
-fn told<C: Debug, A: Debug>(verdict: &Verdict, history: &[Operation<C, A>]) -> String {
+/// Describes where a search got stuck.
+fn describe<C: Debug, A: Debug>(verdict: &Verdict, history: &[Operation<C, A>]) -> String {
     match verdict {
         Verdict::Violated(stuck) | Verdict::Undecided { best: stuck, .. } => {
             let next: Vec<_> = stuck.next.iter().map(|at| &history[*at]).collect();

@@ -129,10 +129,10 @@ fn shape() -> impl Strategy<Value = Shape> {
     })
 }
 
-/// After all others.
+/// A time after all generated operations.
 const END: u64 = 1_000_000;
 
-/// An acknowledged operation for which `wanted`, if there is one.
+/// Picks a random operation that satisfies `wanted`.
 fn pick<C, A>(
     random: &mut Random,
     history: &[Operation<C, A>],
@@ -169,7 +169,7 @@ proptest! {
         kvs_check::session::feed(&history).unwrap();
     }
 
-    /// A value that was read, and was then overwritten or deleted for all, is read again at the end.
+    /// A final read returns a value that has since been overwritten.
     #[test]
     fn a_stale_read_of_a_register_fails(seed: u64, shape in shape()) {
         let mut register = Register::default();
@@ -185,12 +185,12 @@ proptest! {
         fails::<register::Register>(&history);
     }
 
-    /// Every sum but one is there.
+    /// One acknowledged increment is missing.
     #[test]
     fn a_lost_sum_fails(seed: u64, shape in shape()) {
         let mut counter = Counter::default();
         let mut history = history(&mut Random(seed), shape, &mut counter);
-        // More than all the unknown ones together.
+        // More than all unknown increments together.
         let by = 1_000_000;
         history.push(ok(99, END, END + 1, counter::Command::Add { by }, counter.0 + by));
         history.push(ok(99, END + 2, END + 3, counter::Command::Get, counter.0));
@@ -205,13 +205,13 @@ proptest! {
         let mut entries: Vec<_> = feed.entries.iter().rev().cloned().collect();
         prop_assume!(!entries.is_empty());
         let lost = entries.remove(random.below(entries.len() as u64) as usize).0;
-        // If it was the newest, it has to have been acknowledged or seen.
-        let told = history.iter().any(|operation| match operation.answer() {
+        // Losing the newest entry is only detectable if it was acknowledged or seen.
+        let was_seen = history.iter().any(|operation| match operation.answer() {
             Some(feed::Answer::Number(eid)) => *eid == lost,
             Some(feed::Answer::Entries(entries)) => entries.iter().any(|entry| entry.0 == lost),
             _ => false,
         });
-        prop_assume!(told || lost < feed.last);
+        prop_assume!(was_seen || lost < feed.last);
         history.push(ok(99, END, END + 1, whole(), feed::Answer::Entries(entries)));
         fails::<feed::Feed>(&history);
     }
@@ -246,7 +246,7 @@ proptest! {
 
 const LARGE: Shape = Shape { clients: 8, operations: 4_000, lost_percent: 12 };
 
-/// What is wrong and large may stay undecided, within bounds.
+/// A large incorrect history may stay undecided, but must not pass.
 fn not_held<M: Model + Default>(history: &[Operation<M::Command, M::Answer>]) {
     let limits = Limits { steps_max: 300_000, ..Limits::default() };
     let verdict = linearizable(M::default(), history, limits);

@@ -1,4 +1,4 @@
-//! Histories as lines of JSON.
+//! Tests of the JSON Lines format.
 
 use kvs_check::record::{self, RecordError};
 use kvs_check::{Limits, check};
@@ -20,9 +20,9 @@ fn lines_are_read_written_and_checked() {
     records.iter().for_each(|record| record::write(record, &mut written).unwrap());
     assert_eq!(String::from_utf8(written).unwrap(), LINES);
     let reports = check(&records, Limits::default()).unwrap();
-    let told: Vec<_> = reports.iter().map(ToString::to_string).collect();
+    let text: Vec<_> = reports.iter().map(ToString::to_string).collect();
     assert_eq!(
-        told,
+        text,
         [
             "cup: 3 operations, linearizable",
             "n: 2 operations, linearizable",
@@ -36,15 +36,15 @@ fn a_report_shows_where_it_ended() {
     let wrong = LINES.replace(r#"[[2,"b"],[1,"a"]]"#, r#"[[2,"b"]]"#);
     let records = record::read(wrong.as_bytes()).unwrap();
     let reports = check(&records, Limits::default()).unwrap();
-    let told = reports[0].to_string();
-    assert!(told.starts_with("cup: not linearizable. The best order ends after 1 of 3"), "{told}");
-    assert!(told.contains("placed     client 1 at 12..40: Add { value: \"a\" } -> Ok"), "{told}");
-    assert!(told.contains("can't come client 1 at 41..50: All"), "{told}");
+    let text = reports[0].to_string();
+    assert!(text.starts_with("cup: not linearizable. The best order ends after 1 of 3"), "{text}");
+    assert!(text.contains("placed     client 1 at 12..40: Add { value: \"a\" } -> Ok"), "{text}");
+    assert!(text.contains("can't fit  client 1 at 41..50: All"), "{text}");
     assert!(reports[1].verdict.holds());
 }
 
 #[test]
-fn lines_that_are_no_operations_are_errors() {
+fn invalid_lines_are_errors() {
     let first = LINES.lines().next().unwrap();
     for (from, to) in [
         ("\"feed\"", "\"heap\""),
@@ -66,5 +66,5 @@ fn lines_that_are_no_operations_are_errors() {
     let mixed = LINES.replace("\"entity\":\"n\"", "\"entity\":\"cup\"");
     let records = record::read(mixed.as_bytes()).unwrap();
     let error = check(&records, Limits::default()).unwrap_err();
-    assert_eq!(error.to_string(), "the operations of \"cup\" are of more than one model");
+    assert_eq!(error.to_string(), "the operations of \"cup\" use more than one model");
 }

@@ -74,7 +74,7 @@ fn an_unknown_write_may_take_effect_late_or_never() {
     holds::<Register>(&[write.clone(), none(10), none(20)]);
     holds::<Register>(&[write.clone(), none(10), a(20), a(30)]);
     fails::<Register>(&[write.clone(), none(10), a(20), none(30)]);
-    // Not before it was invoked, and not twice.
+    // It can't take effect before its invocation, or twice.
     fails::<Register>(&[unknown(1, 50, set("a")), a(20)]);
     let b = ok(2, 25, 26, set("b"), DONE);
     fails::<Register>(&[write, a(20), b, a(30)]);
@@ -99,7 +99,7 @@ fn conditions() {
         ok(1, 14, 15, set_if(When::Absent, "f"), value("e")),
         ok(1, 16, 17, Get, value("e")),
     ]);
-    // Of two that set it only if it is empty, one has to be refused.
+    // Only one of two `NX` writes can succeed.
     let lock = |client| ok(client, 0, 10, set_if(When::Absent, "l"), DONE);
     fails::<Register>(&[lock(1), lock(2)]);
     holds::<Register>(&[lock(1), lock(2), unknown(3, 5, Delete)]);
@@ -112,8 +112,8 @@ fn conditions() {
 }
 
 #[test]
-fn unknown_writes_of_values_nobody_reads_are_still_writes() {
-    // The empty text and the others are values of their own.
+fn unknown_writes_of_unread_values_still_count() {
+    // The empty string and the placeholder for unread values are distinct values.
     holds::<Register>(&[unknown(1, 0, set("x")), ok(2, 1, 2, Delete, DONE)]);
     holds::<Register>(&[
         unknown(1, 0, set("x")),
@@ -131,7 +131,7 @@ fn unknown_writes_of_values_nobody_reads_are_still_writes() {
 
 #[test]
 fn chains_of_unknown_operations_are_found() {
-    // Both have to have happened, in this order.
+    // Both must have taken effect, in this order.
     holds::<Register>(&[
         unknown(1, 0, cas("b", "c")),
         unknown(2, 0, cas("a", "b")),

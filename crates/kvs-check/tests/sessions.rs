@@ -1,4 +1,4 @@
-//! Order within sessions.
+//! Tests of the session checks.
 
 use kvs_check::model::{counter, feed};
 use kvs_check::session::{self, Broken};
@@ -30,7 +30,7 @@ fn another_client_may_be_behind_but_none_goes_back() {
     let back = [page(2, 10, [(1, "a")]), page(2, 12, [])];
     let broken = session::feed(&[&adds[..], &back[..]].concat());
     assert_eq!(broken, Err(Broken::Missing { operation: 3, client: 2, eid: 1 }));
-    // Who added an entry has to see it.
+    // A client must see its own writes.
     let broken = session::feed(&[&adds[..], &[page(1, 10, [(1, "a")])]].concat());
     assert_eq!(broken, Err(Broken::Missing { operation: 2, client: 1, eid: 2 }));
     let len = ok(1, 10, 11, feed::Command::Len, feed::Answer::Number(1));

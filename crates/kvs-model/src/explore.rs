@@ -1,34 +1,34 @@
-//! A scenario, as `stateright` wants it.
+//! Adapts a scenario to `stateright`.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-/// What stays the same while a world goes on: what may happen in it, and how often.
+/// The fixed parameters of a scenario: which events may occur, and how often.
 pub trait Setting: Clone + Send + Sync + 'static {
-    /// All that there is at one moment.
+    /// The complete state of the system.
     type World: Clone + Debug + Hash + PartialEq + Send + Sync + 'static;
-    /// Something that may happen next.
+    /// A state transition.
     type Step: Clone + Debug + PartialEq;
 
-    /// How it begins.
+    /// Returns the initial state.
     fn begin(&self) -> Self::World;
 
-    /// All that may happen next.
+    /// Appends all enabled transitions to `steps`.
     fn steps(&self, world: &Self::World, steps: &mut Vec<Self::Step>);
 
-    /// Makes `step` happen.
+    /// Applies `step`.
     fn take(&self, world: &mut Self::World, step: Self::Step);
 
-    /// What went wrong, if anything did.
+    /// Returns the violated property, if any.
     fn violation(world: &Self::World) -> Option<&'static str>;
 
-    /// Whether anything came of it: else the scenario shows nothing.
+    /// Returns whether the system made progress. A scenario that never does proves nothing.
     fn works(world: &Self::World) -> bool;
 }
 
-/// A scenario to be explored.
+/// A scenario as a `stateright` model.
 #[derive(Clone, Debug)]
 struct Explored<S>(S);
 
@@ -41,7 +41,7 @@ impl<S: Setting> Model for Explored<S> {
     }
 
     fn actions(&self, world: &S::World, steps: &mut Vec<S::Step>) {
-        // One violation is enough: what comes after it says nothing.
+        // Don't explore beyond a violation.
         if S::violation(world).is_none() {
             self.0.steps(world, steps);
         }
@@ -61,23 +61,23 @@ impl<S: Setting> Model for Explored<S> {
     }
 }
 
-const SAFE: &str = "nothing goes wrong";
-const WORKS: &str = "something comes of it";
+const SAFE: &str = "safety";
+const WORKS: &str = "progress";
 
-/// What an exploration found.
+/// The result of an exploration.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// States that differ.
+    /// The number of distinct states.
     pub states: usize,
-    /// Whether every state within the scenario's bounds was seen.
+    /// Whether every state within the scenario's bounds was visited.
     pub is_complete: bool,
-    /// The property that did not hold, and the steps that led there.
+    /// The violated property, and the steps that led to the violation.
     pub violation: Option<(&'static str, Vec<String>)>,
-    /// Whether anything ever [came of it](Setting::works).
+    /// Whether any state [made progress](Setting::works).
     pub works: bool,
 }
 
-/// Explores `setting`, breadth first, until all states or a violation or `states_max` states are seen.
+/// Explores `setting` breadth first, until it has visited all states, a violation, or `states_max` states.
 pub fn explore(setting: impl Setting, threads: usize, states_max: usize) -> Report {
     fn violation<S: Setting>(
         checker: &impl Checker<Explored<S>>,

@@ -1,4 +1,4 @@
-//! The logs of entities.
+//! Scenarios and rules for the replicated logs of entities.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ impl explore::Setting for Setting {
     }
 }
 
-/// The protocol of a log.
+/// The log replication protocol.
 pub const LOGS: Protocol<Setting> = Protocol { scenarios: &SCENARIOS, rules: &RULES };
 
 const NONE: Bounds = Bounds {
@@ -49,8 +49,8 @@ const NONE: Bounds = Bounds {
     passes: 0,
 };
 
-/// Three nodes; `owners` take over one after another, and only those of `links` reach each other. Messages
-/// come once or never, refusals never.
+/// Creates a three-node setting in which `owners` take over in order and only `links` are connected. Each message is
+/// delivered at most once, and refusals are dropped.
 fn narrow(bounds: Bounds, owners: &[u8], links: &[(u8, u8)]) -> Setting {
     let mut setting = Setting::new(3);
     setting.bounds = bounds;
@@ -62,14 +62,14 @@ fn narrow(bounds: Bounds, owners: &[u8], links: &[(u8, u8)]) -> Setting {
     setting
 }
 
-/// Nodes 1 and 3 own the bucket one after the other, with node 2; leases take two passes of time.
+/// Nodes 1 and 3 own the bucket in turn, each with node 2 as its quorum. A lease lasts two time steps.
 fn leased(bounds: Bounds) -> Setting {
     let mut setting = narrow(bounds, &[1, 3], &[(1, 2), (2, 3)]);
     setting.limits.lease = Duration::from_secs(2);
     setting
 }
 
-/// Node 4 takes the place of node 3.
+/// Node 4 replaces node 3.
 fn change(mut setting: Setting) -> Setting {
     setting.nodes = [1, 2, 3, 4].map(node).to_vec();
     let (old, new) = ([1, 2, 3].map(node), [1, 2, 4].map(node));
@@ -84,7 +84,7 @@ fn shrink(mut setting: Setting) -> Setting {
     setting
 }
 
-/// `faulty` crashes, at any point of its writes.
+/// Lets node `faulty` crash at any point during its writes.
 fn crash(mut setting: Setting, faulty: u8) -> Setting {
     setting.bounds.crashes = 1;
     setting.writes_at_once = false;
@@ -92,7 +92,7 @@ fn crash(mut setting: Setting, faulty: u8) -> Setting {
     setting
 }
 
-/// All scenarios: first narrow ones, which are explored to the end, and then wide ones.
+/// All scenarios: first the narrow ones, which are explored exhaustively, then the wide ones.
 const SCENARIOS: [Scenario<Setting>; 23] = [
     Scenario {
         name: "deposed",
@@ -101,12 +101,12 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "successor",
-        about: "the second owner has nothing itself",
+        about: "the second owner has an empty log",
         setting: || narrow(NONE, &[1, 3], &[(1, 2), (2, 3)]),
     },
     Scenario {
         name: "longer",
-        about: "an owner comes back with a longer log, which is older",
+        about: "an owner returns with a longer but older log",
         setting: || {
             let mut setting = narrow(NONE, &[1, 3], &[(1, 2), (2, 3)]);
             setting.prelude = vec![(node(3), node(1)); 2];
@@ -120,7 +120,7 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "histories",
-        about: "the second owner takes over twice, while the first has another entry there",
+        about: "the second owner takes over twice, while the first has a conflicting entry",
         setting: || narrow(Bounds { submits: 1, ..NONE }, &[1, 2, 2], &[(1, 2), (2, 3)]),
     },
     Scenario {
@@ -135,7 +135,7 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "granter-crashes",
-        about: "the same, and who has granted the lease forgets it",
+        about: "as `leased`, and the node that granted the lease crashes",
         setting: || {
             let mut setting =
                 leased(Bounds { submits: 1, confirms: 2, passes: 1, crashes: 1, ..NONE });
@@ -145,12 +145,12 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "gives-up",
-        about: "an owner gives up with a command under way",
+        about: "an owner steps down with a command in flight",
         setting: || narrow(Bounds { submits: 1, step_downs: 1, ..NONE }, &[1, 1], &[(1, 2)]),
     },
     Scenario {
         name: "replica-crashes",
-        about: "a replica crashes between its answers and its writes",
+        about: "a replica crashes between its replies and its writes",
         setting: || crash(narrow(NONE, &[1, 2], &[(1, 2), (2, 3)]), 2),
     },
     Scenario {
@@ -160,7 +160,7 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "power",
-        about: "a replica loses power, and with it what it had acknowledged",
+        about: "a replica loses acknowledged entries in a power loss",
         setting: || {
             let mut setting =
                 narrow(Bounds { power_losses: 1, ..NONE }, &[1, 3], &[(1, 2), (2, 3)]);
@@ -179,19 +179,19 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "snapshot",
-        about: "a replica has missed what is trimmed",
+        about: "a replica has missed entries that are trimmed",
         setting: || {
             narrow(Bounds { submits: 1, trims: 1, ticks: 2, ..NONE }, &[1], &[(1, 2), (1, 3)])
         },
     },
     Scenario {
         name: "joint",
-        about: "a joiner and the majority that doesn't know it",
+        about: "a joining node and a majority that doesn't know of it",
         setting: || change(narrow(NONE, &[2, 1], &[(2, 3), (1, 4)])),
     },
     Scenario {
         name: "old-layout",
-        about: "a node that still knows the set before the last but one",
+        about: "a node whose voter set is two changes old",
         setting: || {
             let mut setting = shrink(narrow(NONE, &[1, 3], &[(1, 2), (2, 3)]));
             setting.informed = vec![node(1)];
@@ -209,7 +209,7 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "returns",
-        about: "a node leaves, drops its log and comes back, while another one still knows the first set",
+        about: "a node leaves, drops its log and rejoins, while another still uses the first voter set",
         setting: || {
             let mut setting = shrink(narrow(NONE, &[1, 2], &[(1, 3), (2, 3)]));
             setting.stages.push(Voters::joint(4, [node(1)], [1, 3].map(node)));
@@ -219,17 +219,17 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
     Scenario {
         name: "joiner",
-        about: "a joiner that has missed what came before it",
+        about: "a joining node that lacks the earlier entries",
         setting: || change(narrow(Bounds { submits: 1, ..NONE }, &[2], &[(1, 2), (2, 4)])),
     },
     Scenario {
         name: "any-rivals",
-        about: "any two take-overs and a command, everybody reaches everybody",
+        about: "any two take-overs and a command, fully connected",
         setting: || wide(Bounds { take_overs: 2, submits: 1, ..NONE }),
     },
     Scenario {
         name: "repeats",
-        about: "two take-overs and a command; messages come any number of times, refusals too",
+        about: "two take-overs and a command; messages and refusals may be duplicated",
         setting: || {
             let mut setting = narrow(Bounds { submits: 1, ..NONE }, &[1, 3], &[(1, 2), (2, 3)]);
             setting.repeats = true;
@@ -253,8 +253,8 @@ const SCENARIOS: [Scenario<Setting>; 23] = [
     },
 ];
 
-/// Three nodes that all reach each other; the first take-over is by the first node, which is as good as any,
-/// the others by whoever likes. Messages come once or never, refusals never.
+/// Creates a fully connected three-node setting. By symmetry node 1 takes over first, and any node may do so later.
+/// Each message is delivered at most once, and refusals are dropped.
 fn wide(bounds: Bounds) -> Setting {
     let take_overs = bounds.take_overs;
     let mut setting = narrow(bounds, &[1], &[]);

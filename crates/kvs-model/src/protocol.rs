@@ -1,51 +1,51 @@
-//! What may happen, and the rules that keep it from going wrong.
+//! Protocols, their scenarios and their safety rules.
 
-/// A protocol, with all that is explored of it.
+/// A protocol to be model-checked.
 pub struct Protocol<S: 'static> {
-    /// Its scenarios.
+    /// The scenarios.
     pub scenarios: &'static [Scenario<S>],
-    /// Its rules.
+    /// The safety rules.
     pub rules: &'static [Rule<S>],
 }
 
-/// Something that may happen, in all the ways that it may.
+/// A bounded set of events, explored in every interleaving.
 pub struct Scenario<S> {
-    /// As on the command line.
+    /// The name used on the command line.
     pub name: &'static str,
-    /// What it is about.
+    /// A one-line description.
     pub about: &'static str,
-    /// Its setting.
+    /// Builds the scenario's setting.
     pub setting: fn() -> S,
 }
 
-/// A rule, and where the checker sees what it is for.
+/// A safety rule, and the scenario that shows why it is needed.
 pub struct Rule<S> {
-    /// The name of its switch.
+    /// The name used on the command line.
     pub name: &'static str,
-    /// Switches it off.
+    /// Disables the rule.
     pub off: fn(&mut S),
-    /// The scenario in which a violation is found without it.
+    /// The scenario that has a violation without this rule.
     pub scenario: &'static str,
 }
 
 impl<S> Protocol<S> {
-    /// The setting of the scenario `name`.
+    /// Returns the setting of the scenario `name`.
     pub fn setting(&self, name: &str) -> Option<S> {
         let scenario = self.scenarios.iter().find(|scenario| scenario.name == name)?;
         Some((scenario.setting)())
     }
 
-    /// The names of all scenarios.
+    /// Returns the names of all scenarios.
     pub fn scenario_names(&self) -> impl Iterator<Item = &'static str> + use<S> {
         self.scenarios.iter().map(|scenario| scenario.name)
     }
 
-    /// The names of all rules.
+    /// Returns the names of all rules.
     pub fn rule_names(&self) -> impl Iterator<Item = &'static str> + use<S> {
         self.rules.iter().map(|rule| rule.name)
     }
 
-    /// The rule `name`.
+    /// Returns the rule `name`.
     pub fn rule(&self, name: &str) -> Option<&'static Rule<S>> {
         self.rules.iter().find(|rule| rule.name == name)
     }

@@ -1,4 +1,4 @@
-//! Each rule is there for a reason, which the checker finds.
+//! Tests that the checker finds a violation when any one rule is disabled, and none otherwise.
 
 use kvs_model::explore::{Setting, explore};
 use kvs_model::logs::LOGS;
@@ -17,34 +17,34 @@ fn each_rule_is_needed<S: Setting>(protocol: &Protocol<S>) {
         let mut without = setting.clone();
         (rule.off)(&mut without);
         let report = explore(without, 1, STATES_MAX);
-        assert!(report.violation.is_some(), "nothing goes wrong without {}", rule.name);
-        // It is the rule that makes the difference.
+        assert!(report.violation.is_some(), "no violation without {}", rule.name);
+        // With the rule enabled, the same number of states has no violation.
         let report = explore(setting, 1, report.states);
         assert_eq!(report.violation, None, "{}", rule.scenario);
     }
 }
 
-fn nothing_goes_wrong<S: Setting>(protocol: &Protocol<S>, scenarios: &[&str]) {
+fn assert_safe<S: Setting>(protocol: &Protocol<S>, scenarios: &[&str]) {
     for name in scenarios {
         let report = explore(setting(protocol, name), 1, STATES_MAX);
         assert_eq!(report.violation, None, "{name}");
         assert!(report.is_complete, "{name}: {} states", report.states);
-        assert!(report.works, "{name} shows nothing");
+        assert!(report.works, "{name} makes no progress");
     }
 }
 
 #[test]
-fn without_any_one_rule_of_logs_something_goes_wrong() {
+fn each_log_rule_is_needed() {
     each_rule_is_needed(&LOGS);
 }
 
 #[test]
-fn without_any_one_rule_of_records_something_goes_wrong() {
+fn each_record_rule_is_needed() {
     each_rule_is_needed(&RECORDS);
 }
 
 #[test]
-fn with_all_rules_nothing_goes_wrong_with_logs() {
+fn logs_are_safe_with_all_rules() {
     let scenarios = [
         "deposed",
         "leased",
@@ -56,10 +56,10 @@ fn with_all_rules_nothing_goes_wrong_with_logs() {
         "wipe",
         "joint",
     ];
-    nothing_goes_wrong(&LOGS, &scenarios);
+    assert_safe(&LOGS, &scenarios);
 }
 
 #[test]
-fn with_all_rules_nothing_goes_wrong_with_records() {
-    nothing_goes_wrong(&RECORDS, &["joiner-writes", "leaver-writes", "delete"]);
+fn records_are_safe_with_all_rules() {
+    assert_safe(&RECORDS, &["joiner-writes", "leaver-writes", "delete"]);
 }

@@ -1,6 +1,6 @@
-//! Backups: all that the ring holds is saved as of one moment, and loaded again under other names.
+//! Backups: a point-in-time copy of the whole ring, restored under other names.
 //!
-//! Records and entities are read and written as any client does it, and are as much part of the history.
+//! A backup reads and writes like any client, so its operations are part of the history.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -16,69 +16,69 @@ use crate::entities::{Answer, EntityClient, SavedEntities};
 use crate::history::Event;
 use crate::world::{Machine, Phase, World};
 
-/// How often it is looked whether somebody wants a backup, and the pause after one that has failed.
+/// The polling interval for backup requests, and the pause after a failed backup.
 const PERIOD: Duration = Duration::from_millis(200);
-/// What those are told who want to write meanwhile.
+/// The name that blocked writers see in their error.
 const SAVER: &str = "a backup";
 
-/// A backup that was made.
+/// A completed backup.
 #[derive(Clone, Debug)]
 pub struct Backup {
-    /// Another one each time.
+    /// A unique id.
     pub number: u64,
-    /// While the ring took no writes.
+    /// The interval during which the ring blocked writes.
     pub still: Range<Event>,
-    /// What the copies of entities were in the end, once all of them were loaded.
+    /// The final contents of the restored entities.
     pub copies: Vec<Copied>,
-    /// The entities, and what each of them showed.
+    /// The saved entities and their contents at the time of the backup.
     entities: Arc<SavedEntities>,
     is_loaded: bool,
 }
 
-/// What a node showed of a copy.
+/// One node's read of a restored entity.
 #[derive(Clone, Debug)]
 pub struct Copied {
     /// The node.
     pub node: usize,
-    /// What was copied.
+    /// The original entity's name.
     pub entity: &'static str,
-    /// What that was when it was saved.
+    /// The original's contents at the time of the backup.
     pub saved: Answer,
-    /// What the copy is, if the node could tell.
+    /// The copy's contents, if the node could read them.
     pub found: Option<Answer>,
 }
 
 #[cfg(test)]
 impl Backup {
-    /// One of nothing, during which the ring was still.
+    /// Creates an empty backup that blocked writes during `still`.
     pub(crate) fn of(still: Range<Event>) -> Self {
         Self { number: 1, still, copies: Vec::new(), entities: Arc::default(), is_loaded: true }
     }
 }
 
-/// All backups of a simulation. Clones are handles of the same.
+/// All backups of a simulation. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Backups(Arc<Mutex<Vec<Backup>>>);
 
 impl Backups {
-    /// All of them.
+    /// Returns all backups.
     pub fn all(&self) -> Vec<Backup> {
         self.lock().clone()
     }
 
-    /// The numbers of those of which copies may be there.
+    /// Returns the ids of the backups whose copies may exist.
     pub(crate) fn numbers(&self) -> Vec<u64> {
         self.lock().iter().map(|backup| backup.number).collect()
     }
 
-    /// The entities of those that were loaded as a whole.
+    /// Returns the entities of the backups that were completely restored.
     pub(crate) fn loaded(&self) -> Vec<(u64, Arc<SavedEntities>)> {
         let backups = self.lock();
         let loaded = backups.iter().filter(|backup| backup.is_loaded);
         loaded.map(|backup| (backup.number, backup.entities.clone())).collect()
     }
 
-    /// A node has shown a copy.
+    /// Records a node's read of a copy.
     pub(crate) fn shown(&self, number: u64, copied: Copied) {
         self.change(number, |backup| backup.copies.push(copied));
     }
@@ -95,12 +95,12 @@ impl Backups {
     }
 }
 
-/// The name of a copy.
+/// Returns the name of a restored copy.
 pub(crate) fn copy_of(number: u64, name: &str) -> String {
     format!("copy {number} of {name}")
 }
 
-/// Who makes backups through a node.
+/// An operator that takes backups through one node.
 pub(crate) struct Operator<'a> {
     pub(crate) world: World,
     pub(crate) machine: Machine,
@@ -110,7 +110,7 @@ pub(crate) struct Operator<'a> {
 }
 
 impl Operator<'_> {
-    /// Makes a backup whenever one is wanted, and loads it; for ever.
+    /// Takes and restores a backup whenever one is requested. Never returns.
     pub(crate) async fn work(self) {
         loop {
             sleep(PERIOD).await;
@@ -124,7 +124,7 @@ impl Operator<'_> {
         }
     }
 
-    /// Clients don't have to wait any more once the faults have ended.
+    /// No backup starts after the faults have ended, so that it doesn't block the final checks.
     fn is_wanted(&self) -> bool {
         self.machine.saves.load(Ordering::SeqCst) && self.world.phase() == Phase::Working
     }
@@ -135,9 +135,9 @@ impl Operator<'_> {
         let start = self.world.history.event();
         let read = self.read(number).await;
         let still = start..self.world.history.event();
-        // It has to be certain that nothing was written until now.
+        // Confirm that writes stayed blocked throughout.
         let is_sure = self.node.keep_stopped(number).await.is_ok();
-        // If that fails writes go on after some silence.
+        // If this fails, writes resume after a timeout.
         let _ = self.node.resume_writes(number).await;
         let (records, entities) = read.filter(|_| is_sure)?;
         let (entities, copies) = (Arc::new(entities), Vec::new());
@@ -154,7 +154,7 @@ impl Operator<'_> {
         let (number, entities) = (backup.number, backup.entities.clone());
         self.world.backups.lock().push(backup);
         self.client.load(number, records).await;
-        // A load that broke off is mended by another one.
+        // Repeating an interrupted restore completes it.
         while self.entities.load(number, &entities).await.is_err() {
             if self.world.phase() != Phase::Working {
                 return;

@@ -1,8 +1,8 @@
 //! A big bucket whose only majority depends on a slow transfer.
 //!
 //! In some runs, after the other faults, one replica of a feed goes down and the feed grows by several MiB. The replica
-//! returns behind a slow link, and a second replica goes down before the snapshot has arrived. The feed must take entries
-//! again while that second replica is still down.
+//! returns behind a slow link, and a second replica goes down before the snapshot has arrived. The feed must accept
+//! entries again while that second replica is still down.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use kvs_consistency::Executor;
 use kvs_core::Result;
 use tokio::time::{Instant, sleep};
 
-use crate::draw::Draw;
+use crate::random::Draw;
 use crate::scenario::Scenario;
 use crate::world::World;
 
@@ -19,7 +19,7 @@ const FEED: &str = "feed/big";
 const ENTRIES: u64 = 24;
 const ENTRY_BYTES: usize = 256 << 10;
 /// How long one attempt to append keeps retrying, and the pause between retries.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// The roles of the feed's three replicas, and the timing.
@@ -36,13 +36,14 @@ pub(crate) struct Plan {
     pub(crate) pause_ms: u64,
 }
 
-/// Whether the seed of `scenario` draws this fault. It needs short logs, or the feed would have to exceed 64 MiB.
+/// Returns whether the seed of `scenario` selects this fault. It needs short logs, or the feed would have to exceed 64
+/// MiB.
 pub(crate) fn is_drawn(scenario: &Scenario) -> bool {
     scenario.short_logs && Draw::new(scenario.seed, "big bucket").chance(40)
 }
 
 impl Plan {
-    /// The plan for `world`, if its seed draws the fault and the feed has three running replicas.
+    /// Returns the plan for `world`, if its seed selects the fault and the feed has three running replicas.
     pub(crate) fn draw(world: &World) -> Option<Self> {
         let layout = world.newest_layout().filter(|_| is_drawn(&world.scenario))?;
         let replicas = layout.replicas(layout.bucket_of(FEED.as_bytes()));
@@ -75,7 +76,7 @@ pub(crate) async fn grow(entities: &Executor) -> Result<()> {
 
 /// Appends a small entry. Returns whether it follows all the large ones.
 pub(crate) async fn append(entities: &Executor) -> Result<bool> {
-    let (feed, until) = (entities.feed::<String>(FEED), Instant::now() + PATIENCE);
+    let (feed, until) = (entities.feed::<String>(FEED), Instant::now() + RETRY_TIMEOUT);
     loop {
         match feed.add(&String::new()).await {
             Err(_) if Instant::now() < until => sleep(PAUSE).await,

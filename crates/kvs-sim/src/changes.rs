@@ -1,28 +1,28 @@
-//! How a ring that holds data changes while clients work.
+//! Membership and quorum changes of a ring under load.
 
 use kvs_rng::layout::Quorum;
 
-use crate::draw::Draw;
+use crate::random::Draw;
 use crate::scenario::{DURATION_MS, Fault};
 
-/// The quorums that a ring may get, as N, W and R.
+/// The quorums that a ring may change to, as N, W and R.
 const QUORUMS: [(u8, u8, u8); 5] = [(2, 2, 1), (3, 2, 2), (3, 3, 2), (4, 3, 2), (5, 3, 3)];
 
-/// Nodes that come to a cluster with data and others that go, and what operators ask of it beside that.
+/// The joins, leaves and other operator requests of one scenario.
 #[derive(Default)]
 pub(crate) struct Changes {
-    /// So many nodes come.
+    /// The number of nodes that join.
     pub(crate) late: usize,
-    /// The node that leaves in good order, if one does.
+    /// The node that leaves gracefully, if any.
     pub(crate) leaves: Option<usize>,
-    /// The node that is lost for good, if one is.
+    /// The node that is lost permanently, if any.
     pub(crate) lost: Option<usize>,
-    /// What happens when.
+    /// The changes with their times.
     pub(crate) faults: Vec<(u64, Fault)>,
 }
 
 impl Changes {
-    /// The changes of a cluster that begins with so many nodes and with this quorum.
+    /// Generates the changes for a cluster that starts with `nodes` nodes and `quorum`.
     pub(crate) fn draw(seed: u64, nodes: usize, quorum: &Quorum) -> Self {
         let mut changes = Self::growth(seed, nodes, quorum);
         let draw = Draw::new(seed, "changes");
@@ -49,9 +49,9 @@ impl Changes {
         Self { late, leaves, lost: None, faults }
     }
 
-    /// Adds up to three others, most of which begin while data still moves for the one before.
+    /// Adds up to three more changes, most of which start while the previous one is still rebalancing.
     fn overlap(&mut self, draw: &Draw, nodes: usize, quorum: &Quorum) {
-        // Those that are there all the while.
+        // The nodes that stay throughout.
         let left = nodes - 1 - usize::from(self.leaves.is_some());
         let mut now = draw.between(500, DURATION_MS / 2);
         for _ in 0..draw.between(1, 3) {
@@ -66,7 +66,7 @@ impl Changes {
                         (now, Fault::SetQuorum(quorum))
                     }));
                 }
-                // Without those that were to come there may be too few to let one go.
+                // Cancelling the joins could leave too few nodes for the leave.
                 _ if self.leaves.is_some() && nodes - 1 < usize::from(quorum.w.max(quorum.r)) => {}
                 _ => self.faults.push((now, Fault::Cancel)),
             }
@@ -74,8 +74,8 @@ impl Changes {
         }
     }
 
-    /// One node is lost, if the others can do without it. After one that has left, only N others surely have all that it
-    /// held.
+    /// Loses one node, if the others can do without it. After a leave, only N other nodes are sure to have all its
+    /// data.
     fn lose(&mut self, now: u64, draw: &Draw, nodes: usize, left: usize, quorum: &Quorum) {
         let needed = if self.leaves.is_some() { quorum.n } else { quorum.w.max(quorum.r) };
         let node = draw.index(nodes);

@@ -1,4 +1,4 @@
-//! Clients, who write down what they do and what they are told.
+//! Record clients, which log their requests and the responses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use kvs_core::{
 use kvs_rng::coordinator::Ring;
 use tokio::time::sleep;
 
-use crate::draw::Draw;
 use crate::history::{Action, Id, Outcome, id_of, value_of};
+use crate::random::Draw;
 use crate::world::{
     PARTITIONS, Phase, ROUNDS, ROWS, World, copied_key, key, often_used_keys, partition_name,
 };
@@ -22,15 +22,15 @@ pub(crate) struct Client {
     node: usize,
     name: u64,
     draw: Draw,
-    /// Decides which records last for how long.
+    /// The random source for TTLs.
     lasting: Draw,
 }
 
-/// An operation that is under way.
+/// An operation in progress.
 struct Begun {
-    place: usize,
+    index: usize,
     since_ms: u64,
-    /// What the node took for the time.
+    /// The node's time at the start.
     node_ms: u64,
 }
 
@@ -72,7 +72,7 @@ impl Client {
         }
     }
 
-    /// Writes a record that nobody writes again, or deletes one, of the last ones sooner than of the first.
+    /// Writes a key that is never written again, or deletes one, preferring recent keys.
     async fn use_once(&self) {
         let recent =
             |given: u64| given.saturating_sub(1 + self.draw.below(1 << self.draw.below(10)));
@@ -96,7 +96,7 @@ impl Client {
         Id(self.world.next_id())
     }
 
-    /// Writes of all rows of a partition, one in six a delete.
+    /// Generates writes to all rows of a partition, one in six of them a delete.
     fn batch(&self, partition: u64) -> BTreeMap<Key, Option<Id>> {
         let write = |row| {
             let is_delete = self.draw.below(6) == 0;
@@ -105,7 +105,7 @@ impl Client {
         (0..ROWS).map(write).collect()
     }
 
-    /// Reads all records, bucket by bucket; nothing if that fails.
+    /// Reads all records, bucket by bucket. Returns `None` on failure.
     pub(crate) async fn save(&self) -> Option<Vec<RecordRow>> {
         let begun = self.begin(Action::Read, None);
         match self.records().await {
@@ -125,15 +125,15 @@ impl Client {
 
     async fn records(&self) -> Result<Vec<RecordRow>, DbaError> {
         let (mut records, mut next) = (Vec::new(), Some(RecordPlace::default()));
-        while let Some(place) = next {
-            let page: RecordPage = self.ring.records(place, &CallOptions::default()).await?;
+        while let Some(index) = next {
+            let page: RecordPage = self.ring.records(index, &CallOptions::default()).await?;
             records.extend(page.records);
             next = page.next;
         }
         Ok(records)
     }
 
-    /// Writes copies of the records that clients use often.
+    /// Restores copies of the frequently used records.
     pub(crate) async fn load(&self, number: u64, records: &[RecordRow]) {
         for key in often_used_keys() {
             let Some(row) = records.iter().find(|row| row.key == key) else { continue };
@@ -146,7 +146,7 @@ impl Client {
         self.write_with(writes, &self.lasting()).await;
     }
 
-    /// Some records last for seconds, others for longer than the simulation, unless its machines sleep.
+    /// Picks a TTL. Some records expire within seconds, and others only if the machines are suspended.
     fn lasting(&self) -> CallOptions {
         let options = CallOptions::default();
         if !self.world.scenario.expires || !self.lasting.chance(40) {
@@ -206,20 +206,20 @@ impl Client {
     fn begin(&self, action: Action, round: Option<u64>) -> Begun {
         let World { history, time, .. } = &self.world;
         let since_ms = time.ms();
-        let place = history.begin(self.node, self.name, action, since_ms, round);
-        Begun { place, since_ms, node_ms: self.ring.coordinator().now_ms() }
+        let index = history.begin(self.node, self.name, action, since_ms, round);
+        Begun { index, since_ms, node_ms: self.ring.coordinator().now_ms() }
     }
 
-    fn end(&self, Begun { place, since_ms, node_ms }: Begun, result: Result<Outcome, DbaError>) {
+    fn end(&self, Begun { index, since_ms, node_ms }: Begun, result: Result<Outcome, DbaError>) {
         // A node uses the ring's time while its own clock is off.
         let (own, now_ms) =
             (self.world.ended(self.node, since_ms), self.ring.coordinator().now_ms());
         let ended = node_ms.min(now_ms).min(*own.start())..=node_ms.max(now_ms).max(*own.end());
-        self.world.history.end(place, result, ended);
+        self.world.history.end(index, result, ended);
     }
 }
 
-/// The last round of reading asks all replicas.
+/// Returns the read options. The last round reads all replicas.
 fn options(round: Option<u64>) -> CallOptions {
     let is_last = round == Some(ROUNDS);
     let consistency = if is_last { Consistency::All } else { Consistency::Linearizable };

@@ -1,4 +1,4 @@
-//! Simulated time, and clocks that are wrong.
+//! Simulated time and skewed clocks.
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,67 +7,67 @@ use std::time::Duration;
 
 use kvs_core::env::Clock;
 
-/// When simulations begin, in milliseconds since 1970 UTC.
+/// The start time of every simulation, in milliseconds since 1970 UTC.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-/// The true time of a simulation, in milliseconds since it began. Clones are handles of the same.
+/// A simulation's true time, in milliseconds since its start. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Time(Arc<AtomicU64>);
 
 impl Time {
-    /// Milliseconds since the simulation began.
+    /// Returns the milliseconds since the simulation started.
     pub fn ms(&self) -> u64 {
         self.0.load(Ordering::SeqCst)
     }
 
-    /// Moves on.
+    /// Sets the elapsed time.
     pub fn set(&self, elapsed: Duration) {
         self.0.store(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX), Ordering::SeqCst);
     }
 }
 
-/// A node's system clock: the true time and an offset that may jump. Clones are handles of the same.
+/// A node's system clock: the true time plus an offset that may jump. Clones share it.
 #[derive(Clone, Debug)]
 pub struct SimClock {
     time: Time,
-    /// Each time that it was set, in order; the first is how it began.
+    /// Every adjustment in order, starting with the initial state.
     settings: Arc<Mutex<Vec<Setting>>>,
 }
 
-/// How a clock goes from a moment on.
+/// A clock's state from one point in time on.
 #[derive(Clone, Copy, Debug, Default)]
 struct Setting {
     from_ms: u64,
-    /// How long the machine has slept until then.
+    /// The total time that the machine has been suspended.
     slept_ms: u64,
-    /// How wrong it is.
+    /// The clock's skew.
     ahead_ms: i64,
 }
 
 impl Setting {
-    /// What the clock shows at the true time `ms`.
+    /// Returns the clock's reading at the true time `ms`.
     fn shows(&self, ms: u64) -> u64 {
         (EPOCH_MS + self.slept_ms + ms).saturating_add_signed(self.ahead_ms)
     }
 }
 
 impl SimClock {
-    /// A clock that is right.
+    /// Creates an accurate clock.
     pub fn new(time: Time) -> Self {
         Self { time, settings: Arc::new(Mutex::new(vec![Setting::default()])) }
     }
 
-    /// Lets it be `offset_ms` ahead of the true time; behind it if negative.
+    /// Sets the clock `offset_ms` ahead of the true time, or behind it if negative.
     pub fn set_offset(&self, offset_ms: i64) {
         self.change(|setting| setting.ahead_ms = offset_ms);
     }
 
-    /// The machine has slept for `ms`, which only its system clock has noticed.
+    /// Simulates a suspend of `ms`, which only the system clock notices.
     pub fn sleep(&self, ms: u64) {
         self.change(|setting| setting.slept_ms += ms);
     }
 
-    /// The earliest and the latest that it has shown since the true time `since_ms`.
+    /// Returns the lowest and highest readings since the true time `since_ms`.
     pub fn shown(&self, since_ms: u64) -> RangeInclusive<u64> {
         let (now_ms, settings) = (self.time.ms(), self.lock());
         let mut shown = self.now_of(&settings)..=self.now_of(&settings);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_known_what_a_clock_has_shown() {
+    fn past_readings_are_tracked() {
         let time = Time::default();
         let clock = SimClock::new(time.clone());
         let at = |ms| time.set(Duration::from_millis(ms));

@@ -1,4 +1,4 @@
-//! A disk that loses what was not synced, and may be full.
+//! A simulated disk that loses unsynced writes and can fill up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow};
@@ -10,14 +10,12 @@ use kvs_core::engine::{Engine, EngineError, EngineResult, ExpiryHorizon, Visit, 
 use kvs_core::scan::is_empty;
 use kvs_core::{Order, Outcome, Range};
 
+use crate::assigned_versions::Mints;
 use crate::clock::SimClock;
-use crate::mints::Mints;
 
-/// The disk of a node: an ordered map in memory that outlives the node. Clones are handles of the
-/// same.
+/// A node's disk: an in-memory ordered map that outlives the node. Clones share it.
 ///
-/// What is written survives the end of the process; what is [synced](Self::sync) also the
-/// [loss of power](Self::lose_power).
+/// Writes survive a process crash. [Synced](Self::sync) writes also survive a [power loss](Self::lose_power).
 #[derive(Clone, Debug)]
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
@@ -25,51 +23,51 @@ pub struct SimDisk {
     horizon: ExpiryHorizon,
 }
 
-/// What a disk takes.
+/// The free space on a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Room {
-    /// Everything.
+    /// All writes succeed.
     #[default]
     Enough,
-    /// Writes that make room, and the few without which a node can't go on: the store notices in time, and
-    /// refuses the others.
+    /// Only the reserve is left. Writes that free space and the few vital ones succeed, and the others are refused
+    /// cleanly.
     Reserve,
-    /// Nothing: the engine runs into it, and can't say what became of a write.
+    /// The disk is completely full. Writes fail inside the engine with an unknown outcome.
     Nothing,
 }
 
 #[derive(Debug, Default)]
 struct State {
     rows: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// How to undo the writes since the last sync, in the order in which they were made.
+    /// The undo records of the writes since the last sync, oldest first.
     unsynced: Vec<Vec<Undo>>,
-    /// How many syncs were asked for that take their time.
+    /// The number of syncs with simulated latency.
     syncs: u64,
-    /// Rows that stay as they are.
+    /// Rows that ignore writes.
     fixed: BTreeSet<Vec<u8>>,
-    /// What an operator has copied.
+    /// An operator's copy of the rows.
     copy: BTreeMap<Vec<u8>, Vec<u8>>,
     room: Room,
-    /// How many writes found no room.
+    /// The number of writes refused for lack of space.
     refused: u64,
 }
 
-/// What a sync takes that somebody waits for, and what one in [`SLOW_EVERY`] takes: long enough for
-/// others to be done with the same write, and for power to go meanwhile.
+/// The latency of an awaited sync, and of one in [`SLOW_EVERY`]. The slow one is long enough for other nodes to finish
+/// the same write and for the power to fail.
 const SYNC_TIME: Duration = Duration::from_millis(2);
 const SLOW_SYNC_TIME: Duration = Duration::from_millis(500);
 const SLOW_EVERY: u64 = 8;
 
-/// A key, and what was stored there.
+/// A key and its previous value.
 type Undo = (Vec<u8>, Option<Vec<u8>>);
 
 impl SimDisk {
-    /// An empty disk; `mints` sees everything that is written.
+    /// Creates an empty disk that reports every write to `mints`.
     pub fn new(mints: Mints) -> Self {
         Self { state: Arc::default(), mints, horizon: ExpiryHorizon::default() }
     }
 
-    /// The same disk in a machine with this clock.
+    /// Sets the clock for the expiry horizon.
     pub(crate) fn with_clock(self, clock: SimClock) -> Self {
         Self { horizon: ExpiryHorizon::new(Arc::new(clock)), ..self }
     }
@@ -80,7 +78,7 @@ impl SimDisk {
         self.lock().rows.retain(|key, value| !horizon.may_drop(key, value));
     }
 
-    /// Forgets the last writes, of those that were not synced all but the first `kept`. Gives how many.
+    /// Discards the unsynced writes except the first `kept`, and returns how many were lost.
     pub fn lose_power(&self, kept: usize) -> usize {
         let mut state = self.lock();
         let kept = kept.min(state.unsynced.len());
@@ -92,25 +90,25 @@ impl SimDisk {
         lost.len()
     }
 
-    /// Forgets everything.
+    /// Erases the disk.
     pub fn wipe(&self) {
         *self.lock() = State::default();
     }
 
-    /// Has all that is there copied, in place of an earlier copy.
+    /// Takes a copy of the rows, replacing any earlier copy.
     pub fn copy(&self) {
         let mut state = self.lock();
         state.copy = state.rows.clone();
     }
 
-    /// Puts the copy in the place of all that is there.
+    /// Replaces the rows with the copy.
     pub fn put_back(&self) {
         let mut state = self.lock();
         state.rows = state.copy.clone();
         state.unsynced.clear();
     }
 
-    /// Has a row stay as it is, or as `value` if there is one, whatever is written there.
+    /// Freezes a row, after setting it to `value` if one is given.
     pub(crate) fn fix(&self, key: Vec<u8>, value: Option<Vec<u8>>) {
         let mut state = self.lock();
         if value.is_some() {
@@ -119,27 +117,27 @@ impl SimDisk {
         state.fixed.insert(key);
     }
 
-    /// Fills it, or makes room again.
+    /// Fills the disk or frees space.
     pub fn set_room(&self, room: Room) {
         self.lock().room = room;
     }
 
-    /// How many writes have found no room so far.
+    /// Returns the number of writes refused for lack of space.
     pub fn refused(&self) -> u64 {
         self.lock().refused
     }
 
-    /// How many writes are not synced.
+    /// Returns the number of unsynced writes.
     pub fn unsynced(&self) -> usize {
         self.lock().unsynced.len()
     }
 
-    /// Makes all writes so far survive the loss of power.
+    /// Makes all writes so far survive a power loss.
     pub fn sync_all(&self) {
         self.lock().unsynced.clear();
     }
 
-    /// All rows whose stored key begins with `prefix`.
+    /// Returns all rows whose stored key starts with `prefix`.
     pub fn rows(&self, prefix: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
         let state = self.lock();
         let from_prefix = state.rows.range(prefix.to_vec()..);
@@ -149,7 +147,7 @@ impl SimDisk {
             .collect()
     }
 
-    /// Puts all rows whose stored key begins with `prefix` of another disk in the place of its own.
+    /// Overwrites this disk's rows with those of `other` whose stored key starts with `prefix`.
     pub(crate) fn take_over(&self, prefix: &[u8], other: &Self) {
         let rows = other.rows(prefix);
         self.lock().rows.extend(rows);
@@ -161,7 +159,7 @@ impl SimDisk {
 }
 
 impl State {
-    fn check_room(&mut self, writes: &WriteSet) -> EngineResult<()> {
+    fn check_space(&mut self, writes: &WriteSet) -> EngineResult<()> {
         let outcome = match self.room {
             Room::Enough => return Ok(()),
             Room::Reserve if writes.makes_room() => return Ok(()),
@@ -198,7 +196,7 @@ impl Engine for SimDisk {
 
     fn write(&self, writes: &WriteSet, sync: bool, _: Wait) -> EngineResult<()> {
         let mut state = self.lock();
-        state.check_room(writes)?;
+        state.check_space(writes)?;
         let mut undo = Vec::with_capacity(writes.len());
         for (key, value) in writes.iter() {
             if state.fixed.contains(key) {
@@ -268,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn power_takes_what_was_not_synced() {
+    fn a_power_loss_discards_unsynced_writes() {
         let disk = SimDisk::new(Mints::new(History::default()));
         write(&disk, "1a", Some("old"), false);
         write(&disk, "1b", Some("synced"), true);
@@ -284,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_takes_what_makes_room_at_most() {
+    fn a_full_disk_accepts_at_most_writes_that_free_space() {
         let disk = SimDisk::new(Mints::new(History::default()));
         write(&disk, "1a", Some("there"), true);
         let try_to = |value: Option<&[u8]>| {

@@ -1,4 +1,4 @@
-//! What the clients did, and what they were told.
+//! The history of record operations: the clients' requests and the responses.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,73 +8,72 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use kvs_core::{DbaError, Key};
 
-/// Names a value that was written: no two writes of a key have the same.
+/// Identifies a written value. No two writes to a key share an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id(pub u64);
 
-/// A moment. Events of a simulation are counted, so of any two one is earlier.
+/// A logical timestamp. A simulation's events are numbered, so they are totally ordered.
 pub type Event = u64;
 
-/// The value of an id.
+/// Encodes an id as a value.
 pub fn value_of(id: Id) -> Vec<u8> {
     id.0.to_be_bytes().to_vec()
 }
 
-/// The id of a value.
+/// Decodes the id of a value.
 pub fn id_of(value: &[u8]) -> Option<Id> {
     Some(Id(u64::from_be_bytes(value.try_into().ok()?)))
 }
 
-/// What a client asked for.
+/// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Set rows of one partition to values or delete them, all or none; a single row for a plain put
-    /// or delete.
+    /// Atomically puts or deletes rows of one partition. A plain put or delete has a single row.
     Write(BTreeMap<Key, Option<Id>>),
-    /// Read rows: one of them, or all of a partition.
+    /// Reads one row, or a whole partition.
     Read,
 }
 
-/// What came of it.
+/// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nobody knows: it never ended, or ended with *unknown*.
+    /// The operation never returned, or returned *unknown*.
     Unknown,
     /// A write was acknowledged.
     Done,
-    /// It failed, and nothing changed.
+    /// The operation failed and changed nothing.
     NotApplied,
-    /// A read found this; rows that are not there have no id.
+    /// A read returned these rows. Absent rows have no id.
     Found(BTreeMap<Key, Option<Id>>),
 }
 
 /// One operation of one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The node it went through.
+    /// The node that served it.
     pub node: usize,
     /// The client.
     pub client: u64,
-    /// What it asked for.
+    /// The request.
     pub action: Action,
-    /// When it began.
+    /// The event at which it started.
     pub start: Event,
-    /// When it began, in milliseconds since the simulation did.
+    /// The start time, in milliseconds since the simulation started.
     pub start_ms: u64,
-    /// When it ended, if it did.
+    /// The event at which it returned, if it did.
     pub end: Option<Event>,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome,
-    /// The round of reading that it is part of, after all faults have ended.
+    /// The final read round that it belongs to, if it ran after all faults.
     pub round: Option<u64>,
-    /// Records that end before this time, in milliseconds since 1970 UTC, had ended for the node that was asked, and those
-    /// that end after it had not.
+    /// The expiry window, in milliseconds since 1970 UTC. For the serving node, records that expire before it had
+    /// expired, and those that expire after it had not.
     pub ended: RangeInclusive<u64>,
-    /// What the error said.
+    /// The error message.
     pub error: Option<String>,
 }
 
-/// All operations, in the order in which they began. Clones are handles of the same.
+/// All operations in start order. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     events: Arc<AtomicU64>,
@@ -82,12 +81,12 @@ pub struct History {
 }
 
 impl History {
-    /// A new moment, after all before it.
+    /// Returns a new event, later than all earlier ones.
     pub fn event(&self) -> Event {
         self.events.fetch_add(1, Ordering::SeqCst)
     }
 
-    /// An operation begins; gives its place.
+    /// Records the start of an operation, and returns its index.
     pub fn begin(
         &self,
         node: usize,
@@ -112,10 +111,10 @@ impl History {
         operations.len() - 1
     }
 
-    /// The operation at `place` ends, and with it what `ended` says.
-    pub fn end(&self, place: usize, result: Result<Outcome, DbaError>, ended: RangeInclusive<u64>) {
+    /// Records the result and the expiry window of the operation at `index`.
+    pub fn end(&self, index: usize, result: Result<Outcome, DbaError>, ended: RangeInclusive<u64>) {
         let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(operation) = operations.get_mut(place) else { return };
+        let Some(operation) = operations.get_mut(index) else { return };
         (operation.end, operation.ended) = (Some(self.event()), ended);
         match result {
             Ok(outcome) => operation.outcome = outcome,
@@ -128,14 +127,14 @@ impl History {
         }
     }
 
-    /// All operations.
+    /// Returns all operations.
     pub fn operations(&self) -> Vec<Operation> {
         self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 impl Operation {
-    /// Whether it wrote or read `key`.
+    /// Returns whether the operation wrote or read `key`.
     pub fn is_about(&self, key: &Key) -> bool {
         match (&self.action, &self.outcome) {
             (Action::Write(rows), _) | (Action::Read, Outcome::Found(rows)) => {

@@ -1,4 +1,4 @@
-//! What runs on a simulated machine: a real node, and clients that use it.
+//! The software on a simulated machine: a real node, and the clients that use it.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::pin;
@@ -16,20 +16,20 @@ use tokio::time::{sleep, timeout};
 
 use crate::backup;
 use crate::client::Client;
-use crate::draw::Draw;
 use crate::entities::{self, EntityClient};
 use crate::net::{PORT, Proxy, SimNetwork, address_of};
+use crate::random::Draw;
 use crate::rules::Rule;
 use crate::world::{Machine, Phase, ROUNDS, Report, World};
-use crate::{orders, probes};
+use crate::{admin_requests, probes};
 
-/// How often the phase is looked at.
+/// The polling interval for the simulation's phase.
 const PERIOD: Duration = Duration::from_millis(50);
-/// Few, so that nodes share most buckets and start fast.
+/// Few buckets, so that nodes share most of them and start quickly.
 const BUCKETS: u32 = 32;
 const VIRTUAL_NODES: u32 = 8;
 
-/// Logs that hold a few entries.
+/// Limits for logs that hold only a few entries.
 const SHORT_LOGS: Limits = Limits {
     message_bytes: 512,
     held_bytes: 512,
@@ -38,15 +38,14 @@ const SHORT_LOGS: Limits = Limits {
     ..Limits::DEFAULT
 };
 
-/// How long a node tries to leave before it looks at everything else again.
+/// How long a node tries to leave before it runs its other checks again.
 const LEAVING: Duration = Duration::from_millis(500);
-/// After how much silence of whoever makes a backup the ring takes writes again.
+/// The time without a heartbeat from a backup after which the ring accepts writes again.
 const SAVER_SILENCE: Duration = Duration::from_secs(8);
-/// How long after a failed start the node is started again.
+/// The delay before a failed start is retried.
 const RESTART: Duration = Duration::from_secs(1);
 
-/// Runs node `index` until its process ends. While its disk has no room it may not start: it is tried again, as
-/// service managers do.
+/// Runs node `index` until its process exits. A start that fails on a full disk is retried, as a service manager would.
 pub(crate) async fn run(world: World, index: usize) -> turmoil::Result {
     let Some(machine) = world.machines.get(index).cloned() else { return Ok(()) };
     while !machine.is_there.load(Ordering::SeqCst) {
@@ -110,7 +109,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         client: Client::new(world, node.ring().clone(), index, start, usize::MAX - 1),
         entities: entities("operator"),
     };
-    let operators = join3(backups.work(), orders::carry_out(world, &node, index), probes);
+    let operators = join3(backups.work(), admin_requests::carry_out(world, &node, index), probes);
     match select(pin!(serve(world, index, start, &node, entities)), pin!(operators)).await {
         Either::Left((ended, _)) => ended,
         Either::Right(_) => Ok(()),
@@ -131,7 +130,7 @@ fn config(
     config.allow_weak_quorum = true;
     config.saver_silence = SAVER_SILENCE;
     if index == 0 {
-        // Later it may be another one.
+        // The quorum may have changed by a later start.
         config.quorum = (start == 0).then_some(world.scenario.quorum);
         config.hashing = Some(Hashing::new(32, BUCKETS)?);
         config.virtual_nodes = Some(VIRTUAL_NODES);
@@ -146,7 +145,7 @@ fn config(
     Ok(config)
 }
 
-/// Lets clients work when it is time to, and reads everything when asked to.
+/// Starts the clients and the final reads as the simulation's phases require.
 async fn serve(
     world: &World,
     index: usize,
@@ -178,7 +177,7 @@ async fn serve(
                 reader.read_all(round).await;
                 let reader = entities(&format!("reader {round}"));
                 if round == 1 {
-                    reader.settle().await;
+                    reader.retry_unknown().await;
                 }
                 reader.read_all(round).await;
                 if round == ROUNDS {
@@ -190,11 +189,11 @@ async fn serve(
         }
         if let Some(machine) = world.machines.get(index) {
             let is_out = if machine.leaves.load(Ordering::SeqCst) {
-                // It may be tried again.
+                // Retried in the next iteration.
                 let _ = timeout(LEAVING, node.leave(node.id())).await;
                 node.layout().is_some_and(|layout| layout.member(node.id()).is_none())
             } else {
-                // Who has come doesn't stay if that was cancelled, and nobody may tell it.
+                // A node whose join was cancelled must exit, and may never be notified.
                 let has_come = index >= world.scenario.nodes - world.scenario.late;
                 has_come && node.layout().is_some_and(|own| world.is_without(node.id(), &own))
             };

@@ -34,7 +34,7 @@
 //! Faults stay within the failure model of `docs/CONSISTENCY.md`: at most one node loses writes that it has
 //! acknowledged.
 //!
-//! All randomness is [derived](draw) from the seed, so a failing run can be replayed exactly. FoundationDB made this
+//! All randomness is [derived](random) from the seed, so a failing run can be replayed exactly. FoundationDB made this
 //! technique known (Zhou et al., *FoundationDB: A Distributed Unbundled Transactional Key Value Store*, SIGMOD 2021).
 //!
 //! ```text
@@ -43,7 +43,8 @@
 //! cargo xtask sim --without RULE      expect a violation
 //! ```
 
-mod alone;
+pub mod admin_requests;
+pub mod assigned_versions;
 pub mod backup;
 mod big_bucket;
 mod changes;
@@ -51,20 +52,25 @@ pub mod check;
 mod client;
 pub mod clock;
 pub mod disk;
-pub mod draw;
 pub mod entities;
 pub mod history;
 mod host;
-pub mod mints;
+mod isolation;
 pub mod net;
 mod operator;
-pub mod orders;
 mod probes;
+pub mod random;
 pub mod replicas;
 pub mod rules;
 pub mod run;
 pub mod scenario;
 pub mod world;
 
+/// The former name of [`admin_requests`].
+pub use admin_requests as orders;
+/// The former name of [`assigned_versions`].
+pub use assigned_versions as mints;
+/// The former name of [`random`].
+pub use random as draw;
 pub use run::{Run, run};
 pub use scenario::Scenario;

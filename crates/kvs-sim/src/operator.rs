@@ -1,49 +1,49 @@
-//! What operators do to a cluster, on purpose or by mistake.
+//! Operator actions on a cluster, deliberate or mistaken.
 
 use crate::disk::Room;
-use crate::draw::Draw;
+use crate::random::Draw;
 use crate::scenario::{DURATION_MS, Fault};
 
-/// A node that is slow stands still for most of each such period.
+/// A slow node is paused for most of each period of this length.
 const STUTTER_MS: u64 = 300;
 
-/// What an operator does, if anything.
+/// A pattern of operator behaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Habit {
-    /// Restarts one node after the other, under load.
+pub(crate) enum OperatorPattern {
+    /// Performs a rolling restart under load.
     Restarts,
-    /// Puts the folder of a node back from a copy.
-    PutsBack,
-    /// Has a machine that does too much else: its node is slow, and never stops.
+    /// Restores a node's data directory from an old copy.
+    RestoresOldCopy,
+    /// Overloads a machine, so that its node is slow but never down.
     Overloads,
     /// Lets disks fill up for a while.
     Fills,
 }
 
-impl Habit {
-    /// One of them, or none; a folder is only put back if `may_lose` what it lacks.
+impl OperatorPattern {
+    /// Picks a pattern, or none. A directory is restored only if `may_lose` allows losing the newer writes.
     pub(crate) fn draw(draw: &Draw, may_lose: bool) -> Option<Self> {
         match draw.below(6) {
             0 | 1 => Some(Self::Restarts),
-            2 if may_lose => Some(Self::PutsBack),
+            2 if may_lose => Some(Self::RestoresOldCopy),
             3 => Some(Self::Overloads),
             4 => Some(Self::Fills),
             _ => None,
         }
     }
 
-    /// What that means for a cluster of so many nodes.
+    /// Returns the pattern's faults for a cluster of `nodes` nodes.
     pub(crate) fn faults(self, draw: &Draw, nodes: usize) -> Vec<(u64, Fault)> {
         match self {
             Self::Restarts => restarts(draw, nodes),
-            Self::PutsBack => puts_back(draw, draw.index(nodes)),
+            Self::RestoresOldCopy => restores_old_copy(draw, draw.index(nodes)),
             Self::Overloads => overloads(draw, draw.index(nodes)),
             Self::Fills => fills(draw, nodes),
         }
     }
 }
 
-/// In some clusters somebody makes a backup.
+/// Schedules a backup in some clusters.
 pub(crate) fn backup(seed: u64, nodes: usize) -> Option<(u64, Fault)> {
     let draw = Draw::new(seed, "backup");
     let fault = (draw.between(1000, DURATION_MS / 2), Fault::Save(draw.index(nodes)));
@@ -65,8 +65,8 @@ fn restarts(draw: &Draw, nodes: usize) -> Vec<(u64, Fault)> {
     faults
 }
 
-/// The copy is made while the node is down, as it should be, and is put back once the node has gone on.
-fn puts_back(draw: &Draw, node: usize) -> Vec<(u64, Fault)> {
+/// Copies the directory while the node is down, and restores that copy after the node has made progress.
+fn restores_old_copy(draw: &Draw, node: usize) -> Vec<(u64, Fault)> {
     let copied = draw.between(1000, DURATION_MS / 3);
     let put_back = draw.between(DURATION_MS / 2, DURATION_MS - 4000);
     vec![
@@ -88,19 +88,18 @@ fn overloads(draw: &Draw, node: usize) -> Vec<(u64, Fault)> {
     periods.flat_map(stutter).collect()
 }
 
-/// The disks of all nodes fill up, or that of one. Meanwhile the node dies that leads the consensus on the
-/// layout, if nothing has happened to it before: the first one, which has founded the cluster. It starts again
-/// under another name.
+/// Fills the disks of all nodes, or of one. While they are full, node 0 crashes and restarts under another name. As the
+/// founder, it leads the layout consensus unless an earlier fault changed that.
 fn fills(draw: &Draw, nodes: usize) -> Vec<(u64, Fault)> {
     let begin = draw.between(1000, DURATION_MS / 2);
     let end = draw.between(begin + 3000, DURATION_MS);
     let dies = draw.between(begin, begin + 1000);
     let only = draw.index(nodes);
     let filled = if draw.chance(70) { 0..nodes } else { only..only + 1 };
-    let room = if draw.chance(70) { Room::Nothing } else { Room::Reserve };
-    let fill = |at, room| filled.clone().map(move |node| (at, Fault::Fill(node, room)));
+    let space = if draw.chance(70) { Room::Nothing } else { Room::Reserve };
+    let fill = |at, space| filled.clone().map(move |node| (at, Fault::Fill(node, space)));
     let mut faults = vec![(dies, Fault::Kill(0)), (dies, Fault::Rename(0))];
-    faults.extend(fill(begin, room));
+    faults.extend(fill(begin, space));
     faults.extend(fill(end, Room::Enough));
     faults.push((draw.between(dies + 1000, DURATION_MS), Fault::Start(0)));
     faults

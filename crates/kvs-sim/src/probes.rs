@@ -1,4 +1,4 @@
-//! Probes: checks that all running nodes make at the same time, with keys that no client uses.
+//! Probes: checks that all running nodes perform at the same time, with keys that no client uses.
 //!
 //! - Keys with a long TTL are stored before the faults, and must still be there after them. The faults include
 //!   compactions under a wrong clock.
@@ -15,7 +15,7 @@ use kvs_rng::node::Node;
 use tokio::time::sleep;
 
 use crate::big_bucket;
-use crate::draw::Draw;
+use crate::random::Draw;
 use crate::scenario::{Fault, Scenario};
 use crate::world::World;
 
@@ -23,13 +23,13 @@ use crate::world::World;
 const PERIOD: Duration = Duration::from_millis(50);
 /// How many keys a probe uses: enough for every node to own some.
 const KEYS: usize = 24;
-/// Longer than any simulation with its sleep, and shorter than the largest clock error.
+/// Longer than any simulation including its suspend, and shorter than the largest clock skew.
 const TTL: Duration = Duration::from_secs(86_400);
 /// How often an operation of a probe is tried, and the pause in between.
 const ATTEMPTS: usize = 5;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// What the nodes check.
+/// A check for the nodes to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probe {
     /// The first node stores the keys with a TTL.
@@ -51,7 +51,7 @@ pub(crate) struct Probes(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     due: Option<Probe>,
-    /// By node.
+    /// The results by node.
     results: BTreeMap<usize, Result<(), String>>,
 }
 
@@ -108,7 +108,7 @@ async fn with_retries(
     Err(failure)
 }
 
-/// Whether the key has the value that it should have.
+/// Runs a probe on one key, and returns whether the key has the expected value.
 async fn attempt(
     probe: Probe,
     index: usize,
@@ -135,7 +135,7 @@ async fn attempt(
     }
 }
 
-/// A compaction soon after each time that `faults` set a clock wrong.
+/// Schedules a compaction soon after each fault that skews a clock.
 pub(crate) fn compactions(seed: u64, faults: &[(u64, Fault)]) -> Vec<(u64, Fault)> {
     let draw = Draw::new(seed, "compactions");
     let compaction = |(at, fault): &(u64, Fault)| match *fault {
@@ -147,8 +147,8 @@ pub(crate) fn compactions(seed: u64, faults: &[(u64, Fault)]) -> Vec<(u64, Fault
     faults.iter().filter_map(compaction).collect()
 }
 
-/// Whether keys with a TTL are probed: if a node compacts, and at most one clock is ever past their expiry. Two such clocks
-/// can be a majority.
+/// Returns whether keys with a TTL are probed: a node must compact, and at most one clock may ever be past their
+/// expiry. Two such clocks can be a majority.
 pub(crate) fn checks_expiry(scenario: &Scenario) -> bool {
     let faults = || scenario.faults.iter().map(|(_, fault)| *fault);
     let is_past_expiry = |node: &usize| {
@@ -160,7 +160,7 @@ pub(crate) fn checks_expiry(scenario: &Scenario) -> bool {
         && (0..scenario.nodes).filter(is_past_expiry).count() <= 1
 }
 
-/// The directions of one link between `nodes` that are cut at the end of the run of `seed`: none, one or both.
+/// Returns the directions of one link between `nodes` to cut at the end of the run: none, one or both.
 pub(crate) fn cut_link(seed: u64, nodes: &[usize]) -> Vec<(usize, usize)> {
     let (draw, mut nodes) = (Draw::new(seed, "cut link"), nodes.to_vec());
     // Two nodes have no way around their link.

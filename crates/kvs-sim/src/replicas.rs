@@ -1,4 +1,4 @@
-//! What the replicas hold, read from the disks.
+//! The replicas' contents, read directly from the disks.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,15 @@ use kvs_rng::version::Versions;
 
 use crate::world::World;
 
-/// What each replica of each key holds.
+/// The versions that each replica of each key holds.
 #[derive(Clone, Debug, Default)]
 pub struct Replicas {
-    /// By key: the nodes that are to hold it, and what they do.
+    /// For each key, its replicas and their versions.
     pub held: BTreeMap<Key, BTreeMap<usize, Versions>>,
 }
 
 impl Replicas {
-    /// The replicas as they are now, of the nodes that run.
+    /// Reads the current contents of the running nodes.
     pub fn of(world: &World) -> Self {
         let reports = world.reports();
         let Some(layout) =
@@ -42,7 +42,7 @@ impl Replicas {
                 let rows = machine.disk.rows(&stored);
                 let row = rows.iter().find(|(found, _)| *found == stored);
                 let versions = row.and_then(|(_, value)| Versions::decode(value).ok());
-                // Some may have removed already what none needs any more.
+                // Some replicas may already have dropped garbage-collected versions.
                 let is_needed = |versions: &Versions| {
                     layout.collection().is_none_or(|it| !it.covers(bucket, versions))
                 };
@@ -53,7 +53,7 @@ impl Replicas {
         Self { held }
     }
 
-    /// The keys of which replicas hold different things, and what they hold.
+    /// Returns the keys on which replicas disagree, with their versions.
     pub fn differences(&self) -> Vec<(&Key, &BTreeMap<usize, Versions>)> {
         let differ = |held: &BTreeMap<usize, Versions>| {
             let mut all = held.values();

@@ -1,4 +1,4 @@
-//! One simulation, from forming to the checks.
+//! Drives one simulation, from cluster formation to the final checks.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,79 +9,79 @@ use kvs_core::RowKind;
 use kvs_core::engine::ExpiryHorizon;
 use turmoil::Sim;
 
-use crate::alone::alone;
+use crate::admin_requests::Order;
 use crate::big_bucket;
 use crate::check::{self, Violation};
 use crate::disk::Room;
-use crate::draw::Draw;
 use crate::host;
+use crate::isolation::isolate;
 use crate::net::address_of;
-use crate::orders::Order;
 use crate::probes::{self, Probe};
+use crate::random::Draw;
 use crate::rules::Rule;
 use crate::scenario::{Fault, LATENCY_MS, Scenario};
 use crate::world::{Phase, ROUNDS, Report, World};
 
-/// The grain of simulated time.
+/// The resolution of simulated time.
 const TICK: Duration = Duration::from_millis(4);
-/// How long a cluster may take to form.
+/// The timeout for the cluster to form.
 const FORMING_MS: u64 = 60_000;
-/// How long writes are held back after a node has joined.
-const HELD_MS: u64 = 2_100;
-/// How long writes may still be under way that clients have begun under faults.
-const SETTLING_MS: u64 = 4_000;
-/// How long it may take after the last fault until every entity is served again. Leases have run out then.
+/// How long writes are blocked after a node has joined.
+const JOIN_BLOCK_MS: u64 = 2_100;
+/// The time for writes that started under faults to finish.
+const DRAIN_MS: u64 = 4_000;
+/// The timeout after the last fault for every entity to be served again. Leases have expired by then.
 const SERVING_MS: u64 = 15_000;
-/// How long changes of the ring may take that somebody has wanted by then: for another quorum one waits for the other.
-const ORDERS_MS: u64 = 120_000;
-/// How long nodes have then to find each other again, to mend themselves and to replay hints.
+/// The timeout for pending ring changes. Quorum changes run one after another.
+const RING_CHANGES_MS: u64 = 120_000;
+/// The timeout for nodes to reconnect, repair themselves and replay hints.
 const HEALING_MS: u64 = 60_000;
-/// How long it takes at most until each node has said how it is.
-const TELLING_MS: u64 = 1_000;
-/// How long a change of the layout may take then that a node with another name has asked for.
+/// The time within which each node reports its status.
+const REPORTING_MS: u64 = 1_000;
+/// The timeout for the layout change that a renamed node requests.
 const CHANGING_MS: u64 = 10_000;
-/// How long one round of reading may take.
+/// The timeout for one read round.
 const READING_MS: u64 = 60_000;
-/// How long repairs of a round go on.
+/// The time allowed for a round's read repairs.
 const REPAIR_MS: u64 = 1_000;
-/// How long nodes have to notice a cut link.
+/// The time for nodes to notice a cut link.
 const REROUTING_MS: u64 = 5_000;
-/// How often disks are synced that don't sync each write.
+/// The sync interval of disks that don't sync every write.
 const SYNC_MS: u64 = 1_000;
 
-/// What came of a simulation.
+/// The result of a simulation.
 #[derive(Debug)]
 pub struct Run {
-    /// What it was.
+    /// The scenario that was run.
     pub scenario: Scenario,
-    /// A hash of all that clients have seen: equal for equal runs.
+    /// A hash of everything that clients observed. Identical runs have equal hashes.
     pub hash: u64,
-    /// The operations of clients, and how many of them were done, not applied, and unknown.
+    /// The counts of record operations by outcome.
     pub counts: Counts,
-    /// The same of calls of entities.
+    /// The counts of entity calls by outcome.
     pub calls: Counts,
-    /// What was wrong; empty if nothing was.
+    /// The violations found, if any.
     pub violations: Vec<Violation>,
-    /// All that happened.
+    /// The simulation's final state and histories.
     pub world: World,
 }
 
-/// How many operations ended how.
+/// Counts of operations by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// All operations.
     pub operations: usize,
-    /// Writes that were acknowledged, and reads that were answered.
+    /// Acknowledged writes and successful reads.
     pub done: usize,
     /// Operations that failed and changed nothing.
     pub not_applied: usize,
-    /// Writes of unknown outcome.
+    /// Writes with an unknown outcome.
     pub unknown: usize,
 }
 
-/// Runs a scenario; waits for others in this process to end.
+/// Runs a scenario, after waiting for other simulations in this process to finish.
 pub fn run(scenario: Scenario) -> Run {
-    let _alone = alone();
+    let _isolation = isolate();
     let world = World::new(scenario.clone());
     let mut violations = Driver::new(world.clone()).run().err().into_iter().collect::<Vec<_>>();
     if violations.is_empty() {
@@ -151,9 +151,9 @@ impl Driver<'_> {
 
     fn run(mut self) -> Result<(), Violation> {
         self.form()?;
-        // Nodes that were asked whether they are empty take no writes for a moment.
+        // Nodes briefly block writes after they were asked whether they are empty.
         let formed = self.world.time.ms();
-        self.until_ms(formed + HELD_MS)?;
+        self.until_ms(formed + JOIN_BLOCK_MS)?;
 
         let checks_expiry = probes::checks_expiry(&self.world.scenario);
         if checks_expiry {
@@ -176,14 +176,14 @@ impl Driver<'_> {
 
         self.world.enter(Phase::Serving);
         self.heal();
-        self.end_orders()?;
+        self.finish_ring_changes()?;
         self.until("some entity is not served again", SERVING_MS, |world| {
             world.all_reports().is_some_and(|all| all.values().all(|report| report.serves))
         })?;
         self.world.enter(Phase::Healing);
         self.replace_old();
-        self.until_ms(start + lasts_ms + SETTLING_MS)?;
-        self.until_well()?;
+        self.until_ms(start + lasts_ms + DRAIN_MS)?;
+        self.until_healthy()?;
         self.until("the layout did not change", CHANGING_MS, World::names_are_known)?;
         self.transfer_big_bucket()?;
 
@@ -202,14 +202,14 @@ impl Driver<'_> {
         self.cut_link()
     }
 
-    fn until_well(&mut self) -> Result<(), Violation> {
-        self.until("some node is not well again", HEALING_MS, |world| {
+    fn until_healthy(&mut self) -> Result<(), Violation> {
+        self.until("some node did not become healthy", HEALING_MS, |world| {
             let is_well = world.all_reports().is_some_and(|all| all.values().all(Report::is_well));
             is_well && world.have_left()
         })
     }
 
-    /// Makes a [big bucket](big_bucket) depend on a slow transfer if the seed says so, and checks that it is served.
+    /// If the seed selects it, makes a [big bucket](big_bucket) depend on a slow transfer and checks that it is served.
     fn transfer_big_bucket(&mut self) -> Result<(), Violation> {
         let Some(plan) = big_bucket::Plan::draw(&self.world) else { return Ok(()) };
         let (links, returning) = (self.world.links.clone(), address_of(plan.returning));
@@ -222,10 +222,10 @@ impl Driver<'_> {
         self.probe(Probe::UseBigBucket(plan.survivor), "a slow transfer finishes")?;
         links.set_bandwidth(returning, None);
         self.apply(Fault::Start(plan.stopped));
-        self.until_well()
+        self.until_healthy()
     }
 
-    /// Cuts one link if the seed says so, and checks that every node still serves.
+    /// If the seed selects it, cuts one link and checks that every node still serves.
     fn cut_link(&mut self) -> Result<(), Violation> {
         let running: Vec<usize> = self.world.reports().into_keys().collect();
         let cuts = probes::cut_link(self.world.scenario.seed, &running);
@@ -237,7 +237,7 @@ impl Driver<'_> {
         self.probe(Probe::UseAll, "every node serves with one link cut")
     }
 
-    /// Has all running nodes run `probe`. A failure violates `check`.
+    /// Runs `probe` on all running nodes. A failure violates `check`.
     fn probe(&mut self, probe: Probe, check: &'static str) -> Result<(), Violation> {
         self.world.probes.begin(probe);
         self.until("some node did not finish a probe", READING_MS, |world| {
@@ -246,17 +246,17 @@ impl Driver<'_> {
         self.world.probes.end().map_err(|what| Violation::new(check, None, what))
     }
 
-    /// Waits until the ring has made the changes that somebody wants: with a node that is gone, and that nobody has
-    /// removed, too few may be left to serve. And nodes can't join while data moves for another quorum.
-    fn end_orders(&mut self) -> Result<(), Violation> {
+    /// Waits for the pending ring changes. Until a dead node is removed there may be too few nodes to serve, and nodes
+    /// can't join during the rebalance for a quorum change.
+    fn finish_ring_changes(&mut self) -> Result<(), Violation> {
         let are_done = |world: &World| world.orders.are_done() && world.have_come();
         if are_done(&self.world) {
             return Ok(());
         }
-        self.until("some change of the ring is not made", ORDERS_MS, are_done)?;
-        // The nodes have yet to say that data moves.
+        self.until("a ring change did not complete", RING_CHANGES_MS, are_done)?;
+        // Wait for the nodes to report the rebalance.
         let now = self.world.time.ms();
-        self.until_ms(now + TELLING_MS)
+        self.until_ms(now + REPORTING_MS)
     }
 
     /// Waits until all nodes have a layout with all of them.
@@ -285,9 +285,11 @@ impl Driver<'_> {
         let until = self.world.time.ms() + ms_max;
         while !is_done(&self.world) {
             if self.world.time.ms() > until {
-                let ill = self.world.reports().into_values().filter(|report| !report.is_well());
-                let ill: Vec<_> = ill.map(|report| (report.unready, report.status)).collect();
-                let what = format!("{problem} in {ms_max} ms: {ill:#?}");
+                let unhealthy =
+                    self.world.reports().into_values().filter(|report| !report.is_well());
+                let unhealthy: Vec<_> =
+                    unhealthy.map(|report| (report.unready, report.status)).collect();
+                let what = format!("{problem} in {ms_max} ms: {unhealthy:#?}");
                 return Err(Violation::new("progress", None, what));
             }
             self.step()?;
@@ -411,7 +413,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Ends a node's process. With its power nobody is told, and what is not synced may be lost.
+    /// Kills a node's process. With `loses_power`, peers get no connection reset and unsynced writes may be lost.
     fn stop(&mut self, node: usize, loses_power: bool) {
         let Some(down) = self.down.get_mut(node) else { return };
         if std::mem::replace(down, true) {
@@ -427,7 +429,7 @@ impl Driver<'_> {
         if let Some(machine) = self.world.machines.get(node)
             && loses_power
         {
-            // Often all of them, else some.
+            // Often lose all unsynced writes, and otherwise some.
             let some = self.draw.index(machine.disk.unsynced() + 1);
             let kept = if self.draw.chance(50) { 0 } else { some };
             let lost = machine.disk.lose_power(kept);
@@ -438,7 +440,7 @@ impl Driver<'_> {
         }
     }
 
-    /// Starts a node that has ended, unless it is gone for good.
+    /// Restarts a stopped node, unless it is gone permanently.
     fn start(&mut self, node: usize) {
         let machine = self.world.machines.get(node);
         if machine.is_some_and(|machine| machine.has_left.load(Ordering::SeqCst)) {
@@ -458,7 +460,7 @@ impl Driver<'_> {
         (0..self.world.scenario.nodes).filter(move |other| *other != node).map(address_of)
     }
 
-    /// Gives the nodes an empty folder that run on an old one: they do nothing more as they are.
+    /// Wipes the nodes that run on a restored old directory, because they refuse to serve from it.
     fn replace_old(&mut self) {
         let faults = self.world.scenario.faults.clone();
         for (_, fault) in faults {

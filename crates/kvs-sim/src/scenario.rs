@@ -1,4 +1,4 @@
-//! What happens to a cluster: drawn from the seed before the simulation begins.
+//! Scenarios: a cluster and its fault schedule, generated from the seed before the simulation starts.
 
 use std::time::Duration;
 
@@ -6,120 +6,120 @@ use kvs_rng::layout::Quorum;
 
 use crate::changes::Changes;
 use crate::disk::Room;
-use crate::draw::Draw;
-use crate::operator::{Habit, backup};
+use crate::operator::{OperatorPattern, backup};
 use crate::probes::compactions;
+use crate::random::Draw;
 use crate::rules::{self, Rule};
 
-/// For how long clients work and faults happen, if nothing else is said.
+/// The default duration of the phase with clients and faults.
 pub const DURATION_MS: u64 = 16_000;
 
-/// Fewest and most nodes of a cluster.
+/// The range of cluster sizes.
 pub const NODES: std::ops::RangeInclusive<usize> = 3..=7;
 
-/// A fault, or its end.
+/// A fault, or the end of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The process ends; what it has written stays.
+    /// The process is killed. Its writes are kept.
     Kill(usize),
-    /// The machine loses power: all but some of the writes that were not synced are lost.
+    /// The machine loses power, and some or all unsynced writes are lost.
     PowerLoss(usize),
-    /// The process ends, and everything on the machine's disk is lost.
+    /// The process is killed, and its disk is erased.
     Wipe(usize),
-    /// The disk of a node that has ended is copied.
+    /// A stopped node's disk is copied.
     Copy(usize),
-    /// The copy is put back in the place of what is on the disk of a node that has ended.
+    /// A stopped node's disk is replaced with the earlier copy.
     PutBack(usize),
-    /// A node joins the cluster, which holds data by now.
+    /// A node joins the cluster, which already holds data.
     Join(usize),
-    /// A node leaves the cluster for good.
+    /// A node leaves the cluster gracefully.
     Leave(usize),
-    /// A machine is gone for good, with its node and its disk.
+    /// A machine is lost permanently, with its node and its disk.
     Lose(usize),
-    /// A node that is gone for good is removed from the ring.
+    /// A lost node is removed from the ring.
     Remove(usize),
-    /// The ring is to have another quorum.
+    /// The ring's quorum is changed.
     SetQuorum(Quorum),
-    /// Whatever change of the ring is under way is cancelled.
+    /// The ring change in progress is cancelled.
     Cancel,
-    /// All that the ring holds is saved through a node, and loaded again under other names.
+    /// The ring is backed up through a node, and restored under other names.
     Save(usize),
-    /// A node that has ended starts again.
+    /// A stopped node restarts.
     Start(usize),
-    /// A node has another name from its next start on, which makes the layout change.
+    /// A node gets a new name at its next start, which changes the layout.
     Rename(usize),
-    /// A node's disk has only so much room from now on.
+    /// A node's disk has this much free space from now on.
     Fill(usize, Room),
-    /// The process stands still, with whatever it was doing.
+    /// The process is paused, as by `SIGSTOP`.
     Pause(usize),
-    /// It goes on.
+    /// The paused process resumes.
     Continue(usize),
-    /// Nothing comes from the first node to the second any more.
+    /// Traffic from the first node to the second is dropped.
     Cut(usize, usize),
-    /// It does again.
+    /// Traffic from the first node to the second is restored.
     Mend(usize, usize),
-    /// All streams between two nodes break.
+    /// All streams between two nodes are reset.
     Break(usize, usize),
-    /// Messages between two nodes take up to so many milliseconds.
+    /// Messages between two nodes take up to this many milliseconds.
     Slow(usize, usize, u64),
-    /// A node's system clock is so many milliseconds ahead from now on.
+    /// A node's system clock is this many milliseconds ahead from now on.
     Clock(usize, i64),
     /// A node compacts its store, which drops expired rows.
     Compact(usize),
-    /// All machines sleep for so many milliseconds: only their system clocks notice.
+    /// All machines are suspended for this many milliseconds, which only their system clocks notice.
     Sleep(u64),
-    /// So many of a hundred datagrams are lost, and as many requests between logs come twice.
+    /// This percentage of datagrams is lost, and the same percentage of log requests is duplicated.
     Noise(u64),
-    /// The first node's rows of entities replace those of the second, as a repair would have it that took
-    /// them for records. Only [without](Scenario::without) the rule that they are none.
+    /// The first node's entity rows overwrite the second's, as if a repair had treated them as records. Applies only
+    /// [without](Scenario::without) the rule that keeps them separate.
     Overwrite(usize, usize),
 }
 
-/// A cluster, and what happens to it.
+/// A cluster configuration and its fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// What it was drawn from.
+    /// The seed that generated it.
     pub seed: u64,
-    /// How many nodes there are, all in all.
+    /// The total number of nodes.
     pub nodes: usize,
-    /// So many of them, the last ones, join while clients work.
+    /// The number of nodes, counted from the last, that join under load.
     pub late: usize,
-    /// Whether some records last for a time only.
+    /// Whether some records have a TTL.
     pub expires: bool,
-    /// Replicas, and how many of them a write and a read need.
+    /// The number of replicas, and the write and read quorums.
     pub quorum: Quorum,
     /// Whether each write is synced before it is acknowledged.
     pub durable: bool,
-    /// Clients at each node.
+    /// The number of clients per node.
     pub clients: usize,
-    /// For how long nodes grant leases to the owners of entities; zero: not at all.
+    /// The duration of the read leases granted to entity owners. Zero disables them.
     pub read_lease: Duration,
-    /// How often deleted records are collected.
+    /// The interval of tombstone garbage collection.
     pub collects_every: Duration,
-    /// For how many milliseconds clients work and faults happen.
+    /// The duration of the phase with clients and faults, in milliseconds.
     pub lasts_ms: u64,
-    /// Whether clients use nothing but records, and write each of them once.
+    /// Whether clients use only records, and write each key once.
     pub once: bool,
-    /// The node that clients use, if it is only one.
+    /// The only node that clients use, if restricted.
     pub only: Option<usize>,
-    /// Whether many requests to store records come seconds late then, or never.
+    /// Whether many replica writes are then delayed by seconds or lost.
     pub late_stores: bool,
-    /// Whether logs of entities hold so little that a node which was away for a moment has missed too much.
+    /// Whether entity logs are so short that a briefly absent node needs a snapshot.
     pub short_logs: bool,
     /// Whether a single link may be cut at the end, when all other faults are over.
     pub cuts_link: bool,
-    /// The rule that is switched off.
+    /// The disabled rule, if any.
     pub without: Option<Rule>,
-    /// What happens how many milliseconds after the clients have begun, in that order.
+    /// The faults in order, each with its time in milliseconds after the clients start.
     pub faults: Vec<(u64, Fault)>,
 }
 
-/// Messages take at most so many milliseconds on a link that is well.
+/// The maximum latency of a healthy link, in milliseconds.
 pub const LATENCY_MS: u64 = 12;
 const YEAR_MS: i64 = 365 * 24 * 3600 * 1000;
 
 impl Scenario {
-    /// The scenario of a seed; with `nodes` nodes if given.
+    /// Generates the scenario for a seed, with `nodes` nodes if given.
     pub fn new(seed: u64, nodes: Option<usize>) -> Self {
         let draw = Draw::new(seed, "scenario");
         let drawn = draw.between(*NODES.start() as u64, *NODES.end() as u64);
@@ -132,7 +132,7 @@ impl Scenario {
             draw,
             nodes,
             down_max: nodes.min(usize::from(quorum.n)) - usize::from(quorum.w.max(quorum.r)),
-            // The one node that may forget must not be needed for every read.
+            // The one node that may lose writes must not be needed for every read.
             may_forget: durable || quorum.r < quorum.n,
             may_wipe: quorum.r < quorum.n,
             durable,
@@ -141,24 +141,25 @@ impl Scenario {
         };
         let operator = Draw::new(seed, "operator");
         let short_logs = operator.chance(60);
-        let habit = Habit::draw(&operator, plan.may_wipe);
-        plan.faults = habit.map_or(Vec::new(), |habit| habit.faults(&operator, nodes));
-        // An old folder has forgotten votes on the layout, too: that has to stay as it is.
-        let (mut changes, collects_every) = match habit {
-            Some(Habit::PutsBack) => (Changes::default(), DURATION_MS * 100),
+        let pattern = OperatorPattern::draw(&operator, plan.may_wipe);
+        plan.faults = pattern.map_or(Vec::new(), |pattern| pattern.faults(&operator, nodes));
+        // An old directory has also lost its layout votes, so the layout must not change.
+        let (mut changes, collects_every) = match pattern {
+            Some(OperatorPattern::RestoresOldCopy) => (Changes::default(), DURATION_MS * 100),
             _ => {
                 let collections = Draw::new(seed, "collections");
                 (Changes::draw(seed, nodes, &quorum), collections.between(0, 8000))
             }
         };
         if changes.lost.is_some() {
-            // What it has acknowledged with one other node, that one must not forget.
+            // A write acknowledged by the lost node and one other must survive on that other.
             (plan.may_forget, plan.may_wipe) = (durable, false);
         }
-        // If a third node leaves, one of the two others votes on the layout, and that would be lost with its disk.
+        // If one of three nodes leaves, one of the other two is the only layout voter, and wiping it would lose the
+        // layout.
         plan.may_wipe &= changes.leaves.is_none() || nodes > 3;
-        // What an old folder does before others could tell it that it is one, nobody promises.
-        if habit != Some(Habit::PutsBack) {
+        // Nothing is guaranteed for a node on an old directory until its peers detect that.
+        if pattern != Some(OperatorPattern::RestoresOldCopy) {
             plan.draw();
             changes.faults.extend(backup(seed, nodes));
         }
@@ -192,7 +193,8 @@ impl Scenario {
         }
     }
 
-    /// The same; if a rule is given, another one of the same seed, without that rule, which shows what it is for.
+    /// Returns this scenario or, if `rule` is given, the one for the same seed that disables the rule and shows why it
+    /// is needed.
     #[must_use]
     pub fn without(self, rule: Option<Rule>) -> Self {
         match rule {
@@ -213,7 +215,7 @@ fn quorum(draw: &Draw, nodes: usize) -> Quorum {
     }
 }
 
-/// Two of so many nodes.
+/// Picks two distinct nodes.
 fn two(draw: &Draw, nodes: usize) -> (usize, usize) {
     let a = draw.index(nodes);
     let b = (a + 1 + draw.index(nodes - 1)) % nodes;
@@ -223,12 +225,12 @@ fn two(draw: &Draw, nodes: usize) -> (usize, usize) {
 struct Plan {
     draw: Draw,
     nodes: usize,
-    /// How many nodes may be down at once; now and then one more is.
+    /// The number of nodes that may be down at once. Occasionally one more is.
     down_max: usize,
     may_forget: bool,
     may_wipe: bool,
     durable: bool,
-    /// Until when each node is down.
+    /// The time until which each node is down.
     down: Vec<u64>,
     faults: Vec<(u64, Fault)>,
 }
@@ -286,29 +288,29 @@ impl Plan {
             && *down < now
         {
             *down = until;
-            // Of nodes that may forget acknowledged writes there must be fewer than hold each.
+            // Fewer nodes may lose acknowledged writes than store each write.
             self.may_forget &= !loses_power || self.durable;
             let fault = if loses_power { Fault::PowerLoss(node) } else { Fault::Kill(node) };
             self.both(now, until, fault, Fault::Start(node));
         }
     }
 
-    /// A node loses its disk, and comes back with an empty one. No other one forgets anything then.
+    /// Wipes a node's disk and restarts it. No other node loses writes in that run.
     ///
-    /// Often it is then alone for a while with one that has missed what was written before, as far as
-    /// the others can do without both in the meantime: the two must not answer that there was nothing.
+    /// Often the node is then isolated with one that missed the earlier writes, if the others can do without both. The
+    /// two must not report that the data doesn't exist.
     fn wipe(&mut self) {
         self.may_forget = false;
         let (wiped, missing) = two(&self.draw, self.nodes);
         let at = self.draw.between(1000, DURATION_MS / 2);
         let until = at + self.draw.between(1, 1500);
         if self.nodes >= 5 && self.draw.chance(70) {
-            let alone_at = until + self.draw.between(2500, 4500);
-            let end = alone_at + self.draw.between(1500, 3000);
-            self.part(at - self.draw.between(300, 1000), alone_at, wiped, missing);
+            let isolated_at = until + self.draw.between(2500, 4500);
+            let end = isolated_at + self.draw.between(1500, 3000);
+            self.part(at - self.draw.between(300, 1000), isolated_at, wiped, missing);
             for other in (0..self.nodes).filter(|other| ![wiped, missing].contains(other)) {
                 self.part(at - 300, end, other, missing);
-                self.part(alone_at, end, other, wiped);
+                self.part(isolated_at, end, other, wiped);
             }
         }
         self.both(at, until, Fault::Wipe(wiped), Fault::Start(wiped));
@@ -317,8 +319,8 @@ impl Plan {
         }
     }
 
-    /// A node loses power, and what it forgets is just what another one has missed. Then these two are
-    /// alone with each other for a while: they must not answer that there was nothing.
+    /// Cuts a node's power so that it loses exactly the writes that another node missed, then isolates the two. They
+    /// must not report that the data doesn't exist.
     fn forget(&mut self) {
         self.may_forget &= self.durable;
         let (forgetful, missing) = two(&self.draw, self.nodes);
@@ -343,7 +345,7 @@ impl Plan {
         self.both(now, until, Fault::Cut(b, a), Fault::Mend(b, a));
     }
 
-    /// Cuts a group of nodes off from the others, in one direction or in both.
+    /// Partitions a group of nodes from the others, in one direction or both.
     fn isolate(&mut self, now: u64, until: u64) {
         let members: Vec<bool> = (0..self.nodes).map(|_| self.draw.chance(40)).collect();
         let way = self.draw.below(3);

@@ -1,4 +1,4 @@
-//! What the parts of a simulation share.
+//! The state shared by all parts of a simulation.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -13,87 +13,87 @@ use kvs_rng::node::Status;
 use kvs_rng::replica::Condition;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::admin_requests::{Orders, TIME_PER_NODE};
+use crate::assigned_versions::Mints;
 use crate::backup::{Backups, copy_of};
 use crate::clock::{SimClock, Time};
 use crate::disk::SimDisk;
 use crate::entities::{Calls, ENTITIES};
 use crate::history::History;
-use crate::mints::Mints;
 use crate::net::{Links, Noise};
-use crate::orders::{Orders, TURN};
 use crate::probes::Probes;
 use crate::scenario::Scenario;
 
-/// What is going on.
+/// A phase of a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// Nodes join.
     Forming,
-    /// Clients work, and faults happen.
+    /// Clients run, and faults are injected.
     Working,
-    /// The faults have ended; every entity is to be served again, through every node.
+    /// The faults have ended. Every entity must be served again through every node.
     Serving,
     /// Nodes catch up.
     Healing,
-    /// For the so-manieth time every node reads every key.
+    /// Every node reads every key, in the given round.
     Reading(u64),
 }
 
-/// Rounds of reading. The last one asks all replicas of each key.
+/// The number of read rounds. The last one reads all replicas of each key.
 pub const ROUNDS: u64 = 2;
 
-/// What outlives a node's process.
+/// The state of a machine, which outlives its node's process.
 #[derive(Clone, Debug)]
 pub struct Machine {
-    /// Its disk.
+    /// The disk.
     pub disk: SimDisk,
-    /// Its clock.
+    /// The system clock.
     pub clock: SimClock,
-    /// Has its process stand still.
+    /// Pauses the process.
     pub pause: Pause,
-    /// How often it has been switched on.
+    /// The number of power cycles.
     pub boots: Arc<AtomicU64>,
-    /// Whether its disk was lost, and is another one now.
+    /// Whether the disk was wiped.
     pub wiped: Arc<AtomicBool>,
-    /// How often its node was given another name.
+    /// The number of times that the node was renamed.
     pub renamed: Arc<AtomicU64>,
-    /// Whether it is there yet; before that nobody has heard of it.
+    /// Whether the machine has been added to the cluster yet.
     pub is_there: Arc<AtomicBool>,
-    /// Whether its node is to leave the cluster.
+    /// Whether the node should leave the cluster.
     pub leaves: Arc<AtomicBool>,
-    /// Whether it has, or is gone for good.
+    /// Whether the node has left or is lost permanently.
     pub has_left: Arc<AtomicBool>,
-    /// Whether somebody wants a backup of the ring, made through its node.
+    /// Whether a backup through this node is requested.
     pub saves: Arc<AtomicBool>,
-    /// How often its process has been started.
+    /// The number of process starts.
     pub starts: Arc<AtomicU64>,
 }
 
 impl Machine {
-    /// What its node is called from its next start on, as the so-manieth of its cluster.
+    /// Returns the name that node `index` uses at its next start.
     pub fn node_name(&self, index: usize) -> String {
         format!("node {index} name {}", self.renamed.load(Ordering::SeqCst))
     }
 }
 
-/// What a running node says of itself.
+/// A running node's status report.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The layout as it knows it.
+    /// The node's layout.
     pub layout: Arc<Layout>,
-    /// How the ring stands, as it sees it.
+    /// The node's view of the ring's status.
     pub status: Status,
-    /// Why it doesn't take its full part, if it doesn't; asked once the faults have ended.
+    /// The reason why the node is not ready, if any. Only checked after the faults have ended.
     pub unready: Option<String>,
-    /// Whether every entity was served through it since the faults have ended.
+    /// Whether every entity has been served through this node since the faults ended.
     pub serves: bool,
-    /// The last round of reading that it has finished.
+    /// The last read round that the node has finished.
     pub read: u64,
 }
 
 impl Report {
-    /// Whether it takes its full part, has mended itself, sees all members up and no data on the move, takes writes, and
-    /// has brought all members what they missed.
+    /// Returns whether the node is ready and repaired, sees all members up and no rebalance or backup, and has no hints
+    /// left.
     pub fn is_well(&self) -> bool {
         let mut members = self.status.members.iter();
         self.unready.is_none()
@@ -104,26 +104,26 @@ impl Report {
     }
 }
 
-/// A simulation's state. Clones are handles of the same.
+/// A simulation's state. Clones share it.
 #[derive(Clone, Debug)]
 pub struct World {
-    /// What happens in it.
+    /// The scenario.
     pub scenario: Arc<Scenario>,
     /// The true time.
     pub time: Time,
-    /// What clients did.
+    /// The record operations.
     pub history: History,
-    /// What clients did to entities.
+    /// The entity calls.
     pub calls: Calls,
-    /// What was minted.
+    /// The versions assigned to writes.
     pub mints: Mints,
-    /// The network.
+    /// The network links.
     pub links: Links,
-    /// What becomes of datagrams.
+    /// The rate of packet loss and duplication.
     pub noise: Noise,
     /// The machines, by node.
     pub machines: Arc<Vec<Machine>>,
-    /// What operators ask of the ring.
+    /// The pending operator requests.
     pub orders: Orders,
     /// The backups of the ring.
     pub backups: Backups,
@@ -140,7 +140,7 @@ struct Shared {
 }
 
 impl World {
-    /// A world in which nothing has happened yet.
+    /// Creates the initial state.
     pub fn new(scenario: Scenario) -> Self {
         let (time, history) = (Time::default(), History::default());
         let mints = Mints::new(history.clone());
@@ -183,72 +183,72 @@ impl World {
         }
     }
 
-    /// What is going on.
+    /// Returns the current phase.
     pub fn phase(&self) -> Phase {
         self.lock().phase
     }
 
-    /// Goes on.
+    /// Enters a phase.
     pub fn enter(&self, phase: Phase) {
         self.lock().phase = phase;
     }
 
-    /// A node says how it is.
+    /// Records a node's status report.
     pub fn report(&self, node: usize, report: Report) {
         self.lock().reports.insert(node, report);
     }
 
-    /// A node's process has ended.
+    /// Drops the report of a node whose process has exited.
     pub fn forget(&self, node: usize) {
         self.lock().reports.remove(&node);
     }
 
-    /// What the running nodes have said.
+    /// Returns the reports of the running nodes.
     pub fn reports(&self) -> BTreeMap<usize, Report> {
         self.lock().reports.clone()
     }
 
-    /// Whether it is the turn of a node to be asked for changes of the ring. Those that run have it in turn.
-    pub(crate) fn has_turn(&self, node: usize) -> bool {
+    /// Returns whether operator requests currently go to `node`. The running nodes are selected round-robin.
+    pub(crate) fn is_selected(&self, node: usize) -> bool {
         let shared = self.lock();
-        let turn = usize::try_from(u128::from(self.time.ms()) / TURN.as_millis());
-        let turn = turn.unwrap_or(0).checked_rem(shared.reports.len());
-        turn.and_then(|turn| shared.reports.keys().nth(turn)) == Some(&node)
+        let slot = usize::try_from(u128::from(self.time.ms()) / TIME_PER_NODE.as_millis());
+        let slot = slot.unwrap_or(0).checked_rem(shared.reports.len());
+        slot.and_then(|slot| shared.reports.keys().nth(slot)) == Some(&node)
     }
 
-    /// The newest layout that a running node knows.
+    /// Returns the newest layout that a running node knows.
     pub(crate) fn newest_layout(&self) -> Option<Arc<Layout>> {
         let shared = self.lock();
         let layouts = shared.reports.values().map(|report| &report.layout);
         layouts.max_by_key(|layout| layout.version()).cloned()
     }
 
-    /// A running node's id, and the layout that it goes by.
+    /// Returns a running node's id and layout.
     pub(crate) fn known_by(&self, node: usize) -> Option<(NodeId, Arc<Layout>)> {
         let shared = self.lock();
         shared.reports.get(&node).map(|report| (report.status.node, report.layout.clone()))
     }
 
-    /// Whether the newest layout that a running node knows, or `own`, is one without this member.
+    /// Returns whether `node` is absent from the newest layout among the running nodes' and `own`.
     pub(crate) fn is_without(&self, node: NodeId, own: &Arc<Layout>) -> bool {
         let newest = self.newest_layout().filter(|newest| newest.version() >= own.version());
         newest.as_ref().unwrap_or(own).member(node).is_none()
     }
 
-    /// When records end of which an operation of a node may tell either, if it began at `since_ms` and ends now: by the
-    /// node's clock, and because what has ended by all clocks may be forgotten.
+    /// Returns the range of expiry times for which an operation on `node` that started at `since_ms` and ends now may
+    /// see a record either way. It covers the node's clock readings, and records that may have been garbage collected.
     pub(crate) fn ended(&self, node: usize, since_ms: u64) -> RangeInclusive<u64> {
         let shown = self.machines.get(node).map(|machine| machine.clock.shown(since_ms));
         let Some(shown) = shown else { return 0..=u64::MAX };
         let mut latest: Vec<u64> =
             self.machines.iter().map(|machine| *machine.clock.shown(0).end()).collect();
         latest.sort_unstable();
-        // Each record has two replicas at least, and all of them have to agree.
+        // Each record has at least two replicas, and all of them must agree.
         let forgotten = latest.iter().rev().nth(1).copied().unwrap_or(0);
         *shown.start()..=forgotten.saturating_sub(FORGOTTEN_AFTER_MS).max(*shown.end())
     }
 
-    /// What the running nodes have said, if all do that are there, and haven't left.
+    /// Returns the running nodes' reports, if every current member has reported.
     pub fn all_reports(&self) -> Option<BTreeMap<usize, Report>> {
         let is_member = |it: &&Machine| {
             it.is_there.load(Ordering::SeqCst) && !it.has_left.load(Ordering::SeqCst)
@@ -257,7 +257,7 @@ impl World {
         Some(self.reports()).filter(|reports| reports.len() == members)
     }
 
-    /// Whether those are members that were to come, or are gone again.
+    /// Returns whether every late node has joined or is gone again.
     pub fn have_come(&self) -> bool {
         let reports = self.reports();
         let machines = self.machines.iter().enumerate();
@@ -265,15 +265,15 @@ impl World {
         late.all(|(index, it)| reports.contains_key(&index) || it.has_left.load(Ordering::SeqCst))
     }
 
-    /// Whether those have left that were to.
+    /// Returns whether every node that should leave has left.
     pub fn have_left(&self) -> bool {
         let is_done =
             |it: &Machine| it.has_left.load(Ordering::SeqCst) || !it.leaves.load(Ordering::SeqCst);
         self.machines.iter().all(is_done)
     }
 
-    /// Whether each running node has a layout that knows all of them by their present names: who was given
-    /// another one has made the layout change.
+    /// Returns whether each running node's layout has the current names of all running nodes, which shows that renames
+    /// changed the layout.
     pub fn names_are_known(&self) -> bool {
         let reports = self.reports();
         let is_known = |layout: &Layout, (index, report): (&usize, &Report)| {
@@ -283,23 +283,23 @@ impl World {
         reports.values().all(|report| reports.iter().all(|it| is_known(&report.layout, it)))
     }
 
-    /// A number that was never given before.
+    /// Returns a unique number.
     pub fn next_id(&self) -> u64 {
         self.ids.fetch_add(1, Ordering::SeqCst) + 1
     }
 
-    /// A key that was never used before.
+    /// Returns a key that was never used before.
     pub fn new_rare_key(&self) -> Key {
         rare_key(self.rare.fetch_add(1, Ordering::SeqCst))
     }
 
-    /// One of the keys that were given so far, which `pick` picks by their number.
+    /// Returns one of the keys issued so far. `pick` receives their number and chooses an index.
     pub fn some_rare_key(&self, pick: impl FnOnce(u64) -> u64) -> Option<Key> {
         let given = self.rare.load(Ordering::SeqCst);
         (given > 0).then(|| rare_key(pick(given)))
     }
 
-    /// All keys that clients have used.
+    /// Returns all keys that clients have used.
     pub fn keys(&self) -> impl Iterator<Item = Key> + use<> {
         let copies = self.backups.numbers().into_iter();
         let copies =
@@ -307,7 +307,7 @@ impl World {
         often_used_keys().chain((0..self.rare.load(Ordering::SeqCst)).map(rare_key)).chain(copies)
     }
 
-    /// A hash of everything that clients have seen: two runs with the same hash were the same.
+    /// Returns a hash of everything that clients observed, to compare runs.
     pub fn hash(&self) -> u64 {
         let operations = self.history.operations();
         let operations = operations.iter().map(|operation| format!("{operation:?}"));
@@ -321,38 +321,39 @@ impl World {
     }
 }
 
-/// How long after its end a record may be forgotten.
+/// The time after its expiry at which a record may be garbage collected.
 const FORGOTTEN_AFTER_MS: u64 = 120_000;
 
-/// Partitions that clients use often, by number.
+/// The number of frequently used partitions.
 pub const PARTITIONS: u64 = 4;
-/// Rows of each.
+/// The number of rows in each.
 pub const ROWS: u64 = 3;
 
-/// The name of a partition that clients use often: also that of an [entity](ENTITIES), which is none of
-/// its business.
+/// Returns the name of a frequently used partition. It deliberately equals the name of an [entity](ENTITIES), which
+/// must not be affected.
 pub fn partition_name(partition: u64) -> &'static str {
-    let place = usize::try_from(partition).unwrap_or(usize::MAX);
-    ENTITIES.get(place).map_or("", |(name, _)| *name)
+    let index = usize::try_from(partition).unwrap_or(usize::MAX);
+    ENTITIES.get(index).map_or("", |(name, _)| *name)
 }
 
-/// A row that clients use often.
+/// Returns a frequently used key.
 pub fn key(partition: u64, row: u64) -> Key {
     Key::new(partition_name(partition), format!("r{row}"))
 }
 
-/// All rows that clients use often.
+/// Returns all frequently used keys.
 pub(crate) fn often_used_keys() -> impl Iterator<Item = Key> {
     (0..PARTITIONS).flat_map(|partition| (0..ROWS).map(move |row| key(partition, row)))
 }
 
-/// Where a backup is loaded that has this row.
+/// Returns the key to which a backup restores this row.
 pub(crate) fn copied_key(number: u64, key: &Key) -> Key {
     let partition = String::from_utf8_lossy(key.partition());
     Key::new(copy_of(number, &partition), key.clustering())
 }
 
-/// A key that is written once, and read now and then: nothing but that brings a node what it lacks of it.
+/// Returns a key that is written once and read occasionally, so that later writes never repair a replica that missed
+/// it.
 fn rare_key(number: u64) -> Key {
     Key::from(format!("rare{number}"))
 }

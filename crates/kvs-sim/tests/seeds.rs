@@ -1,4 +1,4 @@
-//! Some seeds, each a cluster under faults; and that the simulation would notice.
+//! Runs seeded clusters under faults, and tests that the simulation detects violations.
 
 use std::ops::RangeInclusive;
 
@@ -17,17 +17,17 @@ fn report(run: &Run) -> String {
 }
 
 #[test]
-fn clusters_keep_their_promises_under_faults() {
-    keep_their_promises(1..=5);
+fn clusters_are_correct_under_faults() {
+    assert_no_violations(1..=5);
 }
 
 #[test]
 #[ignore = "takes minutes: cargo xtask test --thorough"]
-fn many_clusters_keep_their_promises_under_faults() {
-    keep_their_promises(6..=60);
+fn many_clusters_are_correct_under_faults() {
+    assert_no_violations(6..=60);
 }
 
-fn keep_their_promises(seeds: RangeInclusive<u64>) {
+fn assert_no_violations(seeds: RangeInclusive<u64>) {
     let mut have_collected = 0;
     for seed in seeds {
         let run = run(Scenario::new(seed, None));
@@ -36,12 +36,12 @@ fn keep_their_promises(seeds: RangeInclusive<u64>) {
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
         assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
     }
-    assert!(have_collected > 0, "no cluster has forgotten what was deleted");
+    assert!(have_collected > 0, "no cluster ran tombstone GC");
 }
 
-/// In the first a folder is put back from a copy; in the second a node that was away has missed too much.
+/// The first seed restores an old data directory. In the second, a node was down for longer than the logs reach.
 #[test]
-fn all_is_served_again_after_an_old_folder_and_a_long_absence() {
+fn service_resumes_after_an_old_directory_and_a_long_absence() {
     for seed in [1, 4] {
         let run = run(Scenario::new(seed, Some(3)));
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
@@ -70,7 +70,7 @@ fn a_lost_disk_costs_nothing_and_its_node_is_replaced() {
         let reports = run.world.reports();
         for node in reports.values() {
             assert_eq!(node.status.condition, Condition::Clean, "seed {seed}");
-            // One version for each that joined, and one for the new disk.
+            // One version per join, and one for the wiped node.
             assert!(node.layout.version() > 4, "seed {seed}: version {}", node.layout.version());
             assert_eq!(node.layout.members().len(), reports.len(), "seed {seed}");
             assert!(node.layout.member(node.status.node).is_some(), "seed {seed}");
@@ -78,10 +78,10 @@ fn a_lost_disk_costs_nothing_and_its_node_is_replaced() {
     }
 }
 
-/// A removal, another quorum, a cancellation, a backup and a sleep, in small clusters that have all of them: until a backup
-/// was loaded, too.
+/// Runs small clusters with a removal, a quorum change, a cancellation, a backup and a suspend, until one has restored
+/// a backup.
 #[test]
-fn rings_keep_their_promises_while_they_change() {
+fn rings_are_correct_while_they_change() {
     let kinds: [fn(&Fault) -> bool; 5] = [
         |fault| matches!(fault, Fault::Remove(_)),
         |fault| matches!(fault, Fault::SetQuorum(_)),
@@ -101,9 +101,9 @@ fn rings_keep_their_promises_while_they_change() {
     assert!(has_loaded, "no backup was loaded");
 }
 
-/// Where a bucket has one replica, that writes without a log. Then buckets move, and get more replicas.
+/// A single-replica bucket writes without a log. The buckets are then rebalanced and get more replicas.
 #[test]
-fn what_has_one_copy_is_kept_until_there_are_more() {
+fn single_replica_data_survives_getting_more_replicas() {
     let [one, three] = [(1, 1, 1), (3, 2, 2)].map(|(n, w, r)| Quorum { n, w, r });
     let faults = vec![
         (1_000, Fault::Kill(0)),
@@ -123,9 +123,9 @@ fn what_has_one_copy_is_kept_until_there_are_more() {
     }
 }
 
-/// With a quorum in which reads may miss writes, some must.
+/// With a quorum that lets reads miss writes, some must.
 #[test]
-fn a_weak_quorum_is_found_out() {
+fn a_weak_quorum_is_detected() {
     let found = (1..=20).any(|seed| {
         let quorum = Quorum { n: 3, w: 1, r: 1 };
         let run = run(Scenario { quorum, ..Scenario::new(seed, Some(5)) });
@@ -135,12 +135,12 @@ fn a_weak_quorum_is_found_out() {
 }
 
 #[test]
-fn without_any_one_rule_something_goes_wrong() {
+fn each_rule_is_needed() {
     for rule in Rule::value_variants() {
         let mut scenarios = (1..=10).map(|seed| Scenario::new(seed, None).without(Some(*rule)));
         let failed = scenarios.find(|scenario| !run(scenario.clone()).violations.is_empty());
-        let failed = failed.unwrap_or_else(|| panic!("nothing goes wrong without {rule:?}"));
-        // It is the rule that makes the difference.
+        let failed = failed.unwrap_or_else(|| panic!("no violation without {rule:?}"));
+        // The same scenario passes with the rule enabled.
         let kept = run(Scenario { without: None, ..failed });
         assert!(kept.violations.is_empty(), "under {rule:?}: {}", report(&kept));
     }

@@ -1,4 +1,4 @@
-//! A counter, from 0.
+//! A counter that starts at 0.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,20 +8,20 @@ use super::Model;
 #[derive(Clone, Debug, Default)]
 pub struct Counter(());
 
-/// What a counter can be asked for.
+/// A counter command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
-    /// Its value.
+    /// Returns the value.
     Get,
-    /// Adds to it; answered with the sum.
+    /// Adds to the value and returns the sum.
     Add {
-        /// May be negative.
+        /// The increment, which may be negative.
         by: i64,
     },
 }
 
-/// The value, after the command.
+/// The value after the command.
 pub type Answer = i64;
 
 impl Model for Counter {
@@ -33,7 +33,7 @@ impl Model for Counter {
         0
     }
 
-    /// A sum that doesn't fit is no step: the entity has to refuse it.
+    /// An overflowing add is not a valid step, because the entity must refuse it.
     fn step(&self, state: &i64, command: &Command, answer: Option<&i64>) -> Option<i64> {
         let after = match command {
             Command::Get => *state,

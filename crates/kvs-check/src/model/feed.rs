@@ -10,69 +10,69 @@ use serde::{Deserialize, Serialize};
 use super::Model;
 use crate::text::Text;
 
-/// The model of a feed, empty at first.
+/// The model of an initially empty feed.
 #[derive(Clone, Debug, Default)]
 pub struct Feed {
-    /// What answers tell of the entries. A number is never used twice, so each tells it for all time.
-    told: HashMap<u64, Text>,
-    /// The values among them.
+    /// The entries that responses revealed. Numbers are never reused, so these hold for the whole history.
+    observed: HashMap<u64, Text>,
+    /// The values of those entries.
     named: BTreeSet<Text>,
-    /// Stands for all other values; none of the named.
+    /// A placeholder for all other values, distinct from every value in `named`.
     other: String,
 }
 
-/// How many entries a state shows of itself.
+/// The number of entries in a state's debug output.
 const SHOWN_MAX: usize = 10;
 
-/// What a feed can be asked for.
+/// A feed command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
-    /// Adds an entry as the newest; answered with its number as [`Answer::Number`].
+    /// Appends an entry, and returns its number as [`Answer::Number`].
     Add {
-        /// The entry.
+        /// The entry's value.
         value: Text,
     },
-    /// The entry of this number; answered with [`Answer::Value`].
+    /// Returns the entry with this number as [`Answer::Value`].
     Get {
-        /// Its number.
+        /// The entry's number.
         eid: u64,
     },
-    /// Entries, newest first; answered with [`Answer::Entries`].
+    /// Returns entries, newest first, as [`Answer::Entries`].
     All {
-        /// Begins with the newest of those with this number and lower ones.
+        /// The highest entry number to return.
         #[serde(default)]
         from: Option<u64>,
-        /// No more than this many.
+        /// The maximum number of entries.
         #[serde(default)]
         limit: Option<u64>,
     },
-    /// The newest entry; answered with [`Answer::Entries`], one or none.
+    /// Returns the newest entry, if any, as [`Answer::Entries`].
     Head,
-    /// How many entries there are; answered with [`Answer::Number`].
+    /// Returns the number of entries as [`Answer::Number`].
     Len,
-    /// Removes an entry; answered with [`Answer::Done`]: whether it was there.
+    /// Removes an entry, and returns whether it existed as [`Answer::Done`].
     Remove {
-        /// Its number.
+        /// The entry's number.
         eid: u64,
     },
 }
 
-/// What a feed answers.
+/// A feed's response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
     /// A number.
     Number(u64),
-    /// An entry's value, if it is there.
+    /// An entry's value, if it exists.
     Value(Option<Text>),
     /// Entries with their numbers.
     Entries(Vec<(u64, Text)>),
-    /// Whether the command did anything.
+    /// Whether the command changed anything.
     Done(bool),
 }
 
-/// A feed's entries. States share what they have in common, so one more costs little.
+/// A feed's entries, as a persistent list so that states are cheap to copy.
 #[derive(Clone)]
 pub struct State {
     newest: Link,
@@ -84,13 +84,13 @@ type Link = Option<Arc<Entry>>;
 struct Entry {
     eid: u64,
     value: Text,
-    /// Of this entry and all older ones.
+    /// A hash of this entry and all older ones.
     digest: u64,
     older: Link,
 }
 
 impl Drop for Entry {
-    /// One after the other: entries in entries would take a stack as deep as the feed is long.
+    /// Drops the list iteratively, because recursion would overflow the stack on a long feed.
     fn drop(&mut self) {
         let mut older = self.older.take();
         while let Some(mut entry) = older.and_then(Arc::into_inner) {
@@ -104,7 +104,7 @@ impl State {
         self.newest.as_ref().map_or(0, |entry| entry.eid)
     }
 
-    /// All entries ever added, newest first.
+    /// Iterates over all entries ever added, newest first.
     fn added(&self) -> impl Iterator<Item = &Entry> {
         std::iter::successors(self.newest.as_deref(), |entry| entry.older.as_deref())
     }
@@ -143,7 +143,7 @@ impl State {
 }
 
 impl fmt::Debug for State {
-    /// The newest entries: a feed may be long.
+    /// Shows only the newest entries, because a feed may be long.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let newest = self.entries().take(SHOWN_MAX).map(|entry| (entry.eid, &entry.value));
         write!(f, "{} entries of {}, the newest ", self.len(), self.last())?;
@@ -178,21 +178,21 @@ impl Hash for State {
 }
 
 impl Feed {
-    fn tell(&mut self, eid: u64, value: &Text) {
-        self.told.entry(eid).or_insert_with(|| value.clone());
+    fn observe(&mut self, eid: u64, value: &Text) {
+        self.observed.entry(eid).or_insert_with(|| value.clone());
         self.named.insert(value.clone());
         while self.named.contains(self.other.as_str()) {
             self.other.push('\0');
         }
     }
 
-    /// What one of the entries tells must not be contradicted by the value added under its number.
+    /// Returns whether `value` agrees with every observation of entry `eid`.
     fn fits(&self, eid: u64, value: &Text) -> bool {
-        self.told.get(&eid).is_none_or(|told| told == value)
+        self.observed.get(&eid).is_none_or(|observed| observed == value)
     }
 }
 
-/// Whether an entry with this number would be in the page if it were there, and isn't.
+/// Returns whether the page covers the number `eid` but doesn't contain it.
 fn may_be_missing(page: &[(u64, Text)], from: Option<u64>, limit: Option<u64>, eid: u64) -> bool {
     let is_full = limit.is_some_and(|limit| page.len() as u64 >= limit);
     let last = page.last().filter(|_| is_full).map_or(0, |(last, _)| *last);
@@ -249,7 +249,7 @@ impl Model for Feed {
         }
     }
 
-    /// A removal serves only what no longer finds the entry.
+    /// A removal is only needed by an operation that observes the entry's absence.
     fn may_serve(&self, first: &Command, next: &Command, answer: Option<&Answer>) -> bool {
         let Command::Remove { eid: removed } = first else { return true };
         match (next, answer) {
@@ -270,10 +270,10 @@ impl Model for Feed {
 
     fn learn(&mut self, command: &Command, answer: Option<&Answer>) {
         match (command, answer) {
-            (Command::Add { value }, Some(Answer::Number(eid))) => self.tell(*eid, value),
-            (Command::Get { eid }, Some(Answer::Value(Some(value)))) => self.tell(*eid, value),
+            (Command::Add { value }, Some(Answer::Number(eid))) => self.observe(*eid, value),
+            (Command::Get { eid }, Some(Answer::Value(Some(value)))) => self.observe(*eid, value),
             (_, Some(Answer::Entries(entries))) => {
-                entries.iter().for_each(|(eid, value)| self.tell(*eid, value));
+                entries.iter().for_each(|(eid, value)| self.observe(*eid, value));
             }
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! What an entity does when it is called by one client at a time.
+//! Sequential specifications: how each entity behaves when it is called by one client at a time.
 
 pub mod counter;
 pub mod feed;
@@ -9,23 +9,22 @@ use std::hash::Hash;
 
 /// An entity as a state machine.
 ///
-/// Cheap states make a check cheap: the search keeps very many of them.
+/// The search keeps very many states, so they should be cheap to clone and store.
 pub trait Model {
-    /// All that later answers depend on.
+    /// Everything that later responses depend on.
     type State: Clone + Eq + Hash + Debug;
-    /// What it can be asked for.
+    /// A request.
     type Command: Clone + Eq + Hash + Debug;
-    /// What it answers.
+    /// A response.
     type Answer: Clone + Eq + Debug;
 
-    /// The state before the first command.
+    /// Returns the initial state.
     fn initial(&self) -> Self::State;
 
-    /// The state after `command`; `None` if it could not have given `answer` in `state`. An answer
-    /// that isn't known (`None`) fits always.
+    /// Returns the state after `command`, or `None` if it could not have returned `answer` in `state`. An unknown
+    /// response (`None`) always fits.
     ///
-    /// May also be `None` if [`learn`](Self::learn) showed that the state after it fits no answer of
-    /// this history.
+    /// May also return `None` if [`learn`](Self::learn) showed that the resulting state contradicts this history.
     fn step(
         &self,
         state: &Self::State,
@@ -33,14 +32,14 @@ pub trait Model {
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Whether a command that was answered like this changes nothing, in whatever state it ran.
+    /// Returns whether a command with this response leaves every state unchanged.
     fn is_read(&self, command: &Self::Command, answer: &Self::Answer) -> bool;
 
-    /// Whether `next` may need `first` right before it, when nobody knows how `first` ended. Where it says
-    /// no, one of three has to be true in every state: `next` could not come after `first` with this
-    /// answer; it would lead to the same state without it; or the two can change places.
+    /// Returns whether `next` may need `first`, whose outcome is unknown, directly before it. Return `false` only if
+    /// one of these holds in every state: `next` can't follow `first` with this response, `next` reaches the same state
+    /// without `first`, or the two commute.
     ///
-    /// Always yes is right and slow.
+    /// The default, `true`, is correct but slow.
     fn may_serve(
         &self,
         first: &Self::Command,
@@ -51,17 +50,16 @@ pub trait Model {
         true
     }
 
-    /// Shown every operation before the search, with its answer if there is one. What it learns may
-    /// only rule out what would contradict these answers.
+    /// Called for every operation before the search, with its response if it has one. The model may use this only to
+    /// prune states that contradict those responses.
     fn learn(&mut self, command: &Self::Command, answer: Option<&Self::Answer>) {
         let _ = (command, answer);
     }
 
-    /// A command that has the same effect as far as any answer of this history tells. Asked for after
+    /// Returns a command whose effect no response in this history can distinguish from that of `command`. Called after
     /// [`learn`](Self::learn).
     ///
-    /// Calls that nobody knows the outcome of are what makes a search long. Those that come to the
-    /// same are tried once.
+    /// Calls with an unknown outcome make a search slow, and equivalent ones are tried only once.
     fn canonical(&self, command: &Self::Command) -> Self::Command {
         command.clone()
     }

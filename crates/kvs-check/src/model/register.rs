@@ -7,38 +7,37 @@ use serde::{Deserialize, Serialize};
 use super::Model;
 use crate::text::Text;
 
-/// The model of a register, empty at first.
+/// The model of an initially empty register.
 #[derive(Clone, Debug, Default)]
 pub struct Register {
-    /// The values that some answer or condition depends on.
+    /// The values that some response or condition depends on.
     named: HashSet<Text>,
-    /// Stands for all other values; none of the named.
+    /// A placeholder for all other values, distinct from every value in `named`.
     other: String,
 }
 
-/// What a register can be asked for.
+/// A register command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
-    /// Its value; answered with [`Answer::Value`].
+    /// Returns the value as [`Answer::Value`].
     Get,
-    /// Sets it; answered with [`Answer::Done`], or with the value before (`SET … GET`) as
-    /// [`Answer::Value`].
+    /// Sets the value. Returns [`Answer::Done`], or the previous value (`SET … GET`) as [`Answer::Value`].
     Set {
         /// The new value.
         value: Text,
-        /// When.
+        /// The condition.
         #[serde(default)]
         when: When,
     },
-    /// Sets it if it holds just this; answered with [`Answer::Done`].
+    /// Sets the value if it equals `expected`. Returns [`Answer::Done`].
     CompareAndSet {
-        /// What it has to hold; `None`: nothing.
+        /// The expected value, or `None` for an empty register.
         expected: Option<Text>,
         /// The new value.
         value: Text,
     },
-    /// Empties it; answered with [`Answer::Done`]: whether there was a value.
+    /// Removes the value, and returns whether there was one as [`Answer::Done`].
     Delete,
 }
 
@@ -46,7 +45,7 @@ pub enum Command {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum When {
-    /// None.
+    /// No condition.
     #[default]
     Always,
     /// Only if there is no value (`NX`).
@@ -55,13 +54,13 @@ pub enum When {
     Present,
 }
 
-/// What a register answers.
+/// A register's response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// The value, before the command.
+    /// The value before the command.
     Value(Option<Text>),
-    /// Whether the command did anything.
+    /// Whether the command changed anything.
     Done(bool),
 }
 
@@ -117,7 +116,7 @@ impl Model for Register {
         }
     }
 
-    /// What sets the value serves what asks for that value.
+    /// A write is only needed by an operation that depends on its value.
     fn may_serve(&self, first: &Command, next: &Command, answer: Option<&Answer>) -> bool {
         let now = match first {
             Command::Get => return false,

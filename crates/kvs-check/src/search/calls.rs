@@ -1,21 +1,21 @@
-//! A history, sorted for the search.
+//! A history, preprocessed for the search.
 
 use std::collections::HashMap;
 
 use crate::history::{Operation, Outcome};
 use crate::model::Model;
 
-/// The operations that count: those that surely had no effect are left out.
+/// The operations that may have had an effect.
 pub(crate) struct Calls<M: Model> {
-    /// Those with an answer, by invocation.
+    /// The operations with a response, by invocation time.
     pub(crate) answered: Vec<Answered<M>>,
-    /// Those of unknown outcome: what they ask for, and who asked.
+    /// The operations with an unknown outcome, grouped by command.
     pub(crate) kinds: Vec<Kind<M>>,
 }
 
-/// An operation with an answer.
+/// An operation with a response.
 pub(crate) struct Answered<M: Model> {
-    /// In the history.
+    /// The operation's index in the history.
     pub(crate) index: usize,
     pub(crate) invoked: u64,
     pub(crate) returned: u64,
@@ -24,10 +24,10 @@ pub(crate) struct Answered<M: Model> {
     pub(crate) is_read: bool,
 }
 
-/// Operations of unknown outcome that do the same.
+/// A group of equivalent operations with an unknown outcome.
 pub(crate) struct Kind<M: Model> {
     pub(crate) command: M::Command,
-    /// When each was invoked, and its index in the history; the first first.
+    /// Each operation's invocation time and index in the history, earliest first.
     pub(crate) calls: Vec<(u64, usize)>,
 }
 
@@ -35,7 +35,7 @@ impl<M: Model> Calls<M> {
     pub(crate) fn new(model: &M, history: &[Operation<M::Command, M::Answer>]) -> Self {
         let mut answered = Vec::new();
         let mut kinds: Vec<Kind<M>> = Vec::new();
-        let mut places = HashMap::new();
+        let mut kind_indexes = HashMap::new();
         for (index, operation) in history.iter().enumerate() {
             let Operation { invoked, returned, .. } = *operation;
             let command = model.canonical(&operation.command);
@@ -50,8 +50,8 @@ impl<M: Model> Calls<M> {
                     answer: answer.clone(),
                 }),
                 Outcome::Unknown => {
-                    let place = *places.entry(command.clone()).or_insert(kinds.len());
-                    match kinds.get_mut(place) {
+                    let kind_index = *kind_indexes.entry(command.clone()).or_insert(kinds.len());
+                    match kinds.get_mut(kind_index) {
                         Some(kind) => kind.calls.push((invoked, index)),
                         None => kinds.push(Kind { command, calls: vec![(invoked, index)] }),
                     }

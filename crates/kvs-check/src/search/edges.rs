@@ -1,34 +1,34 @@
-//! The ways on from a node: chains of unknown operations, each ending in an answered one.
+//! The outgoing edges of a search node: chains of unknown operations, each ending in an answered one.
 
 use super::calls::Calls;
 use super::node::{Node, Unknown};
 use super::{GaveUp, Search};
 use crate::model::Model;
 
-/// The edges of a node, the shortest first, found as they are asked for.
+/// A lazy iterator over a node's edges, shortest first.
 pub(crate) struct Edges<M: Model> {
-    /// Found and not asked for yet; the last is next.
+    /// Edges found but not yet returned. The last one is next.
     found: Vec<Edge<M::State>>,
-    /// The chains whose ends were looked for last. All have the same length.
+    /// The chains that were expanded last, all of the same length.
     chains: Option<Vec<Chain<M::State>>>,
-    /// Which unknown operations may be in one. Looked up when they are needed: at most nodes never.
+    /// The unknown operations that may appear in a chain. Computed lazily, because most nodes never need them.
     unknown: Option<Vec<Unknown>>,
 }
 
-/// A way to another node.
+/// An edge to another node.
 pub(crate) struct Edge<S> {
     pub(crate) node: Node<S>,
-    /// The operations on it, as indexes into the history.
+    /// The edge's operations, as indexes into the history.
     pub(crate) by: Vec<usize>,
 }
 
-/// Unknown operations in a row.
+/// A sequence of unknown operations.
 struct Chain<S> {
-    /// Their kinds.
+    /// The kind of each operation.
     kinds: Vec<usize>,
-    /// Before the last of them.
+    /// The state before the last operation.
     before: Option<S>,
-    /// After the last of them.
+    /// The state after the last operation.
     state: S,
 }
 
@@ -43,7 +43,7 @@ impl<M: Model> Edges<M> {
         Self { found: Vec::new(), chains: None, unknown: None }
     }
 
-    /// The next edge of `node`; `None` if there are no more.
+    /// Returns the next edge of `node`, if there is one.
     pub(crate) fn next(
         &mut self,
         node: &Node<M::State>,
@@ -70,14 +70,14 @@ impl<M: Model> Edges<M> {
             for chain in &chains {
                 placed_read = placed_read || ends(chain, node, search, &mut self.found)?;
             }
-            // Once a read is placed, nothing else need be tried from here.
+            // Once a read is linearized, no other edge from this node need be tried.
             self.chains = Some(if placed_read { Vec::new() } else { chains });
             self.found.reverse();
         }
     }
 }
 
-/// The unknown operations that may serve what may come next, or serve those that do, and so on.
+/// Returns the unknown operations that a candidate may need, directly or transitively.
 fn useful<M: Model>(node: &Node<M::State>, search: &Search<'_, M>) -> Vec<Unknown> {
     let Search { model, calls, .. } = *search;
     let command = |unknown: &Unknown| calls.kinds.get(unknown.kind).map(|kind| &kind.command);
@@ -103,7 +103,7 @@ fn useful<M: Model>(node: &Node<M::State>, search: &Search<'_, M>) -> Vec<Unknow
     useful
 }
 
-/// The chains that are longer by one.
+/// Extends each chain by one operation.
 fn longer<M: Model>(
     chains: &[Chain<M::State>],
     unknown: &[Unknown],
@@ -117,7 +117,7 @@ fn longer<M: Model>(
                 continue;
             };
             let Some(state) = search.step(&chain.state, &call.command, None)? else { continue };
-            // What changes nothing is left out. Of two that can change places, the lower kind is first.
+            // Skip operations that change nothing. Of two that commute, keep only the order with the lower kind first.
             let last = chain.kinds.last().copied();
             let may_swap = last.is_some_and(|last| last > kind);
             if state == chain.state
@@ -137,8 +137,8 @@ fn longer<M: Model>(
     Ok(longer)
 }
 
-/// Finds the answered operations that can end a chain. Gives `true` if one of them is a read that
-/// fits as things are: then it is the only one.
+/// Adds the edges in which an answered operation ends `chain`. Returns `true` if one is a read that fits the node's own
+/// state, in which case it is the only edge.
 fn ends<M: Model>(
     chain: &Chain<M::State>,
     node: &Node<M::State>,
@@ -146,7 +146,7 @@ fn ends<M: Model>(
     found: &mut Vec<Edge<M::State>>,
 ) -> Result<bool, GaveUp> {
     let calls = search.calls;
-    for (place, call) in node.candidates(calls) {
+    for (position, call) in node.candidates(calls) {
         let answer = Some(&call.answer);
         let Some(state) = search.step(&chain.state, &call.command, answer)? else { continue };
         if is_needless(chain, &state, true, search, |search, state| {
@@ -155,7 +155,7 @@ fn ends<M: Model>(
             continue;
         }
         let edge = Edge {
-            node: node.after(&chain.kinds, place, state),
+            node: node.after(&chain.kinds, position, state),
             by: indexes(chain, node, calls).chain([call.index]).collect(),
         };
         if call.is_read && chain.kinds.is_empty() {
@@ -168,9 +168,8 @@ fn ends<M: Model>(
     Ok(false)
 }
 
-/// Whether the last operation of the chain need not come before the one that `step` does and that
-/// leads to `state`: without it the next one leads there too, or, if they `may_swap`, it can come
-/// after it.
+/// Returns whether the chain's last operation is unnecessary before the next one, which `step` applies and which leads
+/// to `state`. It is if the next one reaches `state` without it, or if `may_swap` is set and the two commute.
 fn is_needless<M: Model>(
     chain: &Chain<M::State>,
     state: &M::State,
@@ -190,7 +189,7 @@ fn is_needless<M: Model>(
     Ok(search.step(&direct, &last.command, None)?.as_ref() == Some(state))
 }
 
-/// The operations of a chain, as indexes into the history.
+/// Returns a chain's operations as indexes into the history.
 fn indexes<'a, M: Model>(
     chain: &'a Chain<M::State>,
     node: &'a Node<M::State>,

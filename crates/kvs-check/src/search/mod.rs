@@ -1,26 +1,25 @@
-//! The search for an order.
+//! The search for a linearization.
 //!
-//! Wing and Gong's (*Testing and Verifying Concurrent Objects*, 1993): an operation may come next if no
-//! other that isn't placed yet had returned before it was invoked. Take one, step the model, go on;
-//! where none fits, go back and take another. Lowe's refinement (*Testing for linearizability*, 2017),
-//! known from Porcupine and Knossos: remember each pair of placed operations and state, and never
-//! search from the same one twice.
+//! The algorithm is Wing and Gong's (*Testing and Verifying Concurrent Objects*, 1993). An operation may come next if
+//! no unplaced operation returned before it was invoked. The search picks one, steps the model and continues, and
+//! backtracks when none fits. Lowe's refinement (*Testing for linearizability*, 2017), used by Porcupine and Knossos,
+//! memoizes each pair of placed operations and state.
 //!
-//! What makes histories hard are operations of **unknown** outcome: each may take effect at any later
-//! moment, or never, so every subset of them is a possibility at every moment. Most need not be tried,
-//! for an order can be rearranged without changing any answer:
+//! Operations with an **unknown** outcome make histories hard: each may take effect at any later time or never, so
+//! every subset of them is possible at every point. Most subsets can be pruned, because an order can be rearranged
+//! without changing any response:
 //!
-//! - An operation that only reads, and fits, is placed at once: it can't be in the way of others.
-//! - An unknown operation is placed only right before one that needs it. If the next one gives the
-//!   same answer and state without it, leave it out; if the two can change places, it comes later.
-//! - Of those, only the ones are tried that may serve what comes next ([`Model::may_serve`]).
-//! - Among unknown operations that do the same, the one that was invoked first is taken.
+//! - A read that fits is placed immediately, because it can't affect other operations.
+//! - An unknown operation is placed only directly before one that needs it. It is skipped if the next one gives the
+//!   same response and state without it, and deferred if the two commute.
+//! - Only unknown operations that the next one may need are tried ([`Model::may_serve`]).
+//! - Among equivalent unknown operations, the one invoked first is used.
 //!
-//! So a node of the search is the moment after an answered operation, and an edge a chain of unknown
-//! ones that ends in an answered one. Chains are tried by length.
+//! A search node is therefore the state after an answered operation, and an edge is a chain of unknown operations that
+//! ends in an answered one. Shorter chains are tried first.
 //!
-//! The search is exact: it answers *holds* with an order, *violated* if there is none, and if it meets
-//! one of its [`Limits`], *undecided*.
+//! The search is exact. It returns *holds* with an order, *violated* if there is none, or *undecided* if it reaches one
+//! of its [`Limits`].
 
 mod calls;
 mod edges;
@@ -35,28 +34,29 @@ use calls::Calls;
 use edges::{Edge, Edges};
 use node::Node;
 
-/// How much a search may do before it gives up.
+/// The limits at which a search gives up.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Steps of the model, which are the time.
+    /// The maximum number of model steps, which bounds the time.
     pub steps_max: u64,
-    /// Nodes to remember and chains to hold at once, which are the memory: a few hundred bytes each.
+    /// The maximum number of memoized nodes and of chains held at once, which bounds the memory. Each takes a few
+    /// hundred bytes.
     pub nodes_max: usize,
 }
 
 impl Default for Limits {
-    /// Seconds, and some hundred MiB at worst.
+    /// Allows seconds of work and at worst a few hundred MiB.
     fn default() -> Self {
         Self { steps_max: 20_000_000, nodes_max: 500_000 }
     }
 }
 
-/// A limit was met.
+/// A limit was reached.
 pub(crate) struct GaveUp;
 
-/// Whether the history of one entity is linearizable.
+/// Checks whether the history of one entity is linearizable.
 ///
-/// Thousands of operations of a few clients take milliseconds; the worst takes what `limits` allow.
+/// Thousands of operations by a few clients take milliseconds. The worst case runs until it reaches `limits`.
 pub fn linearizable<M: Model>(
     mut model: M,
     history: &[Operation<M::Command, M::Answer>],
@@ -68,7 +68,7 @@ pub fn linearizable<M: Model>(
     search.run()
 }
 
-/// The model with the steps counted.
+/// The state of a search, with its step count.
 pub(crate) struct Search<'a, M: Model> {
     model: &'a M,
     calls: &'a Calls<M>,
@@ -76,8 +76,8 @@ pub(crate) struct Search<'a, M: Model> {
     limits: Limits,
 }
 
-/// A node on the way, with the edges that lead on from it.
-struct Place<M: Model> {
+/// A node on the current path, with its remaining edges.
+struct Frame<M: Model> {
     node: Node<M::State>,
     /// The operations of the edge that led here.
     by: Vec<usize>,
@@ -88,44 +88,44 @@ impl<M: Model> Search<'_, M> {
     fn run(&mut self) -> Verdict {
         let first = Node::first(self.model.initial(), self.calls);
         let mut seen = HashSet::from([first.clone()]);
-        let mut way = vec![Self::place(first, Vec::new())];
+        let mut path = vec![Self::frame(first, Vec::new())];
         let mut best = Best::default();
         loop {
-            let Some(place) = way.last_mut() else {
+            let Some(frame) = path.last_mut() else {
                 return Verdict::Violated(best.stuck);
             };
-            if place.node.is_last(self.calls) {
-                return Verdict::Holds { order: order(&way) };
+            if frame.node.is_last(self.calls) {
+                return Verdict::Holds { order: order(&path) };
             }
-            match place.edges.next(&place.node, self) {
+            match frame.edges.next(&frame.node, self) {
                 Ok(Some(Edge { node, by })) => {
                     if seen.len() >= self.limits.nodes_max {
-                        return self.undecided(best, &way);
+                        return self.undecided(best, &path);
                     }
                     if seen.insert(node.clone()) {
-                        let place = Self::place(node, by);
-                        way.push(place);
+                        let frame = Self::frame(node, by);
+                        path.push(frame);
                     }
                 }
                 Ok(None) => {
-                    best.look(&way, self.calls);
-                    way.pop();
+                    best.consider(&path, self.calls);
+                    path.pop();
                 }
-                Err(GaveUp) => return self.undecided(best, &way),
+                Err(GaveUp) => return self.undecided(best, &path),
             }
         }
     }
 
-    fn place(node: Node<M::State>, by: Vec<usize>) -> Place<M> {
-        Place { node, by, edges: Edges::new() }
+    fn frame(node: Node<M::State>, by: Vec<usize>) -> Frame<M> {
+        Frame { node, by, edges: Edges::new() }
     }
 
-    fn undecided(&self, mut best: Best, way: &[Place<M>]) -> Verdict {
-        best.look(way, self.calls);
+    fn undecided(&self, mut best: Best, path: &[Frame<M>]) -> Verdict {
+        best.consider(path, self.calls);
         Verdict::Undecided { steps: self.steps, best: best.stuck }
     }
 
-    /// A step of the model, counted.
+    /// Steps the model, and counts the step against the limit.
     pub(crate) fn step(
         &mut self,
         state: &M::State,
@@ -148,22 +148,22 @@ struct Best {
 }
 
 impl Best {
-    /// Looks at a way that leads no further.
-    fn look<M: Model>(&mut self, way: &[Place<M>], calls: &Calls<M>) {
-        let Some(place) = way.last() else { return };
-        let answered = place.node.answered();
+    /// Records a dead-end path if it is the longest so far.
+    fn consider<M: Model>(&mut self, path: &[Frame<M>], calls: &Calls<M>) {
+        let Some(frame) = path.last() else { return };
+        let answered = frame.node.answered();
         if self.answered.is_some_and(|best| best >= answered) {
             return;
         }
         self.answered = Some(answered);
         self.stuck = Stuck {
-            placed: order(way),
-            next: place.node.candidates(calls).map(|(_, call)| call.index).collect(),
-            state: format!("{:?}", place.node.state),
+            placed: order(path),
+            next: frame.node.candidates(calls).map(|(_, call)| call.index).collect(),
+            state: format!("{:?}", frame.node.state),
         };
     }
 }
 
-fn order<M: Model>(way: &[Place<M>]) -> Vec<usize> {
-    way.iter().flat_map(|place| place.by.iter().copied()).collect()
+fn order<M: Model>(path: &[Frame<M>]) -> Vec<usize> {
+    path.iter().flat_map(|frame| frame.by.iter().copied()).collect()
 }

@@ -1,18 +1,18 @@
-//! A node of the search: what is placed, and the state after it.
+//! Nodes of the search graph.
 
 use std::sync::Arc;
 
 use super::calls::{Answered, Calls};
 use crate::model::Model;
 
-/// What is placed, and the state after it.
+/// A set of placed (linearized) operations, and the state after them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Node<S> {
-    /// The answered operations before this one, in the order of invocation, are placed.
+    /// All answered operations before this index, in invocation order, are placed.
     before: usize,
-    /// Those placed after it, in the same order.
+    /// The indexes of later operations that are placed, in ascending order.
     ahead: Vec<usize>,
-    /// How many of each kind of unknown operation are placed.
+    /// The number of placed operations of each unknown kind.
     used: Arc<Vec<usize>>,
     pub(crate) state: S,
 }
@@ -23,18 +23,18 @@ impl<S> Node<S> {
         Self { before: 0, ahead: Vec::new(), used, state }
     }
 
-    /// Whether all answered operations are placed. (The unknown ones need not be.)
+    /// Returns whether all answered operations are placed. The unknown ones need not be.
     pub(crate) fn is_last<M: Model>(&self, calls: &Calls<M>) -> bool {
         self.before >= calls.answered.len()
     }
 
-    /// How many answered operations are placed.
+    /// Returns the number of answered operations that are placed.
     pub(crate) fn answered(&self) -> usize {
         self.before + self.ahead.len()
     }
 
-    /// The answered operations that may come next, with their places: those that were invoked before
-    /// any other that isn't placed had returned.
+    /// Returns the answered operations that may come next, with their indexes: those invoked before any unplaced
+    /// operation returned.
     pub(crate) fn candidates<'a, M: Model>(
         &'a self,
         calls: &'a Calls<M>,
@@ -43,8 +43,8 @@ impl<S> Node<S> {
         self.left(calls).take_while(move |(_, call)| call.invoked <= until)
     }
 
-    /// When the first of the operations that aren't placed returned: what was invoked later has to
-    /// come after it.
+    /// Returns the earliest response time of the unplaced operations. Anything invoked later must come after that
+    /// operation.
     fn until<M: Model>(&self, calls: &Calls<M>) -> u64 {
         let mut until = u64::MAX;
         for (_, call) in self.left(calls) {
@@ -62,15 +62,15 @@ impl<S> Node<S> {
     ) -> impl Iterator<Item = (usize, &'a Answered<M>)> {
         let mut ahead = self.ahead.iter().copied().peekable();
         let left = calls.answered.iter().enumerate().skip(self.before);
-        left.filter(move |(place, _)| ahead.next_if_eq(place).is_none())
+        left.filter(move |(index, _)| ahead.next_if_eq(index).is_none())
     }
 
-    /// How many of a kind of unknown operation are placed.
+    /// Returns the number of placed operations of an unknown kind.
     pub(crate) fn used(&self, kind: usize) -> usize {
         self.used.get(kind).copied().unwrap_or(0)
     }
 
-    /// The unknown operations that may come next, by kind.
+    /// Returns the unknown operations that may come next, by kind.
     pub(crate) fn unknown<M: Model>(&self, calls: &Calls<M>) -> Vec<Unknown> {
         let until = self.until(calls);
         let kinds = calls.kinds.iter().zip(self.used.iter()).enumerate();
@@ -81,8 +81,8 @@ impl<S> Node<S> {
         unknown.filter(|unknown| unknown.left > 0).collect()
     }
 
-    /// The node after these kinds of unknown operations and this answered one.
-    pub(crate) fn after(&self, kinds: &[usize], place: usize, state: S) -> Self {
+    /// Returns the node reached by placing these unknown kinds and then the answered operation at `index`.
+    pub(crate) fn after(&self, kinds: &[usize], index: usize, state: S) -> Self {
         let mut used = self.used.clone();
         if !kinds.is_empty() {
             let used = Arc::make_mut(&mut used);
@@ -93,9 +93,9 @@ impl<S> Node<S> {
             }
         }
         let mut ahead = self.ahead.clone();
-        let at = ahead.partition_point(|other| *other < place);
-        ahead.insert(at, place);
-        let run = ahead.iter().zip(self.before..).take_while(|(place, next)| *place == next);
+        let at = ahead.partition_point(|other| *other < index);
+        ahead.insert(at, index);
+        let run = ahead.iter().zip(self.before..).take_while(|(index, next)| *index == next);
         let run = run.count();
         ahead.drain(..run);
         Self { before: self.before + run, ahead, used, state }
@@ -106,6 +106,6 @@ impl<S> Node<S> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unknown {
     pub(crate) kind: usize,
-    /// How many of it may be.
+    /// The number of them that are available.
     pub(crate) left: usize,
 }

@@ -1,59 +1,59 @@
-//! What no node knows: what was acknowledged, and whether reads see it.
+//! The checker's global view: acknowledged writes, and whether reads see them.
 
 use kvs_rng::layout::Collection;
 use kvs_rng::version::Versions;
 
 use super::setting::KEY;
 
-const LOST: &str = "a read sees all that was acknowledged before it began";
+const LOST: &str = "a read sees every write acknowledged before it began";
 const DELETED: &str = "a deleted key stays deleted";
 
-/// What happened so far, and what of it was wrong.
+/// The acknowledged and garbage-collected writes so far, and the first violation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct History {
-    /// All that was acknowledged.
+    /// All acknowledged writes.
     acknowledged: Versions,
-    /// All that counts as never written.
+    /// All garbage-collected writes, which count as never written.
     collected: Versions,
-    /// Reads were answered.
+    /// Whether any read has completed.
     pub(super) has_read: bool,
-    /// The first property that did not hold.
+    /// The first violated property.
     pub(super) violation: Option<&'static str>,
 }
 
 impl History {
-    /// A write with this outcome is acknowledged.
+    /// Records an acknowledged write.
     pub(super) fn acknowledge(&mut self, versions: Versions) {
         self.acknowledged.join(versions);
     }
 
-    /// This was everywhere, and was collected.
+    /// Records versions that were on every replica and have been garbage collected.
     pub(super) fn forget(&mut self, versions: Versions) {
         self.collected.join(versions);
     }
 
-    /// Whether there is anything that a read could get wrong.
+    /// Returns whether there is anything that a read could get wrong.
     pub(super) fn is_to_be_read(&self) -> bool {
         !self.acknowledged.is_empty() || !self.collected.is_empty()
     }
 
-    /// What a node holds when a collection begins.
+    /// Records a node's versions if `collection` covers them.
     pub(super) fn collect(&mut self, collection: &Collection, held: &Versions) {
         if collection.covers(KEY, held) {
             self.forget(held.clone());
         }
     }
 
-    /// What a read has to see that begins now.
+    /// Returns what a read that starts now must see.
     pub(super) fn before(&self) -> Before {
         let Self { acknowledged, collected, .. } = self.clone();
         Before { acknowledged, collected }
     }
 
-    /// A read is answered with `found`.
+    /// Checks a read that returned `found`.
     pub(super) fn read(&mut self, before: Before, found: &Versions) {
         self.has_read = true;
-        // Whatever was collected is as good as there.
+        // Garbage-collected writes count as seen.
         let mut all = found.clone();
         all.join(self.collected.clone());
         let has_all = all.descends(&before.acknowledged);
@@ -69,7 +69,7 @@ impl History {
     }
 }
 
-/// What a read has to see, and what must not come back.
+/// The writes that a read must see, and those that must not reappear.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Before {
     acknowledged: Versions,

@@ -1,21 +1,21 @@
-//! One record, while its bucket moves from some replicas to others, and what was deleted is collected.
+//! A model of one record during the rebalancing of its bucket and the garbage collection of its tombstones.
 //!
-//! Four nodes, three of which hold the bucket. One coordinator writes, at the replica that mints; another one reads, and
-//! may know any layout that there ever was. Whatever decides is the product's own code:
+//! There are four nodes, three of which hold the bucket. Writes are coordinated by the replica that assigns their
+//! version. A separate coordinator reads, and may use any past layout. All decisions are made by production code:
 //!
-//! | what is decided | by |
+//! | decision | code |
 //! |---|---|
-//! | who has to have a write, and to answer a read | [`Layout::needed_to_write`], [`Layout::needed_to_read`] |
+//! | the write and read quorums | [`Layout::needed_to_write`], [`Layout::needed_to_read`] |
 //! | whether a replica serves a request | [`Agreement::of`] |
-//! | when a new replica has read enough | [`Layout::needed_to_receive`], [`Layout::is_copied`] |
+//! | when a new replica has streamed enough | [`Layout::needed_to_receive`], [`Layout::is_copied`] |
 //! | when a stage ends, and what comes next | [`Layout::next_steps`], [`Layout::apply_in_stages`] |
-//! | what a node forgets that gets a bucket back | [`Layout::brings`] |
-//! | whether a node can be given up | [`Layout::is_lost_with`] |
-//! | what is collected | [`Layout::collectable`], [`Collection::covers`](kvs_rng::layout::Collection::covers) |
-//! | which write replaces which | [`Versions`](kvs_rng::version::Versions) |
+//! | whether a node that regains a bucket discards its old data | [`Layout::brings`] |
+//! | whether a node can be removed without data loss | [`Layout::is_lost_with`] |
+//! | what is garbage collected | [`Layout::collectable`], [`Collection::covers`](kvs_rng::layout::Collection::covers) |
+//! | which write supersedes which | [`Versions`](kvs_rng::version::Versions) |
 //!
-//! What the model has in place of the product is the order of things: what a [step](Step) does at once, and what may happen
-//! in between. Writes are on disk at once, and a log never keeps a bucket waiting.
+//! The model supplies only the ordering: what a [step](Step) does atomically, and what may happen between steps. Writes
+//! are durable immediately, and a bucket never waits for its entity log.
 //!
 //! [`Layout::needed_to_write`]: kvs_rng::layout::Layout::needed_to_write
 //! [`Layout::needed_to_read`]: kvs_rng::layout::Layout::needed_to_read
@@ -28,17 +28,17 @@
 //! [`Layout::collectable`]: kvs_rng::layout::Layout::collectable
 //! [`Agreement::of`]: kvs_rng::replica::Agreement::of
 
-mod collecting;
+mod gc;
 mod history;
 mod known;
-mod moving;
 mod node;
-mod reading;
+mod read;
+mod rebalance;
 mod rules;
 mod scenarios;
 mod setting;
 mod world;
-mod writing;
+mod write;
 
 pub use rules::Rules;
 pub use scenarios::RECORDS;

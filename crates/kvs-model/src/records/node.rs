@@ -1,4 +1,4 @@
-//! One node: what it holds of the record, and what it knows.
+//! One node: its versions of the record and its view of the layout.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,77 +7,77 @@ use kvs_rng::layout::{Arrivals, Stage};
 use kvs_rng::version::{Dot, Sibling, Timestamp, Versions};
 
 use super::Rules;
-use super::known::Known;
+use super::known::KnownLayout;
 use super::setting::KEY;
 
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Node {
     pub(super) id: NodeId,
-    /// The layout that it goes by.
-    pub(super) layout: Known,
-    /// The one that it goes by after a crash.
-    on_disk: Known,
-    /// What is on its disk of the record.
+    /// The layout in use.
+    pub(super) layout: KnownLayout,
+    /// The persisted layout, which is used after a crash.
+    on_disk: KnownLayout,
+    /// The record's stored versions.
     row: Versions,
-    /// How many writes it has minted.
-    pub(super) minted: u64,
-    /// It has yet to read what the old replicas hold.
+    /// The number of writes that this node has assigned a version to.
+    pub(super) write_count: u64,
+    /// Whether the node must still stream the bucket from the old replicas.
     is_joining: bool,
-    /// The replicas that it has read for that, and whether they had lost nothing.
+    /// The replicas streamed from so far, each with whether its data was complete.
     read: BTreeMap<NodeId, bool>,
-    /// Since when the bucket was as it was when these were enough.
+    /// The bucket's layout version at the time that streaming completed.
     received: Option<u64>,
 }
 
 impl Node {
-    pub(super) fn new(id: NodeId, layout: Known) -> Self {
+    pub(super) fn new(id: NodeId, layout: KnownLayout) -> Self {
         Self {
             id,
             on_disk: layout.clone(),
             layout,
             row: Versions::default(),
-            minted: 0,
+            write_count: 0,
             is_joining: false,
             read: BTreeMap::new(),
             received: None,
         }
     }
 
-    /// Whether its answers count, as far as it knows.
+    /// Returns whether the node is a replica according to its own layout.
     pub(super) fn is_replica(&self) -> bool {
         self.layout.replicas(KEY).contains(&self.id)
     }
 
-    /// Whether it has all that it ever acknowledged.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Returns whether the node has every write that it ever acknowledged.
+    pub(super) fn is_complete(&self) -> bool {
         self.is_replica() && !self.is_joining
     }
 
-    /// What it holds of the record.
-    pub(super) fn held(&self) -> Versions {
+    /// Returns the record's versions, or none if they are garbage collected.
+    pub(super) fn versions(&self) -> Versions {
         let is_collected = self.layout.collection().is_some_and(|it| it.covers(KEY, &self.row));
         if is_collected { Versions::default() } else { self.row.clone() }
     }
 
-    /// Holds this and nothing else.
-    pub(super) fn hold(&mut self, versions: Versions) {
+    /// Replaces the stored versions.
+    pub(super) fn set_versions(&mut self, versions: Versions) {
         self.row = versions;
     }
 
-    /// Joins what came from elsewhere.
+    /// Merges versions from another node.
     pub(super) fn store(&mut self, versions: Versions) {
-        let mut held = self.held();
+        let mut held = self.versions();
         held.join(versions);
         self.row = held;
     }
 
-    /// Mints a write on top of what it holds.
-    pub(super) fn mint(&mut self, deletes: bool) -> Versions {
-        let mut held = self.held();
-        self.minted += 1;
+    /// Assigns a version to a new write that supersedes the stored ones.
+    pub(super) fn assign_version(&mut self, deletes: bool) -> Versions {
+        let mut held = self.versions();
+        self.write_count += 1;
         let value = (!deletes).then(Vec::new);
-        let dot = Dot::new(self.id, self.minted);
+        let dot = Dot::new(self.id, self.write_count);
         let write = Sibling { dot, timestamp: Timestamp::default(), expires_at_ms: None, value };
         if held.write(write, None).is_ok() {
             self.row = held.clone();
@@ -85,8 +85,8 @@ impl Node {
         held
     }
 
-    /// Goes by a newer layout from here on.
-    pub(super) fn enter(&mut self, rules: &Rules, next: &Known) {
+    /// Switches to a newer layout.
+    pub(super) fn enter(&mut self, rules: &Rules, next: &KnownLayout) {
         if rules.empty_joiners && next.brings(KEY, self.id, self.on_disk.version()) {
             self.row = Versions::default();
         }
@@ -99,10 +99,10 @@ impl Node {
         if rules.entered_on_disk {
             self.on_disk = next.clone();
         }
-        self.look_whether_received();
+        self.check_streamed();
     }
 
-    /// Whether it has yet to read old replicas for the present stage.
+    /// Returns whether the node must still stream from old replicas in the current stage.
     pub(super) fn is_receiving(&self, rules: &Rules) -> bool {
         self.layout.receivers(KEY).contains(&self.id) && !self.has_received(rules)
     }
@@ -114,17 +114,17 @@ impl Node {
         }
     }
 
-    /// Takes over what an old replica holds.
+    /// Streams an old replica's versions.
     pub(super) fn receive(&mut self, from: &Self) {
-        self.store(from.held());
-        self.read.insert(from.id, from.is_whole());
-        self.look_whether_received();
+        self.store(from.versions());
+        self.read.insert(from.id, from.is_complete());
+        self.check_streamed();
     }
 
-    fn look_whether_received(&mut self) {
-        let whole = self.read.values().filter(|is_whole| **is_whole).count();
-        let read = (whole, self.read.len() - whole);
-        let needed = self.layout.needed_to_receive(KEY, self.id, self.is_whole());
+    fn check_streamed(&mut self) {
+        let complete = self.read.values().filter(|is_complete| **is_complete).count();
+        let read = (complete, self.read.len() - complete);
+        let needed = self.layout.needed_to_receive(KEY, self.id, self.is_complete());
         if self.layout.receivers(KEY).contains(&self.id)
             && self.layout.is_copied(KEY, self.id, needed, read)
         {
@@ -134,20 +134,20 @@ impl Node {
         }
     }
 
-    /// What it says to the leader of the layout.
-    pub(super) fn arrivals(&self, rules: &Rules) -> Arrivals {
+    /// Returns the migration progress that the node reports to the layout leader.
+    pub(super) fn progress(&self, rules: &Rules) -> Arrivals {
         let bucket = BTreeSet::from([KEY]);
         let read = if self.has_received(rules) { bucket.clone() } else { BTreeSet::new() };
-        // Its log is where it has to be.
+        // The entity log is assumed to be ready.
         Arrivals { layout: self.layout.version(), read, owned: bucket, unused: BTreeSet::new() }
     }
 
-    /// Crashes, and starts again with what is on its disk.
+    /// Crashes and restarts from the persisted state.
     pub(super) fn crash(&mut self) {
         self.layout = self.on_disk.clone();
         self.is_joining = self.layout.has_to_read(KEY, self.id, None);
         self.read.clear();
         self.received = None;
-        self.look_whether_received();
+        self.check_streamed();
     }
 }

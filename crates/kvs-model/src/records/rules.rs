@@ -1,33 +1,34 @@
-//! The rules that make the protocol safe, each with a switch.
+//! The protocol's safety rules, each of which can be disabled.
 
 use kvs_rng::identity::NodeId;
 use kvs_rng::layout::Layout;
 
 use super::setting::KEY;
 
-/// Which rules hold. In the product all of them do.
+/// The enabled rules. Production code follows all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// While a bucket is joint, reads and writes need a quorum of its old replicas and one of its new ones.
+    /// In the joint stage, reads and writes need a quorum of both the old and the new replicas.
     pub both_lists: bool,
-    /// A new replica reads the old ones once more when the bucket is joint.
+    /// A new replica streams from the old ones once more in the joint stage.
     pub last_reading: bool,
-    /// Replicas that have a write are counted together only if they took it under one version.
+    /// A write's acknowledgements count towards one quorum only if they were given under the same layout version.
     pub one_count: bool,
-    /// A node goes by a layout when that is on its disk.
+    /// A node persists a layout before it uses it.
     pub entered_on_disk: bool,
-    /// A replica looks at the version of a request, and does what it asks for, without a new layout in between.
+    /// A replica checks a request's layout version and applies the request atomically, with no layout change in
+    /// between.
     pub fence: bool,
-    /// For a collection all nodes first mark how much they have written, and then compare what they hold.
+    /// A GC round first records every node's watermark, and then runs anti-entropy.
     pub marks_first: bool,
-    /// What was read before a collection is stored nowhere after it.
+    /// A repair with data that was read before a GC round is rejected after it.
     pub fresh_repairs: bool,
-    /// A new replica begins with nothing, also if it had the bucket once.
+    /// A new replica starts empty, even if it held the bucket before.
     pub empty_joiners: bool,
 }
 
 impl Rules {
-    /// All of them.
+    /// All rules enabled.
     pub const ALL: Self = Self {
         both_lists: true,
         last_reading: true,
@@ -39,7 +40,7 @@ impl Rules {
         empty_joiners: true,
     };
 
-    /// Whether those for whom `has` is true are enough for a write.
+    /// Returns whether the nodes that satisfy `has` form a write quorum.
     pub(super) fn are_written(&self, layout: &Layout, has: impl Fn(NodeId) -> bool) -> bool {
         match self.both_lists {
             true => layout.needed_to_write(KEY).are_met(has),
@@ -47,7 +48,7 @@ impl Rules {
         }
     }
 
-    /// Whether those for whom `has` is true are enough for a read.
+    /// Returns whether the nodes that satisfy `has` form a read quorum.
     pub(super) fn are_read(&self, layout: &Layout, has: impl Fn(NodeId) -> bool) -> bool {
         match self.both_lists {
             true => layout.needed_to_read(KEY).are_met(has),
@@ -55,7 +56,7 @@ impl Rules {
         }
     }
 
-    /// Since when the bucket is as it is, for those who want to have something stored.
+    /// Returns the layout version that fences writes and repairs to the bucket.
     pub(super) fn since(&self, layout: &Layout) -> u64 {
         if self.fresh_repairs { layout.records_since(KEY) } else { layout.since(KEY) }
     }

@@ -1,4 +1,4 @@
-//! What is explored of records.
+//! Scenarios and rules for records.
 
 use kvs_rng::layout::{Change, Quorum};
 use kvs_rng::log::core::world::node;
@@ -7,7 +7,7 @@ use super::setting::member;
 use super::{Setting, Write};
 use crate::protocol::{Protocol, Rule, Scenario};
 
-/// The protocol of a record.
+/// The record replication protocol.
 pub const RECORDS: Protocol<Setting> = Protocol { scenarios: &SCENARIOS, rules: &RULES };
 
 /// Node 4 gets the bucket, and node 1 leaves it.
@@ -15,12 +15,12 @@ fn leave() -> Setting {
     Setting { reads: 1, ..Setting::new(vec![Change::Leave(node(1))]) }
 }
 
-fn put(minter: u8) -> Write {
-    Write { minter: Some(node(minter)), deletes: false }
+fn put(replica: u8) -> Write {
+    Write { minter: Some(node(replica)), deletes: false }
 }
 
-fn delete(minter: u8) -> Write {
-    Write { minter: Some(node(minter)), deletes: true }
+fn delete(replica: u8) -> Write {
+    Write { minter: Some(node(replica)), deletes: true }
 }
 
 const SCENARIOS: [Scenario<Setting>; 13] = [
@@ -36,12 +36,12 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
     Scenario {
         name: "old-replica-crashes",
-        about: "the same, and a replica crashes that the new one has read",
+        about: "as `leaver-writes`, and a replica crashes after the new one has streamed from it",
         setting: || Setting { writes: vec![put(1)], crashes: 1, faulty: Some(node(2)), ..leave() },
     },
     Scenario {
         name: "delete",
-        about: "a delete, while deleted records are collected",
+        about: "a delete during tombstone GC",
         setting: || Setting {
             held: [1, 2, 3].map(node).to_vec(),
             writes: vec![delete(1)],
@@ -52,7 +52,7 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
     Scenario {
         name: "late-repair",
-        about: "a read finds a replica that lacks the record, which is deleted and collected meanwhile",
+        about: "a read finds a replica that lacks the record, which is concurrently deleted and garbage collected",
         setting: || Setting {
             held: [1, 2].map(node).to_vec(),
             writes: vec![delete(1)],
@@ -64,12 +64,12 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
     Scenario {
         name: "old-replica-returns",
-        about: "a node gets a bucket that it had once, with a record that was deleted and collected since",
+        about: "a node regains a bucket and still has a record that was deleted and garbage collected",
         setting: || Setting { left_behind: Some(node(4)), ..leave() },
     },
     Scenario {
         name: "lost-nodes",
-        about: "two of three nodes are gone for good, one after the other, as far as the last one has everything",
+        about: "two of three nodes are removed in turn, provided that no data is lost",
         setting: || {
             let remove = |number| Change::Remove { node: node(number), accepts_loss: false };
             let alone = Change::SetQuorum(Quorum::default());
@@ -83,7 +83,7 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
     Scenario {
         name: "any-move",
-        about: "a write and a crash anywhere, while a bucket moves, and once goes back",
+        about: "a write and a crash anywhere, during a rebalance that rolls back once",
         setting: || Setting { writes: vec![ANY], crashes: 1, silences: 1, ..leave() },
     },
     Scenario {
@@ -97,7 +97,7 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
     Scenario {
         name: "any-cancel",
-        about: "a write anywhere, while a node is to leave, stays after all, and another one leaves",
+        about: "a write anywhere, while one node's leave is cancelled and another node leaves",
         setting: || Setting {
             writes: vec![ANY],
             reads: 1,
@@ -106,7 +106,7 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
     Scenario {
         name: "any-loss",
-        about: "a write anywhere, while a node leaves, and another one is gone for good",
+        about: "a write anywhere, while a node leaves, and another one is removed",
         setting: || {
             let gone = Change::Remove { node: node(2), accepts_loss: false };
             Setting {
@@ -127,7 +127,7 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
     Scenario {
         name: "any-delete",
-        about: "a delete and a write anywhere, a collection, and repairs, before and while a bucket moves",
+        about: "a delete and a write anywhere, GC and read repair, before and during a rebalance",
         setting: || Setting {
             held: [1, 2].map(node).to_vec(),
             writes: vec![Write { deletes: true, ..ANY }, ANY],
@@ -139,7 +139,7 @@ const SCENARIOS: [Scenario<Setting>; 13] = [
     },
 ];
 
-/// By whichever replica.
+/// A write coordinated by any replica.
 const ANY: Write = Write { minter: None, deletes: false };
 
 /// All rules. See [`Rules`](super::Rules).

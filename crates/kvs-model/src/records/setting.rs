@@ -1,4 +1,4 @@
-//! What stays the same while a world goes on.
+//! The fixed parameters of a scenario.
 
 use kvs_rng::hash::{Bucket, Hashing};
 use kvs_rng::identity::{ClusterId, NodeId};
@@ -7,49 +7,49 @@ use kvs_rng::log::core::world::node;
 
 use super::Rules;
 
-/// The bucket of the record.
+/// The record's bucket.
 pub(super) const KEY: Bucket = Bucket(0);
 
-/// A write, by the replica that mints it.
+/// A client write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// The replica; any, if there is none.
+    /// The replica that coordinates the write and assigns its version, or `None` for any.
     pub minter: Option<NodeId>,
-    /// Whether it deletes the record.
+    /// Whether the write is a delete.
     pub deletes: bool,
 }
 
-/// What may happen, and how often.
+/// The events that may occur, and how often.
 #[derive(Clone, Debug)]
 pub struct Setting {
-    /// The rules that hold.
+    /// The enabled rules.
     pub rules: Rules,
-    /// How many members the ring has: three of them hold the bucket.
+    /// The number of ring members, three of which hold the bucket.
     pub members: u8,
-    /// How the ring changes, in this order.
+    /// The ring changes, in order.
     pub changes: Vec<Change>,
-    /// Who holds the record when all begins: it was acknowledged then.
+    /// The nodes that initially hold the record, which counts as acknowledged.
     pub held: Vec<NodeId>,
-    /// Who holds another state of it when all begins, which was deleted, and collected: a node that has left the bucket.
+    /// A former replica that initially holds a stale version, which has since been deleted and garbage collected.
     pub left_behind: Option<NodeId>,
-    /// What is written, in this order.
+    /// The writes, in order.
     pub writes: Vec<Write>,
-    /// How often the record is read.
+    /// The number of reads.
     pub reads: u8,
-    /// Whether a read mends replicas that turn out to hold less.
+    /// Whether reads repair stale replicas.
     pub repairs: bool,
-    /// How often deleted records are collected.
+    /// The number of tombstone GC rounds.
     pub collections: u8,
-    /// How often joint buckets go back, for a new replica is silent.
+    /// The number of times that a joint bucket rolls back because a new replica is unresponsive.
     pub silences: u8,
-    /// How often nodes crash.
+    /// The number of crashes.
     pub crashes: u8,
-    /// The only node that crashes; any of them, if there is none.
+    /// The only node that may crash, or `None` for any.
     pub faulty: Option<NodeId>,
 }
 
 impl Setting {
-    /// Nothing happens but these changes of the ring, under all rules.
+    /// Creates a setting with only these ring changes, and all rules enabled.
     pub fn new(changes: Vec<Change>) -> Self {
         Self {
             rules: Rules::ALL,
@@ -68,7 +68,7 @@ impl Setting {
     }
 }
 
-/// A member that gets the bucket only if no others are left.
+/// Returns a member. Those after the third have so little weight that they get the bucket only as a last resort.
 pub(super) fn member(number: u8) -> Member {
     let name = format!("node-{number}");
     let weight = if number <= 3 { 1000 } else { 1 };
@@ -76,7 +76,7 @@ pub(super) fn member(number: u8) -> Member {
     Member { weight, ..Member::new(node(number), name, address) }
 }
 
-/// The ring as it begins: nodes 1, 2 and 3 hold the bucket, and node 4, if there is one, holds nothing.
+/// Returns the initial layout: nodes 1, 2 and 3 hold the bucket, and node 4, if present, holds nothing.
 pub(super) fn ring(members: u8) -> Result<Layout, LayoutError> {
     let cluster = ClusterId::from_bytes([1; 16]);
     let hashing = Hashing::new(8, 1).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! All that there is at one moment, and what may happen next.
+//! The model's state and its transitions.
 
 use std::collections::BTreeMap;
 
@@ -8,37 +8,37 @@ use kvs_rng::log::core::world::node;
 use kvs_rng::replica::Agreement;
 
 use super::Setting;
-use super::collecting::Collecting;
+use super::gc::GcRound;
 use super::history::History;
-use super::known::Known;
+use super::known::KnownLayout;
 use super::node::Node;
-use super::reading::{Reading, Repair};
+use super::read::{PendingRead, Repair};
 use super::setting::ring;
-use super::writing::Writing;
+use super::write::PendingWrite;
 use crate::explore;
 
-/// All that there is at one moment.
+/// The complete state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct World {
-    /// All layouts that were agreed, the newest last.
-    pub(super) layouts: Vec<Known>,
-    /// By id.
+    /// All committed layouts, the newest last.
+    pub(super) layouts: Vec<KnownLayout>,
+    /// The nodes by id.
     pub(super) nodes: BTreeMap<NodeId, Node>,
-    /// Writes that not all replicas have.
-    pub(super) writes: Vec<Writing>,
-    /// How many writes were minted.
+    /// Writes that have not reached all replicas.
+    pub(super) writes: Vec<PendingWrite>,
+    /// The number of writes started.
     pub(super) written: usize,
-    pub(super) reading: Option<Reading>,
+    pub(super) reading: Option<PendingRead>,
     pub(super) repairs: Vec<Repair>,
-    pub(super) collecting: Option<Collecting>,
-    pub(super) left: Left,
+    pub(super) gc: Option<GcRound>,
+    pub(super) left: Budget,
     pub(super) history: History,
 }
 
-/// How often things may still happen.
+/// The remaining budget of each kind of event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Left {
-    /// How many changes of the ring have begun.
+pub(super) struct Budget {
+    /// The number of ring changes started.
     pub(super) changed: usize,
     pub(super) reads: u8,
     pub(super) collections: u8,
@@ -46,39 +46,39 @@ pub(super) struct Left {
     pub(super) crashes: u8,
 }
 
-/// Something that may happen next.
+/// A state transition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
-    /// The next change of the ring begins.
+    /// The next ring change starts.
     Change,
-    /// The bucket goes on to its next stage, or back if a new replica is silent.
+    /// The bucket advances to its next stage, or rolls back if a new replica is unresponsive.
     Move(Stage),
-    /// The node goes by the newest layout from here on.
+    /// The node switches to the newest layout.
     Enter(NodeId),
-    /// The first node, which is to hold the bucket, takes over what the second one holds.
+    /// The first node, a new replica, streams the record from the second.
     Receive(NodeId, NodeId),
-    /// The node mints the next write.
+    /// The node coordinates the next write.
     Write(NodeId),
-    /// The node finds that it may store a write that is under way.
+    /// The node checks the layout version of a pending write.
     Agree(usize, NodeId),
-    /// The node stores a write that is under way.
+    /// The node stores a pending write.
     Store(usize, NodeId),
-    /// Who has minted a write hears that the bucket has changed, and begins anew.
+    /// A write's coordinator learns that the layout has changed, and restarts the write.
     Renew(usize),
-    /// A read begins at a coordinator that knows that layout, and the node answers.
+    /// A read starts at a coordinator with that layout version, and the node replies.
     Read(usize, NodeId),
-    /// The node answers the read.
+    /// The node replies to the read.
     Answer(NodeId),
-    /// What a read has found comes to the node.
+    /// A read repair reaches the node.
     Repair(usize, NodeId),
-    /// A node is asked something for a collection; after the last answer that begins.
+    /// A node answers the next request of a GC round, which commits after the last one.
     Collect,
-    /// The node crashes, and is started again.
+    /// The node crashes and restarts.
     Crash(NodeId),
 }
 
 impl World {
-    /// What `to` does with a request of somebody who knows the bucket as it has been `since`.
+    /// Returns how `to` treats a request whose sender knows the bucket's layout version as `since`.
     pub(super) fn agreement(&self, setting: &Setting, to: NodeId, since: u64) -> Agreement {
         let mine = self.nodes.get(&to).map_or(0, |node| setting.rules.since(&node.layout));
         Agreement::of(mine, since)
@@ -90,21 +90,22 @@ impl explore::Setting for Setting {
     type Step = Step;
 
     fn begin(&self) -> World {
-        let layouts: Vec<Known> = ring(self.members).map(Known::from).into_iter().collect();
+        let layouts: Vec<KnownLayout> =
+            ring(self.members).map(KnownLayout::from).into_iter().collect();
         let mut nodes = BTreeMap::new();
         for (id, layout) in (1..=self.members).map(node).zip(layouts.iter().cycle()) {
             nodes.insert(id, Node::new(id, layout.clone()));
         }
         let mut history = History::default();
         if let Some(node) = self.left_behind.and_then(|id| nodes.get_mut(&id)) {
-            let written = node.mint(false);
-            history.forget(node.mint(true));
-            node.hold(written);
+            let written = node.assign_version(false);
+            history.forget(node.assign_version(true));
+            node.set_versions(written);
         }
         let first = self.held.first().and_then(|id| nodes.get_mut(id));
-        if let Some(written) = first.map(|node| node.mint(false)) {
+        if let Some(written) = first.map(|node| node.assign_version(false)) {
             for node in nodes.values_mut().filter(|node| self.held.contains(&node.id)) {
-                node.hold(written.clone());
+                node.set_versions(written.clone());
             }
             history.acknowledge(written);
         }
@@ -115,8 +116,8 @@ impl explore::Setting for Setting {
             written: 0,
             reading: None,
             repairs: Vec::new(),
-            collecting: None,
-            left: Left {
+            gc: None,
+            left: Budget {
                 changed: 0,
                 reads: self.reads,
                 collections: self.collections,
@@ -129,14 +130,14 @@ impl explore::Setting for Setting {
 
     fn steps(&self, world: &World, steps: &mut Vec<Step>) {
         if world.left.reads == 0 && world.reading.is_none() {
-            // Nobody will notice anything any more.
+            // No read is left to observe a violation.
             return;
         }
-        world.moving_steps(self, steps);
+        world.rebalance_steps(self, steps);
         world.node_steps(self, steps);
         world.writing_steps(self, steps);
         world.reading_steps(self, steps);
-        world.collecting_steps(steps);
+        world.gc_steps(steps);
     }
 
     fn take(&self, world: &mut World, step: Step) {

@@ -71,7 +71,7 @@ fn names_that_are_empty_or_too_long() {
     store.run(["sorted", "insert", "long", &long[..1_000]]).done();
     store.run(["leaderboard", "set", "long-board", &long[..1_000], "1"]).done();
     store.run(["file", "put", "d", &long, "/dev/null"]).failed(1, "512");
-    store.run(["file", "put", "d", "", "/dev/null"]).failed(1, "not a name for a file");
+    store.run(["file", "put", "d", "", "/dev/null"]).failed(1, "invalid file name");
     store.play(UNCHANGED);
     store.run(["put", &long[1..], "longest"]).done();
 }
@@ -152,16 +152,18 @@ fn unusable_data_directories() {
     std::fs::write(store.path("other/thesis.txt"), "mine").unwrap();
     store
         .run(["put", "k", "v", "--data-dir", "other"])
-        .failed(1, "kvs: data folder other: it holds");
+        .failed(1, "kvs: data directory other: contains");
     for command in [&["put", "k", "v"][..], &["get", "k"]] {
         let refused = store.run(command.iter().chain(&["--data-dir", "file"]));
-        refused.failed(1, "kvs: data folder file: it is a file, not a folder");
+        refused.failed(1, "kvs: data directory file: is a file, not a directory");
     }
     std::os::unix::fs::symlink("nowhere", store.path("link")).unwrap();
     store
         .run(["put", "k", "v", "--data-dir", "link"])
-        .failed(1, "kvs: data folder link: it is a link to something that isn't there");
-    store.run(["put", "k", "v", "--data-dir", "file/in"]).failed(1, "kvs: data folder file/in: ");
+        .failed(1, "kvs: data directory link: is a dangling symbolic link");
+    store
+        .run(["put", "k", "v", "--data-dir", "file/in"])
+        .failed(1, "kvs: data directory file/in: ");
     store.run(["get", "k", "--data-dir", "file/in"]).failed(1, "kvs: ");
     assert_eq!(std::fs::read(store.path("other/thesis.txt")).unwrap(), b"mine");
     assert_eq!(std::fs::read_dir(store.path("other")).unwrap().count(), 1);
@@ -169,7 +171,7 @@ fn unusable_data_directories() {
     // Not even root can create a directory there.
     store
         .run(["put", "k", "v", "--data-dir", "/proc/kvs"])
-        .failed(1, "kvs: data folder /proc/kvs: ");
+        .failed(1, "kvs: data directory /proc/kvs: ");
     let json = store.run(["put", "k", "v", "--data-dir", "/proc/kvs", "--json"]);
     json.failed(1, r#""retryable":false,"applied":"no"}"#);
 }
@@ -180,7 +182,7 @@ fn a_directory_of_another_backend() {
     let [own, others @ ..] = &*backends() else { panic!("there is no backend") };
     store.run(["get", "k", "--backend", own]).done();
     for backend in others {
-        let error = format!("kvs: data folder data: it holds a {own} store, not a {backend} one");
+        let error = format!("kvs: data directory data: holds a {own} store, not a {backend} one");
         store.run(["get", "k", "--backend", backend]).failed(1, &error);
     }
     store.play(UNCHANGED);
@@ -196,7 +198,7 @@ fn a_store_that_is_open_elsewhere() {
     let mut out = child.stdout.take().unwrap();
     out.read_exact(&mut [0]).unwrap();
     let whose =
-        format!("kvs: data folder data: it is open elsewhere, in process {} (kvs)", child.id());
+        format!("kvs: data directory data: is already in use by process {} (kvs)", child.id());
     store.run(["get", "k"]).failed(1, &whose);
     drop(out);
     ended(child).done();

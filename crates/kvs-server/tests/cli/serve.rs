@@ -129,7 +129,7 @@ fn a_node_that_cannot_start_says_why() {
     let failed = store.run(other.into_iter().chain(["--resp-addr", taken]));
     assert!(failed.code == 1 && failed.err.contains("cannot listen on"), "{failed:?}");
     let failed = store.run(["serve", "--http-addr", any]);
-    assert!(failed.code == 1 && failed.err.contains("data folder"), "{failed:?}");
+    assert!(failed.code == 1 && failed.err.contains("data directory"), "{failed:?}");
     let join = ["serve", "--data-dir", "joining", "--rpc-addr", any, "--http-addr", any];
     for (port, whose) in [(&node.http, "HTTP"), (&node.resp, "Redis clients")] {
         let failed = store.run(join.iter().chain(&["--join", port.as_str()]));

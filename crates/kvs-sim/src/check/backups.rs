@@ -1,4 +1,4 @@
-//! Nothing is written while the ring is saved, and what is loaded is what was saved.
+//! Nothing is written during a backup, and a restore yields what was saved.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use crate::backup::Backup;
 use crate::entities::{Answer, Call};
 use crate::history::{Action, Event, Operation, Outcome};
 
-/// That all was saved that had been written before is for the other checks: a save reads as any client does.
+/// The other checks verify that a backup includes all earlier writes, because it reads like any client.
 pub(super) fn check(
     backups: &[Backup],
     operations: &[Operation],
@@ -23,13 +23,11 @@ pub(super) fn check(
         let commands = calls.iter().filter(|call| has_written(call, still));
         let written = writes.map(ToString::to_string).chain(commands.map(ToString::to_string));
         violations.extend(
-            written.map(|what| {
-                Violation::new("nothing is written while the ring is saved", None, what)
-            }),
+            written.map(|what| Violation::new("nothing is written during a backup", None, what)),
         );
         for copy in copies.iter().filter(|copy| copy.found.as_ref() != Some(&copy.saved)) {
             let what = format!("{copy:?}");
-            violations.push(Violation::new("what is loaded is what was saved", None, what));
+            violations.push(Violation::new("a restore matches its backup", None, what));
         }
     }
     violations
@@ -43,10 +41,10 @@ fn is_within(start: Event, end: Option<Event>, still: &Range<Event>) -> bool {
     start >= still.start && end.is_some_and(|end| end < still.end)
 }
 
-/// Whether a command was first sent, and has changed something, within `still`.
+/// Returns whether a command started and made a change within `still`.
 fn has_written(call: &Call, still: &Range<Event>) -> bool {
     let (Told::Ok(answer), end) = call.outcome() else { return false };
-    let is_in_vain = matches!(answer, Answer::Register(register::Answer::Done(false)));
+    let is_no_op = matches!(answer, Answer::Register(register::Answer::Done(false)));
     let begun = call.tries.first().is_some_and(|first| is_within(first.start, end, still));
-    begun && call.command.is_change() && !is_in_vain
+    begun && call.command.is_change() && !is_no_op
 }

@@ -1,12 +1,11 @@
-//! A batch is there whole or not at all, once the faults have ended.
+//! After the faults have ended, each batch is visible completely or not at all.
 
 use super::{Order, Violation};
 use crate::history::{Action, Operation, Outcome};
 
-const CHECK: &str = "batches are whole";
+const CHECK: &str = "batches are atomic";
 
-/// Also of batches of unknown outcome: if one row of it is read, then so is each other one, or
-/// something newer.
+/// Includes batches with an unknown outcome: if one row is read, so is every other row or a newer value.
 pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
     let last: Vec<_> = operations.iter().filter(|read| read.round.is_some()).collect();
     let mut violations = Vec::new();
@@ -23,15 +22,15 @@ pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
         };
         let Some(shown) = last.iter().find(shows) else { continue };
         for (key, id) in writes {
-            let mints = match id {
+            let versions = match id {
                 Some(_) => order.written(key, *id, batch),
-                // A delete has no name to find it by.
+                // A delete has no id to identify it by.
                 None => continue,
             };
             let half = last.iter().filter(|read| read.start >= shown.start).find(|read| {
                 let Outcome::Found(found) = &read.outcome else { return false };
                 let Some(found) = found.get(key) else { return false };
-                found != id && (mints.is_empty() || !order.allows(key, *found, &mints, read))
+                found != id && (versions.is_empty() || !order.allows(key, *found, &versions, read))
             });
             if let Some(half) = half {
                 let what = format!(

@@ -1,4 +1,4 @@
-//! In the end all replicas of a key hold the same.
+//! All replicas of a key eventually hold the same versions.
 
 use super::Violation;
 use crate::replicas::Replicas;

@@ -1,4 +1,4 @@
-//! What was deleted stays deleted, until it is written anew.
+//! A deleted key stays deleted until it is written again.
 
 use super::acknowledged::lost;
 use super::{Order, Violation};

@@ -1,4 +1,4 @@
-//! Entities: their histories are linearizable, their feeds whole, their commands applied once.
+//! Entity histories are linearizable, feeds are complete, and commands are applied once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use kvs_core::Key;
 use super::Violation;
 use crate::entities::{Answer, Call, Command, ENTITIES, Kind};
 
-/// A search that needs more has to be told: the histories are not as they are meant.
+/// A search that exceeds these limits fails the run, because the histories should be easy to decide.
 const LIMITS: Limits = Limits { steps_max: 5_000_000, nodes_max: 300_000 };
 
 pub(super) fn check(calls: &[Call], nodes: usize) -> Vec<Violation> {
@@ -18,7 +18,7 @@ pub(super) fn check(calls: &[Call], nodes: usize) -> Vec<Violation> {
     violations.extend(applied_once(calls));
     for (feed, _) in ENTITIES.iter().filter(|(_, kind)| *kind == Kind::Feed) {
         let calls: Vec<_> = calls.iter().filter(|call| call.entity == *feed).collect();
-        violations.extend(whole(feed, &calls, nodes));
+        violations.extend(complete(feed, &calls, nodes));
     }
     violations
 }
@@ -27,7 +27,7 @@ fn violation(check: &'static str, entity: &str, what: String) -> Violation {
     Violation::new(check, Some(&Key::from(entity)), what)
 }
 
-/// Each entity's calls have an order that explains all their answers.
+/// Checks that each entity's calls have an order that explains all their responses.
 fn linearizable(calls: &[Call]) -> Vec<Violation> {
     const CHECK: &str = "entities are linearizable";
     let mut violations = Vec::new();
@@ -50,7 +50,7 @@ fn linearizable(calls: &[Call]) -> Vec<Violation> {
     violations
 }
 
-/// However often a command was answered, it was with the same.
+/// Checks that every response to the same command is identical.
 fn applied_once(calls: &[Call]) -> Vec<Violation> {
     let answers = |call: &Call| {
         let answers = call.tries.iter().filter_map(|it| match &it.outcome {
@@ -60,16 +60,16 @@ fn applied_once(calls: &[Call]) -> Vec<Violation> {
         answers.collect::<Vec<_>>()
     };
     let differ = |call: &&Call| answers(call).windows(2).any(|two| two.first() != two.last());
-    let told = |call: &Call| {
+    let to_violation = |call: &Call| {
         violation("commands are applied once", call.entity, format!("two answers: {call}"))
     };
-    calls.iter().filter(differ).map(told).collect()
+    calls.iter().filter(differ).map(to_violation).collect()
 }
 
-/// In the end all nodes show the same feed: its entries are numbered 1, 2, 3, …, every acknowledged one
-/// is there by its number, none twice, and none that was refused.
-fn whole(name: &str, calls: &[&Call], nodes: usize) -> Vec<Violation> {
-    let wrong = |what: String| violation("feeds are whole", name, what);
+/// Checks that all nodes end with the same feed: entries are numbered 1, 2, 3, …, every acknowledged entry has its
+/// number, and none is duplicated or was refused.
+fn complete(name: &str, calls: &[&Call], nodes: usize) -> Vec<Violation> {
+    let wrong = |what: String| violation("feeds are complete", name, what);
     let shown = shown(calls);
     let Some(feed) = shown.values().next().filter(|_| shown.len() == nodes) else {
         let shown_by: Vec<_> = shown.keys().collect();
@@ -104,7 +104,7 @@ fn whole(name: &str, calls: &[&Call], nodes: usize) -> Vec<Violation> {
     violations
 }
 
-/// The feed as each node showed it last, from the newest entry to the oldest.
+/// Returns each node's last read of the feed, newest entry first.
 fn shown(calls: &[&Call]) -> BTreeMap<usize, Vec<(u64, Text)>> {
     let last = calls.iter().filter_map(|call| call.round).max();
     let mut shown: BTreeMap<usize, Vec<(u64, Text)>> = BTreeMap::new();
@@ -131,7 +131,7 @@ mod tests {
     use crate::entities::Try;
 
     const FEED: &str = "feed/goals";
-    /// Of both nodes that there are.
+    /// The number of nodes in these tests.
     const NODES: usize = 2;
 
     fn tried(node: usize, start: u64, outcome: Outcome<feed::Answer>) -> Try {
@@ -149,7 +149,7 @@ mod tests {
         Call { entity: FEED, command, id: None, round: None, tries }
     }
 
-    /// Both nodes show the feed, after all else.
+    /// Returns the final reads of the feeds by both nodes.
     fn shown(feeds: [&[(u64, &str)]; NODES]) -> Vec<Call> {
         let shown = |(node, feed): (usize, &[(u64, &str)])| {
             let entries = feed.iter().map(|(eid, value)| (*eid, Text::from(*value))).collect();
@@ -171,7 +171,7 @@ mod tests {
         Outcome::Ok(feed::Answer::Number(eid))
     }
 
-    /// The checks that find something.
+    /// Returns the names of the checks that fail.
     fn found(calls: Vec<Call>, feeds: [&[(u64, &str)]; NODES]) -> Vec<&'static str> {
         let calls: Vec<_> = calls.into_iter().chain(shown(feeds)).collect();
         let found: BTreeSet<_> = check(&calls, NODES).iter().map(|it| it.check).collect();
@@ -180,13 +180,13 @@ mod tests {
 
     const LINEARIZABLE: &str = "entities are linearizable";
     const ONCE: &str = "commands are applied once";
-    const WHOLE: &str = "feeds are whole";
+    const COMPLETE: &str = "feeds are complete";
 
     #[test]
-    fn what_is_as_promised_passes() {
+    fn a_correct_history_passes() {
         let calls = vec![
             add("a", vec![tried(0, 1, number(1))]),
-            // Sent twice at once, and again: it has one number.
+            // Sent twice concurrently, and numbered once.
             add("b", vec![tried(0, 5, Outcome::Unknown), tried(1, 5, number(2))]),
             add("c", vec![tried(0, 9, Outcome::Unknown)]),
             add("d", vec![tried(0, 12, Outcome::NotApplied)]),
@@ -197,8 +197,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_is_found() {
-        let both = [LINEARIZABLE, WHOLE];
+    fn violations_are_found() {
+        let both = [LINEARIZABLE, COMPLETE];
         let a = || add("a", vec![tried(0, 1, number(1))]);
         assert_eq!(found(vec![a()], [&[], &[]]), both, "lost");
         assert_eq!(found(vec![a()], [&[(2, "a")], &[(2, "a")]]), both, "another number");
@@ -215,10 +215,10 @@ mod tests {
         calls.retain(|call| call.entity != FEED || call.tries[0].node == 0);
         calls.push(add("b", vec![tried(0, 1, number(1))]));
         let found = check(&calls, NODES);
-        assert!(found.iter().all(|it| it.check == WHOLE) && found.len() == 1, "{found:?}");
+        assert!(found.iter().all(|it| it.check == COMPLETE) && found.len() == 1, "{found:?}");
     }
 
-    /// What a try left unknown no later refusal takes back.
+    /// A later refusal doesn't resolve an attempt with an unknown outcome.
     #[test]
     fn a_refusal_after_an_unknown_try_proves_nothing() {
         let tries = vec![tried(0, 1, Outcome::Unknown), tried(1, 9, Outcome::NotApplied)];

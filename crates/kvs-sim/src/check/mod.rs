@@ -1,13 +1,13 @@
-//! What must hold of every run.
+//! The properties that every run must satisfy.
 
 mod acknowledged;
-mod answered;
+mod available;
 mod backups;
 mod batches;
 mod converged;
 mod deleted;
-mod ended;
 mod entities;
+mod expired;
 mod order;
 mod refused;
 #[cfg(test)]
@@ -22,14 +22,14 @@ use crate::world::World;
 
 pub use order::Order;
 
-/// Something that must not have happened.
+/// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which check says so.
+    /// The name of the failed check.
     pub check: &'static str,
-    /// The key it is about.
+    /// The affected key.
     pub key: Option<Key>,
-    /// What happened.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -57,8 +57,8 @@ pub(crate) fn all(world: &World) -> Vec<Violation> {
         doubles.into_iter().map(|what| Violation::new("dots", None, what)).collect();
     violations.extend(acknowledged::check(&operations, &order));
     violations.extend(deleted::check(&operations, &order));
-    violations.extend(ended::check(&operations, &order));
-    violations.extend(answered::check(&operations));
+    violations.extend(expired::check(&operations, &order));
+    violations.extend(available::check(&operations));
     violations.extend(refused::check(&operations, &order));
     violations.extend(batches::check(&operations, &order));
     violations.extend(converged::check(&Replicas::of(world)));

@@ -1,4 +1,4 @@
-//! A write that was answered *not applied* never shows.
+//! A write that was reported as *not applied* is never visible.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use kvs_core::Key;
 use super::{Order, Violation};
 use crate::history::{Action, Id, Operation, Outcome};
 
-const CHECK: &str = "refused writes never show";
+const CHECK: &str = "refused writes are never visible";
 
 pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
     let mut violations = Vec::new();
-    // A copy has the id of what was copied.
+    // Keyed by key too, because a restored copy has its original's id.
     let mut refused: BTreeMap<(&Key, Id), &Operation> = BTreeMap::new();
     for operation in operations.iter().filter(|it| it.outcome == Outcome::NotApplied) {
         let Action::Write(writes) = &operation.action else { continue };
@@ -19,7 +19,7 @@ pub(super) fn check(operations: &[Operation], order: &Order) -> Vec<Violation> {
             let Some(id) = *id else { continue };
             refused.insert((key, id), operation);
             if !order.written(key, Some(id), operation).is_empty() {
-                let what = format!("\n    it was minted: {operation}");
+                let what = format!("\n    it was assigned a version: {operation}");
                 violations.push(Violation::new(CHECK, Some(key), what));
             }
         }

@@ -1,4 +1,4 @@
-//! Each check finds what it is for, and nothing else.
+//! Tests that each check finds its own violations and no others.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use kvs_rng::identity::NodeId;
 use kvs_rng::version::{Dot, Sibling, Timestamp, Versions};
 
 use super::*;
+use crate::assigned_versions::Mint;
 use crate::backup::{Backup, Copied};
 use crate::entities::{Answer, Call, Command, Try};
 use crate::history::{Action, Event, Id, Operation, Outcome};
-use crate::mints::Mint;
 
 type Rows = BTreeMap<Key, Option<Id>>;
 
@@ -35,33 +35,33 @@ fn operation(start: Event, end: Event, action: Action, outcome: Outcome) -> Oper
     }
 }
 
-/// A write of ids to keys; 0 deletes.
+/// Creates a write of ids to keys. Id 0 is a delete.
 fn write(start: Event, end: Event, written: &[(&str, u64)], outcome: Outcome) -> Operation {
     operation(start, end, Action::Write(rows(written)), outcome)
 }
 
-/// A read, after all faults, that found ids; 0 is nothing.
+/// Creates a final read that found these ids. Id 0 means absent.
 fn read(start: Event, end: Event, found: &[(&str, u64)]) -> Operation {
     let read = operation(start, end, Action::Read, Outcome::Found(rows(found)));
     Operation { round: Some(1), ..read }
 }
 
-/// Mints at a moment, of a timestamp, of an id (0 deletes), of a key.
-fn order(mints: &[(Event, u64, u64, &str)]) -> Order {
-    order_of_ending(mints, |_| None)
+/// Builds an order from (event, timestamp, id, key) tuples. Id 0 is a delete.
+fn order(versions: &[(Event, u64, u64, &str)]) -> Order {
+    order_with_expiry(versions, |_| None)
 }
 
-/// The same of ids that end.
-fn order_of_ending(
-    mints: &[(Event, u64, u64, &str)],
+/// Like `order`, with an expiry time for some ids.
+fn order_with_expiry(
+    versions: &[(Event, u64, u64, &str)],
     ends_ms: impl Fn(u64) -> Option<u64>,
 ) -> Order {
     let mut by_key: BTreeMap<Key, Vec<Mint>> = BTreeMap::new();
-    for (at, timestamp, id, key) in mints {
+    for (at, timestamp, id, key) in versions {
         let dot = Dot::new(NodeId::from_bytes([1; 16]), *at);
         let (ends_ms, id) = (ends_ms(*id), (*id > 0).then_some(Id(*id)));
-        let mint = Mint { at: *at, rank: (*timestamp, dot), id, ends_ms };
-        by_key.entry(Key::from(*key)).or_default().push(mint);
+        let version = Mint { at: *at, rank: (*timestamp, dot), id, ends_ms };
+        by_key.entry(Key::from(*key)).or_default().push(version);
     }
     Order::new(by_key)
 }
@@ -70,21 +70,21 @@ fn order_of_ending(
 struct Found {
     acknowledged: usize,
     deleted: usize,
-    ended: usize,
+    expired: usize,
     answered: usize,
     refused: usize,
     batches: usize,
 }
 
 const NONE: Found =
-    Found { acknowledged: 0, deleted: 0, ended: 0, answered: 0, refused: 0, batches: 0 };
+    Found { acknowledged: 0, deleted: 0, expired: 0, answered: 0, refused: 0, batches: 0 };
 
 fn check(operations: &[Operation], order: &Order) -> Found {
     Found {
         acknowledged: acknowledged::check(operations, order).len(),
         deleted: deleted::check(operations, order).len(),
-        ended: ended::check(operations, order).len(),
-        answered: answered::check(operations).len(),
+        expired: expired::check(operations, order).len(),
+        answered: available::check(operations).len(),
         refused: refused::check(operations, order).len(),
         batches: batches::check(operations, order).len(),
     }
@@ -93,9 +93,9 @@ fn check(operations: &[Operation], order: &Order) -> Found {
 use Outcome::{Done, NotApplied, Unknown};
 
 #[test]
-fn what_may_happen_is_no_violation() {
-    // One after another, overwritten, deleted, written again.
-    let mints = order(&[(1, 10, 1, "a"), (11, 20, 2, "a"), (21, 30, 0, "a"), (31, 40, 3, "a")]);
+fn allowed_histories_pass() {
+    // Sequential writes: overwritten, deleted, written again.
+    let versions = order(&[(1, 10, 1, "a"), (11, 20, 2, "a"), (21, 30, 0, "a"), (31, 40, 3, "a")]);
     let history = [
         write(0, 2, &[("a", 1)], Done),
         read(3, 4, &[("a", 1)]),
@@ -107,15 +107,15 @@ fn what_may_happen_is_no_violation() {
         read(33, 34, &[("a", 0)]),
         read(35, 36, &[("a", 3)]),
     ];
-    assert_eq!(check(&history, &mints), NONE);
+    assert_eq!(check(&history, &versions), NONE);
 
-    // Two at once: the one with the higher timestamp may be read after either.
-    let mints = order(&[(1, 20, 1, "a"), (2, 10, 2, "a")]);
+    // Of two concurrent writes, the one with the higher timestamp may be read after either.
+    let versions = order(&[(1, 20, 1, "a"), (2, 10, 2, "a")]);
     let history =
         [write(0, 5, &[("a", 1)], Done), write(0, 6, &[("a", 2)], Done), read(7, 8, &[("a", 1)])];
-    assert_eq!(check(&history, &mints), NONE);
+    assert_eq!(check(&history, &versions), NONE);
 
-    // A read beside a write may miss it.
+    // A read concurrent with a write may miss it.
     let history = [write(0, 5, &[("b", 1)], Done), read(4, 8, &[("b", 0)])];
     assert_eq!(check(&history, &order(&[(1, 20, 1, "b")])), NONE);
 }
@@ -123,31 +123,31 @@ fn what_may_happen_is_no_violation() {
 #[test]
 fn a_lost_write_is_found() {
     let lost = Found { acknowledged: 1, ..NONE };
-    let mints = order(&[(1, 10, 1, "a"), (11, 20, 2, "a")]);
+    let versions = order(&[(1, 10, 1, "a"), (11, 20, 2, "a")]);
     let writes = [write(0, 2, &[("a", 1)], Done), write(10, 12, &[("a", 2)], Done)];
     let with = |read| [writes.clone().to_vec(), vec![read]].concat();
-    assert_eq!(check(&with(read(13, 14, &[("a", 1)])), &mints), lost);
-    assert_eq!(check(&with(read(3, 14, &[("a", 1)])), &mints), NONE);
-    // Nothing at all loses both.
+    assert_eq!(check(&with(read(13, 14, &[("a", 1)])), &versions), lost);
+    assert_eq!(check(&with(read(3, 14, &[("a", 1)])), &versions), NONE);
+    // Reading nothing loses both writes.
     let both = Found { acknowledged: 2, ..NONE };
-    assert_eq!(check(&with(read(13, 14, &[("a", 0)])), &mints), both);
-    // So does what nobody wrote.
-    assert_eq!(check(&with(read(13, 14, &[("a", 9)])), &mints), both);
+    assert_eq!(check(&with(read(13, 14, &[("a", 0)])), &versions), both);
+    // So does reading a value that was never written.
+    assert_eq!(check(&with(read(13, 14, &[("a", 9)])), &versions), both);
 }
 
 #[test]
 fn a_wrong_clock_excuses_only_what_it_explains() {
     // The second write has the lower timestamp: the first may win.
-    let mints = order(&[(1, 20, 1, "a"), (11, 10, 2, "a")]);
+    let versions = order(&[(1, 20, 1, "a"), (11, 10, 2, "a")]);
     let writes = [write(0, 2, &[("a", 1)], Done), write(10, 12, &[("a", 2)], Done)];
     let with = |read| [writes.clone().to_vec(), vec![read]].concat();
-    assert_eq!(check(&with(read(13, 14, &[("a", 1)])), &mints), NONE);
-    let found = check(&with(read(13, 14, &[("a", 0)])), &mints);
+    assert_eq!(check(&with(read(13, 14, &[("a", 1)])), &versions), NONE);
+    let found = check(&with(read(13, 14, &[("a", 0)])), &versions);
     assert_eq!(found, Found { acknowledged: 2, ..NONE });
 }
 
 #[test]
-fn a_write_that_was_never_or_twice_minted_is_found() {
+fn a_write_versioned_never_or_twice_is_found() {
     let history = [write(0, 5, &[("a", 1)], Done)];
     let wrong = Found { acknowledged: 1, ..NONE };
     assert_eq!(check(&history, &order(&[])), wrong);
@@ -156,23 +156,23 @@ fn a_write_that_was_never_or_twice_minted_is_found() {
 
 #[test]
 fn a_deleted_key_that_returns_is_found() {
-    let mints = order(&[(1, 10, 1, "a"), (11, 20, 0, "a")]);
+    let versions = order(&[(1, 10, 1, "a"), (11, 20, 0, "a")]);
     let history = [
         write(0, 2, &[("a", 1)], Done),
         write(10, 12, &[("a", 0)], Done),
         read(13, 14, &[("a", 1)]),
     ];
-    assert_eq!(check(&history, &mints), Found { deleted: 1, ..NONE });
-    // Of two deletes at once either may have been meant.
-    let mints = order(&[(11, 20, 0, "a"), (12, 5, 0, "a"), (1, 10, 1, "a")]);
-    assert_eq!(check(&history, &mints), NONE);
+    assert_eq!(check(&history, &versions), Found { deleted: 1, ..NONE });
+    // Either of two concurrent deletes may be the acknowledged one.
+    let versions = order(&[(11, 20, 0, "a"), (12, 5, 0, "a"), (1, 10, 1, "a")]);
+    assert_eq!(check(&history, &versions), NONE);
 }
 
-/// Clocks show the number of the event.
+/// In this test the clock equals the event number.
 #[test]
-fn a_value_that_outlives_its_end_or_goes_before_it_is_found() {
-    let mints = [(1, 10, 1, "a"), (5, 20, 2, "a")];
-    let mints = order_of_ending(&mints, |id| (id == 2).then_some(20));
+fn late_and_early_expiry_are_found() {
+    let versions = [(1, 10, 1, "a"), (5, 20, 2, "a")];
+    let versions = order_with_expiry(&versions, |id| (id == 2).then_some(20));
     let writes = [write(0, 2, &[("a", 1)], Done), write(4, 6, &[("a", 2)], Done)];
     let with = |read| [writes.clone().to_vec(), vec![read]].concat();
     for (from, to, found, expected) in [
@@ -180,17 +180,17 @@ fn a_value_that_outlives_its_end_or_goes_before_it_is_found() {
         (10, 25, 2, NONE),
         (10, 25, 0, NONE),
         (20, 25, 0, NONE),
-        (20, 25, 2, Found { ended: 1, ..NONE }),
+        (20, 25, 2, Found { expired: 1, ..NONE }),
         (10, 15, 0, Found { acknowledged: 2, ..NONE }),
         (20, 25, 1, Found { acknowledged: 1, ..NONE }),
     ] {
         let read = read(from, to, &[("a", found)]);
-        assert_eq!(check(&with(read), &mints), expected, "{found} from {from} to {to}");
+        assert_eq!(check(&with(read), &versions), expected, "{found} from {from} to {to}");
     }
 }
 
 #[test]
-fn what_is_written_during_a_save_is_found() {
+fn a_write_during_a_backup_is_found() {
     let found = |operations: &[Operation], calls: &[Call]| {
         backups::check(&[Backup::of(10..20)], operations, calls).len()
     };
@@ -234,28 +234,28 @@ fn a_refused_write_that_shows_is_found() {
     assert_eq!(check(&history, &order(&[(1, 1, 1, "a")])), Found { refused: 2, ..NONE });
     let history = [write(0, 2, &[("a", 1)], NotApplied), read(3, 4, &[("a", 0)])];
     assert_eq!(check(&history, &order(&[])), NONE);
-    // Of a copy that was refused the original shows all the same.
+    // The original stays visible although its copy was refused.
     let history = [write(0, 2, &[("copy", 1)], NotApplied), read(3, 4, &[("a", 1)])];
     assert_eq!(check(&history, &order(&[(1, 1, 1, "a")])), NONE);
 }
 
 #[test]
 fn half_a_batch_is_found() {
-    let mints = order(&[(1, 10, 1, "a"), (2, 10, 2, "b")]);
+    let versions = order(&[(1, 10, 1, "a"), (2, 10, 2, "b")]);
     for outcome in [Done, Unknown] {
         let batch = write(0, 3, &[("a", 1), ("b", 2)], outcome.clone());
         let whole = [batch.clone(), read(4, 5, &[("a", 1)]), read(6, 7, &[("b", 2)])];
-        assert_eq!(check(&whole, &mints), NONE);
+        assert_eq!(check(&whole, &versions), NONE);
         let half = [batch.clone(), read(4, 5, &[("a", 1)]), read(6, 7, &[("b", 0)])];
         let acknowledged = usize::from(outcome == Done);
-        assert_eq!(check(&half, &mints), Found { batches: 1, acknowledged, ..NONE });
+        assert_eq!(check(&half, &versions), Found { batches: 1, acknowledged, ..NONE });
     }
-    // A row of it that was written anew is as good.
+    // A row that was overwritten since is acceptable.
     let batch = write(0, 3, &[("a", 1), ("b", 2)], Unknown);
     let newer = write(4, 6, &[("b", 3)], Done);
-    let mints = order(&[(1, 10, 1, "a"), (2, 10, 2, "b"), (5, 20, 3, "b")]);
+    let versions = order(&[(1, 10, 1, "a"), (2, 10, 2, "b"), (5, 20, 3, "b")]);
     let history = [batch, newer, read(7, 8, &[("a", 1)]), read(9, 10, &[("b", 3)])];
-    assert_eq!(check(&history, &mints), NONE);
+    assert_eq!(check(&history, &versions), NONE);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What clients asked of entities, and what they were told.
+//! The history of entity calls: the clients' commands and the responses.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,70 +10,70 @@ use kvs_core::CommandId;
 
 use crate::history::{Event, History};
 
-/// What an entity is asked for.
+/// A command on an entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Of a feed.
+    /// A feed command.
     Feed(feed::Command),
-    /// Of a counter.
+    /// A counter command.
     Counter(counter::Command),
-    /// Of a register.
+    /// A register command.
     Register(register::Command),
 }
 
-/// What it answers.
+/// An entity's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// A feed.
+    /// A feed's response.
     Feed(feed::Answer),
-    /// A counter.
+    /// A counter's response.
     Counter(counter::Answer),
-    /// A register.
+    /// A register's response.
     Register(register::Answer),
 }
 
-/// One command, tried once or more often.
+/// One command with all its attempts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// The entity.
+    /// The entity's name.
     pub entity: &'static str,
-    /// What it was asked for.
+    /// The command.
     pub command: Command,
     /// The command's id, if it has one.
     pub id: Option<CommandId>,
-    /// In which round of reading it was called, if it was after all faults had ended.
+    /// The final read round that it belongs to, if it ran after all faults.
     pub round: Option<u64>,
-    /// Each time that it was sent, in the order in which they began.
+    /// The attempts in start order.
     pub tries: Vec<Try>,
 }
 
-/// A command was sent.
+/// One attempt to send a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Try {
-    /// The node that it went through.
+    /// The node that served it.
     pub node: usize,
     /// The client.
     pub client: u64,
-    /// When it was sent.
+    /// The event at which it was sent.
     pub start: Event,
-    /// When it was sent, in milliseconds since the simulation began.
+    /// The send time, in milliseconds since the simulation started.
     pub start_ms: u64,
-    /// When it ended, if it did.
+    /// The event at which it returned, if it did.
     pub end: Option<Event>,
-    /// What came of it; unknown until it ended.
+    /// The outcome, which is unknown until it returns.
     pub outcome: Outcome<Answer>,
-    /// What the error said.
+    /// The error message.
     pub error: Option<String>,
 }
 
 impl Call {
-    /// Whether no try was answered.
+    /// Returns whether no attempt has succeeded.
     pub fn is_open(&self) -> bool {
         !self.tries.iter().any(|it| matches!(it.outcome, Outcome::Ok(_)))
     }
 
-    /// What came of it, and when that was known. What one try left unknown a later refusal can't take
-    /// back.
+    /// Returns the call's outcome and the event at which it became known. A later refusal doesn't resolve an attempt
+    /// with an unknown outcome.
     pub fn outcome(&self) -> (Outcome<&Answer>, Option<Event>) {
         let answered = self.tries.iter().filter_map(|it| match &it.outcome {
             Outcome::Ok(answer) => Some((answer, it.end?)),
@@ -88,28 +88,28 @@ impl Call {
         }
     }
 
-    /// As the checks of linearizability have it; `None` if the answer is one to another kind of command.
+    /// Converts the call for the linearizability checker. Returns `None` if the response is of the wrong kind.
     pub fn record(&self) -> Option<Record> {
         let first = self.tries.first()?;
         let (outcome, returned) = self.outcome();
         let call = match &self.command {
             Command::Feed(command) => record::Call::Feed(Exchange {
                 command: command.clone(),
-                outcome: told(outcome, |answer| match answer {
+                outcome: convert(outcome, |answer| match answer {
                     Answer::Feed(answer) => Some(answer.clone()),
                     _ => None,
                 })?,
             }),
             Command::Counter(command) => record::Call::Counter(Exchange {
                 command: *command,
-                outcome: told(outcome, |answer| match answer {
+                outcome: convert(outcome, |answer| match answer {
                     Answer::Counter(answer) => Some(*answer),
                     _ => None,
                 })?,
             }),
             Command::Register(command) => record::Call::Register(Exchange {
                 command: command.clone(),
-                outcome: told(outcome, |answer| match answer {
+                outcome: convert(outcome, |answer| match answer {
                     Answer::Register(answer) => Some(answer.clone()),
                     _ => None,
                 })?,
@@ -120,7 +120,7 @@ impl Call {
     }
 }
 
-fn told<A>(
+fn convert<A>(
     outcome: Outcome<&Answer>,
     read: impl FnOnce(&Answer) -> Option<A>,
 ) -> Option<Outcome<A>> {
@@ -131,7 +131,7 @@ fn told<A>(
     })
 }
 
-/// All calls, in the order in which they began. Clones are handles of the same.
+/// All calls in start order. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Calls {
     history: History,
@@ -139,57 +139,57 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// None yet; `history` tells what happens when.
+    /// Creates an empty list that takes its event numbers from `history`.
     pub fn new(history: History) -> Self {
         Self { history, calls: Arc::default() }
     }
 
-    /// A call begins; gives its place.
+    /// Records a new call, and returns its index.
     pub(crate) fn begin(&self, call: Call) -> usize {
         let mut calls = self.lock();
         calls.push(call);
         calls.len() - 1
     }
 
-    /// The call at `place` is sent; gives which of its tries this is.
-    pub(crate) fn sent(&self, place: usize, node: usize, client: u64, start_ms: u64) -> usize {
+    /// Records an attempt of the call at `index`, and returns the attempt's number.
+    pub(crate) fn sent(&self, index: usize, node: usize, client: u64, start_ms: u64) -> usize {
         let mut calls = self.lock();
-        let Some(call) = calls.get_mut(place) else { return 0 };
+        let Some(call) = calls.get_mut(index) else { return 0 };
         let (start, end, error) = (self.history.event(), None, None);
         let outcome = Outcome::Unknown;
         call.tries.push(Try { node, client, start, start_ms, end, outcome, error });
         call.tries.len() - 1
     }
 
-    /// A try of the call at `place` ends.
+    /// Records the outcome of an attempt of the call at `index`.
     pub(crate) fn ended(
         &self,
-        place: usize,
+        index: usize,
         number: usize,
         outcome: Outcome<Answer>,
         error: Option<String>,
     ) {
         let mut calls = self.lock();
-        let found = calls.get_mut(place).and_then(|call| call.tries.get_mut(number));
+        let found = calls.get_mut(index).and_then(|call| call.tries.get_mut(number));
         let Some(found) = found else { return };
         (found.end, found.outcome, found.error) = (Some(self.history.event()), outcome, error);
     }
 
-    /// All calls.
+    /// Returns all calls.
     pub fn all(&self) -> Vec<Call> {
         self.lock().clone()
     }
 
-    /// The call at `place`.
-    pub(crate) fn get(&self, place: usize) -> Option<Call> {
-        self.lock().get(place).cloned()
+    /// Returns the call at `index`.
+    pub(crate) fn get(&self, index: usize) -> Option<Call> {
+        self.lock().get(index).cloned()
     }
 
-    /// The places of those that `is_meant` picks.
-    pub(crate) fn places(&self, is_meant: impl Fn(&Call) -> bool) -> Vec<usize> {
+    /// Returns the indexes of the calls that satisfy `is_selected`.
+    pub(crate) fn indexes(&self, is_selected: impl Fn(&Call) -> bool) -> Vec<usize> {
         let calls = self.lock();
-        let picked = calls.iter().enumerate().filter(|(_, call)| is_meant(call));
-        picked.map(|(place, _)| place).collect()
+        let picked = calls.iter().enumerate().filter(|(_, call)| is_selected(call));
+        picked.map(|(index, _)| index).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Call>> {

@@ -1,4 +1,4 @@
-//! Clients of entities.
+//! Entity clients.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,15 +13,15 @@ use tokio::time::sleep;
 
 use super::run::run;
 use super::{Answer, Call, Command, ENTITIES, Kind};
-use crate::draw::Draw;
+use crate::random::Draw;
 use crate::world::{Phase, World};
 
-/// Entries of a page: as many as are read at once, and so as of one moment.
+/// The page size for feed reads, small enough for one snapshot.
 pub(super) const PAGE: u64 = 16;
-/// Of how many of the newest calls that could be tried again one is.
+/// A retry picks one of this many most recent eligible calls.
 const NEWEST: usize = 8;
 
-/// A client of the entities, through one node.
+/// A client that calls entities through one node.
 pub(crate) struct EntityClient {
     pub(super) world: World,
     pub(super) entities: Executor,
@@ -29,7 +29,7 @@ pub(crate) struct EntityClient {
     pub(super) node: usize,
     name: u64,
     pub(super) draw: Draw,
-    /// What it saw last in each register.
+    /// The last value that this client saw in each register.
     seen: BTreeMap<&'static str, Option<Text>>,
 }
 
@@ -46,18 +46,18 @@ impl EntityClient {
         Self { world, entities, env, node, name, draw, seen: BTreeMap::new() }
     }
 
-    /// Calls until the faults end.
+    /// Makes calls until the faults end.
     pub(crate) async fn work(mut self) {
         while self.world.phase() == Phase::Working {
             match self.to_repeat() {
-                Some(place) => drop(self.send(place).await),
+                Some(index) => drop(self.send(index).await),
                 None => self.call_some().await,
             }
             sleep(Duration::from_millis(self.draw.between(0, 200))).await;
         }
     }
 
-    /// Calls an entity, whichever.
+    /// Calls a random entity.
     async fn call_some(&mut self) {
         let Some(&(entity, kind)) = ENTITIES.get(self.draw.index(ENTITIES.len())) else { return };
         let command = match kind {
@@ -106,17 +106,16 @@ impl EntityClient {
         self.world.next_id().to_string().into()
     }
 
-    /// A call of any client that is tried again: one of the newest that weren't answered, or now and
-    /// then one that was.
+    /// Picks any client's call to retry: a recent one without a response, or occasionally one that succeeded.
     fn to_repeat(&self) -> Option<usize> {
         if !self.draw.chance(15) {
             return None;
         }
         let also_answered = self.draw.chance(20);
-        let places =
-            self.world.calls.places(|call| call.id.is_some() && (also_answered || call.is_open()));
-        let newest = places.len().saturating_sub(NEWEST);
-        let newest = places.get(newest..).unwrap_or_default();
+        let indexes =
+            self.world.calls.indexes(|call| call.id.is_some() && (also_answered || call.is_open()));
+        let newest = indexes.len().saturating_sub(NEWEST);
+        let newest = indexes.get(newest..).unwrap_or_default();
         newest.get(self.draw.index(newest.len())).copied()
     }
 
@@ -131,14 +130,14 @@ impl EntityClient {
         self.send(self.world.calls.begin(Call { entity, command, id, round, tries })).await
     }
 
-    /// Sends the call at `place`, and notes what came of it.
-    pub(super) async fn send(&self, place: usize) -> Outcome<Answer> {
+    /// Sends the call at `index`, and records the outcome.
+    pub(super) async fn send(&self, index: usize) -> Outcome<Answer> {
         let World { calls, time, .. } = &self.world;
-        let Some(call) = calls.get(place) else { return Outcome::NotApplied };
+        let Some(call) = calls.get(index) else { return Outcome::NotApplied };
         let deadline = Duration::from_millis(self.draw.between(500, 5000));
         let mut options = CallOptions::default().deadline(deadline);
         options.command = call.id;
-        let number = calls.sent(place, self.node, self.name, time.ms());
+        let number = calls.sent(index, self.node, self.name, time.ms());
         let ran = run(&self.entities, call.entity, call.command, options).await;
         let (outcome, error) = match ran {
             Ok(answer) => (Outcome::Ok(answer), None),
@@ -147,13 +146,13 @@ impl EntityClient {
                 kvs_core::Outcome::Unknown => (Outcome::Unknown, Some(error.to_string())),
             },
         };
-        calls.ended(place, number, outcome.clone(), error);
+        calls.ended(index, number, outcome.clone(), error);
         outcome
     }
 }
 
 impl Command {
-    /// Whether it changes anything.
+    /// Returns whether the command is a write.
     pub(crate) fn is_change(&self) -> bool {
         match self {
             Self::Feed(command) => {

@@ -1,4 +1,4 @@
-//! Entities as a whole: saved, and loaded again under other names.
+//! Dumps read_all_command entities, and restores them under other names.
 
 use std::time::Duration;
 
@@ -14,23 +14,23 @@ use super::run::run;
 use super::{Answer, Command, ENTITIES, EntityClient, Kind};
 use crate::backup::{Copied, copy_of};
 
-/// How long a node may take to show a copy.
+/// The timeout for reading a copy.
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// Clustering key and value of a row.
+/// A row's clustering key and value.
 type Row = (Vec<u8>, Vec<u8>);
 
-/// All entities that clients use, as of one moment.
+/// A snapshot of all entities that clients use.
 #[derive(Debug, Default)]
 pub(crate) struct SavedEntities {
-    /// The rows of those that are there.
+    /// The rows of the entities that exist.
     rows: Vec<(&'static str, Vec<Row>)>,
-    /// What each of them shows.
+    /// Each entity's contents, as read by a command.
     shown: Vec<(&'static str, Answer)>,
 }
 
-/// Asks for all of an entity.
-fn whole(kind: Kind) -> Command {
+/// Returns the command that reads a read_all_command entity.
+fn read_all_command(kind: Kind) -> Command {
     match kind {
         Kind::Feed => Command::Feed(feed::Command::All { from: None, limit: None }),
         Kind::Counter => Command::Counter(counter::Command::Get),
@@ -39,7 +39,7 @@ fn whole(kind: Kind) -> Command {
 }
 
 impl EntityClient {
-    /// Reads all entities in both ways; nothing if one of them can't be read.
+    /// Reads all entities both as rows and by command. Returns `None` if any read fails.
     pub(crate) async fn save(&self) -> Option<SavedEntities> {
         let mut saved = SavedEntities::default();
         let names: Vec<EntityName> = self.entities.names("").try_collect().await.ok()?;
@@ -49,7 +49,8 @@ impl EntityClient {
                     self.entities.rows_of(entity).try_collect().await.ok()?;
                 saved.rows.push((entity, pages.concat()));
             }
-            let Outcome::Ok(shown) = self.call(entity, whole(kind), None, None).await else {
+            let Outcome::Ok(shown) = self.call(entity, read_all_command(kind), None, None).await
+            else {
                 return None;
             };
             saved.shown.push((entity, shown));
@@ -57,7 +58,7 @@ impl EntityClient {
         Some(saved)
     }
 
-    /// Makes copies of all that was saved, in place of what has their names.
+    /// Restores copies of the saved entities, replacing any with the same names.
     pub(crate) async fn load(&self, number: u64, saved: &SavedEntities) -> Result<()> {
         for (entity, rows) in &saved.rows {
             let mut copy = self.entities.load(copy_of(number, entity));
@@ -69,7 +70,7 @@ impl EntityClient {
         Ok(())
     }
 
-    /// Notes what this node shows of each copy.
+    /// Reads each copy through this node, and records the result.
     pub(crate) async fn read_copies(&self) {
         for (number, saved) in self.world.backups.loaded() {
             for ((entity, kind), (_, saved)) in ENTITIES.into_iter().zip(&saved.shown) {
@@ -83,7 +84,7 @@ impl EntityClient {
     async fn read_copy(&self, name: &str, kind: Kind) -> Option<Answer> {
         for _ in 0..LAST_TRIES {
             let options = CallOptions::default().deadline(DEADLINE);
-            if let Ok(answer) = run(&self.entities, name, whole(kind), options).await {
+            if let Ok(answer) = run(&self.entities, name, read_all_command(kind), options).await {
                 return Some(answer);
             }
             sleep(RETRY).await;

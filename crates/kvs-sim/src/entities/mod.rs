@@ -1,9 +1,9 @@
-//! Entities: what is asked of them, and by whom.
+//! The entity workload.
 //!
-//! Beside the records, every node runs the commands of entities, routed to their owners, as a real one
-//! does ([`kvs_sharding`], [`kvs_consistency`]). Clients call few of them, so that they meet. A call
-//! whose command has an id may be *tried* more than once, by any client of any node, while an earlier
-//! try is still under way or was never answered: it must be applied once.
+//! Besides records, every node runs entity commands and routes them to their owners, as in production
+//! ([`kvs_sharding`], [`kvs_consistency`]). Clients use few entities, so that their calls conflict. A command with an
+//! id may be attempted several times, by any client on any node, while an earlier attempt is in progress or unanswered.
+//! It must be applied once.
 
 mod calls;
 mod client;
@@ -17,20 +17,20 @@ use kvs_rng::node::Node;
 use kvs_sharding::{Config, Sharding, StartError};
 use std::sync::Arc;
 
-use crate::rules::{Forgetful, Nameless, Rule};
+use crate::rules::{Rule, WithoutCommandIds, WithoutOwners};
 
 pub use calls::{Answer, Call, Calls, Command, Try};
 pub(crate) use client::EntityClient;
 pub(crate) use copies::SavedEntities;
 
-/// What an entity is.
+/// An entity's type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A feed of texts.
+    /// A feed of strings.
     Feed,
-    /// A number that is counted up.
+    /// An increment-only counter.
     Counter,
-    /// A text, or none.
+    /// An optional string.
     Register,
 }
 
@@ -43,13 +43,12 @@ pub const ENTITIES: [(&str, Kind); 5] = [
     ("register/referee", Kind::Register),
 ];
 
-/// Has `node` take its part in running entities, `without` a rule if one is given, and gives the way to
-/// all of them.
+/// Starts entity execution on `node`, `without` a rule if one is given, and returns the executor.
 pub(crate) fn start(node: &Node, env: &Env, without: Option<Rule>) -> Result<Executor, StartError> {
     let (mut owners, mut entities) = (node.owners(), node.entities());
     match without {
-        Some(Rule::CommandIds) => entities = Arc::new(Forgetful(entities)),
-        Some(Rule::NamedOwners) => owners = Arc::new(Nameless(owners)),
+        Some(Rule::CommandIds) => entities = Arc::new(WithoutCommandIds(entities)),
+        Some(Rule::NamedOwners) => owners = Arc::new(WithoutOwners(owners)),
         _ => {}
     }
     let sharding = Sharding::new(owners, env.clone(), Config::default());

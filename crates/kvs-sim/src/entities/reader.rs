@@ -1,4 +1,4 @@
-//! What a node's entities are asked once all faults have ended.
+//! The final entity reads, after all faults have ended.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use tokio::time::sleep;
 use super::client::PAGE;
 use super::{Answer, Command, ENTITIES, EntityClient, Kind};
 
-/// How often a call that fails after all faults have ended is tried again.
+/// The number of attempts for a call after all faults have ended.
 pub(super) const LAST_TRIES: usize = 20;
 pub(super) const RETRY: Duration = Duration::from_millis(500);
-/// The pause of those who wait for an entity to be served again.
+/// The pause between attempts while waiting for an entity to be served again.
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl EntityClient {
-    /// Calls every entity until it answers.
+    /// Calls every entity until it responds.
     pub(crate) async fn call_all(&self) {
         let calls = ENTITIES.map(|(entity, kind)| async move {
             let command = match kind {
@@ -32,18 +32,17 @@ impl EntityClient {
         join_all(calls).await;
     }
 
-    /// Repeats this node's share of the commands that nobody knows the outcome of, half of them, until
-    /// each is answered.
-    pub(crate) async fn settle(&self) {
+    /// Retries about half of this node's share of the commands with an unknown outcome, until each succeeds.
+    pub(crate) async fn retry_unknown(&self) {
         let unknown =
             |call: &super::Call| call.id.is_some() && call.outcome().0 == Outcome::Unknown;
         let nodes = self.world.scenario.nodes;
-        for place in self.world.calls.places(unknown) {
-            if place % nodes != self.node || self.draw.chance(50) {
+        for index in self.world.calls.indexes(unknown) {
+            if index % nodes != self.node || self.draw.chance(50) {
                 continue;
             }
             for _ in 0..LAST_TRIES {
-                if matches!(self.send(place).await, Outcome::Ok(_)) {
+                if matches!(self.send(index).await, Outcome::Ok(_)) {
                     break;
                 }
                 sleep(RETRY).await;
@@ -51,7 +50,7 @@ impl EntityClient {
         }
     }
 
-    /// Reads all of every entity.
+    /// Reads every entity completely.
     pub(crate) async fn read_all(&self, round: u64) {
         for (entity, kind) in ENTITIES {
             match kind {
@@ -66,7 +65,7 @@ impl EntityClient {
         }
     }
 
-    /// Page by page.
+    /// Reads a feed page by page.
     async fn read_feed(&self, entity: &'static str, round: u64) {
         self.read(entity, Command::Feed(feed::Command::Len), round).await;
         let mut from = None;

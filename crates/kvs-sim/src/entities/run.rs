@@ -1,4 +1,4 @@
-//! Commands through the handles that programs use.
+//! Runs commands through the public handles that applications use.
 
 use futures_util::{StreamExt, TryStreamExt};
 use kvs_check::Text;
@@ -9,7 +9,7 @@ use kvs_feed::{Eid, Entry};
 
 use super::{Answer, Command};
 
-/// Has `entity` execute `command`.
+/// Runs `command` on `entity`.
 pub(super) async fn run(
     entities: &Executor,
     entity: &str,
@@ -38,20 +38,20 @@ async fn run_feed(
     options: CallOptions,
 ) -> Result<feed::Answer> {
     let feed = entities.feed::<String>(entity).with(options);
-    let told = |entry: Entry<String>| (entry.eid.0, Text::from(entry.value));
+    let to_pair = |entry: Entry<String>| (entry.eid.0, Text::from(entry.value));
     Ok(match command {
         feed::Command::Add { value } => feed::Answer::Number(feed.add(&value.into()).await?.0),
         feed::Command::Get { eid } => {
             feed::Answer::Value(feed.get(Eid(eid)).await?.map(|entry| entry.value.into()))
         }
         feed::Command::Head => {
-            feed::Answer::Entries(feed.head().await?.map(told).into_iter().collect())
+            feed::Answer::Entries(feed.head().await?.map(to_pair).into_iter().collect())
         }
         feed::Command::Len => feed::Answer::Number(feed.len().await?),
         feed::Command::Remove { eid } => feed::Answer::Done(feed.remove(Eid(eid)).await?),
         feed::Command::All { from, limit } => {
             let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-            let entries = feed.all(from.map(Eid)).take(limit).map_ok(told);
+            let entries = feed.all(from.map(Eid)).take(limit).map_ok(to_pair);
             feed::Answer::Entries(entries.try_collect().await?)
         }
     })

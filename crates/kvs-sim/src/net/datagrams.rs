@@ -1,4 +1,4 @@
-//! Datagrams that are lost, doubled and held back.
+//! Datagram loss, duplication and delay.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,16 +14,16 @@ use turmoil::net::UdpSocket;
 
 use super::SimNetwork;
 
-/// Longest that a datagram is held back beyond its link's own delay.
-const HELD_MS_MAX: u64 = 400;
+/// The maximum delay of a datagram beyond its link's latency.
+const DELAY_MS_MAX: u64 = 400;
 
-/// How many of a hundred datagrams are lost; half as many are doubled, and as many held back. Of the
-/// requests between logs as many come twice. Clones are handles of the same.
+/// The percentage of datagrams that are lost. Half as many are duplicated and as many are delayed, and the same
+/// percentage of log requests is duplicated. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Noise(Arc<AtomicU64>);
 
 impl Noise {
-    /// Sets how many of a hundred are lost.
+    /// Sets the percentage.
     pub fn set(&self, percent: u64) {
         self.0.store(percent, Ordering::SeqCst);
     }
@@ -51,9 +51,9 @@ impl Datagrams for SimDatagrams {
         }
         if draw.chance(percent) {
             let (socket, bytes) = (self.socket.clone(), bytes.to_vec());
-            let held = Duration::from_millis(draw.between(1, HELD_MS_MAX));
+            let delay = Duration::from_millis(draw.between(1, DELAY_MS_MAX));
             env::spawn(async move {
-                sleep(held).await;
+                sleep(delay).await;
                 let _ = socket.send_to(&bytes, to).await;
             });
             return Ok(());

@@ -1,4 +1,4 @@
-//! The links between nodes, and which of them are cut.
+//! The state of the links between nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
@@ -6,46 +6,46 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
-/// All links. Each has two directions, which may be cut one by one. Clones are handles of the same.
+/// All links. Each direction can be cut separately. Clones share the state.
 #[derive(Clone, Debug, Default)]
 pub struct Links(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// From where to where nothing comes through.
+    /// The cut directions, as (from, to).
     cut: BTreeSet<(IpAddr, IpAddr)>,
-    /// Nodes whose process has ended.
+    /// Nodes whose process has exited.
     down: BTreeSet<IpAddr>,
-    /// The bytes per second that each stream to a node carries, where that is limited.
+    /// The bandwidth limit of each stream to a node, in bytes per second.
     bandwidths: BTreeMap<IpAddr, u64>,
-    /// How often the streams between two nodes have been broken.
+    /// The number of stream resets between two nodes.
     breaks: BTreeMap<(IpAddr, IpAddr), u64>,
-    /// Who waits for a change, in the order of their tickets.
+    /// The tasks waiting for a change, by ticket.
     wakers: BTreeMap<u64, Waker>,
     tickets: u64,
 }
 
 impl Links {
-    /// Lets nothing through any more in one direction.
+    /// Cuts one direction.
     pub fn cut(&self, from: IpAddr, to: IpAddr) {
         self.change(|state| {
             state.cut.insert((from, to));
         });
     }
 
-    /// Mends one direction.
+    /// Restores one direction.
     pub fn mend(&self, from: IpAddr, to: IpAddr) {
         self.change(|state| {
             state.cut.remove(&(from, to));
         });
     }
 
-    /// Breaks all streams between two nodes.
+    /// Resets all streams between two nodes.
     pub fn break_streams(&self, a: IpAddr, b: IpAddr) {
         self.change(|state| *state.breaks.entry(pair(a, b)).or_default() += 1);
     }
 
-    /// Says whether a node's process runs: if not, streams to it are refused.
+    /// Sets whether a node's process is down, in which case connections to it are refused.
     pub fn set_down(&self, node: IpAddr, is_down: bool) {
         self.change(|state| {
             if is_down {
@@ -69,22 +69,22 @@ impl Links {
         self.lock().bandwidths.get(&node).copied()
     }
 
-    /// Whether nothing comes through.
+    /// Returns whether a direction is cut.
     pub fn is_cut(&self, from: IpAddr, to: IpAddr) -> bool {
         self.lock().cut.contains(&(from, to))
     }
 
-    /// Whether nobody listens at a node.
+    /// Returns whether a node's process is down.
     pub(super) fn is_down(&self, node: IpAddr) -> bool {
         self.lock().down.contains(&node)
     }
 
-    /// How often streams between two nodes have been broken.
+    /// Returns the number of stream resets between two nodes.
     pub(super) fn breaks(&self, a: IpAddr, b: IpAddr) -> u64 {
         self.lock().breaks.get(&pair(a, b)).copied().unwrap_or(0)
     }
 
-    /// Waits until both directions are whole.
+    /// Waits until neither direction is cut.
     pub(super) async fn both_ways(&self, a: IpAddr, b: IpAddr) {
         let ticket = Ticket::new(self.clone());
         poll_fn(|cx| {
@@ -115,7 +115,7 @@ fn pair(a: IpAddr, b: IpAddr) -> (IpAddr, IpAddr) {
     (a.min(b), a.max(b))
 }
 
-/// A place among those that are woken when a link changes.
+/// A registration for wake-ups when a link changes.
 #[derive(Debug)]
 pub(super) struct Ticket {
     links: Links,

@@ -1,16 +1,15 @@
-//! The network between simulated nodes: `turmoil`'s, with faults that it doesn't have.
+//! The simulated network: `turmoil`'s, with additional faults.
 //!
-//! `turmoil` gives each message a delay of its own, so that datagrams overtake each other, but it
-//! neither doubles nor retransmits: a segment of TCP that it drops leaves a hole for ever. So faults
-//! are made here, above it. Datagrams are dropped, doubled and held back one by one. What is sent on a
-//! stream whose [link](Links) is cut waits, as TCP would send it again, until the link is mended or the
-//! stream breaks. Requests between logs come twice now and then. In some scenarios a [proxy](Proxy) stands before each
-//! node.
+//! `turmoil` delays each message independently, which reorders datagrams, but it neither duplicates nor retransmits: a
+//! dropped TCP segment leaves a permanent hole. Faults are therefore injected in this layer. Datagrams are dropped,
+//! duplicated and delayed individually. Data on a stream whose [link](Links) is cut waits, as with TCP retransmission,
+//! until the link is restored or the stream is reset. Log requests are occasionally duplicated. In some scenarios each
+//! node is behind a [proxy](Proxy).
 
 mod datagrams;
+mod duplicates;
 mod links;
 mod proxy;
-mod repeats;
 mod stream;
 
 use std::io;
@@ -21,7 +20,7 @@ use async_trait::async_trait;
 use kvs_core::env::net::{BoxByteStream, Datagrams, Listener, Network};
 use turmoil::net::{TcpListener, TcpStream, UdpSocket};
 
-use crate::draw::Draw;
+use crate::random::Draw;
 use datagrams::SimDatagrams;
 use stream::Stream;
 
@@ -29,27 +28,27 @@ pub use datagrams::Noise;
 pub use links::Links;
 pub use proxy::Proxy;
 
-/// Where every node listens.
+/// The port that every node listens on.
 pub const PORT: u16 = 7000;
 
-/// The address of a node.
+/// Returns a node's address.
 pub fn address_of(node: usize) -> IpAddr {
     let last = u8::try_from(node + 1).unwrap_or(u8::MAX);
     IpAddr::V4(Ipv4Addr::new(192, 168, 0, last))
 }
 
-/// The network as one node has it.
+/// One node's view of the network.
 #[derive(Clone, Debug)]
 pub struct SimNetwork {
     /// The node's own address.
     pub here: IpAddr,
     /// The links between all nodes.
     pub links: Links,
-    /// What becomes of datagrams.
+    /// The rate of packet loss and duplication.
     pub noise: Noise,
-    /// What is left to chance.
+    /// The random source.
     pub draw: Draw,
-    /// What stands between the node and those who ask it, if anything does.
+    /// The proxy in front of the node, if any.
     pub proxy: Option<Proxy>,
 }
 
@@ -63,7 +62,7 @@ impl Network for SimNetwork {
     async fn connect(&self, address: SocketAddr) -> io::Result<BoxByteStream> {
         let there = address.ip();
         if self.links.is_down(there) {
-            return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "nobody listens there"));
+            return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "the node is down"));
         }
         self.links.both_ways(self.here, there).await;
         let stream = TcpStream::connect(address).await?;

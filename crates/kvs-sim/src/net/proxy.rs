@@ -1,6 +1,6 @@
-//! A proxy between a node and those who ask it.
+//! A fault-injecting proxy in front of a node.
 //!
-//! While clients work, some requests to store records come late, or never. And a [rule](Requests) can be left out here.
+//! While clients run, it delays or drops some replica writes. It can also disable a [rule](Requests).
 
 use std::io;
 use std::time::Duration;
@@ -16,43 +16,43 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream
 use tokio::time::sleep;
 
 use super::stream::Stream;
-use crate::draw::Draw;
+use crate::random::Draw;
 use crate::rules::{MARK, Requests};
 use crate::world::{Phase, World};
 
-/// Bytes on their way between node and proxy: more than there ever are, so that neither waits for the other.
-const ROOM: usize = 4 * FRAME_MAX;
-/// Of a hundred requests to store records, and to mark how much was written, so many come late.
+/// The size of the buffer between node and proxy, large enough that neither ever blocks on the other.
+const BUFFER_BYTES: usize = 4 * FRAME_MAX;
+/// The percentage of replica writes and GC watermark requests that are delayed.
 const LATE_PERCENT: u64 = 50;
-/// How late, in milliseconds.
+/// The range of that delay, in milliseconds.
 const LATE_MS: (u64, u64) = (100, 3_000);
-/// Of a hundred late requests to store records, so many never come.
+/// The percentage of delayed replica writes that are dropped.
 const LOST_PERCENT: u64 = 50;
 
 /// The proxy of one node.
 #[derive(Clone, Debug)]
 pub struct Proxy {
-    /// Where the node is.
+    /// The simulation's state.
     pub world: World,
-    /// Which node it is.
+    /// The node's index.
     pub node: usize,
-    /// What is left to chance.
+    /// The random source.
     pub draw: Draw,
 }
 
 impl Proxy {
-    /// The node's end of a stream on which it is asked.
+    /// Wraps an incoming stream, and returns the node's end.
     pub(super) fn over(&self, stream: Stream) -> BoxByteStream {
-        let (node, ours) = duplex(ROOM);
+        let (node, ours) = duplex(BUFFER_BYTES);
         let this = self.clone();
         env::spawn(async move {
-            // Both ends notice if it breaks off.
+            // Both ends notice a failure through the closed stream.
             let _ = this.pass(stream, ours).await;
         });
         Box::new(node)
     }
 
-    /// Passes frames on until one of both ends closes the stream.
+    /// Forwards frames until either end closes the stream.
     async fn pass(self, peer: Stream, node: DuplexStream) -> io::Result<()> {
         let (from_peer, mut to_peer) = split(peer);
         let (from_node, mut to_node) = split(node);
@@ -98,7 +98,7 @@ impl Proxy {
         let is_mark = request.code == COLLECTION && request.body == MARK;
         self.world.scenario.late_stores
             && (request.code == STORE || is_mark)
-            && !Requests::is_ours(request)
+            && !Requests::is_injected(request)
             && self.world.phase() == Phase::Working
             && self.draw.chance(LATE_PERCENT)
     }
@@ -111,7 +111,7 @@ async fn write(to: &mut (impl AsyncWrite + Unpin), frame: &Frame) -> io::Result<
     to.flush().await
 }
 
-/// Takes a stream apart.
+/// Splits a stream into frames.
 struct Frames<R> {
     stream: R,
     decoder: Decoder,
@@ -123,7 +123,7 @@ impl<R: AsyncRead + Unpin> Frames<R> {
         Self { stream, decoder: Decoder::new(FRAME_MAX), bytes: Vec::new() }
     }
 
-    /// The next frame; `None` once the stream has ended. Dropping the future loses nothing.
+    /// Returns the next frame, or `None` at the end of the stream. Cancel-safe.
     async fn next(&mut self) -> io::Result<Option<Frame>> {
         loop {
             let mut rest = self.bytes.as_slice();

@@ -1,4 +1,4 @@
-//! Streams that wait and break.
+//! Streams that can stall and be reset.
 
 use std::io;
 use std::net::IpAddr;
@@ -11,24 +11,24 @@ use tokio::time::{Sleep, sleep};
 use turmoil::net::TcpStream;
 
 use super::SimNetwork;
+use super::duplicates::Duplicator;
 use super::links::{Links, Ticket};
-use super::repeats::Repeats;
 
-/// How much a link with limited bandwidth delivers at once.
+/// The bytes that a bandwidth-limited link delivers at once.
 const BURST_BYTES: u64 = 32 << 10;
 
-/// A stream between two nodes. While the direction to this end is cut, nothing arrives; once the
-/// streams of the link are broken, it fails.
+/// A stream between two nodes. Nothing arrives while the inbound direction is cut, and it fails once the link's streams
+/// are reset.
 pub(super) struct Stream {
     inner: TcpStream,
     links: Links,
     here: IpAddr,
     there: IpAddr,
-    /// How often the link's streams had been broken when it was opened.
+    /// The link's reset count when the stream was opened.
     breaks: u64,
     reader: Ticket,
     writer: Ticket,
-    repeats: Repeats,
+    duplicator: Duplicator,
     /// With limited bandwidth: the bytes read since the last pause, and the pause that makes up for them.
     unpaid: u64,
     pause: Option<Pin<Box<Sleep>>>,
@@ -41,7 +41,7 @@ impl Stream {
             inner,
             unpaid: 0,
             pause: None,
-            repeats: Repeats::new(noise, draw),
+            duplicator: Duplicator::new(noise, draw),
             breaks: links.breaks(here, there),
             reader: Ticket::new(links.clone()),
             writer: Ticket::new(links.clone()),
@@ -85,8 +85,8 @@ impl AsyncRead for Stream {
             self.pause = None;
         }
         let before = buffer.filled().len();
-        let Self { inner, repeats, .. } = &mut *self;
-        ready!(repeats.poll_read(Pin::new(inner), cx, buffer))?;
+        let Self { inner, duplicator, .. } = &mut *self;
+        ready!(duplicator.poll_read(Pin::new(inner), cx, buffer))?;
         self.pay(buffer.filled().len() - before);
         Poll::Ready(Ok(()))
     }

@@ -1,4 +1,4 @@
-//! Entities without a rule.
+//! Entity wrappers that each disable a rule.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use kvs_rng::identity::NodeId;
 use kvs_rng::log::{Owner, OwnerCallError, Owners, RegionHandler};
 use tokio::sync::broadcast;
 
-/// Entities that keep no results: a command that comes again is run again.
-pub(crate) struct Forgetful(pub(crate) Arc<dyn EntityStore>);
+/// An entity store that ignores command ids, so a retried command runs again.
+pub(crate) struct WithoutCommandIds(pub(crate) Arc<dyn EntityStore>);
 
 #[async_trait]
-impl EntityStore for Forgetful {
+impl EntityStore for WithoutCommandIds {
     async fn begin(&self, name: Arc<[u8]>, options: &CallOptions) -> Result<Begun> {
         let mut options = options.clone();
         options.command = None;
@@ -40,11 +40,11 @@ impl EntityStore for Forgetful {
     }
 }
 
-/// Owners who are named to nobody: each node takes itself for the owner, and what it is told goes unheard.
-pub(crate) struct Nameless(pub(crate) Arc<dyn Owners>);
+/// An owner directory in which each node considers itself the owner and ignores redirects.
+pub(crate) struct WithoutOwners(pub(crate) Arc<dyn Owners>);
 
 #[async_trait]
-impl Owners for Nameless {
+impl Owners for WithoutOwners {
     fn owner(&self, _: &[u8]) -> Owner {
         Owner::Here
     }

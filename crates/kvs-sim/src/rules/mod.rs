@@ -1,7 +1,8 @@
-//! Rules that can be switched off: without any one of them a check fails.
+//! Safety rules that can be disabled. A check fails without any one of them.
 //!
-//! The product always keeps them. So a switch is in what the simulation gives it: in the [entities](crate::entities), the
-//! requests of other nodes, or the disk. And each rule has a scenario that shows what it is for.
+//! Production code has no such switches, so a rule is disabled in the node's environment: in the
+//! [entities](crate::entities), in other nodes' requests, or on the disk. Each rule has a scenario that shows why it is
+//! needed.
 
 mod entities;
 mod requests;
@@ -12,37 +13,38 @@ use kvs_core::RowKind;
 
 use crate::disk::SimDisk;
 
-pub(crate) use entities::{Forgetful, Nameless};
+pub(crate) use entities::{WithoutCommandIds, WithoutOwners};
 pub(crate) use requests::{MARK, Requests};
 pub(crate) use scenarios::scenario;
 
-/// A rule that can be switched off.
+/// A safety rule that can be disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[value(rename_all = "snake_case")]
 pub enum Rule {
-    /// Rows of entities are of a kind of their own, which no hint, repair or plain write touches.
+    /// Entity rows have their own kind, which no hint, repair or plain write touches.
     OwnKind,
-    /// The results of commands are kept by their ids.
+    /// Command results are stored by command id.
     CommandIds,
-    /// Who asks the wrong node is told the owner.
+    /// A request to the wrong node is redirected to the owner.
     NamedOwners,
-    /// The consensus on the layout waits for a disk that takes no writes.
+    /// The layout consensus waits for a full disk instead of failing.
     Patience,
-    /// While a bucket is joint, reads and writes need a quorum of its old replicas and one of its new ones.
+    /// In the joint stage, reads and writes need a quorum of both the old and the new replicas.
     BothLists,
-    /// A new replica reads the old ones once more when the bucket is joint.
+    /// A new replica streams from the old ones once more in the joint stage.
     LastReading,
-    /// Replicas that have a write are counted together only if they took it under one version.
+    /// A write's acknowledgements count towards one quorum only if they were given under the same layout version.
     OneCount,
-    /// A node goes by a layout when that is on its disk.
+    /// A node persists a layout before it uses it.
     EnteredOnDisk,
-    /// A replica looks at the version of a request, and does what it asks for, without a new layout in between.
+    /// A replica checks a request's layout version and applies the request atomically, with no layout change in
+    /// between.
     Fence,
-    /// For a collection all nodes first mark how much they have written, and then compare what they hold.
+    /// A GC round first records every node's watermark, and then runs anti-entropy.
     MarksFirst,
-    /// What was read before a collection is stored nowhere after it.
+    /// A repair with data that was read before a GC round is rejected after it.
     FreshRepairs,
-    /// A new replica begins with nothing, also if it had the bucket once.
+    /// A new replica starts empty, even if it held the bucket before.
     EmptyJoiners,
     /// Compaction drops expired rows only up to a time that other nodes have confirmed.
     ExpiryHorizon,
@@ -53,16 +55,16 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// Leaves the rule out where the disk has a part in it, from now on.
+    /// Disables the rule from now on, if it depends on the disk.
     pub(crate) fn leave_out(self, disk: &SimDisk) {
         let row = |name: &str| [&[RowKind::Meta as u8], name.as_bytes()].concat();
         match self {
-            // Newer layouts are gone when the process ends.
+            // Newer layouts are lost when the process exits.
             Self::EnteredOnDisk => {
                 disk.fix(row("consensus/state"), None);
                 disk.fix(row("consensus/newest"), None);
             }
-            // Nothing comes back to who has been there all the time.
+            // The node believes that it never lost the bucket, so it keeps its old data.
             Self::EmptyJoiners => {
                 let newest = [&[1], u64::MAX.to_be_bytes().as_slice()].concat();
                 disk.fix(row("node/entered"), Some(newest));

@@ -1,6 +1,6 @@
-//! What nodes ask of each other, without a rule.
+//! Disables rules by rewriting the requests between nodes.
 //!
-//! Requests are changed before they come to a node, and answers before they leave it.
+//! Requests are rewritten before they reach a node, and responses before they leave it.
 
 use std::collections::BTreeMap;
 
@@ -15,24 +15,24 @@ use kvs_rng::version::Versions;
 use super::Rule;
 use crate::world::World;
 
-/// Each message begins with its version.
+/// The version byte that starts each message.
 const VERSION: u8 = 1;
-/// Answers about records say next whether it was done, or that the layouts differ.
+/// The status byte of a record response: success, or a layout mismatch.
 const DONE: u8 = 0;
 const LAYOUT: u8 = 1;
-/// Questions of a collection: how much a node has written, and whether it has what the others hold.
+/// The requests of a GC round: get a node's watermark, and run anti-entropy.
 pub(crate) const MARK: [u8; 2] = [VERSION, 1];
 const COMPARE: [u8; 2] = [VERSION, 2];
-/// In the ids of requests that nobody has sent.
-const OURS: u64 = 1 << 63;
+/// The id bit that marks requests injected by the proxy.
+const INJECTED: u64 = 1 << 63;
 
-/// The requests that come to a node on one connection.
+/// Rewrites the requests to a node on one connection.
 pub(crate) struct Requests {
     world: World,
     node: usize,
-    /// Those whose answers matter here, by their ids.
+    /// The requests whose responses are intercepted, by id.
     open: BTreeMap<u64, Frame>,
-    /// What it has answered when it was to compare what it holds.
+    /// The node's saved response to an early anti-entropy request.
     compared: Option<Vec<u8>>,
 }
 
@@ -41,12 +41,12 @@ impl Requests {
         Self { world, node, open: BTreeMap::new(), compared: None }
     }
 
-    /// Whether a request is none that anybody has sent.
-    pub(crate) fn is_ours(request: &Frame) -> bool {
-        request.id & OURS != 0
+    /// Returns whether the proxy injected this request.
+    pub(crate) fn is_injected(request: &Frame) -> bool {
+        request.id & INJECTED != 0
     }
 
-    /// What comes of a frame for the node: another one, or the answer for who has asked.
+    /// Handles a frame for the node. Returns a request to forward, or a response for the sender.
     pub(crate) fn asked(&mut self, request: Frame) -> Frame {
         match (self.world.scenario.without, request.code) {
             (Some(Rule::BothLists), READ | STORE) | (Some(Rule::LastReading), DIGESTS) => {
@@ -56,7 +56,7 @@ impl Requests {
             }
             // No node knows this method.
             (Some(Rule::Relays), RELAY) => return Frame { code: 0, ..request },
-            // It is checked whether it may be stored, and stored later.
+            // Split the layout check from the write by sending an empty write first.
             (Some(Rule::Fence), STORE) => {
                 if let Some(Store { since, bucket, .. }) = Store::read(&request) {
                     return self.first(request, Store { since, bucket, items: &[0] }.body());
@@ -78,10 +78,10 @@ impl Requests {
         request
     }
 
-    /// What comes of a frame of the node: another one, or another request for it.
+    /// Handles a frame from the node. Returns a response to forward, or another request for the node.
     pub(crate) fn answered(&mut self, mut answer: Frame) -> Frame {
         let Some(request) = self.open.remove(&answer.id) else { return answer };
-        let is_first = Self::is_ours(&answer);
+        let is_first = Self::is_injected(&answer);
         match (request.code, answer.body.as_slice()) {
             (STORE, [VERSION, DONE, ..]) if is_first => {
                 self.open.insert(request.id, request.clone());
@@ -103,14 +103,14 @@ impl Requests {
         answer
     }
 
-    /// Has the node do something else first, before it gets the request.
+    /// Sends the node a request with `body` first, and holds `request` back.
     fn first(&mut self, request: Frame, body: Vec<u8>) -> Frame {
-        let first = Frame { id: request.id | OURS, body, ..request };
+        let first = Frame { id: request.id | INJECTED, body, ..request };
         self.open.insert(first.id, request);
         first
     }
 
-    /// The same request as if its sender went by the version of the node, if only the rule is against that.
+    /// Rewrites a request to the node's own layout version, if only the disabled rule would reject it.
     fn under(&self, request: &Frame, mine: &[u8]) -> Option<Frame> {
         let mine: u64 = postcard::from_bytes(mine).ok()?;
         let store = Store::read(request)?;
@@ -124,8 +124,8 @@ impl Requests {
         (is_left_out && mine > store.since).then(|| Frame { body, ..request.clone() })
     }
 
-    /// The answer of a node that holds nothing, and stores everything at once, if that is what it means to leave out the
-    /// rule: it counts for nothing while a bucket is joint.
+    /// Fakes the response of a node that holds nothing and acknowledges everything, where the disabled rule would make
+    /// it irrelevant in the joint stage.
     fn nothing(&self, request: &Frame) -> Option<Vec<u8>> {
         let (node, layout) = self.world.known_by(self.node)?;
         let (since, bucket, answer) = match request.code {
@@ -138,24 +138,24 @@ impl Requests {
             }
             code => {
                 let Store { since, bucket, .. } = Store::read(request)?;
-                let is_whole = true;
+                let is_complete = true;
                 let answer = match code {
-                    DIGESTS => postcard::to_stdvec(&(DONE, Leaves::default(), is_whole)),
+                    DIGESTS => postcard::to_stdvec(&(DONE, Leaves::default(), is_complete)),
                     _ => postcard::to_stdvec(&(DONE, Vec::<u8>::new())),
                 };
                 (since, bucket, answer)
             }
         };
-        let is_meant = request.code == DIGESTS || layout.is_joiner(bucket, node);
+        let is_selected = request.code == DIGESTS || layout.is_joiner(bucket, node);
         let is_joint =
             layout.stage(bucket) == Stage::Joint && layout.records_since(bucket) == since;
-        (is_meant && is_joint).then(|| message(answer))
+        (is_selected && is_joint).then(|| message(answer))
     }
 }
 
-/// A request to store records.
+/// A replica write request.
 struct Store<'a> {
-    /// Since when its sender knows the bucket as it is.
+    /// The bucket's layout version according to the sender.
     since: u64,
     bucket: Bucket,
     items: &'a [u8],

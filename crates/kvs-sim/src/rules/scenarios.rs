@@ -1,7 +1,7 @@
-//! For each rule a cluster that shows what it is for.
+//! A scenario for each rule that shows why it is needed.
 //!
-//! For the rules of records data moves there, or what was deleted is collected. Clients write each record once, and delete
-//! some. So what was lost, or has come back, is still to be seen at the end.
+//! The scenarios for record rules include a rebalance or tombstone GC. Clients write each record once and delete some,
+//! so a lost or resurrected record is still visible at the end.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use kvs_rng::layout::Quorum;
 use super::Rule;
 use crate::big_bucket;
 use crate::disk::Room;
-use crate::draw::Draw;
+use crate::random::Draw;
 use crate::scenario::{Fault, Scenario};
 
 /// Longer than any simulation.
 const NEVER: Duration = Duration::from_secs(86_400);
 
-/// The cluster of a seed in which something may go wrong without `rule`.
+/// Generates the scenario of `seed` in which disabling `rule` may cause a violation.
 pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
     let draw = Draw::new(seed, "rule");
     let at = |ms: u64| ms + draw.below(300);
@@ -51,7 +51,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
         ..calm.clone()
     };
     match rule {
-        // Who stands in for another node has just been given what a third one has that was away.
+        // The node that takes over has just been overwritten with the stale rows of a node that was down.
         Rule::OwnKind => {
             let fails = at(1_500);
             let faults = vec![
@@ -63,7 +63,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             Scenario { clients: 6, short_logs: true, faults, ..calm }
         }
         Rule::CommandIds | Rule::NamedOwners => calm,
-        // The next ordinary seed that draws a big bucket.
+        // The next ordinary seed that selects a big bucket.
         Rule::SlowTransfers => {
             let mut ordinary = (0..).map(|later| Scenario::new(seed.wrapping_add(later), None));
             Scenario { without: Some(rule), ..ordinary.find(big_bucket::is_drawn).unwrap_or(calm) }
@@ -81,12 +81,12 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             ];
             Scenario { nodes: 4, faults, ..calm }
         }
-        // Clients use the node that leaves: what it stores last is easily lost.
+        // Clients use the leaving node, whose last writes are easily lost.
         Rule::LastReading => Scenario { clients: 32, only: Some(1), ..leaving },
         Rule::OneCount | Rule::Fence => {
             Scenario { clients: 96, only: Some(1), lasts_ms: 2_500, ..leaving }
         }
-        // Another node that may have what the leaving one has is lost soon after.
+        // Another node that may share the leaving node's data is lost soon after.
         Rule::BothLists => {
             let faults = [
                 (leave, Fault::Leave(1)),
@@ -102,7 +102,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             faults: Vec::new(),
             ..leaving
         },
-        // The node that leaves is down while its buckets move. Then it is alone with another one that has crashed.
+        // The leaving node is down during the rebalance, and is then isolated with another node that has crashed.
         Rule::EnteredOnDisk => {
             let crash = at(4_000);
             let links = [(1, 0), (1, 3), (2, 0), (2, 3)].into_iter();
@@ -113,7 +113,7 @@ pub(crate) fn scenario(seed: u64, rule: Rule) -> Scenario {
             faults.extend([1, 2].map(|node| (crash + 100, Fault::Start(node))));
             Scenario { lasts_ms: 6_000, only: Some(1), late_stores: false, faults, ..leaving }
         }
-        // A node is away while another one has some of its buckets, of which records are deleted and collected.
+        // A node is down while another holds some of its buckets, in which records are deleted and garbage collected.
         Rule::EmptyJoiners => {
             let faults = vec![
                 (at(3_500), Fault::Kill(1)),

@@ -188,7 +188,7 @@ async fn encoded_commands_are_checked() {
     let longer = [increment(2), vec![0]].concat();
     let other = increment(3);
     for (arguments, expected) in [
-        (&[b"n", &other[..], b"ID", id.as_bytes()][..], "was another command before"),
+        (&[b"n", &other[..], b"ID", id.as_bytes()][..], "already used for a different command"),
         (&[b"n", &newer], "version 99"),
         (&[b"n", &longer], "left over"),
         (&[b"n", b""], "empty"),

@@ -1,4 +1,4 @@
-//! What operators ask of the ring, again and again until it is done, through one node after the other.
+//! Operator requests to change the ring. Each is retried, through one node after another, until it succeeds.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,33 +12,33 @@ use tokio::time::{sleep, timeout};
 use crate::net::{PORT, address_of};
 use crate::world::World;
 
-/// How often it is looked whether there is something to do.
+/// The polling interval for pending requests.
 const PERIOD: Duration = Duration::from_millis(50);
-/// How long one node is asked before it is the turn of the next.
-pub(crate) const TURN: Duration = Duration::from_secs(4);
+/// How long one node is tried before the next.
+pub(crate) const TIME_PER_NODE: Duration = Duration::from_secs(4);
 
-/// A change that somebody wants.
+/// A requested ring change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// A node is to be removed that is gone for good.
+    /// Remove a dead node.
     Remove(usize),
-    /// The ring is to have this quorum.
+    /// Change the ring's quorum.
     SetQuorum(Quorum),
-    /// What is under way is to end.
+    /// Cancel the change in progress.
     Cancel,
 }
 
-/// What is still to be done. Clones are handles of the same.
+/// The pending requests. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Orders(Arc<Mutex<Vec<Order>>>);
 
 impl Orders {
-    /// Somebody wants a change.
+    /// Queues a request.
     pub(crate) fn add(&self, order: Order) {
         self.lock().push(order);
     }
 
-    /// Whether all is done.
+    /// Returns whether no request is pending.
     pub fn are_done(&self) -> bool {
         self.lock().is_empty()
     }
@@ -49,8 +49,8 @@ impl Orders {
 
     fn done(&self, order: Order) {
         let mut orders = self.lock();
-        if let Some(place) = orders.iter().position(|it| *it == order) {
-            orders.remove(place);
+        if let Some(index_in_queue) = orders.iter().position(|it| *it == order) {
+            orders.remove(index_in_queue);
         }
     }
 
@@ -59,16 +59,16 @@ impl Orders {
     }
 }
 
-/// Carries out orders whenever it is the turn of node `index`; for ever.
+/// Submits the pending requests through node `index` whenever it is the selected node. Never returns.
 pub(crate) async fn carry_out(world: &World, node: &Node, index: usize) {
     loop {
         sleep(PERIOD).await;
         let orders = world.orders.open();
-        if orders.is_empty() || !world.has_turn(index) {
+        if orders.is_empty() || !world.is_selected(index) {
             continue;
         }
         for order in orders {
-            if matches!(timeout(TURN, is_done(node, order)).await, Ok(true)) {
+            if matches!(timeout(TIME_PER_NODE, is_done(node, order)).await, Ok(true)) {
                 tracing::info!(ms = world.time.ms(), index, ?order, "done");
                 world.orders.done(order);
             }
@@ -83,7 +83,7 @@ async fn is_done(node: &Node, order: Order) -> bool {
             let Some(layout) = node.layout() else { return false };
             let mut members = layout.members().values();
             match members.find(|member| member.address == address) {
-                // Others may have yet to recover what it held.
+                // May fail until other nodes have recovered its data.
                 Some(member) => node.remove(member.id, false).await.is_ok(),
                 None => true,
             }
@@ -95,7 +95,7 @@ async fn is_done(node: &Node, order: Order) -> bool {
             }
             Err(_) => false,
         },
-        // Nothing may be under way, or what is can't be stopped any more.
+        // A refusal means that nothing is in progress, or that it is too late to cancel.
         Order::Cancel => {
             matches!(node.cancel().await, Ok(_) | Err(ProposeError::Refused { .. }))
         }

@@ -1,4 +1,4 @@
-//! The layout changes, the bucket moves, and nodes follow.
+//! Layout changes and the rebalancing of the bucket.
 
 use kvs_rng::identity::NodeId;
 use kvs_rng::layout::{Change, Layout, LayoutError, Stage};
@@ -8,7 +8,7 @@ use super::setting::KEY;
 use super::{Setting, Step, World};
 
 impl World {
-    /// The layout becomes the next one, if that can be; says whether it does.
+    /// Commits the layout that `next` derives from the newest one. Returns whether that succeeded.
     pub(super) fn agree_on(
         &mut self,
         next: impl FnOnce(&Layout) -> Result<Layout, LayoutError>,
@@ -18,15 +18,15 @@ impl World {
         true
     }
 
-    pub(super) fn moving_steps(&self, setting: &Setting, steps: &mut Vec<Step>) {
+    pub(super) fn rebalance_steps(&self, setting: &Setting, steps: &mut Vec<Step>) {
         let Some(newest) = self.layouts.last() else { return };
         if self.left.changed < setting.changes.len() {
             steps.push(Step::Change);
         }
         if newest.progress().is_some() {
-            let said = self.nodes.values().filter(|node| node.layout == *newest);
-            let said = said.map(|node| (node.id, node.arrivals(&setting.rules))).collect();
-            let next = newest.next_steps(&said, |_| self.left.silences > 0, false);
+            let reports = self.nodes.values().filter(|node| node.layout == *newest);
+            let reports = reports.map(|node| (node.id, node.progress(&setting.rules))).collect();
+            let next = newest.next_steps(&reports, |_| self.left.silences > 0, false);
             steps.extend(next.iter().map(|(_, stage)| Step::Move(*stage)));
         }
     }
@@ -51,7 +51,7 @@ impl World {
         }
     }
 
-    /// The next change of the ring begins, if it may.
+    /// Starts the next ring change, if it is allowed.
     pub(super) fn begin_change(&mut self, setting: &Setting) {
         let has_begun = match setting.changes.get(self.left.changed) {
             Some(Change::Remove { node, .. }) => self.remove(*node),
@@ -62,10 +62,10 @@ impl World {
         self.left.changed += usize::from(has_begun);
     }
 
-    /// A node is gone for good, if the others have all that it had.
+    /// Removes a dead node, unless that would lose data.
     fn remove(&mut self, node: NodeId) -> bool {
-        let is_there = |other| self.nodes.contains_key(&other);
-        if self.layouts.last().is_some_and(|newest| newest.is_lost_with(KEY, node, is_there)) {
+        let is_alive = |other| self.nodes.contains_key(&other);
+        if self.layouts.last().is_some_and(|newest| newest.is_lost_with(KEY, node, is_alive)) {
             return false;
         }
         let change = Change::Remove { node, accepts_loss: false };
@@ -77,7 +77,7 @@ impl World {
         true
     }
 
-    /// The bucket goes to another stage.
+    /// Moves the bucket to another rebalance stage.
     pub(super) fn move_on(&mut self, stage: Stage) {
         self.left.silences -= u8::from(stage == Stage::Copying);
         let steps = vec![(KEY, stage)];

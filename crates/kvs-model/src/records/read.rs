@@ -1,4 +1,4 @@
-//! A read, and what it mends.
+//! Quorum reads and read repair.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,32 +7,32 @@ use kvs_rng::replica::Agreement;
 use kvs_rng::version::Versions;
 
 use super::history::Before;
-use super::known::Known;
+use super::known::KnownLayout;
 use super::setting::KEY;
 use super::{Setting, Step, World};
 
-/// A read that has begun.
+/// A read in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Reading {
-    /// The layout that its coordinator knows.
-    layout: Known,
-    /// What was acknowledged before.
+pub(super) struct PendingRead {
+    /// The coordinator's layout.
+    layout: KnownLayout,
+    /// The writes acknowledged before the read started.
     before: Before,
-    /// What replicas have answered.
-    answers: BTreeMap<NodeId, Versions>,
+    /// The replicas' replies.
+    replies: BTreeMap<NodeId, Versions>,
 }
 
-/// What a read has found, on its way to replicas that held less.
+/// A read's merged result, on its way to the stale replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Repair {
-    layout: Known,
+    layout: KnownLayout,
     found: Versions,
     stale: BTreeSet<NodeId>,
 }
 
 impl World {
-    /// The replicas that answer a coordinator that knows `layout`.
-    fn answering(&self, layout: &Known) -> impl Iterator<Item = NodeId> {
+    /// Returns the replicas that would serve a coordinator with `layout`.
+    fn answering(&self, layout: &KnownLayout) -> impl Iterator<Item = NodeId> {
         let since = layout.records_since(KEY);
         let mine = |node: &NodeId| self.nodes.get(node).map(|it| it.layout.records_since(KEY));
         let agrees = move |node: &NodeId| {
@@ -44,7 +44,7 @@ impl World {
     pub(super) fn reading_steps(&self, setting: &Setting, steps: &mut Vec<Step>) {
         if let Some(reading) = &self.reading {
             let answering = self.answering(&reading.layout);
-            let silent = answering.filter(|node| !reading.answers.contains_key(node));
+            let silent = answering.filter(|node| !reading.replies.contains_key(node));
             steps.extend(silent.map(Step::Answer));
         } else if self.left.reads > 0 && self.history.is_to_be_read() {
             for (version, layout) in self.layouts.iter().enumerate() {
@@ -60,39 +60,39 @@ impl World {
         }
     }
 
-    /// A coordinator that knows the layout `version` reads, and `first` answers.
+    /// Starts a read at a coordinator with layout `version`, and lets `first` reply.
     pub(super) fn read(&mut self, setting: &Setting, version: usize, first: NodeId) {
         let Some(layout) = self.layouts.get(version).cloned() else { return };
         self.left.reads -= 1;
         let before = self.history.before();
-        self.reading = Some(Reading { layout, before, answers: BTreeMap::new() });
+        self.reading = Some(PendingRead { layout, before, replies: BTreeMap::new() });
         self.answer(setting, first);
     }
 
-    /// `from` answers the read, which ends once there are enough answers.
+    /// Delivers the reply of `from`, and completes the read once it has a quorum.
     pub(super) fn answer(&mut self, setting: &Setting, from: NodeId) {
         let (Some(mut reading), Some(node)) = (self.reading.take(), self.nodes.get(&from)) else {
             return;
         };
-        reading.answers.insert(from, node.held());
-        if !setting.rules.are_read(&reading.layout, |node| reading.answers.contains_key(&node)) {
+        reading.replies.insert(from, node.versions());
+        if !setting.rules.are_read(&reading.layout, |node| reading.replies.contains_key(&node)) {
             self.reading = Some(reading);
             return;
         }
-        let Reading { layout, before, answers } = reading;
+        let PendingRead { layout, before, replies } = reading;
         let mut found = Versions::default();
-        for held in answers.values() {
-            found.join(held.clone());
+        for versions in replies.values() {
+            found.join(versions.clone());
         }
         self.history.read(before, &found);
-        let stale = answers.into_iter().filter(|(_, held)| !held.descends(&found));
+        let stale = replies.into_iter().filter(|(_, versions)| !versions.descends(&found));
         let stale: BTreeSet<_> = stale.map(|(node, _)| node).collect();
         if setting.repairs && !stale.is_empty() {
             self.repairs.push(Repair { layout, found, stale });
         }
     }
 
-    /// What a read has found comes to a replica that held less.
+    /// Delivers a read repair to a stale replica.
     pub(super) fn repair(&mut self, number: usize, to: NodeId) {
         let (Some(repair), Some(node)) = (self.repairs.get_mut(number), self.nodes.get_mut(&to))
         else {

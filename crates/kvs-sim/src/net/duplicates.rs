@@ -1,4 +1,4 @@
-//! Requests between logs that come twice.
+//! Duplication of log replication requests.
 
 use std::collections::VecDeque;
 use std::task::{Context, Poll, ready};
@@ -9,28 +9,28 @@ use kvs_rng::transport::frame::{Decoder, FRAME_MAX, Frame, Kind};
 use tokio::io::{AsyncRead, ReadBuf};
 
 use super::Noise;
-use crate::draw::Draw;
+use crate::random::Draw;
 
 const READ_BYTES: usize = 16 << 10;
 
-/// Takes what comes in apart, and has some requests come once more, behind the frame after them: as if
-/// who sent them had not got the answer.
-pub(super) struct Repeats {
+/// Splits incoming bytes into frames, and repeats some requests after the next frame, as if their sender had missed the
+/// response.
+pub(super) struct Duplicator {
     noise: Noise,
     draw: Draw,
     decoder: Decoder,
     late: Option<Frame>,
-    /// What is to be read.
+    /// The bytes waiting to be read.
     bytes: VecDeque<u8>,
 }
 
-impl Repeats {
+impl Duplicator {
     pub(super) fn new(noise: Noise, draw: Draw) -> Self {
         let decoder = Decoder::new(FRAME_MAX);
         Self { noise, draw, decoder, late: None, bytes: VecDeque::new() }
     }
 
-    /// Reads from `stream`, with what is repeated.
+    /// Reads from `stream`, including the duplicates.
     pub(super) fn poll_read(
         &mut self,
         mut stream: Pin<&mut impl AsyncRead>,
@@ -62,8 +62,8 @@ impl Repeats {
                 late.encode(&mut encoded);
             }
             self.bytes.extend(encoded);
-            let is_of_logs = frame.kind == Kind::Request && frame.code == REQUEST;
-            self.late = (is_of_logs && self.draw.chance(self.noise.percent())).then_some(frame);
+            let is_log_request = frame.kind == Kind::Request && frame.code == REQUEST;
+            self.late = (is_log_request && self.draw.chance(self.noise.percent())).then_some(frame);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Once the faults have ended every node reads every key, at the first try.
+//! After the faults have ended, every node reads every key on the first attempt.
 
 use super::Violation;
 use crate::history::{Operation, Outcome};
@@ -6,6 +6,6 @@ use crate::history::{Operation, Outcome};
 pub(super) fn check(operations: &[Operation]) -> Vec<Violation> {
     let last = operations.iter().filter(|read| read.round.is_some());
     last.filter(|read| !matches!(read.outcome, Outcome::Found(_)))
-        .map(|read| Violation::new("all can be read in the end", None, read.to_string()))
+        .map(|read| Violation::new("all keys are eventually readable", None, read.to_string()))
         .collect()
 }

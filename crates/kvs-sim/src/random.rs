@@ -1,42 +1,42 @@
-//! Everything that is left to chance, from one seed.
+//! Deterministic randomness, derived from one seed.
 
 use std::sync::Arc;
 
 use kvs_core::env::{Random, SeededRandom};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A source of draws. Clones draw from the same sequence.
+/// A random number generator. Clones share one sequence.
 #[derive(Clone, Debug)]
 pub struct Draw(Arc<SeededRandom>);
 
 impl Draw {
-    /// The sequence that belongs to `name` under `seed`. Each part of a simulation has its own, so that
-    /// one that draws more often does not change what another one draws.
+    /// Creates the sequence for `name` under `seed`. Each part of a simulation has its own, so that extra draws in one
+    /// don't change another.
     pub fn new(seed: u64, name: &str) -> Self {
         Self(Arc::new(SeededRandom::new(xxh3_64_with_seed(name.as_bytes(), seed))))
     }
 
-    /// A random number.
+    /// Returns a random number.
     pub fn number(&self) -> u64 {
         self.0.next_u64()
     }
 
-    /// A number below `n`; 0 if `n` is.
+    /// Returns a number below `n`, or 0 if `n` is 0.
     pub fn below(&self, n: u64) -> u64 {
         self.number().checked_rem(n).unwrap_or(0)
     }
 
-    /// A number of `low..=high`.
+    /// Returns a number in `low..=high`.
     pub fn between(&self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True in `percent` of a hundred cases.
+    /// Returns `true` with a probability of `percent` percent.
     pub fn chance(&self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// An index of a list of `len`.
+    /// Returns an index into a list of length `len`.
     pub fn index(&self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }

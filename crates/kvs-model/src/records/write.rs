@@ -1,4 +1,4 @@
-//! A write on its way to the replicas.
+//! Replication of a write.
 
 use std::collections::BTreeSet;
 
@@ -6,23 +6,23 @@ use kvs_rng::identity::NodeId;
 use kvs_rng::replica::Agreement;
 use kvs_rng::version::Versions;
 
-use super::known::Known;
+use super::known::KnownLayout;
 use super::setting::KEY;
 use super::{Setting, Step, World};
 
-/// A write that was minted.
+/// A write in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Writing {
-    /// Who minted it; nobody, if that has crashed.
-    minter: Option<NodeId>,
-    /// What the other replicas are to store.
+pub(super) struct PendingWrite {
+    /// The coordinating replica, or `None` if it has crashed.
+    coordinator: Option<NodeId>,
+    /// The versions for the other replicas to store.
     versions: Versions,
-    /// The layout under which it is sent.
-    layout: Known,
-    /// The one by which those are counted that `have` it.
-    counted: Known,
+    /// The layout under which the write is sent.
+    layout: KnownLayout,
+    /// The layout whose quorum the replicas in `have` must meet.
+    counted: KnownLayout,
     have: BTreeSet<NodeId>,
-    /// Those that have agreed to store it, and have yet to do so.
+    /// Replicas that have checked the layout version but not stored the write yet.
     agreed: BTreeSet<NodeId>,
     is_acknowledged: bool,
 }
@@ -30,10 +30,12 @@ pub(super) struct Writing {
 impl World {
     pub(super) fn writing_steps(&self, setting: &Setting, steps: &mut Vec<Step>) {
         if let Some(write) = setting.writes.get(self.written) {
-            let mints = |node: &&super::node::Node| {
-                node.is_whole() && write.minter.is_none_or(|minter| minter == node.id)
+            let can_coordinate = |node: &&super::node::Node| {
+                node.is_complete() && write.minter.is_none_or(|coordinator| coordinator == node.id)
             };
-            steps.extend(self.nodes.values().filter(mints).map(|node| Step::Write(node.id)));
+            steps.extend(
+                self.nodes.values().filter(can_coordinate).map(|node| Step::Write(node.id)),
+            );
         }
         for (number, writing) in self.writes.iter().enumerate() {
             let since = setting.rules.since(&writing.layout);
@@ -46,24 +48,24 @@ impl World {
                     _ => {}
                 }
             }
-            let is_newer = |minter: NodeId| {
-                let node = self.nodes.get(&minter);
+            let is_newer = |coordinator: NodeId| {
+                let node = self.nodes.get(&coordinator);
                 node.is_some_and(|it| it.is_replica() && setting.rules.since(&it.layout) > since)
             };
-            if !writing.is_acknowledged && writing.minter.is_some_and(is_newer) {
+            if !writing.is_acknowledged && writing.coordinator.is_some_and(is_newer) {
                 steps.push(Step::Renew(number));
             }
         }
     }
 
-    /// Mints the next write at `id`.
+    /// Starts the next write at `id`.
     pub(super) fn write(&mut self, setting: &Setting, id: NodeId) {
         let write = setting.writes.get(self.written);
         let (Some(write), Some(node)) = (write, self.nodes.get_mut(&id)) else { return };
         self.written += 1;
-        self.writes.push(Writing {
-            minter: Some(id),
-            versions: node.mint(write.deletes),
+        self.writes.push(PendingWrite {
+            coordinator: Some(id),
+            versions: node.assign_version(write.deletes),
             layout: node.layout.clone(),
             counted: node.layout.clone(),
             have: BTreeSet::from([id]),
@@ -72,14 +74,14 @@ impl World {
         });
     }
 
-    /// `to` finds that it may store a write, which it does later.
+    /// Lets `to` check a write's layout version, and store it later.
     pub(super) fn agree(&mut self, number: usize, to: NodeId) {
         if let Some(writing) = self.writes.get_mut(number) {
             writing.agreed.insert(to);
         }
     }
 
-    /// `to` stores a write, which is acknowledged once enough have it.
+    /// Stores a write at `to`, and acknowledges it once a quorum has it.
     pub(super) fn store(&mut self, setting: &Setting, number: usize, to: NodeId) {
         let (Some(writing), Some(node)) = (self.writes.get_mut(number), self.nodes.get_mut(&to))
         else {
@@ -91,7 +93,7 @@ impl World {
         let has = |node: NodeId| writing.have.contains(&node);
         let is_enough = setting.rules.are_written(&writing.counted, has);
         let is_everywhere = writing.layout.replicas(KEY).iter().all(|node| has(*node));
-        if is_enough && !writing.is_acknowledged && writing.minter.is_some() {
+        if is_enough && !writing.is_acknowledged && writing.coordinator.is_some() {
             writing.is_acknowledged = true;
             self.history.acknowledge(writing.versions.clone());
         }
@@ -100,17 +102,21 @@ impl World {
         }
     }
 
-    /// The minter has heard that the bucket has changed: it sends what it holds now, and begins to count anew.
+    /// Restarts a write after a layout change: the coordinator resends its current versions and counts the quorum from
+    /// scratch.
     pub(super) fn renew(&mut self, setting: &Setting, number: usize) {
         let Some(writing) = self.writes.get_mut(number) else { return };
-        let Some(node) = writing.minter.and_then(|minter| self.nodes.get(&minter)) else { return };
-        let held = node.held();
-        if !held.descends(&writing.versions) {
-            // Nobody will know what became of it.
-            writing.minter = None;
+        let Some(node) = writing.coordinator.and_then(|coordinator| self.nodes.get(&coordinator))
+        else {
+            return;
+        };
+        let versions = node.versions();
+        if !versions.descends(&writing.versions) {
+            // The write's outcome stays unknown.
+            writing.coordinator = None;
             return;
         }
-        writing.versions = held;
+        writing.versions = versions;
         writing.layout = node.layout.clone();
         if setting.rules.one_count {
             writing.counted = node.layout.clone();
@@ -118,10 +124,10 @@ impl World {
         }
     }
 
-    /// Nobody waits any more for the writes that `id` has minted.
+    /// Abandons the writes that `id` coordinates, so that they are never acknowledged.
     pub(super) fn abandon(&mut self, id: NodeId) {
-        for writing in self.writes.iter_mut().filter(|writing| writing.minter == Some(id)) {
-            writing.minter = None;
+        for writing in self.writes.iter_mut().filter(|writing| writing.coordinator == Some(id)) {
+            writing.coordinator = None;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What was ever minted, as the disks have seen it.
+//! A record of every version that was ever assigned to a write, as observed on the disks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,28 +9,26 @@ use kvs_rng::version::{Dot, Versions};
 
 use crate::history::{self, Event, History, Id};
 
-/// Bytes before the stored key of a replica's row: its kind and its bucket.
+/// The length of the prefix before a replica row's stored key: its kind and its bucket.
 const PREFIX: usize = 5;
 
-/// A write that some replica has minted.
+/// A write that a coordinating replica has assigned a version to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mint {
-    /// When it was first stored.
+    /// The event at which the write was first stored.
     pub at: Event,
-    /// Its place among concurrent writes: the timestamp's bits, then its dot.
+    /// The write's precedence among concurrent writes: its timestamp's bits, then its dot.
     pub rank: (u64, Dot),
-    /// The value's id; `None` is a delete.
+    /// The value's id, or `None` for a delete.
     pub id: Option<Id>,
-    /// When it ends, if it does, in milliseconds since 1970 UTC.
+    /// The expiry time, if any, in milliseconds since 1970 UTC.
     pub ends_ms: Option<u64>,
 }
 
-/// All writes that were ever minted, by key, in the order in which they were. Clones are handles of
-/// the same.
+/// All versioned writes by key, in the order of their assignment. Clones share them.
 ///
-/// The checks need to know which of two writes was minted later, and which of them wins if neither has
-/// seen the other. No client is told, but every disk can be watched: a write is on the minter's disk
-/// before it is anywhere else.
+/// The checks need to know which of two writes was versioned later, and which wins if they are concurrent. Clients
+/// can't see that, but the disks can: a write reaches its coordinator's disk before any other.
 #[derive(Clone, Debug)]
 pub struct Mints {
     history: History,
@@ -45,12 +43,12 @@ struct Seen {
 }
 
 impl Mints {
-    /// None yet; `history` tells what happens when.
+    /// Creates an empty record that takes its event numbers from `history`.
     pub fn new(history: History) -> Self {
         Self { history, seen: Arc::default() }
     }
 
-    /// Takes note of a row that is stored.
+    /// Observes a row that is being stored.
     pub(crate) fn see(&self, key: &[u8], value: &[u8]) {
         if key.first() != Some(&(RowKind::Replica as u8)) {
             return;
@@ -78,12 +76,12 @@ impl Mints {
         }
     }
 
-    /// All mints of each key.
+    /// Returns the versioned writes of each key.
     pub fn by_key(&self) -> BTreeMap<Key, Vec<Mint>> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).by_key.clone()
     }
 
-    /// Dots that were given twice. Must stay empty.
+    /// Returns the dots that were assigned twice, which must be none.
     pub fn doubles(&self) -> Vec<String> {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).doubles.clone()
     }
