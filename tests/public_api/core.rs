@@ -78,7 +78,7 @@ mod dba {
     trait_items! { Compact { compact } }
     trait_items! { Dba {
         get_with, put_with, delete_with, write_with, scan_with, try_write, write_all_with, locks,
-        ranks, heads, changes, get, put, delete, write, scan, stream,
+        ranks, heads, changes, wrapped, is_shared, get, put, delete, write, scan, stream,
     } }
     trait_items! { Iterate { keys, delete_prefix } }
     trait_items! { Ready { ready } }
@@ -149,8 +149,8 @@ mod entity {
     use kvs_core::entity::{
         Begun, By, Changed, Changes, CommandId, EntityName, EntityStore, Gone, HeaderCache, Held,
         KeyCount, Loading, LocalEntities, Locks, Names, Part, Place, RESULTS_KEPT, Ranks, Scanned,
-        Scope, Started, Submitted, Survey, Turn, View, Watches, alone, lay_over, run, start,
-        start_beside, start_with_header, try_start_with_header, with_counts,
+        Scope, Started, Submitted, Survey, Turn, View, Watches, alone, changes, lay_over, lock,
+        ranks, run, start, start_beside, start_with_header, try_start_with_header, with_counts,
     };
 
     variants! { Begun { Turn, Done } }
@@ -182,6 +182,14 @@ mod entity {
     methods! { Turn { command, hold, into_parts, name, new(_, _, u8) } }
     methods! { View { end, new(_, fn() -> _), rows } }
     methods! { Watches { all_changed, changed, is_unchanged, starting_at, watch } }
+}
+
+mod entity_changelog {
+    use kvs_core::entity::changelog::{FOLLOWERS, ROWS, name};
+}
+
+mod entity_dump {
+    use kvs_core::entity::dump::{copied, removed};
 }
 
 mod entity_header {
@@ -273,6 +281,10 @@ mod format {
 
 mod format_ending {
     use kvs_core::format::ending::ending;
+}
+
+mod format_expiry {
+    use kvs_core::format::expiry::ending;
 }
 
 mod format_envelope {

@@ -9,6 +9,7 @@ const CRATES: &[(&str, &[Layer])] = &[
     ("crates/kvs-rng/src/", MODULES),
     ("crates/kvs-consistency/src/", COMMANDS),
     ("crates/kvs-server/src/", SERVER),
+    ("crates/kvs-core/src/", CORE),
 ];
 /// The path of this file, for messages.
 const PATH: &str = "xtask/src/tidy/modules.rs";
@@ -191,6 +192,101 @@ pub(super) const SERVER: &[Layer] = &[
     module("cli", "argument parsing and the subcommands", &["common", "frontend", "serve"]),
 ];
 
+/// The modules of `kvs-core`, in the same order.
+pub(super) const CORE: &[Layer] = &[
+    module("batch", "atomic batches of puts and deletes", &[]),
+    module("limits", "size limits of keys, values, batches and pages", &["batch"]),
+    module("error", "`DbaError`, and whether a failed write may have been applied", &["limits"]),
+    module("key", "partition and clustering keys", &["limits"]),
+    module("scan", "ranges, scans and resume tokens", &["limits", "error"]),
+    module("page", "the rows that a scan returns", &["scan"]),
+    module("page_stream", "turns pages into a stream of rows", &["error", "scan", "page"]),
+    module("heads", "the first row of each partition, for listing entities", &["page"]),
+    module("env", "injectable clock, randomness, tasks and network", &[]),
+    module("codec", "value encodings and schema versions", &["error"]),
+    module("session", "session tokens", &["limits", "error", "codec"]),
+    module("command_id", "the ids that make retries safe", &["error", "env"]),
+    module("options", "per-call options", &["env", "session", "command_id"]),
+    module("lock", "per-entity locks", &["error", "options"]),
+    module("notify", "change notifications for watchers", &[]),
+    module("rank", "the trait for rank queries", &["error", "scan", "options"]),
+    module(
+        "dba",
+        "the store contract. It names `heads`, `lock`, `notify` and `rank` only for its hidden methods, which `entity` calls",
+        &[
+            "batch",
+            "limits",
+            "error",
+            "key",
+            "scan",
+            "page",
+            "page_stream",
+            "heads",
+            "options",
+            "lock",
+            "notify",
+            "rank",
+        ],
+    ),
+    module("stream", "streaming scans over a `Dba`", &["scan", "page", "page_stream", "dba"]),
+    module("records", "pages of a ring's records and snapshots", &["key", "dba"]),
+    module("format", "stored keys and envelopes", &["error", "key", "scan"]),
+    module(
+        "data_dir",
+        "the data directory's lock, free space and record of lost writes",
+        &["error"],
+    ),
+    module(
+        "engine",
+        "the storage backends",
+        &["batch", "error", "scan", "env", "format", "data_dir"],
+    ),
+    module(
+        "store",
+        "the contract, implemented over an engine",
+        &[
+            "batch", "limits", "error", "key", "scan", "page", "heads", "env", "options", "lock",
+            "dba", "stream", "format", "data_dir", "engine",
+        ],
+    ),
+    module(
+        "entity",
+        "serialized execution of commands over any `Dba`",
+        &[
+            "batch",
+            "limits",
+            "error",
+            "key",
+            "scan",
+            "page",
+            "heads",
+            "env",
+            "codec",
+            "command_id",
+            "options",
+            "lock",
+            "notify",
+            "rank",
+            "dba",
+            "stream",
+            "format",
+        ],
+    ),
+    module(
+        "file",
+        "chunked files",
+        &[
+            "batch", "limits", "error", "key", "scan", "page", "env", "codec", "options", "dba",
+            "stream", "entity",
+        ],
+    ),
+    module(
+        "conformance",
+        "the contract as a test suite",
+        &["batch", "limits", "error", "key", "scan", "page", "env", "options", "dba", "stream"],
+    ),
+];
+
 const fn module(
     name: &'static str,
     holds: &'static str,
@@ -224,7 +320,7 @@ fn check_file(modules: &[Layer], name: &str, file: &File) -> Vec<Violation> {
     };
     let (above, own) = modules.split_at(index);
     let may_use = own.first().map_or(&[][..], |module| module.may_use);
-    let mut is_test = file.path.contains("/tests/");
+    let mut is_test = file.path.contains("/tests/") || file.path.ends_with("/tests.rs");
     let mut found = Vec::new();
     for (number, line) in file.lines().filter(|(_, line)| !line.trim_start().starts_with("//")) {
         is_test |= line == "mod tests {";
@@ -283,6 +379,7 @@ mod tests {
                 Some("the module `log` may not use `replica`"),
             ),
             ("log/tests/a.rs", "use crate::replica::tests::disk;", None),
+            ("log/tests.rs", "use crate::replica::A;", None),
             ("log/a.rs", "mod tests {\n    use crate::replica::A;", None),
             (
                 "log/tests/a.rs",

@@ -115,7 +115,7 @@ impl Dba for Faulty {
 
     async fn scan_with(&self, name: &[u8], scan: &Scan, options: &CallOptions) -> Result<Page> {
         let mut page = self.filter(self.0.scan_with(name, scan, options).await)?;
-        let token = |row: Option<crate::RowRef<'_>>| {
+        let token = |row: Option<crate::page::RowRef<'_>>| {
             row.map(|row| ResumeToken::new(scan.ordering(), row.clustering))
         };
         match self.1 {

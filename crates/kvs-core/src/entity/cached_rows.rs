@@ -191,7 +191,9 @@ mod tests {
     use super::*;
     use crate::entity::{self, LocalEntities};
     use crate::env::{Env, SystemClock};
-    use crate::{DbaError, RowKind, Store};
+    use crate::error::DbaError;
+    use crate::format::stored_key::RowKind;
+    use crate::store::Store;
 
     /// Increments the number in the header and returns it.
     async fn add(entities: &LocalEntities) -> u64 {

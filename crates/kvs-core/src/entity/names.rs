@@ -151,7 +151,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{Dba, Key, RowKind, Store};
+    use crate::dba::Dba;
+    use crate::format::stored_key::RowKind;
+    use crate::key::Key;
+    use crate::store::Store;
 
     fn name() -> impl Strategy<Value = Vec<u8>> {
         prop::collection::vec(prop_oneof![Just(0), Just(1), Just(255), Just(b'a')], 1..4)

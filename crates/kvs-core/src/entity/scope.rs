@@ -200,7 +200,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{RowKind, Store};
+    use crate::format::stored_key::RowKind;
+    use crate::store::Store;
 
     async fn all(dba: &dyn Dba, scan: Scan) -> Vec<(Vec<u8>, Vec<u8>)> {
         let mut rows = Vec::new();

@@ -11,11 +11,11 @@ use super::rows::{
     garbage_id, garbage_key, garbages_key,
 };
 use super::{FileError, Files, Result};
-use crate::DbaError;
 use crate::batch::Batch;
 use crate::codec::Value;
 use crate::dba::Dba;
 use crate::entity::operation::{Access, Context, Operation, Output, Since};
+use crate::error::DbaError;
 use crate::page::RowRef;
 use crate::scan::prefix_end;
 
@@ -277,22 +277,19 @@ impl Step {
             Self::Files { prefix, after, limit } => {
                 let after = after.map(|name| file_key(&name));
                 let range = range_after(file_key(&prefix), after);
-                let read =
-                    |row: RowRef<'_>| Ok((file_name(row)?, crate::Value::from_bytes(row.value)?));
+                let read = |row: RowRef<'_>| Ok((file_name(row)?, Value::from_bytes(row.value)?));
                 Found::Files(directory.list(range, limit.clamp(1, LIST_MAX), read).await?)
             }
             Self::Garbage { after, limit } => {
                 let range = range_after(garbages_key(), after.map(garbage_key));
-                let read =
-                    |row: RowRef<'_>| Ok((garbage_id(row)?, crate::Value::from_bytes(row.value)?));
+                let read = |row: RowRef<'_>| Ok((garbage_id(row)?, Value::from_bytes(row.value)?));
                 Found::Garbage(directory.list(range, limit.clamp(1, LIST_MAX), read).await?)
             }
             Self::Extents { file, after, limit } => {
                 let range =
                     range_after(extents_key(file), after.map(|start| extent_key(file, start)));
-                let read = |row: RowRef<'_>| {
-                    Ok((extent_start(row)?, crate::Value::from_bytes(row.value)?))
-                };
+                let read =
+                    |row: RowRef<'_>| Ok((extent_start(row)?, Value::from_bytes(row.value)?));
                 Found::Extents(directory.list(range, limit.clamp(1, LIST_MAX), read).await?)
             }
             Self::CommitIf { name, expected, staged, file, now_ms, dropping } => {
@@ -322,7 +319,7 @@ impl Step {
 }
 
 /// Returns the range of keys that start with `prefix` and follow `after`.
-fn range_after(prefix: Vec<u8>, after: Option<Vec<u8>>) -> crate::Range {
+fn range_after(prefix: Vec<u8>, after: Option<Vec<u8>>) -> crate::scan::Range {
     let end = prefix_end(&prefix).map_or(Bound::Unbounded, Bound::Excluded);
     let start = match after {
         Some(after) if after >= prefix => Bound::Excluded(after),

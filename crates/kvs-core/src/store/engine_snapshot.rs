@@ -123,8 +123,9 @@ fn failed(engine: &'static str, error: EngineError) -> DbaError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::dba::Compact;
     use crate::engine::WriteSet;
-    use crate::{Compact, RowKind};
+    use crate::format::stored_key::RowKind;
 
     async fn check_snapshot_isolation(store: Store) {
         let key = |kind: RowKind, last: u8| vec![kind as u8, last];
@@ -163,7 +164,7 @@ mod tests {
         let engine = RocksDb::open(directory.path(), Tuning::default()).unwrap();
         check_snapshot_isolation(Store::new(
             engine,
-            crate::Durability::Os,
+            crate::store::Durability::Os,
             crate::env::Env::system(),
         ))
         .await;
@@ -177,7 +178,7 @@ mod tests {
         let engine = Fjall::open(directory.path(), Tuning::default()).unwrap();
         check_snapshot_isolation(Store::new(
             engine,
-            crate::Durability::Os,
+            crate::store::Durability::Os,
             crate::env::Env::system(),
         ))
         .await;

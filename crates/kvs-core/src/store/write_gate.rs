@@ -100,7 +100,9 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
-    use crate::{Dba, Key, RowKind};
+    use crate::dba::Dba;
+    use crate::format::stored_key::RowKind;
+    use crate::key::Key;
 
     #[tokio::test]
     async fn a_pause_starts_when_running_writes_have_finished() {

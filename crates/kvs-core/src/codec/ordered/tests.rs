@@ -69,8 +69,8 @@ proptest! {
         let key = to_bytes(&(score, &value)).unwrap();
         prop_assert_eq!(from_bytes::<(i64, OrderedBytes)>(&key).unwrap(), (score, bytes.clone()));
         prop_assert_eq!(bytes.decode::<(String, i8)>().unwrap(), value);
-        let sent = crate::Value::to_bytes(&bytes).unwrap();
-        prop_assert_eq!(<OrderedBytes as crate::Value>::from_bytes(&sent).unwrap(), bytes);
+        let sent = crate::codec::Value::to_bytes(&bytes).unwrap();
+        prop_assert_eq!(<OrderedBytes as crate::codec::Value>::from_bytes(&sent).unwrap(), bytes);
     }
 }
 
@@ -93,7 +93,7 @@ fn nan_is_ordered() {
 
 #[test]
 fn wrong_bytes_are_refused() {
-    let error = |error: crate::DbaError| error.to_string();
+    let error = |error: crate::error::DbaError| error.to_string();
     let cases = [
         (from_bytes::<u32>(&[0, 0]).map(drop).map_err(error), "too early"),
         (from_bytes::<u8>(&[0, 0]).map(drop).map_err(error), "left over"),

@@ -13,8 +13,6 @@ use super::reopen::REOPENED_MAX;
 use super::*;
 use crate::engine::read_latency::WINDOW_READS;
 use crate::engine::tests::{all, delete, get, put, scan, write_set};
-use crate::env::Env;
-use crate::store::{Durability, Store};
 
 fn open(path: &Path) -> Result<Fjall> {
     Fjall::open(path, Tuning::default())
@@ -255,7 +253,7 @@ fn reopening_after_failed_flushes_is_bounded() {
     let refused = |writes: &[_]| {
         let refused = engine.write(&write_set(writes), false, Wait::Allowed);
         let Err(EngineError::Failed { outcome, source }) = refused else { panic!("{refused:?}") };
-        assert_eq!(outcome, crate::Outcome::NotApplied, "{source}");
+        assert_eq!(outcome, crate::error::Outcome::NotApplied, "{source}");
     };
     for n in 0..REOPENED_MAX {
         put(&engine, &key(n), b"before").unwrap();
@@ -340,7 +338,7 @@ fn a_torn_first_batch_is_not_data_loss() {
     let bytes = fs::read(&journal).unwrap();
     // Losing the synced batch is detected.
     fs::write(&journal, &bytes[whole..whole + 50]).unwrap();
-    assert!(matches!(open(dir.path()), Err(crate::DbaError::LostWrites { .. })));
+    assert!(matches!(open(dir.path()), Err(crate::error::DbaError::LostWrites { .. })));
 
     // Losing a later, unsynced batch is accepted.
     fs::write(&journal, &bytes).unwrap();
@@ -364,9 +362,9 @@ fn has_gap_after_damage(dir: &Path) -> bool {
     let mut bytes = fs::read(&journal).unwrap();
     bytes[Journal::read(&journal).unwrap().valid_bytes as usize / 2] ^= 1;
     fs::write(journal, bytes).unwrap();
-    assert!(matches!(open(dir), Err(crate::DbaError::LostWrites { .. })));
+    assert!(matches!(open(dir), Err(crate::error::DbaError::LostWrites { .. })));
     Folder::accept_loss(dir).unwrap();
-    Store::new(open(dir).unwrap(), Durability::Os, Env::system()).has_gap()
+    open(dir).unwrap().folder().is_some_and(crate::data_dir::sync_position::has_gap)
 }
 
 #[test]

@@ -331,7 +331,9 @@ mod tests {
     use super::super::Ranks;
     use super::super::tests::part;
     use super::*;
-    use crate::{CallOptions, RowKind, Store};
+    use crate::format::stored_key::RowKind;
+    use crate::options::CallOptions;
+    use crate::store::Store;
 
     #[tokio::test]
     async fn idle_indexes_are_evicted() {

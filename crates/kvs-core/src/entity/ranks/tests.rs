@@ -6,10 +6,15 @@ use proptest::prelude::*;
 use super::index::{Index, Needs, Rank, Selected, Unread};
 use super::keys::Keys;
 use super::*;
+use crate::batch::Batch;
+use crate::dba::Dba;
+use crate::entity::EntityStore;
 use crate::entity::{self, LocalEntities};
+use crate::error::DbaError;
+use crate::format::stored_key::RowKind;
 use crate::options::CallOptions;
 use crate::scan::Order;
-use crate::{Batch, Dba, DbaError, EntityStore, RowKind, Store};
+use crate::store::Store;
 
 const NAME: &[u8] = b"name";
 const PREFIX: &[u8] = &[0x10, 0x02];

@@ -2,8 +2,8 @@
 
 use super::steps::kind;
 use super::*;
-use crate::DbaError;
 use crate::entity::header;
+use crate::error::DbaError;
 
 #[tokio::test]
 async fn a_file_reads_as_it_was_put() {
@@ -112,7 +112,10 @@ async fn operations_on_missing_or_existing_names_are_refused() {
         [files.create("some").await.unwrap_err(), files.copy("other", "some").await.unwrap_err()]
     {
         assert_eq!(error.to_string(), "file \"some\" already exists");
-        assert_eq!((error.outcome(), error.is_retryable()), (crate::Outcome::NotApplied, false));
+        assert_eq!(
+            (error.outcome(), error.is_retryable()),
+            (crate::error::Outcome::NotApplied, false)
+        );
     }
     assert_eq!(content(files, "some").await.unwrap(), b"content");
 }
@@ -233,7 +236,7 @@ async fn a_name_of_another_type_is_refused() {
     let fixture = Fixture::new();
     let files = &fixture.files;
     let header = header::encode("feed", &()).unwrap();
-    let key = crate::Key::new("dir", header::CLUSTERING);
+    let key = crate::key::Key::new("dir", header::CLUSTERING);
     fixture.store.rows(RowKind::Entity).put(&key, header).await.unwrap();
     let errors = [
         files.create("f").await.unwrap_err(),

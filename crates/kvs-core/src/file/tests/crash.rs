@@ -28,7 +28,7 @@ async fn run(files: &Files) -> Option<[Model; 2]> {
         let before = model.clone();
         assert_eq!(step.model(&mut model), None);
         if let Err(error) = step.take(files).await {
-            let is_known = error.outcome() == crate::Outcome::NotApplied;
+            let is_known = error.outcome() == crate::error::Outcome::NotApplied;
             return Some([before.clone(), if is_known { before } else { model }]);
         }
     }

@@ -17,7 +17,9 @@ use super::*;
 use crate::dba::Iterate;
 use crate::entity::LocalEntities;
 use crate::env::{ManualClock, SystemRandom};
-use crate::{RowKind, Store, stream};
+use crate::format::stored_key::RowKind;
+use crate::store::Store;
+use crate::stream;
 use probe::Probe;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);

@@ -5,8 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 
+use crate::batch::Batch;
+use crate::dba::Dba;
+use crate::error::{DbaError, Outcome, Result};
+use crate::key::Key;
+use crate::options::CallOptions;
+use crate::page::Page;
+use crate::scan::Scan;
 use crate::store::Rows;
-use crate::{Batch, CallOptions, Dba, DbaError, Key, Outcome, Page, Result, Scan};
 
 /// A power supply shared by several stores, which fails at one write.
 #[derive(Clone)]

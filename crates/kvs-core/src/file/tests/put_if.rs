@@ -33,7 +33,7 @@ async fn only_the_expected_id_replaces_a_file() {
         let error = put_list(files, expected, new, b"c", &["a", "b"]).await.unwrap_err();
         assert_eq!(
             (kind(&error), error.outcome()),
-            ("Replaced".into(), crate::Outcome::NotApplied)
+            ("Replaced".into(), crate::error::Outcome::NotApplied)
         );
     }
     assert_eq!(names(files).await, ["a", "b", "list"]);

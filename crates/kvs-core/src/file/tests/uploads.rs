@@ -8,7 +8,8 @@ use tokio::task::JoinSet;
 
 use super::steps::kind;
 use super::*;
-use crate::{CallOptions, Outcome};
+use crate::error::Outcome;
+use crate::options::CallOptions;
 
 /// Returns the length of the append marked with `tag`, which is unique to the tag.
 fn tagged_len(tag: u8) -> usize {

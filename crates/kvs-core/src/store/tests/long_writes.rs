@@ -3,8 +3,11 @@
 use std::thread;
 
 use super::faulty::Faulty;
+use crate::dba::Dba;
+use crate::format::stored_key::RowKind;
+use crate::key::Key;
+use crate::store::Durability;
 use crate::store::long_writes::LONG_BYTES;
-use crate::{Dba, Durability, Key, RowKind};
 
 #[tokio::test]
 async fn only_long_writes_without_a_sync_have_their_own_thread() {

@@ -10,11 +10,15 @@ use std::time::Duration;
 use proptest::prelude::*;
 
 use super::*;
+use crate::batch::Batch;
+use crate::dba::Dba;
 use crate::engine::memory::Memory;
 use crate::engine::{EngineStats, Visit};
 use crate::env::Env;
 use crate::format::stored_key;
-use crate::{Batch, Dba, Durability, RowKind, Scan, Store};
+use crate::format::stored_key::RowKind;
+use crate::scan::Scan;
+use crate::store::{Durability, Store};
 
 /// Keeps rows in memory, and counts the tombstones that an LSM tree would step over.
 #[derive(Default)]
