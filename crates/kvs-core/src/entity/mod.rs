@@ -478,7 +478,8 @@ where
 }
 
 /// Like [`start_with_header`], without waiting. Returns `None`, having run nothing, unless the lock is
-/// [free](EntityStore::try_begin) and the header is cached.
+/// [free](EntityStore::try_begin) and the header is cached. Starting a command without creating a future saves
+/// much of the CPU time of a pipelined `SET` or `GET`.
 ///
 /// ```
 /// use std::sync::Arc;

@@ -23,7 +23,8 @@ use crate::log::recovery::DoubtTracker;
 const LOAD_ROWS: usize = 1_000;
 const LOAD_BYTES: usize = 8 << 20;
 
-/// The size of the node's header cache, including the names.
+/// The size of the node's header cache, including the names. A single replica serves `GET` from this cache, which saves
+/// more than half of the CPU time of a pipelined `GET`.
 pub(crate) const HEADERS_BYTES_MAX: u64 = 32 << 20;
 /// Larger headers are not cached.
 pub(crate) const HEADER_BYTES_MAX: usize = 4 << 10;

@@ -2,7 +2,7 @@
 //!
 //! Such a bucket replicates nothing, and whatever is on its disk is committed. So commands write directly to the rows
 //! without a log entry, and many share one write. This needs a bucket with no other write in flight, and a store that
-//! neither syncs nor blocks. Otherwise the command goes through the log.
+//! neither syncs nor blocks. Otherwise the command goes through the log, where a `SET` takes twice the CPU time.
 //!
 //! On this path a command holds its entity's lock until it is written, so two commands on one entity can't share a
 //! write. In the log they can, so a contended entity uses the log.
