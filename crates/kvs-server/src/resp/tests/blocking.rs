@@ -33,7 +33,7 @@ async fn a_disconnect_ends_the_wait() {
         let mut raw = Raw::connect(&listening).await;
         raw.send(requests).await;
         until_blocked(&server, 1).await;
-        let info = Raw::connect(&listening).await.answers("INFO clients\r\n").await;
+        let info = Raw::connect(&listening).await.replies_to("INFO clients\r\n").await;
         assert!(info.contains("blocked_clients:1\r\n"), "{info}");
         drop(raw);
         until_blocked(&server, 0).await;
@@ -81,21 +81,21 @@ async fn five_thousand_blocked_clients_leave_the_budgets_to_others() {
 async fn entity_wait_reports_the_changed_names_of_its_connection() {
     let (server, listening) = listening(server(None)).await;
     let (mut raw, mut writer) = (Raw::connect(&listening).await, Raw::connect(&listening).await);
-    raw.says("ENTITY.WAIT 0 ADD a ADD b ADD c DROP c\r\n", "*0\r\n").await;
-    writer.says("SET a 1\r\nSET c 1\r\n", "+OK\r\n+OK\r\n").await;
-    raw.says("ENTITY.WAIT 60000\r\n", "*1\r\n$1\r\na\r\n").await;
+    raw.assert_reply("ENTITY.WAIT 0 ADD a ADD b ADD c DROP c\r\n", "*0\r\n").await;
+    writer.assert_reply("SET a 1\r\nSET c 1\r\n", "+OK\r\n+OK\r\n").await;
+    raw.assert_reply("ENTITY.WAIT 60000\r\n", "*1\r\n$1\r\na\r\n").await;
 
     raw.send("ENTITY.WAIT 60000\r\n").await;
     until_blocked(&server, 1).await;
-    writer.says("HSET b f 1\r\n", ":1\r\n").await;
+    writer.assert_reply("HSET b f 1\r\n", ":1\r\n").await;
     raw.expect("*1\r\n$1\r\nb\r\n").await;
 
     raw.send("ENTITY.WAIT 60000\r\n").await;
     until_blocked(&server, 1).await;
-    timeout(BEFORE_TIMEOUT, raw.says("PING\r\n", "*0\r\n+PONG\r\n")).await.unwrap();
+    timeout(BEFORE_TIMEOUT, raw.assert_reply("PING\r\n", "*0\r\n+PONG\r\n")).await.unwrap();
 
     for request in ["x", "0 ADD", "0 KEEP a", "0 ADD \"\""] {
-        let reply = raw.answers(&format!("ENTITY.WAIT {request}\r\n")).await;
+        let reply = raw.replies_to(&format!("ENTITY.WAIT {request}\r\n")).await;
         assert!(reply.starts_with("-ERR"), "{request}: {reply}");
     }
 }
@@ -105,9 +105,9 @@ async fn subscriptions_share_one_memory_budget() {
     let (_, listening) = listening(server(None).memory(1_000)).await;
     let mut raw = Raw::connect(&listening).await;
     let names: String = (0..200).map(|n| format!(" ADD {n}")).collect();
-    let reply = raw.answers(&format!("ENTITY.WAIT 0{names}\r\n")).await;
+    let reply = raw.replies_to(&format!("ENTITY.WAIT 0{names}\r\n")).await;
     assert!(reply.starts_with("-ERR too many subscribed names"), "{reply}");
-    raw.says("ENTITY.WAIT 0 ADD a\r\n", "*0\r\n").await;
+    raw.assert_reply("ENTITY.WAIT 0 ADD a\r\n", "*0\r\n").await;
 }
 
 #[tokio::test]

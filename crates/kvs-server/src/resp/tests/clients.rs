@@ -129,18 +129,21 @@ async fn a_password_through_a_client_library() {
 async fn the_read_only_password_allows_only_reads() {
     let passwords = Passwords { full: Some("all".into()), read_only: Some("some".into()) };
     let kvs = Kvs::memory();
-    let (records, node) = (Arc::new(kvs.records()), Arc::new(Lonely));
+    let (records, node) = (Arc::new(kvs.records()), Arc::new(StubNode));
     let strings = RedisStrings::Entity;
     let server = Server::new(records, kvs, strings, node, passwords, Env::system());
     let listening = start(server).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says("AUTH some\r\nFEED.LEN f\r\n", "+OK\r\n:0\r\n").await;
+    raw.assert_reply("AUTH some\r\nFEED.LEN f\r\n", "+OK\r\n:0\r\n").await;
     let refused = "-NOPERM this password is read-only; nothing was changed\r\n";
     for request in ["SET k v", "FEED.ADD f v", "FLUSHALL", "RING.COMPACT", "ENTITY.EXEC f x"] {
-        raw.says(format!("{request}\r\n"), refused).await;
+        raw.assert_reply(format!("{request}\r\n"), refused).await;
     }
     // A lease would block writers.
-    raw.says(b"ENTITY.EXEC f \"\\x01\\x12\\x00\\x00\\x00\\x00\\x00\"\r\n", refused).await;
-    raw.says("AUTH all\r\nSET k v\r\nAUTH some\r\nGET k\r\n", "+OK\r\n+OK\r\n+OK\r\n$1\r\nv\r\n")
-        .await;
+    raw.assert_reply(b"ENTITY.EXEC f \"\\x01\\x12\\x00\\x00\\x00\\x00\\x00\"\r\n", refused).await;
+    raw.assert_reply(
+        "AUTH all\r\nSET k v\r\nAUTH some\r\nGET k\r\n",
+        "+OK\r\n+OK\r\n+OK\r\n$1\r\nv\r\n",
+    )
+    .await;
 }

@@ -12,7 +12,7 @@ async fn hashes_are_found_by_any_client() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let replies = raw
-        .answers(
+        .replies_to(
             "HSET player:7 name \"Bukayo Saka\" team \"Arsenal, England\" goals 58\r\n\
              HSET coach:1 name \"Mikel Arteta\"\r\n\
              FT.CREATE players ON HASH PREFIX 1 player: SCHEMA name TEXT WEIGHT 2 SORTABLE team AS teams TAG \
@@ -41,7 +41,7 @@ async fn hashes_are_found_by_any_client() {
     assert!(replies.ends_with(" *1 $7 players "), "{replies}");
 
     let replies = raw
-        .answers(
+        .replies_to(
             "HELLO 3\r\nFT.SEARCH players odegaard WITHSCORES RETURN 1 goals\r\nFT.INFO players\r\n\
              FT.DROPINDEX players DD\r\nFT._LIST\r\nEXISTS player:7 player:8 coach:1\r\n",
         )
@@ -63,7 +63,7 @@ async fn punctuation_and_stop_words_in_queries_need_no_escaping() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let replies = raw
-        .answers(
+        .replies_to(
             "FT.CREATE i SCHEMA mail TAG word TAG text TEXT\r\n\
              HSET 1 mail ada@example.com word will text \"M'gladbach - the foals: 50%\"\r\n\
              HSET 2 mail \"a-b c:d\" word the text \"to be or not to be\"\r\n",
@@ -87,7 +87,7 @@ async fn punctuation_and_stop_words_in_queries_need_no_escaping() {
         ("w'gl?db*'", "1"),
         ("@text:(foals|question) -@word:{the}", "1"),
     ] {
-        let replies = raw.answers(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
+        let replies = raw.replies_to(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
         assert_eq!(replies, format!("*2\r\n:1\r\n$1\r\n{found}\r\n"), "{query}");
     }
 }
@@ -97,7 +97,7 @@ async fn a_group_of_ranges_can_be_negated() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let replies = raw
-        .answers(
+        .replies_to(
             "HSET a n 1 m 0\r\nHSET b n 3 m 0\r\nHSET c n 3 m 0\r\nHSET d n 2 m 1\r\n\
              FT.CREATE i SCHEMA n NUMERIC m NUMERIC\r\n\
              FT.SEARCH i \"-(@n:[1 2] @m:[1 1])\" NOCONTENT LIMIT 0 0\r\n",
@@ -111,7 +111,7 @@ async fn optional_terms_affect_only_the_ranking() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let replies = raw
-        .answers(
+        .replies_to(
             "HSET a t wien\r\nHSET b t mainz\r\nHSET c t koeln\r\nHSET d t \"mainz koeln\"\r\n\
              FT.CREATE i SCHEMA t TEXT\r\n",
         )
@@ -123,7 +123,7 @@ async fn optional_terms_affect_only_the_ranking() {
         ("~mainz -koeln -wien", "*2 :1 $1 b"),
         ("linz|(~mainz -koeln)", "*3 :2 $1 b $1 a"),
     ] {
-        let replies = raw.answers(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
+        let replies = raw.replies_to(&format!("FT.SEARCH i \"{query}\" NOCONTENT\r\n")).await;
         assert_eq!(replies.replace("\r\n", " ").trim_end(), found, "{query}");
     }
 }
@@ -134,19 +134,19 @@ async fn an_index_can_be_recreated_while_a_stale_copy_exists() {
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
     let create = "FT.CREATE i SCHEMA t TEXT\r\n";
-    raw.says(create, "+OK\r\n").await;
-    raw.says("FT.SEARCH i *\r\n", "*1\r\n:0\r\n").await;
+    raw.assert_reply(create, "+OK\r\n").await;
+    raw.assert_reply("FT.SEARCH i *\r\n", "*1\r\n:0\r\n").await;
     // This process still has its copy of the index.
     assert!(kvs.index_files("i").delete("list").await.unwrap());
-    raw.says(create, "+OK\r\n").await;
-    raw.says(create, "-Index already exists\r\n").await;
+    raw.assert_reply(create, "+OK\r\n").await;
+    raw.assert_reply(create, "-Index already exists\r\n").await;
 }
 
 #[tokio::test]
 async fn errors_name_the_unsupported_feature() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says("FT.CREATE i SCHEMA t TEXT n NUMERIC\r\n", "+OK\r\n").await;
+    raw.assert_reply("FT.CREATE i SCHEMA t TEXT n NUMERIC\r\n", "+OK\r\n").await;
     for (request, reply) in [
         ("FT.CREATE i SCHEMA t TEXT", "-Index already exists\r\n"),
         ("FT.CREATE j ON JSON SCHEMA t TEXT", "-ERR ON JSON is not supported"),
@@ -175,12 +175,12 @@ async fn errors_name_the_unsupported_feature() {
         ("FT.SEARCH i * LIMIT 0 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("FT.AGGREGATE i *", "-ERR unknown command 'FT.AGGREGATE'"),
     ] {
-        let replies = raw.answers(&format!("{request}\r\n")).await;
+        let replies = raw.replies_to(&format!("{request}\r\n")).await;
         assert!(replies.starts_with(reply), "{request}: {replies}");
     }
     let deep = "(".repeat(20_000);
     for query in [deep.as_str(), &"@t:".repeat(10_000), &"-".repeat(20_000), &"a|".repeat(20_000)] {
-        let replies = raw.answers(&format!("FT.SEARCH i '{query}'\r\n")).await;
+        let replies = raw.replies_to(&format!("FT.SEARCH i '{query}'\r\n")).await;
         assert!(replies.starts_with(['-', '*']), "{replies}");
     }
 }
@@ -298,12 +298,12 @@ proptest! {
 /// Runs on a cluster node, where the hashes are spread over many buckets.
 #[tokio::test]
 async fn the_index_follows_every_kind_of_write() {
-    let folder = tempfile::tempdir().unwrap();
-    let kvs = node_in(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut redis = client(&format!("redis://{}", listening.address())).await.unwrap();
     let mut raw = Raw::connect(&listening).await;
-    raw.says("HSET before n 1\r\nFT.CREATE i SCHEMA n NUMERIC\r\n", ":1\r\n+OK\r\n").await;
+    raw.assert_reply("HSET before n 1\r\nFT.CREATE i SCHEMA n NUMERIC\r\n", ":1\r\n+OK\r\n").await;
     let steps = [
         ("HSET a n 1\r\nHSET b n 1\r\nHSET c n 2", "a b before"),
         ("HINCRBY c n -1\r\nHDEL a n\r\nDEL before", "b c"),
@@ -313,10 +313,10 @@ async fn the_index_follows_every_kind_of_write() {
         ("FLUSHALL", ""),
     ];
     for (requests, expected) in steps {
-        let replies = raw.answers(&format!("{requests}\r\n")).await;
+        let replies = raw.replies_to(&format!("{requests}\r\n")).await;
         assert!(!replies.contains('-'), "{replies}");
         if requests == "FLUSHALL" {
-            raw.says("FT._LIST\r\n", "*0\r\n").await;
+            raw.assert_reply("FT._LIST\r\n", "*0\r\n").await;
             break;
         }
         let mut search = redis::cmd("FT.SEARCH");
@@ -345,17 +345,17 @@ async fn corrupt_indexes_can_be_listed_and_dropped() {
     let kvs = Kvs::memory();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let replies = raw.answers("HSET p:1 name Saka\r\nFT.CREATE good SCHEMA name TEXT\r\n").await;
+    let replies = raw.replies_to("HSET p:1 name Saka\r\nFT.CREATE good SCHEMA name TEXT\r\n").await;
     assert_eq!(replies, ":1\r\n+OK\r\n");
     let list = kvs.index_files("good").read("list").await.unwrap().try_concat().await.unwrap();
     // One lacks its segments, and the other has an unreadable list.
     for list in [&list[..], b"no list"] {
         kvs.index_files("bad").put("list", kvs::file::source::bytes(list)).await.unwrap();
-        assert!(raw.answers("FT.SEARCH bad *\r\n").await.starts_with('-'));
-        assert_eq!(raw.answers("FT._LIST\r\n").await, "*2\r\n$3\r\nbad\r\n$4\r\ngood\r\n");
-        let replies = raw.answers("FT.DROPINDEX bad DD\r\n").await;
+        assert!(raw.replies_to("FT.SEARCH bad *\r\n").await.starts_with('-'));
+        assert_eq!(raw.replies_to("FT._LIST\r\n").await, "*2\r\n$3\r\nbad\r\n$4\r\ngood\r\n");
+        let replies = raw.replies_to("FT.DROPINDEX bad DD\r\n").await;
         assert!(replies.contains("drop it without DD"), "{replies}");
-        assert_eq!(raw.answers("FT.DROPINDEX bad\r\nEXISTS p:1\r\n").await, "+OK\r\n:1\r\n");
+        assert_eq!(raw.replies_to("FT.DROPINDEX bad\r\nEXISTS p:1\r\n").await, "+OK\r\n:1\r\n");
         assert_eq!(kvs.indexes().await.unwrap(), ["good"]);
     }
     let client = Kvs::connect([listening.address().to_string()], None).await.unwrap();

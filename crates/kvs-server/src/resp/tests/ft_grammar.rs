@@ -24,7 +24,7 @@ async fn queries_follow_dialect_2() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let created = raw
-        .answers(
+        .replies_to(
             "HSET a name Hamburg league \"first division\" form -2\r\n\
              HSET b name Porto league primeira form 4\r\n\
              HSET c name \"Real Madrid\" league $p form 6\r\n\

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::compared::Redis;
+use super::differential::Redis;
 use super::*;
 
 const LETTERS: [&str; 12] = ["a", "b", "c", "*", "?", "[", "]", "^", "-", "\\\\", "B", ":"];
@@ -41,7 +41,7 @@ fn keys_are_listed_as_in_redis() {
             }
             for request in requests {
                 let (found, expected) = runtime.block_on(async {
-                    (ours.answers(&request).await, theirs.answers(&request).await)
+                    (ours.replies_to(&request).await, theirs.replies_to(&request).await)
                 });
                 assert_eq!(sorted(&found), sorted(&expected), "{request} of {keys:?}");
             }
@@ -76,7 +76,7 @@ async fn invalid_requests_fail_as_in_redis() {
         "FLUSHDB SYNC ASYNC",
     ] {
         let request = format!("{request}\r\n");
-        assert_eq!(ours.answers(&request).await, theirs.answers(&request).await, "{request}");
+        assert_eq!(ours.replies_to(&request).await, theirs.replies_to(&request).await, "{request}");
     }
 }
 
@@ -98,8 +98,8 @@ async fn scanned(redis: &mut MultiplexedConnection, options: &[&str]) -> Vec<Str
 
 #[tokio::test]
 async fn a_scan_returns_every_key_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let config = kvs::ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let config = kvs::ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
     let node = Kvs::cluster(config).await.unwrap();
     for kvs in [Kvs::memory(), node.clone()] {
         let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
@@ -160,7 +160,7 @@ async fn flushdb_after_a_failed_select_deletes_nothing() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     raw.send("SET a 1\r\nSELECT 1\r\nFLUSHDB\r\nKEYS *\r\nSELECT 0\r\nKEYS *\r\n").await;
-    let replies = raw.answers("").await;
+    let replies = raw.replies_to("").await;
     let lines: Vec<_> = replies.lines().collect();
     assert!(lines[2].starts_with("-ERR this connection selected"), "{lines:?}");
     assert!(lines[3].starts_with("-ERR this connection selected"), "{lines:?}");

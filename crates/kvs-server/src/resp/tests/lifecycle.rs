@@ -7,15 +7,16 @@ async fn keys_of_every_type_expire() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     for write in ["FEED.ADD k v", "SORTED.INSERT k v", "LEADERBOARD.ADD k m 1", "HSET k f v"] {
-        let replies = raw.answers(&format!("{write}\r\n")).await;
+        let replies = raw.replies_to(&format!("{write}\r\n")).await;
         assert!(!replies.starts_with('-'), "{write}: {replies}");
-        raw.says("TTL k\r\nPERSIST k\r\nEXPIRE k 9 XX\r\n", ":-1\r\n:0\r\n:0\r\n").await;
-        raw.says("EXPIREAT k 9000000000\r\n", ":1\r\n").await;
-        raw.answers(&format!("{write}\r\n")).await;
-        raw.says("EXPIRETIME k\r\nPERSIST k\r\nTTL k\r\n", ":9000000000\r\n:1\r\n:-1\r\n").await;
+        raw.assert_reply("TTL k\r\nPERSIST k\r\nEXPIRE k 9 XX\r\n", ":-1\r\n:0\r\n:0\r\n").await;
+        raw.assert_reply("EXPIREAT k 9000000000\r\n", ":1\r\n").await;
+        raw.replies_to(&format!("{write}\r\n")).await;
+        raw.assert_reply("EXPIRETIME k\r\nPERSIST k\r\nTTL k\r\n", ":9000000000\r\n:1\r\n:-1\r\n")
+            .await;
         let queued = "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:-2\r\n";
-        raw.says("MULTI\r\nPEXPIRE k 0\r\nTTL k\r\nEXEC\r\n", queued).await;
-        raw.says("TYPE k\r\nDBSIZE\r\n", "+none\r\n:0\r\n").await;
+        raw.assert_reply("MULTI\r\nPEXPIRE k 0\r\nTTL k\r\nEXEC\r\n", queued).await;
+        raw.assert_reply("TYPE k\r\nDBSIZE\r\n", "+none\r\n:0\r\n").await;
     }
 }
 
@@ -23,15 +24,15 @@ async fn keys_of_every_type_expire() {
 async fn set_replaces_a_hash_but_not_a_feed() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.answers("FEED.ADD feed v\r\n").await;
+    raw.replies_to("FEED.ADD feed v\r\n").await;
     for set in ["SET @ v", "SET @ v XX", "SETEX @ 100 v", "MSET @ v"] {
-        raw.says("HSET h f v\r\nSET h v NX\r\n", ":1\r\n$-1\r\n").await;
-        raw.says(&format!("{}\r\n", set.replace('@', "h")), "+OK\r\n").await;
-        raw.says("GET h\r\nDEL h\r\n", "$1\r\nv\r\n:1\r\n").await;
-        let reply = raw.answers(&format!("{}\r\n", set.replace('@', "feed"))).await;
+        raw.assert_reply("HSET h f v\r\nSET h v NX\r\n", ":1\r\n$-1\r\n").await;
+        raw.assert_reply(&format!("{}\r\n", set.replace('@', "h")), "+OK\r\n").await;
+        raw.assert_reply("GET h\r\nDEL h\r\n", "$1\r\nv\r\n:1\r\n").await;
+        let reply = raw.replies_to(&format!("{}\r\n", set.replace('@', "feed"))).await;
         assert!(reply.starts_with("-WRONGTYPE"), "{set}: {reply}");
     }
-    raw.says("HSET h f v\r\nEXPIREAT h 9000000000\r\n", ":1\r\n:1\r\n").await;
-    assert!(raw.answers("SET h v GET\r\n").await.starts_with("-WRONGTYPE"));
-    raw.says("SET h v KEEPTTL\r\nEXPIRETIME h\r\n", "+OK\r\n:9000000000\r\n").await;
+    raw.assert_reply("HSET h f v\r\nEXPIREAT h 9000000000\r\n", ":1\r\n:1\r\n").await;
+    assert!(raw.replies_to("SET h v GET\r\n").await.starts_with("-WRONGTYPE"));
+    raw.assert_reply("SET h v KEEPTTL\r\nEXPIRETIME h\r\n", "+OK\r\n:9000000000\r\n").await;
 }

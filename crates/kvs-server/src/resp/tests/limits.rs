@@ -9,29 +9,29 @@ async fn unauthenticated_clients_can_only_authenticate() {
     let no_auth = "-NOAUTH Authentication required.\r\n";
     for request in ["PING", "GET k", "SET k v", "NOPE", "INCR k", "INFO", "COMMAND", "CLIENT LIST"]
     {
-        raw.says(format!("{request}\r\n"), no_auth).await;
+        raw.assert_reply(format!("{request}\r\n"), no_auth).await;
     }
-    raw.says("HELLO 3\r\n", "-NOAUTH HELLO must be called").await;
+    raw.assert_reply("HELLO 3\r\n", "-NOAUTH HELLO must be called").await;
     for bytes in ["*11\r\n", "*2\r\n$4\r\nAUTH\r\n$16385\r\n"] {
         let mut raw = Raw::connect(&listening).await;
-        raw.says(bytes, "-ERR Protocol error: unauthenticated ").await;
+        raw.assert_reply(bytes, "-ERR Protocol error: unauthenticated ").await;
     }
 
     let mut raw = Raw::connect(&listening).await;
     let wrong = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
-    raw.says("AUTH wrong\r\n", wrong).await;
-    raw.says("AUTH other secret\r\n", wrong).await;
-    raw.says("HELLO 2 AUTH default wrong\r\n", wrong).await;
-    raw.says("PING\r\n", no_auth).await;
-    raw.says("AUTH secret\r\nPING\r\n", "+OK\r\n+PONG\r\n").await;
-    raw.says("RESET\r\nPING\r\n", format!("+RESET\r\n{no_auth}")).await;
-    raw.says("HELLO 3 AUTH default secret SETNAME me\r\n", "%8\r\n").await;
+    raw.assert_reply("AUTH wrong\r\n", wrong).await;
+    raw.assert_reply("AUTH other secret\r\n", wrong).await;
+    raw.assert_reply("HELLO 2 AUTH default wrong\r\n", wrong).await;
+    raw.assert_reply("PING\r\n", no_auth).await;
+    raw.assert_reply("AUTH secret\r\nPING\r\n", "+OK\r\n+PONG\r\n").await;
+    raw.assert_reply("RESET\r\nPING\r\n", format!("+RESET\r\n{no_auth}")).await;
+    raw.assert_reply("HELLO 3 AUTH default secret SETNAME me\r\n", "%8\r\n").await;
 
     // The higher limits apply from the next request in the pipeline.
     let mut raw = Raw::connect(&listening).await;
     let value = "v".repeat(100_000);
     raw.send("AUTH secret\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n").await;
-    raw.says(format!("$100000\r\n{value}\r\n"), "+OK\r\n+OK\r\n").await;
+    raw.assert_reply(format!("$100000\r\n{value}\r\n"), "+OK\r\n+OK\r\n").await;
 }
 
 #[tokio::test]
@@ -39,11 +39,11 @@ async fn a_connection_over_the_limit_gets_an_error() {
     let listening = start(server(None).clients_max(2)).await;
     let mut first = Raw::connect(&listening).await;
     let mut second = Raw::connect(&listening).await;
-    first.says("PING\r\n", "+PONG\r\n").await;
-    second.says("PING\r\n", "+PONG\r\n").await;
+    first.assert_reply("PING\r\n", "+PONG\r\n").await;
+    second.assert_reply("PING\r\n", "+PONG\r\n").await;
     let mut third = Raw::connect(&listening).await;
     third.expect_last("-ERR max number of clients reached\r\n").await;
-    first.says("PING\r\n", "+PONG\r\n").await;
+    first.assert_reply("PING\r\n", "+PONG\r\n").await;
     drop(second);
     // The slot is free once the server notices the disconnection.
     let reconnect = async {
@@ -65,14 +65,14 @@ async fn a_connection_over_the_limit_gets_an_error() {
 async fn idle_unauthenticated_connections_are_evicted() {
     let listening = start(server(Some("secret")).unauthenticated_max(2)).await;
     let mut known = Raw::connect(&listening).await;
-    known.says("AUTH secret\r\n", "+OK\r\n").await;
+    known.assert_reply("AUTH secret\r\n", "+OK\r\n").await;
     let mut first = Raw::connect(&listening).await;
     let mut second = Raw::connect(&listening).await;
     let mut third = Raw::connect(&listening).await;
-    third.says("AUTH secret\r\n", "+OK\r\n").await;
+    third.assert_reply("AUTH secret\r\n", "+OK\r\n").await;
     first.expect_end().await;
-    second.says("AUTH secret\r\n", "+OK\r\n").await;
-    known.says("PING\r\n", "+PONG\r\n").await;
+    second.assert_reply("AUTH secret\r\n", "+OK\r\n").await;
+    known.assert_reply("PING\r\n", "+PONG\r\n").await;
 }
 
 #[tokio::test]
@@ -80,12 +80,14 @@ async fn a_client_that_does_not_read_blocks_no_other() {
     let listening = start(server(None)).await;
     let mut other = Raw::connect(&listening).await;
     let value = "v".repeat(1 << 20);
-    other.says(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048576\r\n{value}\r\n"), "+OK\r\n").await;
+    other
+        .assert_reply(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048576\r\n{value}\r\n"), "+OK\r\n")
+        .await;
 
     let mut stalled = Raw::connect(&listening).await;
     stalled.send("GET k\r\n".repeat(200)).await;
     for _ in 0..10 {
-        other.says("PING\r\n", "+PONG\r\n").await;
+        other.assert_reply("PING\r\n", "+PONG\r\n").await;
     }
     // When the client starts reading, it gets every reply.
     let reply = format!("$1048576\r\n{value}\r\n");
@@ -106,11 +108,11 @@ async fn size_errors_report_the_length_that_was_sent() {
         )
     };
     let refused = "-ERR value length in bytes is 16777216, the limit is 167772";
-    raw.says(request("SET", 16 << 20), refused).await;
+    raw.assert_reply(request("SET", 16 << 20), refused).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says(request("SET", 12 << 20), "+OK\r\n").await;
+    raw.assert_reply(request("SET", 12 << 20), "+OK\r\n").await;
     let refused = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n";
-    raw.says(request("APPEND", 5 << 20), refused).await;
+    raw.assert_reply(request("APPEND", 5 << 20), refused).await;
 }
 
 #[tokio::test]
@@ -118,8 +120,9 @@ async fn an_oversized_reply_becomes_an_error() {
     let listening = start(server_of(Kvs::memory(), RedisStrings::Ring, None)).await;
     let mut raw = Raw::connect(&listening).await;
     let value = "v".repeat(16 << 20);
-    raw.says(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16777216\r\n{value}\r\n"), "+OK\r\n").await;
-    raw.says("MGET k k k\r\n", "-ERR the reply would exceed 33554432 bytes").await;
-    raw.says("", "; request fewer keys\r\n").await;
-    raw.says("PING\r\n", "+PONG\r\n").await;
+    raw.assert_reply(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$16777216\r\n{value}\r\n"), "+OK\r\n")
+        .await;
+    raw.assert_reply("MGET k k k\r\n", "-ERR the reply would exceed 33554432 bytes").await;
+    raw.assert_reply("", "; request fewer keys\r\n").await;
+    raw.assert_reply("PING\r\n", "+PONG\r\n").await;
 }

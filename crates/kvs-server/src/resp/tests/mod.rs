@@ -1,8 +1,9 @@
 //! Tests of the server over real sockets, and their helpers.
 
+mod backpressure;
 mod blocking;
 mod clients;
-mod compared;
+mod differential;
 mod entities;
 mod files;
 #[cfg(feature = "search")]
@@ -15,14 +16,13 @@ mod limits;
 mod multi_key;
 mod nodes;
 mod pipelines;
-mod raw;
 mod remote;
 mod remote_transactions;
 #[cfg(feature = "search")]
 mod search;
-mod stalls;
-mod stopping;
+mod shutdown;
 mod transactions;
+mod wire;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-pub(super) use self::compared::Redis;
+pub(super) use self::differential::Redis;
 use super::listener::{Listening, listen};
 use super::server::Server;
 use crate::common::secret::Secret;
@@ -57,12 +57,12 @@ pub(super) fn server(password: Option<&str>) -> Server {
 
 fn server_of(kvs: Kvs, strings: RedisStrings, password: Option<Secret>) -> Server {
     let records = Arc::new(kvs.records());
-    Server::new(records, kvs, strings, Arc::new(Lonely), password, Env::system())
+    Server::new(records, kvs, strings, Arc::new(StubNode), password, Env::system())
 }
 
 /// Starts a single-node cluster.
-async fn node_in(folder: &Path) -> Kvs {
-    let config = ClusterConfig::new(folder, "127.0.0.1:0".parse().unwrap());
+async fn node_in(directory: &Path) -> Kvs {
+    let config = ClusterConfig::new(directory, "127.0.0.1:0".parse().unwrap());
     Kvs::cluster(config).await.unwrap()
 }
 
@@ -70,13 +70,13 @@ async fn node_in(folder: &Path) -> Kvs {
 fn server_on(records: impl Records) -> Server {
     let kvs = Kvs::memory();
     let strings = RedisStrings::Ring;
-    Server::new(Arc::new(records), kvs, strings, Arc::new(Lonely), None, Env::system())
+    Server::new(Arc::new(records), kvs, strings, Arc::new(StubNode), None, Env::system())
 }
 
 /// A node that is always ready and healthy.
-struct Lonely;
+struct StubNode;
 
-impl Node for Lonely {
+impl Node for StubNode {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {
         async { Ok(()) }.boxed()
     }
@@ -131,13 +131,13 @@ impl Raw {
     }
 
     /// Sends `bytes` and asserts that `expected` arrives.
-    async fn says(&mut self, bytes: impl AsRef<[u8]>, expected: impl AsRef<[u8]>) {
+    async fn assert_reply(&mut self, bytes: impl AsRef<[u8]>, expected: impl AsRef<[u8]>) {
         self.send(bytes).await;
         self.expect(expected).await;
     }
 
     /// Sends requests and returns all their replies.
-    async fn answers(&mut self, requests: &str) -> String {
+    async fn replies_to(&mut self, requests: &str) -> String {
         const END: &str = "$3\r\nend\r\n";
         self.send(format!("{requests}ECHO end\r\n")).await;
         let mut replies = Vec::new();

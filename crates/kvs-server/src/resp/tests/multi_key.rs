@@ -6,7 +6,7 @@ use super::*;
 async fn definite_failures_are_not_reported_as_unknown() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.answers("FEED.ADD g v\r\nFEED.ADD h v\r\nSET a old\r\nFILE.PUT directory f v\r\n").await;
+    raw.replies_to("FEED.ADD g v\r\nFEED.ADD h v\r\nSET a old\r\nFILE.PUT directory f v\r\n").await;
     let long = "k".repeat(1_025);
     for (request, reply, value) in [
         (format!("MSET a new {long} v"), "-ERR ", "old"),
@@ -18,8 +18,8 @@ async fn definite_failures_are_not_reported_as_unknown() {
         ("MSET a new h v z v".to_owned(), "-PARTIAL 2 keys were set", "new"),
         ("DEL directory z".to_owned(), "-PARTIAL 1 keys were deleted", "new"),
     ] {
-        let replies = raw.answers(&format!("{request}\r\n")).await;
+        let replies = raw.replies_to(&format!("{request}\r\n")).await;
         assert!(replies.starts_with(reply), "{request}: {replies}");
-        raw.says("GET a\r\n", format!("$3\r\n{value}\r\n")).await;
+        raw.assert_reply("GET a\r\n", format!("$3\r\n{value}\r\n")).await;
     }
 }

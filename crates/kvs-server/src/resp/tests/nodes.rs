@@ -12,8 +12,9 @@ const PAUSE: Duration = Duration::from_millis(10);
 const GROUPS: usize = 20;
 
 /// Starts two nodes, and waits until they are connected and the rebalance has finished.
-async fn start_two_nodes(folder: &Path, quorum: Quorum) -> [Kvs; 2] {
-    let config = |name: &str| ClusterConfig::new(folder.join(name), "127.0.0.1:0".parse().unwrap());
+async fn start_two_nodes(directory: &Path, quorum: Quorum) -> [Kvs; 2] {
+    let config =
+        |name: &str| ClusterConfig::new(directory.join(name), "127.0.0.1:0".parse().unwrap());
     let mut founding = config("founder");
     founding.node.quorum = Some(quorum);
     let founder = Kvs::cluster(founding).await.unwrap();
@@ -40,7 +41,7 @@ async fn start_two_nodes(folder: &Path, quorum: Quorum) -> [Kvs; 2] {
 async fn wait_for_owners(raw: &mut Raw) {
     for n in 0..GROUPS {
         let owned = async {
-            while !raw.answers(&format!("DEL {{{n}}}\r\n")).await.starts_with(':') {
+            while !raw.replies_to(&format!("DEL {{{n}}}\r\n")).await.starts_with(':') {
                 sleep(PAUSE).await;
             }
         };
@@ -50,8 +51,8 @@ async fn wait_for_owners(raw: &mut Raw) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_that_an_application_owns_take_part_in_transactions() {
-    let folder = tempfile::tempdir().unwrap();
-    let [node, application] = start_two_nodes(folder.path(), Quorum { n: 1, w: 1, r: 1 }).await;
+    let directory = tempfile::tempdir().unwrap();
+    let [node, application] = start_two_nodes(directory.path(), Quorum { n: 1, w: 1, r: 1 }).await;
     let listening = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
     wait_for_owners(&mut raw).await;
@@ -69,7 +70,7 @@ async fn keys_that_an_application_owns_take_part_in_transactions() {
                 "+OK\r\n:3\r\n+OK\r\n+QUEUED\r\n*-1\r\n",
             ),
         ] {
-            assert_eq!(raw.answers(&format!("{request}\r\n")).await, expected, "{request}");
+            assert_eq!(raw.replies_to(&format!("{request}\r\n")).await, expected, "{request}");
         }
     }
 
@@ -78,7 +79,7 @@ async fn keys_that_an_application_owns_take_part_in_transactions() {
         let mut raw = Raw::connect(&listening).await;
         for n in 0..GROUPS {
             let step = format!("MULTI\r\nINCR {{{n}}}x\r\nINCR {{{n}}}y\r\nEXEC\r\n").repeat(5);
-            let answers = raw.answers(&step).await;
+            let answers = raw.replies_to(&step).await;
             let sums: Vec<_> = answers.lines().filter(|line| line.starts_with(':')).collect();
             let (pairs, rest) = sums.as_chunks::<2>();
             assert!(pairs.len() == 5 && rest.is_empty(), "{answers}");
@@ -87,7 +88,7 @@ async fn keys_that_an_application_owns_take_part_in_transactions() {
     });
     join_all(counting).await;
     for n in 0..GROUPS {
-        assert_eq!(raw.answers(&format!("GET {{{n}}}x\r\n")).await, "$2\r\n20\r\n");
+        assert_eq!(raw.replies_to(&format!("GET {{{n}}}x\r\n")).await, "$2\r\n20\r\n");
     }
     node.shutdown().await;
     application.shutdown().await;
@@ -95,25 +96,25 @@ async fn keys_that_an_application_owns_take_part_in_transactions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_readonly_connection_sees_its_own_transactions() {
-    let folder = tempfile::tempdir().unwrap();
-    let nodes = start_two_nodes(folder.path(), Quorum { n: 3, w: 2, r: 2 }).await;
+    let directory = tempfile::tempdir().unwrap();
+    let nodes = start_two_nodes(directory.path(), Quorum { n: 3, w: 2, r: 2 }).await;
     let [listening, _other] = [
         start(server_of(nodes[0].clone(), RedisStrings::Entity, None)).await,
         start(server_of(nodes[1].clone(), RedisStrings::Entity, None)).await,
     ];
     let mut raw = Raw::connect(&listening).await;
     wait_for_owners(&mut raw).await;
-    assert_eq!(raw.answers("READONLY\r\n").await, "+OK\r\n");
+    assert_eq!(raw.replies_to("READONLY\r\n").await, "+OK\r\n");
     for n in 0..GROUPS {
         let request = format!("MULTI\r\nSET {{{n}}} x\r\nEXEC\r\nGET {{{n}}}\r\n");
         let expected = "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$1\r\nx\r\n";
-        assert_eq!(raw.answers(&request).await, expected, "{n}");
+        assert_eq!(raw.replies_to(&request).await, expected, "{n}");
         let request = format!("RENAME {{{n}}} {{{n}}}a\r\nGET {{{n}}}a\r\nTYPE {{{n}}}\r\n");
-        assert_eq!(raw.answers(&request).await, "+OK\r\n$1\r\nx\r\n+none\r\n", "{n}");
+        assert_eq!(raw.replies_to(&request).await, "+OK\r\n$1\r\nx\r\n+none\r\n", "{n}");
     }
-    assert_eq!(raw.answers("FLUSHALL\r\n").await, "+OK\r\n");
+    assert_eq!(raw.replies_to("FLUSHALL\r\n").await, "+OK\r\n");
     for n in 0..GROUPS {
-        assert_eq!(raw.answers(&format!("GET {{{n}}}a\r\n")).await, "$-1\r\n", "{n}");
+        assert_eq!(raw.replies_to(&format!("GET {{{n}}}a\r\n")).await, "$-1\r\n", "{n}");
     }
     join_all(nodes.iter().map(Kvs::shutdown)).await;
 }

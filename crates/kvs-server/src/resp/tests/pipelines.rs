@@ -3,7 +3,7 @@
 use kvs::ClusterConfig;
 use tokio::sync::Semaphore;
 
-use super::stopping::GatedStore;
+use super::shutdown::GatedStore;
 use super::*;
 use crate::resp::pipeline::COMMANDS_MAX;
 
@@ -18,7 +18,7 @@ async fn large_requests_are_read_while_a_large_reply_waits() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let value = "v".repeat(8 << 20);
-    raw.says(set("k", &value), "+OK\r\n").await;
+    raw.assert_reply(set("k", &value), "+OK\r\n").await;
     raw.send([GET, &set("a", &value), &set("b", &value), GET].concat()).await;
     let reply = format!("${}\r\n{value}\r\n", value.len());
     raw.expect([&reply, "+OK\r\n+OK\r\n", &reply].concat()).await;
@@ -29,13 +29,13 @@ async fn many_requests_are_read_while_many_replies_wait() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let value = "v".repeat(100);
-    raw.says(set("k", &value), "+OK\r\n").await;
+    raw.assert_reply(set("k", &value), "+OK\r\n").await;
     raw.send(GET.repeat(200_000)).await;
     let replies = format!("$100\r\n{value}\r\n").repeat(1_000);
     for _ in 0..200 {
         raw.expect(&replies).await;
     }
-    raw.says("PING\r\n", "+PONG\r\n").await;
+    raw.assert_reply("PING\r\n", "+PONG\r\n").await;
 }
 
 #[tokio::test]
@@ -117,8 +117,8 @@ fn request(run: &str, (kind, key, other): (u8, u8, u8)) -> String {
 #[test]
 fn a_pipeline_is_answered_like_its_commands_one_by_one() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = runtime.block_on(Kvs::cluster(config)).unwrap();
     let server = server_of(kvs.clone(), RedisStrings::Entity, None);
     let listening = runtime.block_on(start(server));
@@ -128,13 +128,13 @@ fn a_pipeline_is_answered_like_its_commands_one_by_one() {
         runs += 1;
         let requests = |run: &str| seeds.iter().map(|seed| request(run, *seed)).collect::<Vec<_>>();
         let (pipelined, sequential) = (format!("a{runs}"), format!("b{runs}"));
-        let found = runtime.block_on(raw.answers(&requests(&pipelined).concat()));
-        runtime.block_on(raw.answers("RESET\r\n"));
+        let found = runtime.block_on(raw.replies_to(&requests(&pipelined).concat()));
+        runtime.block_on(raw.replies_to("RESET\r\n"));
         let mut expected = String::new();
         for request in requests(&sequential) {
-            expected += &runtime.block_on(raw.answers(&request));
+            expected += &runtime.block_on(raw.replies_to(&request));
         }
-        runtime.block_on(raw.answers("RESET\r\n"));
+        runtime.block_on(raw.replies_to("RESET\r\n"));
         assert_eq!(found.replace(&pipelined, &sequential), expected, "{:?}", requests(&pipelined));
     });
     runtime.block_on(kvs.shutdown());

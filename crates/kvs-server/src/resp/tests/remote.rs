@@ -214,8 +214,8 @@ async fn encoded_commands_are_checked() {
 
 #[tokio::test]
 async fn keys_are_listed_and_deleted_by_prefix_everywhere() {
-    let folder = tempfile::tempdir().unwrap();
-    let node = node_in(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_in(directory.path()).await;
     let listening = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
     let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
     for kvs in [&node, &remote] {
@@ -229,13 +229,14 @@ async fn keys_are_listed_and_deleted_by_prefix_everywhere() {
         assert_eq!(kvs.keys("").try_collect::<Vec<_>>().await.unwrap(), [Key::from("b")]);
     }
     let mut raw = Raw::connect(&listening).await;
-    raw.says("RING.KEYS b LIMIT 1\r\n", "*2\r\n:0\r\n*1\r\n*2\r\n$1\r\nb\r\n$0\r\n\r\n").await;
+    raw.assert_reply("RING.KEYS b LIMIT 1\r\n", "*2\r\n:0\r\n*1\r\n*2\r\n$1\r\nb\r\n$0\r\n\r\n")
+        .await;
 }
 
 #[tokio::test]
 async fn puts_fail_over_after_their_server_stops() {
-    let folder = tempfile::tempdir().unwrap();
-    let node = node_in(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_in(directory.path()).await;
     let gone = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
     let there = start(server_of(node.clone(), RedisStrings::Entity, None)).await;
     let addresses = [&gone, &there].map(|it| it.address().to_string());

@@ -22,8 +22,8 @@ async fn connect_without_leases() -> (Listening, Kvs) {
 /// There are more tasks than connections, and plain writes compete with the transactions.
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_transactions_neither_conflict_nor_share_a_reply() {
-    let folder = tempfile::tempdir().unwrap();
-    let (_listening, kvs) = connect(node_in(folder.path()).await).await;
+    let directory = tempfile::tempdir().unwrap();
+    let (_listening, kvs) = connect(node_in(directory.path()).await).await;
     let tasks = (0..40).map(|task| {
         let kvs = kvs.clone();
         spawn(async move {
@@ -93,8 +93,8 @@ async fn the_closure_runs_again_after_a_conflict_only() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn below_feature_level_2_conflicts_are_retried() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let mut config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
     config.node.level = kvs::cluster::Level::BASE;
     let (_listening, kvs) = connect(Kvs::cluster(config).await.unwrap()).await;
     let step = kvs.transaction(["count"]).await.unwrap();

@@ -9,7 +9,7 @@ async fn documents_are_found_by_any_client() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
     let replies = raw
-        .answers(
+        .replies_to(
             "SEARCH.CREATE players TEXT name:english KEYWORD team INTEGER goals\r\n\
              SEARCH.PUT players 7 '{\"name\": \"Bukayo Saka\", \"team\": \"Arsenal\", \"goals\": 14}' \
              8 '{\"name\": \"Martin Odegaard\", \"team\": \"Arsenal\"}'\r\n\
@@ -30,7 +30,7 @@ async fn documents_are_found_by_any_client() {
     assert_eq!(replies.replace("\r\n", " "), expected.join(" "));
 
     let replies = raw
-        .answers(
+        .replies_to(
             "SEARCH.LIST\r\nSEARCH.INFO players\r\nSEARCH.DELETE players 8 9\r\n\
              SEARCH.VERIFY players\r\nSEARCH.DROP players\r\nSEARCH.DROP players\r\nSEARCH.LIST\r\n",
         )
@@ -45,7 +45,7 @@ async fn documents_are_found_by_any_client() {
 async fn invalid_requests_are_rejected() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says("SEARCH.CREATE notes TEXT text\r\n", "+OK\r\n").await;
+    raw.assert_reply("SEARCH.CREATE notes TEXT text\r\n", "+OK\r\n").await;
     for (request, reply) in [
         (
             "SEARCH.CREATE notes KEYWORD text",
@@ -74,15 +74,15 @@ async fn invalid_requests_are_rejected() {
         ("SEARCH.QUERY notes a LIMIT 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("SEARCH.EXEC notes x", "-ERR"),
     ] {
-        let replies = raw.answers(&format!("{request}\r\n")).await;
+        let replies = raw.replies_to(&format!("{request}\r\n")).await;
         assert!(replies.starts_with(reply), "{request}: {replies}");
     }
 }
 
 #[tokio::test]
 async fn applications_have_the_same_handles_over_the_port() {
-    let folder = tempfile::tempdir().unwrap();
-    let kvs = node_in(folder.path()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
     let fields = Fields::new().text("name").integer("goals");

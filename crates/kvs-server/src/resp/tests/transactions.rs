@@ -23,7 +23,11 @@ async fn runtime_errors_continue_and_queueing_errors_abort() {
     assert_eq!(ask::<String>(&mut redis, "LEADERBOARD.SCORE b ann").await, "1.5");
 
     let mut raw = Raw::connect(&listening).await;
-    raw.says("MULTI\r\nDEL f b\r\nRING.GET f\r\n", "+OK\r\n+QUEUED\r\n-ERR RING.GET is not").await;
+    raw.assert_reply(
+        "MULTI\r\nDEL f b\r\nRING.GET f\r\n",
+        "+OK\r\n+QUEUED\r\n-ERR RING.GET is not",
+    )
+    .await;
     raw.send("\r\nEXEC\r\nEXISTS f b\r\nMULTI\r\nDEL f b\r\nTYPE f\r\nEXEC\r\nQUIT\r\n").await;
     let mut replies = String::new();
     raw.0.read_to_string(&mut replies).await.unwrap();
@@ -44,19 +48,19 @@ async fn ask<T: redis::FromRedisValue>(redis: &mut MultiplexedConnection, reques
 async fn selecting_another_database_aborts_the_transaction() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let answers = raw.answers("MULTI\r\nSELECT 1\r\nSET a x\r\nEXEC\r\nGET a\r\n").await;
+    let answers = raw.replies_to("MULTI\r\nSELECT 1\r\nSET a x\r\nEXEC\r\nGET a\r\n").await;
     let lines: Vec<_> = answers.lines().collect();
     assert!(lines[1].starts_with("-ERR DB index is out of range"), "{lines:?}");
     assert!(lines[3].starts_with("-EXECABORT "), "{lines:?}");
     assert_eq!((lines[0], lines[2], &lines[4..]), ("+OK", "+QUEUED", &["$-1"][..]));
-    let answers = raw.answers("MULTI\r\nSELECT 0\r\nSET a x\r\nEXEC\r\n").await;
+    let answers = raw.replies_to("MULTI\r\nSELECT 0\r\nSET a x\r\nEXEC\r\n").await;
     assert_eq!(answers, "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n+OK\r\n");
 }
 
 #[tokio::test]
 async fn a_single_node_allows_transactions_across_buckets() {
-    let folder = tempfile::tempdir().unwrap();
-    let config = ClusterConfig::new(folder.path(), "127.0.0.1:0".parse().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
     let kvs = Kvs::cluster(config).await.unwrap();
     let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
     let mut raw = Raw::connect(&listening).await;
@@ -73,7 +77,7 @@ async fn a_single_node_allows_transactions_across_buckets() {
         ("WATCH b\r\nMULTI\r\nINCR c\r\nEXEC", "+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n"),
         ("WATCH b\r\nINCR b\r\nMULTI\r\nINCR c\r\nEXEC", "+OK\r\n:2\r\n+OK\r\n+QUEUED\r\n*-1\r\n"),
     ] {
-        assert_eq!(raw.answers(&format!("{request}\r\n")).await, expected, "{request}");
+        assert_eq!(raw.replies_to(&format!("{request}\r\n")).await, expected, "{request}");
     }
     kvs.shutdown().await;
 }
@@ -85,15 +89,15 @@ async fn keys_of_every_type_can_be_renamed_and_copied() {
     let mut raw = Raw::connect(&listening).await;
     for add in ["SET k v", "FEED.ADD k v", "SORTED.INSERT k v", "LEADERBOARD.SET k v 1"] {
         let found = raw
-            .answers(&format!(
+            .replies_to(&format!(
                 "{add}\r\nTYPE k\r\nCOPY k l\r\nCOPY k l\r\nRENAMENX k l\r\nRENAME k m\r\n"
             ))
             .await;
         assert!(found.ends_with("\r\n:1\r\n:0\r\n:0\r\n+OK\r\n"), "{add}: {found}");
-        let found = raw.answers("EXISTS k\r\nTYPE l\r\nTYPE m\r\n").await;
+        let found = raw.replies_to("EXISTS k\r\nTYPE l\r\nTYPE m\r\n").await;
         let kind = found.split("\r\n").nth(1).unwrap();
         assert_eq!(found, format!(":0\r\n{kind}\r\n{kind}\r\n"), "{add}");
-        assert_eq!(raw.answers("DEL l m\r\n").await, ":2\r\n", "{add}");
+        assert_eq!(raw.replies_to("DEL l m\r\n").await, ":2\r\n", "{add}");
     }
     // A large leaderboard keeps its order.
     let board = kvs.leaderboard::<String>("k");
@@ -102,7 +106,7 @@ async fn keys_of_every_type_can_be_renamed_and_copied() {
         board.set_all(&scores.collect::<Vec<_>>()).await.unwrap();
     }
     let before = board.top(3_000).await.unwrap();
-    assert_eq!(raw.answers("RENAME k l\r\n").await, "+OK\r\n");
+    assert_eq!(raw.replies_to("RENAME k l\r\n").await, "+OK\r\n");
     let renamed = kvs.leaderboard::<String>("l");
     assert_eq!(renamed.top(3_000).await.unwrap(), before);
     assert_eq!(renamed.rank(&before[1_500].member).await.unwrap(), Some(1_501));
@@ -123,9 +127,9 @@ async fn an_atomic_command_that_fails_midway_changes_nothing() {
     // A directory can't be renamed or replaced, and keeps its files.
     kvs.files("photos").put_bytes("cat", b"meow").await.unwrap();
     let mut raw = Raw::connect(&listening).await;
-    assert_eq!(raw.answers("SET a 1\r\n").await, "+OK\r\n");
+    assert_eq!(raw.replies_to("SET a 1\r\n").await, "+OK\r\n");
     for request in ["RENAME a photos", "COPY a photos REPLACE", "RENAME photos a"] {
-        let answer = raw.answers(&format!("{request}\r\n")).await;
+        let answer = raw.replies_to(&format!("{request}\r\n")).await;
         assert!(answer.starts_with("-WRONGTYPE "), "{request}: {answer}");
     }
     assert!(kvs.files("photos").read("cat").await.is_ok());
@@ -134,6 +138,6 @@ async fn an_atomic_command_that_fails_midway_changes_nothing() {
     let mut set = redis::cmd("SET");
     set.arg("k").arg(vec![b'x'; 9 << 20]);
     let () = set.query_async(&mut redis).await.unwrap();
-    let refused = raw.answers("MULTI\r\nCOPY k l\r\nCOPY k m\r\nEXEC\r\n").await;
+    let refused = raw.replies_to("MULTI\r\nCOPY k l\r\nCOPY k m\r\nEXEC\r\n").await;
     assert!(refused.contains("\r\n-ERR ") && !refused.contains("UNAVAILABLE"), "{refused}");
 }

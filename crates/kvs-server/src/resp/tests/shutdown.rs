@@ -38,7 +38,7 @@ async fn shutdown_finishes_the_requests_in_flight() {
     let listening = start(server_on(store)).await;
     let address = listening.address();
     let mut idle = Raw::connect(&listening).await;
-    idle.says("PING\r\n", "+PONG\r\n").await;
+    idle.assert_reply("PING\r\n", "+PONG\r\n").await;
     let mut busy = Raw::connect(&listening).await;
     busy.send("GET a\r\nGET b\r\n").await;
     started.acquire().await.unwrap().forget();
@@ -58,7 +58,7 @@ async fn a_reply_does_not_wait_for_a_later_slow_command() {
     let store = GatedStore { started: started.clone(), allowed: allowed.clone() };
     let listening = start(server_on(store)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says("GET a\r\nPING\r\nGET b\r\nGET c\r\n", "$1\r\na\r\n+PONG\r\n").await;
+    raw.assert_reply("GET a\r\nPING\r\nGET b\r\nGET c\r\n", "$1\r\na\r\n+PONG\r\n").await;
     allowed.add_permits(2);
     raw.expect("$1\r\nb\r\n$1\r\nc\r\n").await;
 }
@@ -75,15 +75,15 @@ async fn store_errors_report_their_outcome() {
              nothing was done"
         )
     };
-    raw.says("SET k v\r\n", unavailable("put") + "\r\n").await;
-    raw.says("DEL k\r\n", unavailable("delete") + "\r\n").await;
+    raw.assert_reply("SET k v\r\n", unavailable("put") + "\r\n").await;
+    raw.assert_reply("DEL k\r\n", unavailable("delete") + "\r\n").await;
 }
 
 #[tokio::test]
 async fn a_blocked_client_does_not_delay_shutdown() {
     let listening = start(server(None)).await;
     let mut waiting = Raw::connect(&listening).await;
-    waiting.says("PING\r\nFEED.WATCH f 0\r\n", "+PONG\r\n").await;
+    waiting.assert_reply("PING\r\nFEED.WATCH f 0\r\n", "+PONG\r\n").await;
     let before = tokio::time::Instant::now();
     listening.stop().await;
     waiting.expect_last("*0\r\n").await;

@@ -19,11 +19,11 @@ impl Redis {
         let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = free.local_addr().unwrap();
         drop(free);
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let started = Command::new("redis-server")
             .args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""])
             .arg("--dir")
-            .arg(folder.path())
+            .arg(directory.path())
             .stdout(Stdio::null())
             .spawn();
         let process = match started {
@@ -36,7 +36,7 @@ impl Redis {
                 return None;
             }
         };
-        let redis = Self { process, address, _directory: folder };
+        let redis = Self { process, address, _directory: directory };
         let listens = async {
             while TcpStream::connect(address).await.is_err() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -190,8 +190,8 @@ fn strings_and_hashes_match_redis() {
     bolero::check!().with_type::<Vec<(u8, u8, u8, i8)>>().with_iterations(100).for_each(|seeds| {
         let requests: Vec<_> = seeds.iter().map(|seed| request(*seed)).collect();
         let all = format!("DEL 0 1 2 0h 1h 2h n m r\r\n{}\r\n", requests.join("\r\n"));
-        let (found, expected) =
-            runtime.block_on(async { (ours.answers(&all).await, theirs.answers(&all).await) });
+        let (found, expected) = runtime
+            .block_on(async { (ours.replies_to(&all).await, theirs.replies_to(&all).await) });
         assert_eq!(as_in_redis(found), expected, "{requests:?}");
         // The servers return fields in different orders.
         for question in ["HGETALL", "HKEYS", "HVALS", "HSCAN"] {
@@ -204,8 +204,8 @@ fn strings_and_hashes_match_redis() {
                     lines.sort_unstable();
                     lines
                 };
-                let found = sorted(runtime.block_on(ours.answers(&asked)));
-                let expected = sorted(runtime.block_on(theirs.answers(&asked)));
+                let found = sorted(runtime.block_on(ours.replies_to(&asked)));
+                let expected = sorted(runtime.block_on(theirs.replies_to(&asked)));
                 assert_eq!(found, expected, "{asked} after {requests:?}");
             }
         }
@@ -240,14 +240,14 @@ const DAY_SECONDS: i64 = 86_400;
 fn ttls_on_a_cluster_node_match_redis() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let Some(redis) = runtime.block_on(Redis::start()) else { return };
-    let folder = tempfile::tempdir().unwrap();
-    let node = runtime.block_on(node_in(folder.path()));
+    let directory = tempfile::tempdir().unwrap();
+    let node = runtime.block_on(node_in(directory.path()));
     let listening = runtime.block_on(start(server_of(node, RedisStrings::Entity, None)));
     let theirs = Raw(runtime.block_on(TcpStream::connect(redis.address)).unwrap());
     let mut servers = [runtime.block_on(Raw::connect(&listening)), theirs];
     bolero::check!().with_type::<[(u8, u8, u8); 10]>().with_iterations(50).for_each(|seeds| {
         let mut ask = |request: &str| {
-            servers.each_mut().map(|it| runtime.block_on(it.answers(&format!("{request}\r\n"))))
+            servers.each_mut().map(|it| runtime.block_on(it.replies_to(&format!("{request}\r\n"))))
         };
         ask("DEL k");
         for request in seeds.map(timed_request) {
@@ -307,10 +307,10 @@ fn transactions_match_redis() {
         let blocks: Vec<_> = seeds.iter().map(|(kind, seeds)| block(*kind, seeds)).collect();
         let [found, expected] = servers.each_mut().map(|[one, other]| {
             runtime.block_on(async {
-                let mut answers = vec![one.answers("RESET\r\nDEL 0 1 2 0h 1h 2h n m\r\n").await];
+                let mut answers = vec![one.replies_to("RESET\r\nDEL 0 1 2 0h 1h 2h n m\r\n").await];
                 for (is_other, requests) in &blocks {
                     let client = if *is_other { &mut *other } else { &mut *one };
-                    answers.push(as_in_redis(client.answers(&format!("{requests}\r\n")).await));
+                    answers.push(as_in_redis(client.replies_to(&format!("{requests}\r\n")).await));
                 }
                 answers
             })

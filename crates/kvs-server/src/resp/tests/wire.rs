@@ -107,7 +107,7 @@ async fn commands_answer_as_redis_does() {
         ("RESET", "+RESET"),
         ("CLIENT GETNAME", "$-1"),
     ] {
-        raw.says(format!("{request}\r\n"), format!("{reply}\r\n")).await;
+        raw.assert_reply(format!("{request}\r\n"), format!("{reply}\r\n")).await;
     }
     raw.send("QUIT\r\nPING\r\n").await;
     raw.expect_last("+OK\r\n").await;
@@ -124,7 +124,7 @@ async fn a_pipeline_is_answered_in_order() {
         replies.push_str(&format!("+OK\r\n${length}\r\n{i}\r\n"));
         replies.push_str("-ERR unknown command 'NOPE', with args beginning with: \r\n");
     }
-    raw.says(requests, replies).await;
+    raw.assert_reply(requests, replies).await;
 }
 
 #[tokio::test]
@@ -134,14 +134,14 @@ async fn fragmented_requests_are_reassembled() {
     let mut other = Raw::connect(&listening).await;
     for byte in b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\na\r\nb\r\n" {
         raw.send([*byte]).await;
-        other.says("PING\r\n", "+PONG\r\n").await;
+        other.assert_reply("PING\r\n", "+PONG\r\n").await;
     }
     raw.expect("+OK\r\n").await;
-    other.says("GET k\r\n", "$4\r\na\r\nb\r\n").await;
+    other.assert_reply("GET k\r\n", "$4\r\na\r\nb\r\n").await;
     // An incomplete request has no effect.
     raw.send("*2\r\n$3\r\nDEL\r\n$1\r\nk").await;
     drop(raw);
-    other.says("GET k\r\n", "$4\r\na\r\nb\r\n").await;
+    other.assert_reply("GET k\r\n", "$4\r\na\r\nb\r\n").await;
 }
 
 #[tokio::test]
@@ -162,12 +162,12 @@ async fn malformed_input_closes_only_its_own_connection() {
         let mut raw = Raw::connect(&listening).await;
         raw.send(bytes).await;
         raw.expect_last(error).await;
-        other.says("PING\r\n", "+PONG\r\n").await;
+        other.assert_reply("PING\r\n", "+PONG\r\n").await;
     }
     let mut raw = Raw::connect(&listening).await;
     raw.send(b"\x16\x03\x01\x02\x00\x01\r\n").await;
     raw.expect_last("-ERR Protocol error: expected a line of text, got '\\x03'\r\n").await;
-    other.says("EXISTS k\r\n", ":0\r\n").await;
+    other.assert_reply("EXISTS k\r\n", ":0\r\n").await;
 }
 
 #[tokio::test]
@@ -181,12 +181,12 @@ async fn resp3_has_its_own_types() {
          proto\r\n:3\r\n$2\r\nid\r\n:1\r\n$7\r\nmodules\r\n*0\r\n",
         version.len()
     );
-    raw.says("HELLO 3\r\n", hello).await;
-    raw.says("GET none\r\n", "_\r\n").await;
-    raw.says("CONFIG GET save\r\n", "%1\r\n$4\r\nsave\r\n$0\r\n\r\n").await;
-    raw.says("CLIENT LIST\r\n", "=").await;
+    raw.assert_reply("HELLO 3\r\n", hello).await;
+    raw.assert_reply("GET none\r\n", "_\r\n").await;
+    raw.assert_reply("CONFIG GET save\r\n", "%1\r\n$4\r\nsave\r\n$0\r\n\r\n").await;
+    raw.assert_reply("CLIENT LIST\r\n", "=").await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says("HELLO 3 SETNAME me\r\nRESET\r\n", "%8\r\n").await;
+    raw.assert_reply("HELLO 3 SETNAME me\r\nRESET\r\n", "%8\r\n").await;
     raw.send("GET none\r\n").await;
     let mut found = Vec::new();
     while !found.ends_with(b"+RESET\r\n$-1\r\n") {
@@ -198,17 +198,17 @@ async fn resp3_has_its_own_types() {
 async fn a_failed_select_blocks_data_commands() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.says("SET k zero\r\n", "+OK\r\n").await;
+    raw.assert_reply("SET k zero\r\n", "+OK\r\n").await;
     let refused = "-ERR this connection selected a database that doesn't exist";
     for (leave, left) in [("SELECT 0", "+OK"), ("RESET", "+RESET")] {
-        raw.says("SELECT 1\r\n", "-ERR DB index is out of range").await;
-        raw.says("", ": there is only database 0\r\n").await;
+        raw.assert_reply("SELECT 1\r\n", "-ERR DB index is out of range").await;
+        raw.assert_reply("", ": there is only database 0\r\n").await;
         for request in ["SET k one", "GET k", "DEL k", "FEED.ADD f a", "RING.PUT k one"] {
-            raw.says(format!("{request}\r\n"), refused).await;
+            raw.assert_reply(format!("{request}\r\n"), refused).await;
             while timeout(SOON, raw.0.read_u8()).await.unwrap().unwrap() != b'\n' {}
         }
-        raw.says("PING\r\n", "+PONG\r\n").await;
-        raw.says(format!("{leave}\r\n"), format!("{left}\r\n")).await;
-        raw.says("GET k\r\nEXISTS f\r\n", "$4\r\nzero\r\n:0\r\n").await;
+        raw.assert_reply("PING\r\n", "+PONG\r\n").await;
+        raw.assert_reply(format!("{leave}\r\n"), format!("{left}\r\n")).await;
+        raw.assert_reply("GET k\r\nEXISTS f\r\n", "$4\r\nzero\r\n:0\r\n").await;
     }
 }

@@ -28,12 +28,12 @@ fn connect_to(server: &Arc<Server>) -> (DuplexStream, JoinHandle<io::Result<()>>
     (near, task)
 }
 
-async fn says(stream: &mut DuplexStream, bytes: impl AsRef<[u8]>, expected: &str) {
+async fn assert_reply(stream: &mut DuplexStream, bytes: impl AsRef<[u8]>, expected: &str) {
     stream.write_all(bytes.as_ref()).await.unwrap();
-    hears(stream, expected).await;
+    expect_bytes(stream, expected).await;
 }
 
-async fn hears(stream: &mut DuplexStream, expected: &str) {
+async fn expect_bytes(stream: &mut DuplexStream, expected: &str) {
     let mut found = vec![0; expected.len()];
     stream.read_exact(&mut found).await.unwrap();
     assert_eq!(String::from_utf8(found).unwrap(), expected);
@@ -60,9 +60,9 @@ fn set(length: usize) -> String {
 #[tokio::test(start_paused = true)]
 async fn an_idle_connection_never_times_out() {
     let (mut stream, _task) = connect(server(None));
-    says(&mut stream, "PING\r\n", "+PONG\r\n").await;
+    assert_reply(&mut stream, "PING\r\n", "+PONG\r\n").await;
     sleep(TRANSFER_MAX * 1_000).await;
-    says(&mut stream, "PING\r\n", "+PONG\r\n").await;
+    assert_reply(&mut stream, "PING\r\n", "+PONG\r\n").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,7 +100,7 @@ async fn an_incomplete_request_times_out() {
     stream.write_all(b"PI").await.unwrap();
     for _ in 0..10 {
         sleep(TRANSFER_MAX * 9 / 10).await;
-        says(&mut stream, "NG\r\nPI", "+PONG\r\n").await;
+        assert_reply(&mut stream, "NG\r\nPI", "+PONG\r\n").await;
     }
     let began = Instant::now();
     env::spawn(trickle(stream, b'x'));
@@ -118,15 +118,15 @@ async fn an_unauthenticated_connection_times_out() {
         closed(task, Instant::now(), LOGIN_MAX).await;
     }
     let (mut stream, _task) = connect(server(Some("secret")));
-    says(&mut stream, "AUTH secret\r\n", "+OK\r\n").await;
+    assert_reply(&mut stream, "AUTH secret\r\n", "+OK\r\n").await;
     sleep(TRANSFER_MAX * 1_000).await;
-    says(&mut stream, "PING\r\n", "+PONG\r\n").await;
+    assert_reply(&mut stream, "PING\r\n", "+PONG\r\n").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unread_reply_times_out() {
     let (mut stream, task) = connect(server(None));
-    says(&mut stream, set(100_000), "+OK\r\n").await;
+    assert_reply(&mut stream, set(100_000), "+OK\r\n").await;
     stream.write_all(b"GET k\r\n").await.unwrap();
     closed(task, Instant::now(), TRANSFER_MAX).await;
 }
@@ -140,12 +140,12 @@ async fn large_requests_wait_for_memory_and_small_ones_do_not() {
     sleep(Duration::from_secs(1)).await;
     let (mut large, _task) = connect_to(&server);
     let waiting = env::spawn(async move {
-        says(&mut large, set(200_000), "+OK\r\n").await;
+        assert_reply(&mut large, set(200_000), "+OK\r\n").await;
     });
     let (mut small, _task) = connect_to(&server);
     for _ in 0..10 {
         sleep(TRANSFER_MAX / 20).await;
-        says(&mut small, set(1_000), "+OK\r\n").await;
+        assert_reply(&mut small, set(1_000), "+OK\r\n").await;
     }
     assert!(!waiting.is_finished());
     // The slow client times out, which frees its memory.
@@ -159,7 +159,8 @@ async fn waiting_for_memory_times_out_with_an_error() {
     let server = Arc::new(server(None).memory(100_000));
     let (mut large, task) = connect_to(&server);
     large.write_all(&set(300_000).as_bytes()[..1_000]).await.unwrap();
-    hears(&mut large, "-UNAVAILABLE not applied: not enough memory for a request of 300").await;
+    expect_bytes(&mut large, "-UNAVAILABLE not applied: not enough memory for a request of 300")
+        .await;
     task.await.unwrap().unwrap();
 }
 
@@ -167,43 +168,46 @@ async fn waiting_for_memory_times_out_with_an_error() {
 async fn unread_replies_leave_memory_for_small_ones() {
     let server = Arc::new(server(None).memory(300_000));
     let (mut other, _task) = connect_to(&server);
-    says(&mut other, set(200_000), "+OK\r\n").await;
+    assert_reply(&mut other, set(200_000), "+OK\r\n").await;
     let (mut stalled, _task) = connect_to(&server);
-    says(&mut stalled, "GET k\r\n", "$200000\r\nv").await;
-    says(&mut other, "GET k\r\n", &format!("$200000\r\n{}\r\n", "v".repeat(200_000))).await;
+    assert_reply(&mut stalled, "GET k\r\n", "$200000\r\nv").await;
+    assert_reply(&mut other, "GET k\r\n", &format!("$200000\r\n{}\r\n", "v".repeat(200_000))).await;
     let (mut also_stalled, _task) = connect_to(&server);
-    says(&mut also_stalled, "GET k\r\n", "$200000\r\nv").await;
-    says(&mut other, "GET k\r\n", "-UNKNOWN it may have been applied: not enough memory").await;
-    hears(&mut other, " for the reply; other replies are still waiting to be read\r\n").await;
-    says(&mut other, "PING\r\n", "+PONG\r\n").await;
+    assert_reply(&mut also_stalled, "GET k\r\n", "$200000\r\nv").await;
+    assert_reply(&mut other, "GET k\r\n", "-UNKNOWN it may have been applied: not enough memory")
+        .await;
+    expect_bytes(&mut other, " for the reply; other replies are still waiting to be read\r\n")
+        .await;
+    assert_reply(&mut other, "PING\r\n", "+PONG\r\n").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn queued_replies_count_against_the_memory_budget() {
     let server = Arc::new(server(None).memory(300_000));
     let (mut other, _task) = connect_to(&server);
-    says(&mut other, set(200_000), "+OK\r\n").await;
+    assert_reply(&mut other, set(200_000), "+OK\r\n").await;
     let (mut stream, _task) = connect_to(&server);
     stream.write_all(b"FEED.WATCH f 0\r\nGET k\r\nGET k\r\nINCR n\r\n").await.unwrap();
     sleep(Duration::from_secs(1)).await;
-    says(&mut other, "FEED.ADD f a\r\n", ":1\r\n").await;
-    hears(&mut stream, "*1\r\n*2\r\n:1\r\n$1\r\na\r\n$200000\r\n").await;
-    hears(&mut stream, &format!("{}\r\n", "v".repeat(200_000))).await;
-    hears(&mut stream, "-UNKNOWN it may have been applied: not enough memory for the reply").await;
-    hears(&mut stream, "; other replies are still waiting to be read\r\n:1\r\n").await;
+    assert_reply(&mut other, "FEED.ADD f a\r\n", ":1\r\n").await;
+    expect_bytes(&mut stream, "*1\r\n*2\r\n:1\r\n$1\r\na\r\n$200000\r\n").await;
+    expect_bytes(&mut stream, &format!("{}\r\n", "v".repeat(200_000))).await;
+    expect_bytes(&mut stream, "-UNKNOWN it may have been applied: not enough memory for the reply")
+        .await;
+    expect_bytes(&mut stream, "; other replies are still waiting to be read\r\n:1\r\n").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn requests_beyond_the_read_ahead_limit_are_rejected() {
     let server = Arc::new(server(None).memory(300_000));
     let (mut stream, _task) = connect_to(&server);
-    says(&mut stream, set(200_000), "+OK\r\n").await;
+    assert_reply(&mut stream, set(200_000), "+OK\r\n").await;
     let ends = ["GET k\r\n".to_owned(), set(200_000), "PING\r\n".to_owned()];
     stream
         .write_all([&ends[0], &*"INCR n\r\n".repeat(9_000), &ends[1], &ends[2]].concat().as_bytes())
         .await
         .unwrap();
-    hears(&mut stream, &format!("$200000\r\n{}\r\n", "v".repeat(200_000))).await;
+    expect_bytes(&mut stream, &format!("$200000\r\n{}\r\n", "v".repeat(200_000))).await;
     let mut lines = BufReader::new(&mut stream).lines();
     let mut counted = 0;
     let refusal = loop {
@@ -223,8 +227,12 @@ async fn requests_beyond_the_read_ahead_limit_are_rejected() {
         assert_eq!(lines.next_line().await.unwrap().unwrap(), refusal);
     }
     assert!((1..9_000).contains(&counted), "{counted}");
-    says(&mut stream, "GET n\r\n", &format!("${}\r\n{counted}\r\n", counted.to_string().len()))
-        .await;
+    assert_reply(
+        &mut stream,
+        "GET n\r\n",
+        &format!("${}\r\n{counted}\r\n", counted.to_string().len()),
+    )
+    .await;
 }
 
 /// This holds however slowly the client reads.
