@@ -135,6 +135,7 @@ fn a_weak_quorum_is_detected() {
 }
 
 #[test]
+#[ignore = "takes minutes: cargo xtask test --thorough"]
 fn each_rule_is_needed() {
     for rule in Rule::value_variants() {
         let mut scenarios = (1..=10).map(|seed| Scenario::new(seed, None).without(Some(*rule)));
