@@ -61,7 +61,7 @@ fn usage_errors_exit_with_code_2() {
             "the score would be rounded to 1234567890123456800",
         ),
         ("feed all f --limit many", "invalid value 'many' for '--limit <N>'"),
-        ("get k --backend sled", "there are rocksdb, fjall, leveldb, fs"),
+        ("get k --backend sled", "the backends are rocksdb, fjall, leveldb, fs"),
         ("get k --durability never", "invalid value 'never'"),
         ("demo --season 15/17", "\"15/17\" is not a season such as 2015/16"),
     ] {

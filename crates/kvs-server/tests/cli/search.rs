@@ -42,7 +42,7 @@ fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Ended) {
     run(&["search", "matches", "salzburg AND"])
         .failed(1, "at character 10: there is nothing after AND");
     run(&["search", "none", "salzburg"])
-        .failed(3, "there is no index \"none\": `kvs index create`");
+        .failed(3, "there is no index \"none\": create it with `kvs index create`");
 }
 
 /// Creates an index and fills it from a file.
@@ -66,7 +66,7 @@ fn indexes_a_file(run: impl Fn(&[&str]) -> crate::store::Ended, path: &str) {
     let alike = std::path::Path::new(path).with_file_name("alike.json");
     std::fs::write(&alike, r#"[{"a": "x/y", "b": "z"}, {"a": "x", "b": "y/z"}]"#).unwrap();
     run(&["index", "put", "players", alike.to_str().unwrap(), "--key", "a,b"])
-        .failed(1, r#"record 2: its key is "x/y/z", as that of record 1"#);
+        .failed(1, r#"record 2: its key "x/y/z" is the same as that of record 1"#);
     for _ in 0..2 {
         assert_eq!(run(&["index", "put", "players", path, "--key", "name"]).done().text(), "2\n");
     }

@@ -76,7 +76,8 @@ fn matches_that_were_not_played_count_for_nothing() {
     let all = [("2022-09-03", not_played), ("2022-09-02", "0:2"), ("2022-09-01", not_played)];
     assert_eq!(shown.matches(), matches(&all));
     let plain = store.run(["demo", "--file", "matches.json", "--team", "Ant"]).done();
-    assert_eq!(plain.text().matches("not played").count(), 3, "{}", plain.text());
+    assert_eq!(plain.text().matches("not played").count(), 2, "{}", plain.text());
+    assert!(plain.text().contains("unplayed matches (no score): 2"), "{}", plain.text());
 }
 
 #[test]
@@ -143,7 +144,10 @@ fn a_file_with_a_mistake_is_refused_and_nothing_is_loaded() {
         (String::new(), "kvs: matches.json: the file is empty"),
         ("Ant 1:0 Bee".to_owned(), "kvs: matches.json: invalid JSON: "),
         ("[]".to_owned(), "kvs: matches.json: the file has no matches"),
-        ("{}".to_owned(), "kvs: matches.json: it is an object, not an array of matches"),
+        (
+            "{}".to_owned(),
+            "kvs: matches.json: the file contains an object, not an array of matches",
+        ),
         (
             with("date", json!("Sept 1")),
             "kvs: matches.json: record 2: date: \"Sept 1\" is not a date",
