@@ -159,7 +159,7 @@ fn a_file_with_a_mistake_is_refused_and_nothing_is_loaded() {
         (with("away_score", json!(0.5)), "record 2: away_score is 0.5, not a whole number"),
         (
             with("away_score", json!(3)),
-            "record 2: its score is 1:3, but record 1, of the same match",
+            "record 2: the score is 1:3, but record 1 gives 1:0 for the same match",
         ),
     ] {
         store.write("matches.json", text);
