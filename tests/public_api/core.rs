@@ -147,10 +147,11 @@ mod engine_rocksdb {
 
 mod entity {
     use kvs_core::entity::{
-        Begun, By, Changed, Changes, CommandId, EntityName, EntityStore, Gone, HeaderCache, Held,
-        KeyCount, Loading, LocalEntities, Locks, Names, Part, Place, RESULTS_KEPT, Ranks, Scanned,
-        Scope, Started, Submitted, Survey, Turn, View, Watches, alone, changes, lay_over, lock,
-        ranks, run, start, start_beside, start_with_header, try_start_with_header, with_counts,
+        Begun, By, Changed, Changes, Collection, CollectionState, CommandId, EntityName,
+        EntityStore, Gone, HeaderCache, Held, KeyCount, Loading, LocalEntities, Locks, Names, Part,
+        Place, RESULTS_KEPT, Ranks, RemoteSubscription, Rows, Scanned, Scope, Started, Submitted,
+        SubscriptionUpdate, Survey, Turn, View, Watches, alone, changes, lay_over, lock, ranks,
+        run, start, start_beside, start_with_header, try_start_with_header, with_counts, within,
     };
 
     variants! { Begun { Turn, Done } }
@@ -194,8 +195,8 @@ mod entity_dump {
 
 mod entity_header {
     use kvs_core::entity::header::{
-        CLUSTERING, LOADING, OUTLASTING, encode, encode_bytes, ending, load, load_with_end, read,
-        read_bytes, type_of, unless_expired, vacate,
+        CLUSTERING, LOADING, OUTLASTING, encode, encode_bytes, ending, expires_at_ms, kind, load,
+        load_with_end, read, read_bytes, state, type_of, unless_expired, vacate, with_expiry,
     };
 }
 
@@ -363,4 +364,22 @@ mod store {
 
 mod stream {
     use kvs_core::stream::{Fetch, Fetched, failed, filled, lazy_pages, next, pages, rows};
+}
+
+mod entity_expiry {
+    use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+}
+
+mod entity_lifecycle {
+    use kvs_core::entity::lifecycle::{
+        KeyRange, MARKER, RowLayout, WithGeneration, copy, delete, expire, has_marker,
+        prefix_range, sweep,
+    };
+}
+
+mod entity_operation {
+    use kvs_core::entity::operation::{
+        Access, Context, LifecycleStep, Operation, OperationError, Output, PAGE_ITEMS_MAX, Refusal,
+        Since, TypeError, page_items, run,
+    };
 }

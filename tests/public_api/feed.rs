@@ -1,7 +1,9 @@
 //! The public API of `kvs-feed`.
 
 mod root {
-    use kvs_feed::{Cleaned, ENTRIES_AT_ONCE_MAX, Eid, Entry, Feed, append};
+    use kvs_feed::{
+        Cleaned, ENTRIES_AT_ONCE_MAX, Eid, Entry, Feed, FeedCommand, FeedEntry, FeedPage, append,
+    };
 
     fields! { Cleaned { entries, more } }
     fields! { Eid(0) }

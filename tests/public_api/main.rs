@@ -84,6 +84,7 @@ fn any<T>() -> T {
 
 mod check;
 mod client;
+mod collections;
 mod consistency;
 mod core;
 mod feed;

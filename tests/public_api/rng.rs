@@ -168,7 +168,7 @@ mod log {
     trait_items! { Owners { owner, learn, call, on_call, lost, bucket_of, ask } }
     trait_items! { RegionHandler { call } }
     fields! { Start { node, incarnation, may_have_lost, is_sound, read_lease } }
-    methods! { Writes { as_bytes, entity, for_each, from_bytes, group, new, parts } }
+    methods! { Writes { as_bytes, entity, for_each(_, fn(_, _)), from_bytes, group, new, parts } }
 }
 
 mod log_core {

@@ -2,8 +2,9 @@
 
 mod root {
     use kvs_sort::{
-        CLEANUP_ROWS_MAX, Cleaned, ELEMENT_BYTES_MAX, ELEMENTS_AT_ONCE_MAX, Leaderboard,
-        LeaderboardError, MEMBER_BYTES_MAX, MEMBERS_AT_ONCE_MAX, SortedSet, Standing,
+        AROUND_MAX, CLEANUP_ROWS_MAX, Cleaned, ELEMENT_BYTES_MAX, ELEMENTS_AT_ONCE_MAX,
+        Leaderboard, LeaderboardCommand, LeaderboardError, MEMBER_BYTES_MAX, MEMBERS_AT_ONCE_MAX,
+        SortedCommand, SortedPage, SortedSet, Standing,
     };
 
     fields! { Cleaned { removed, more } }
@@ -25,8 +26,8 @@ mod table {
     use kvs_sort::table::{
         BUILD_RECORDS, Built, Changes, Checked, Digest, FOLLOWERS_MAX, Find, FoundRecords,
         INDEX_FIELDS_MAX, INDEXES_MAX, IndexInfo, IndexOn, Indexes, PROBLEMS_MAX,
-        RECORDS_AT_ONCE_MAX, Replacement, TERM_AND_KEY_BYTES_MAX, Table, TableError, TableInfo,
-        TableKey,
+        RECORDS_AT_ONCE_MAX, Replacement, TERM_AND_KEY_BYTES_MAX, Table, TableCommand, TableError,
+        TableInfo, TableKey,
     };
 
     variants! { Built { All, More, Dropped } }

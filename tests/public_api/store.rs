@@ -10,7 +10,7 @@ mod root {
         Kvs, Leaderboard, LeaderboardError, Lifetime, Options, Order, OrderedBytes, Outcome, Raw,
         Record, RecordPage, RecordPlace, RecordRow, Register, RegisterError, Registers, Result,
         Scan, Schema, Session, SortedSet, Standing, Table, TableError, TableInfo, TableQuery,
-        TableRow, Transaction, Value, Versioned,
+        TableRow, Transaction, Value, Versioned, collections,
     };
 
     variants! { Backend { RocksDb, Fjall, LevelDb, Fs, .. } }
@@ -77,8 +77,8 @@ mod cluster {
 
 mod entities {
     use kvs::entities::{
-        Answer, Bytes, Command, Entities, Executor, Failure, Names, PAGE_ITEMS_MAX, Place,
-        Unchanged, Watched,
+        Answer, Bytes, Changed, Changes, Command, Entities, Executor, Failure, Names,
+        PAGE_ITEMS_MAX, Place, Unchanged, Waiter, Watched, operation,
     };
 }
 
