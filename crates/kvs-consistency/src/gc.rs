@@ -4,7 +4,7 @@
 //! its entities, and does two things for each:
 //!
 //! 1. It runs the type's [`Cleanup`](LifecycleStep::Cleanup) command, if there is one, for the rows of removed items.
-//! 2. It [sweeps](lifecycle::sweep) the rows of deleted and expired entities of that name.
+//! 2. It [sweeps](execute::sweep) the rows of deleted and expired entities of that name.
 //!
 //! Both go through the entity's lock and the replicated log, like any other write. The walk keeps no state that a restart
 //! or a failover could lose.
@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use futures_util::stream::{StreamExt, iter};
 use kvs_core::entity::operation::LifecycleStep;
-use kvs_core::entity::{self, EntityName, Place, Rows, Scope, Survey, lifecycle};
+use kvs_core::entity::{EntityName, Place, Scope, Survey};
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, EntityStore, Result};
+use kvs_core::{CallOptions, EntityStore};
 use tokio::task::yield_now;
 
 use crate::execute;
@@ -119,7 +119,7 @@ pub(crate) async fn step(
             Some(cleanup) => clean_up(store, &name, cleanup, env).await.unwrap_or(false),
             None => false,
         };
-        sweep(store, &name).await.unwrap_or(false) || is_cleaned
+        execute::sweep(store, &name).await.unwrap_or(false) || is_cleaned
     });
     let results: Vec<_> = results.buffer_unordered(CONCURRENCY).collect().await;
     (results.contains(&true), next)
@@ -144,38 +144,4 @@ async fn clean_up(
         yield_now().await;
     }
     Ok(has_garbage)
-}
-
-/// Deletes the rows of earlier entities of this name. Returns whether there were any.
-async fn sweep(store: &dyn EntityStore, name: &Arc<[u8]>) -> Result<bool> {
-    let mut has_garbage = false;
-    // The first pass deletes the rows, and the second one the marker.
-    for _ in 0..2 {
-        let (dry_run, rows) = Rows::new(store.rows(), name).buffered();
-        lifecycle::sweep(&rows, DataType::layout_of, None).await?;
-        if dry_run.take().is_empty() {
-            break;
-        }
-        has_garbage = true;
-        let (mut from, options) = (None, CallOptions::default());
-        loop {
-            let step = entity::run(store, name.clone(), &options, |scope| async move {
-                lifecycle::sweep(&Rows::new(scope, name), DataType::layout_of, from).await
-            });
-            from = step.await?;
-            if from.is_none() {
-                break;
-            }
-            yield_now().await;
-        }
-    }
-    Ok(has_garbage)
-}
-
-/// Collects the garbage under `name` now, for a type that can't be created next to the rows of a deleted entity.
-pub(crate) async fn free_name(store: &dyn EntityStore, name: &Arc<[u8]>) -> Result<()> {
-    if lifecycle::has_marker(&Rows::new(store.rows(), name)).await? {
-        Box::pin(sweep(store, name)).await?;
-    }
-    Ok(())
 }

@@ -159,13 +159,13 @@ pub(super) const COMMANDS: &[Layer] = &[
     ),
     module(
         "keyspace",
-        "operations on keys of any type",
+        "listing, dump and restore of keys of any type",
         &["protocol", "registry", "reply", "command", "executor"],
     ),
     module(
         "handles",
-        "the typed handles, one per data type",
-        &["limits", "registry", "routing", "executor", "keyspace"],
+        "the typed handles, one per data type; deletion and expiry, with their fallbacks for feature level 1",
+        &["limits", "protocol", "registry", "command", "routing", "executor"],
     ),
 ];
 

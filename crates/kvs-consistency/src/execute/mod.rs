@@ -1,6 +1,7 @@
 //! Runs commands at the entity's owner.
 
 mod batch;
+mod sweep;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,10 +12,11 @@ use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
 use tokio::task::coop::consume_budget;
 
+use crate::changelog;
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::transaction;
-use crate::{changelog, gc};
+pub(crate) use sweep::sweep;
 
 /// Runs a command on the entity `name`, whose rows are in `scope`. Returns the encoded value that the command
 /// documents.
@@ -209,7 +211,7 @@ async fn with_rows(
         _ => {}
     }
     if !command.is_query() && command.data_type().is_some_and(|it| it.layout.is_none()) {
-        gc::free_name(store, &name).await?;
+        sweep::free_name(store, &name).await?;
     }
     let changed = BTreeSet::from_iter(command.is_logged().then(|| name.clone()));
     let (entity, rows, changed) = (&name, &rows, &changed);

@@ -9,6 +9,8 @@ mod register;
 mod registers;
 mod sorted;
 mod table;
+#[cfg(test)]
+mod tests;
 mod watch;
 
 pub use feed::Feed;

@@ -8,8 +8,6 @@
 
 mod dispatch;
 mod failure;
-#[cfg(test)]
-mod tests;
 mod wire_error;
 
 use futures_util::future::BoxFuture;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryStreamExt;
+use kvs_collections::register::Condition;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::{LocalEntities, header};
 use kvs_core::env::{Env, ManualClock};
@@ -15,8 +16,9 @@ use kvs_feed::Eid;
 use kvs_sort::table::Indexes;
 use serde_json::{Value as Json, json};
 
-use super::DataType;
-use crate::{Condition, Executor, collect_garbage};
+use crate::executor::Executor;
+use crate::gc::collect_garbage;
+use crate::registry::DataType;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 /// More items than a deletion removes at once.
