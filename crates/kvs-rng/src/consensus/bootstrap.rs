@@ -22,7 +22,8 @@ impl Consensus {
         let nodes = BTreeMap::from([(me, Peer { address: first.address })]);
         match self.raft.initialize(nodes).await {
             Ok(()) => {}
-            Err(RaftError::APIError(InitializeError::NotAllowed(_))) if self.alone() => {}
+            Err(RaftError::APIError(InitializeError::NotAllowed(_))) if self.is_bootstrapping() => {
+            }
             Err(RaftError::APIError(_)) => return Err(FoundError::Exists),
             Err(error) => return Err(ConsensusError::stopped(error).into()),
         }
@@ -30,7 +31,7 @@ impl Consensus {
         let leads = metrics.wait_for(|metrics| metrics.state == ServerState::Leader);
         match timeout(self.config.election_max * 4, leads).await {
             Ok(Ok(_)) => {}
-            _ => return Err(ConsensusError::stopped("the only voter did not elect itself").into()),
+            _ => return Err(ConsensusError::stopped("the sole voter did not become leader").into()),
         }
         let proposal = Proposal { base: None, next: Box::new(layout.clone()) };
         match self.raft.client_write(proposal).await {
@@ -41,7 +42,7 @@ impl Consensus {
     }
 
     /// Whether founding was begun here and not ended.
-    fn alone(&self) -> bool {
+    fn is_bootstrapping(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
         let mut voters = metrics.membership_config.voter_ids();

@@ -60,7 +60,7 @@ impl Disk {
         loop {
             let Err(error) = self.raw.write(writes.clone()).await else {
                 if self.note(None).is_some() {
-                    tracing::info!("the consensus on the layout can write again");
+                    tracing::info!("layout consensus can write to disk again");
                 }
                 return Ok(());
             };
@@ -74,8 +74,8 @@ impl Disk {
                 return Err(error);
             }
             if self.note(Some(error.to_string())).is_none() {
-                tracing::error!(%error, "the consensus on the layout can't write: this node takes no \
-                    part in it until it can; make room on its disk");
+                tracing::error!(%error, "layout consensus can't write to disk, so this node does not take part in \
+                    it; free up disk space");
             }
             tokio::select! {
                 biased;
@@ -104,9 +104,9 @@ impl Disk {
 }
 
 /// Closes a disk when it is dropped: the tasks of `openraft` would go on waiting.
-pub(crate) struct Closing(pub(crate) Disk);
+pub(crate) struct CloseOnDrop(pub(crate) Disk);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
     }

@@ -14,11 +14,11 @@ use crate::layout::Layout;
 #[non_exhaustive]
 pub enum ConsensusError {
     /// The times make no sense. Nothing was started.
-    #[error("the configuration of the consensus: {0}")]
+    #[error("invalid consensus configuration: {0}")]
     Config(String),
     /// The store failed, or holds what can't be read; or the consensus was shut down. Final until the
     /// node is started again.
-    #[error("the consensus of this node has stopped: {0}")]
+    #[error("layout consensus has stopped on this node: {0}")]
     Stopped(String),
 }
 
@@ -45,10 +45,10 @@ impl From<openraft::error::Fatal<RaftId>> for ConsensusError {
 #[non_exhaustive]
 pub enum FoundError {
     /// This node is part of a cluster. Nothing changed; final.
-    #[error("this node is part of a cluster already; nothing was founded")]
+    #[error("this node already belongs to a cluster; no cluster was created")]
     Exists,
     /// The layout is not one of this node alone. Nothing changed; final.
-    #[error("the first layout of a cluster has one member, the node that founds it: {node}")]
+    #[error("a cluster's first layout must have the bootstrapping node {node} as its only member")]
     Members {
         /// This node.
         node: NodeId,
@@ -64,7 +64,7 @@ pub enum FoundError {
 pub enum ProposeError {
     /// The change makes no sense on the layout as it is, or is not wanted. Not applied; final as long
     /// as the layout stays so.
-    #[error("the change is refused: {reason}")]
+    #[error("the change was rejected: {reason}")]
     Refused {
         /// Why.
         reason: String,
@@ -73,23 +73,23 @@ pub enum ProposeError {
     },
     /// No leader was found in time: none is elected, or none can be reached from here. Not applied; may
     /// be retried.
-    #[error("no leader of the layout was found in time; nothing changed")]
+    #[error("timed out waiting for a layout leader; nothing changed")]
     NoLeader,
     /// The leader can't reach a majority of the voters. Not applied; may be retried when they are back.
-    #[error("a majority of the voters on the layout can't be reached; nothing changed")]
+    #[error("a majority of the layout's voters is unreachable; nothing changed")]
     NoMajority,
     /// Too many changes were under way. Not applied; may be retried.
-    #[error("too many changes of the layout are under way; nothing changed")]
+    #[error("too many layout changes are in progress; nothing changed")]
     Busy,
     /// It can't be found out now whether the change is wanted. Not applied; may be retried.
     #[error("nothing changed yet: {0}")]
     NotNow(String),
     /// The change was on its way when its time was up or its leader was lost. It may have been applied
     /// or may still be: look at the layout before repeating it.
-    #[error("it is not known whether the change was or will be made: {0}")]
+    #[error("the change may have been applied, or may still be: {0}")]
     Unknown(String),
     /// None of the seeds could be asked, or none would answer. Not applied; may be retried.
-    #[error("no node of the cluster could be asked; nothing changed: {0}")]
+    #[error("no cluster member could be reached; nothing changed: {0}")]
     Unreachable(String),
     /// This node's consensus has stopped. Not applied; final until the node is started again.
     #[error("nothing changed: {0}")]

@@ -10,13 +10,13 @@ const VERSION: u8 = 1;
 /// Bytes that are not what they should be.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub(crate) enum FormatError {
-    #[error("{what}: no bytes")]
+    #[error("{what}: empty input")]
     Empty { what: &'static str },
-    #[error("{what}: version {found} is unknown, this release reads {VERSION}")]
+    #[error("{what}: unsupported version {found} (expected {VERSION})")]
     Version { what: &'static str, found: u8 },
     #[error("{what}: {problem}")]
     Malformed { what: &'static str, problem: String },
-    #[error("{what}: {bytes} bytes too many")]
+    #[error("{what}: {bytes} trailing bytes")]
     Trailing { what: &'static str, bytes: usize },
 }
 

@@ -8,7 +8,7 @@ use super::Consensus;
 use super::config::{RaftId, Snapshot, Vote};
 use super::format;
 use super::machine::State;
-use super::wire::{Answer, Body, Refusal, Request, SnapshotMessage, Update};
+use super::wire::{Body, Refusal, Request, Response, SnapshotMessage, Update};
 use crate::identity::NodeId;
 
 impl Consensus {
@@ -20,25 +20,25 @@ impl Consensus {
     /// write to the disk.
     pub async fn handle(&self, from: NodeId, request: &[u8]) -> Vec<u8> {
         let answer = match format::decode("request", request) {
-            Ok(request) => self.answer(from, request).await.unwrap_or_else(Answer::Refused),
-            Err(error) => Answer::Refused(Refusal::Malformed(error.to_string())),
+            Ok(request) => self.answer(from, request).await.unwrap_or_else(Response::Refused),
+            Err(error) => Response::Refused(Refusal::Malformed(error.to_string())),
         };
         // What can't be encoded is sent as nothing, which the other side takes for a broken answer.
         format::encode("answer", &answer).unwrap_or_default()
     }
 
-    async fn answer(&self, from: NodeId, request: Request) -> Result<Answer, Refusal> {
+    async fn answer(&self, from: NodeId, request: Request) -> Result<Response, Refusal> {
         self.check_cluster(&request)?;
         self.check_disk(&request)?;
         self.caller.hear(from);
         Ok(match request.body {
             Body::Append(request) => {
                 check_sender(from, &request.vote)?;
-                Answer::Append(self.raft.append_entries(request).await.map_err(raft_stopped)?)
+                Response::Append(self.raft.append_entries(request).await.map_err(raft_stopped)?)
             }
             Body::Vote(request) => {
                 check_sender(from, &request.vote)?;
-                Answer::Vote(self.raft.vote(request).await.map_err(raft_stopped)?)
+                Response::Vote(self.raft.vote(request).await.map_err(raft_stopped)?)
             }
             Body::Snapshot(message) => {
                 check_sender(from, &message.vote)?;
@@ -46,14 +46,14 @@ impl Consensus {
             }
             Body::Propose(message) => {
                 let update = Update::Change(&message.change);
-                Answer::Propose(self.proposer.serve(update, &message).await)
+                Response::Propose(self.proposer.serve(update, &message).await)
             }
             Body::Upgrade(message) => {
                 let update = Update::Upgrade(&message.change);
-                Answer::Propose(self.proposer.serve(update, &message).await)
+                Response::Propose(self.proposer.serve(update, &message).await)
             }
             Body::Layout => {
-                Answer::Layout(self.published.layout().map(|layout| Box::new((*layout).clone())))
+                Response::Layout(self.published.layout().map(|layout| Box::new((*layout).clone())))
             }
         })
     }
@@ -78,17 +78,17 @@ impl Consensus {
         }
     }
 
-    async fn install(&self, message: SnapshotMessage) -> Result<Answer, Refusal> {
+    async fn install(&self, message: SnapshotMessage) -> Result<Response, Refusal> {
         let state = State::decode(&message.data);
         let state = state.map_err(|error| Refusal::Malformed(error.to_string()))?;
         let meta = message.meta;
         if state.applied != meta.last_log_id || state.membership != meta.last_membership {
-            let problem = "the snapshot is not the one it is said to be".to_owned();
+            let problem = "the snapshot does not match its metadata".to_owned();
             return Err(Refusal::Malformed(problem));
         }
         let snapshot = Snapshot { meta, snapshot: Box::new(Cursor::new(message.data)) };
         let installed = self.raft.install_full_snapshot(message.vote, snapshot).await;
-        Ok(Answer::Snapshot(installed.map_err(stopped)?.vote))
+        Ok(Response::Snapshot(installed.map_err(stopped)?.vote))
     }
 }
 
@@ -98,7 +98,7 @@ fn check_sender(from: NodeId, vote: &Vote) -> Result<(), Refusal> {
     if claimed == RaftId(from) {
         return Ok(());
     }
-    Err(Refusal::Malformed(format!("node {from} speaks for node {claimed}")))
+    Err(Refusal::Malformed(format!("node {from} sent a vote of node {claimed}")))
 }
 
 fn stopped(error: Fatal<RaftId>) -> Refusal {

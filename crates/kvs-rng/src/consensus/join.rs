@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::wire::{Answer, Body, ProposeMessage};
+use super::wire::{Body, ProposeMessage, Response};
 use super::{Consensus, ProposeError, outcome};
 use crate::layout::{Change, Layout, Member};
 
@@ -42,7 +42,7 @@ impl Consensus {
         deadline: Duration,
     ) -> Result<Arc<Layout>, ProposeError> {
         let until = Instant::now() + deadline.min(JOIN_MAX);
-        let mut last = ProposeError::Unreachable("there is no seed".to_owned());
+        let mut last = ProposeError::Unreachable("no seeds were given".to_owned());
         let mut unknown = None;
         loop {
             for seed in seeds {
@@ -75,7 +75,7 @@ impl Consensus {
         let message = ProposeMessage::new(change, deadline, true);
         let answer = self.caller.call(None, seed, Body::Propose(message), deadline).await;
         match answer {
-            Ok(Answer::Propose(proposed)) => match outcome(proposed) {
+            Ok(Response::Propose(proposed)) => match outcome(proposed) {
                 Ok(_) => Ok(()),
                 // An earlier attempt of ours.
                 Err(ProposeError::Refused { layout: Some(layout), .. })
@@ -85,7 +85,7 @@ impl Consensus {
                 }
                 Err(error) => Err(error),
             },
-            Ok(_) => Err(ProposeError::Unknown(format!("{seed} gave a strange answer"))),
+            Ok(_) => Err(ProposeError::Unknown(format!("unexpected response from {seed}"))),
             Err(error) if error.not_served() => {
                 Err(ProposeError::Unreachable(format!("{seed}: {error}")))
             }
@@ -106,7 +106,7 @@ impl Consensus {
             Ok(Ok(layout)) => layout.clone().ok_or_else(|| self.gone()),
             Ok(Err(_)) => Err(self.gone()),
             Err(_) => Err(ProposeError::Unknown(
-                "this node is a member, but the layout has not come here yet".to_owned(),
+                "this node was admitted, but has not received the layout yet".to_owned(),
             )),
         }
     }

@@ -57,7 +57,7 @@ impl LogStore {
 
     /// The last entry, or else the last that was dropped.
     pub(crate) async fn state(&self) -> Result<LogState<Types>, StorageError> {
-        let purged: Option<LogId> = read(self.disk.raw(), "last dropped entry", PURGED).await?;
+        let purged: Option<LogId> = read(self.disk.raw(), "last purged entry", PURGED).await?;
         let mut last = self.page(all(), Order::Descending, 1).await?;
         let last = last.pop().map(|entry| entry.log_id).filter(|last| Some(*last) > purged);
         Ok(LogState { last_purged_log_id: purged, last_log_id: last.or(purged) })
@@ -70,7 +70,7 @@ impl LogStore {
     ) -> Result<(), StorageError> {
         let mut writes = WriteSet::default();
         for entry in entries {
-            let value = format::encode("entry of the log", &entry);
+            let value = format::encode("Raft log entry", &entry);
             let value = value
                 .map_err(|error| IoError::write_log_entry(entry.log_id, AnyError::new(&error)))?;
             writes.stored(&key(entry.log_id.index), Some(&value));
@@ -89,12 +89,12 @@ impl LogStore {
         let rows = self.disk.raw().scan(range, order, rows, PAGE_BYTES).await;
         let rows = rows.map_err(|error| IoError::read_logs(AnyError::new(&error)))?;
         let entry = |row: kvs_core::StoredRow| {
-            let entry: Entry = format::decode("entry of the log", &row.value)
+            let entry: Entry = format::decode("Raft log entry", &row.value)
                 .map_err(|error| IoError::read_logs(AnyError::new(&error)))?;
             if row.key == key(entry.log_id.index) {
                 return Ok(entry);
             }
-            let problem = format!("entry {} is not where it belongs", entry.log_id);
+            let problem = format!("entry {} is stored under the wrong index", entry.log_id);
             Err(StorageError::from(IoError::read_logs(AnyError::error(problem))))
         };
         rows.into_iter().map(entry).collect()
@@ -197,7 +197,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
         // Entries that a crash leaves below the mark are never read, and go with the next purge.
-        write(&self.disk, "last dropped entry", PURGED, &upto).await?;
+        write(&self.disk, "last purged entry", PURGED, &upto).await?;
         let range = (Bound::Included(key(0)), Bound::Included(key(upto.index)));
         self.remove(range, Order::Ascending).await
     }

@@ -43,13 +43,13 @@ pub(crate) struct State {
 impl State {
     /// The state kept in a store; the empty one if there is none.
     pub(crate) async fn load(raw: &StoredRows) -> Result<Self, StorageError> {
-        let state = log::read(raw, "state of the layout", STATE).await;
+        let state = log::read(raw, "layout state", STATE).await;
         Ok(state.map(Option::unwrap_or_default)?)
     }
 
     /// A state from the bytes of a snapshot.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        format::decode("snapshot of the layout", bytes)
+        format::decode("layout snapshot", bytes)
     }
 
     /// Applies one entry. The same state and entry give the same result on every node.
@@ -84,7 +84,7 @@ impl State {
 
     fn snapshot(&self) -> Result<Snapshot, StorageError> {
         let failed = |error: FormatError| IoError::read_snapshot(None, AnyError::new(&error));
-        let bytes = format::encode("snapshot of the layout", self).map_err(failed)?;
+        let bytes = format::encode("layout snapshot", self).map_err(failed)?;
         let meta = SnapshotMeta {
             last_log_id: self.applied,
             last_membership: self.membership.clone(),
@@ -147,7 +147,7 @@ impl Machine {
 
     /// Keeps `state` and then goes by it.
     async fn keep(&mut self, state: State) -> Result<(), StorageError> {
-        log::write(&self.disk, "state of the layout", STATE, &state).await?;
+        log::write(&self.disk, "layout state", STATE, &state).await?;
         self.state = state;
         if let Some(layout) = &self.state.layout {
             self.published.agree(layout);

@@ -35,9 +35,9 @@ mod error;
 mod format;
 mod handle;
 mod join;
-#[expect(clippy::result_large_err, reason = "the error is openraft's")]
+#[expect(clippy::result_large_err, reason = "openraft defines the error type")]
 mod log;
-#[expect(clippy::result_large_err, reason = "the error is openraft's")]
+#[expect(clippy::result_large_err, reason = "openraft defines the error type")]
 mod machine;
 mod network;
 mod policy;
@@ -61,15 +61,15 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 use self::config::{Raft, RaftId};
-use self::disk::Closing;
+use self::disk::CloseOnDrop;
 use self::log::LogStore;
 use self::machine::Machine;
 use self::network::Caller;
 use self::propose::Proposer;
 use self::published::Published;
 use self::runtime::SeamRuntime;
-use self::voter_reconciler::Steward;
-use self::wire::{Answer, Body, Proposed};
+use self::voter_reconciler::VoterReconciler;
+use self::wire::{Body, Proposed, Response};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, Level};
 
@@ -93,8 +93,8 @@ pub struct Consensus {
     proposer: Proposer,
     /// One layout at a time is kept that another node has told of.
     fetching: Mutex<()>,
-    disk: Closing,
-    _steward: Background,
+    disk: CloseOnDrop,
+    _reconciler: Background,
 }
 
 /// How the consensus stands, as one node sees it.
@@ -142,7 +142,7 @@ impl Consensus {
     ) -> Result<Self, ConsensusError> {
         let raft_config = config.raft()?;
         let published = Published::default();
-        let closing = Closing(disk.clone());
+        let closing = CloseOnDrop(disk.clone());
         let machine = Machine::open(&disk, published.clone()).await?;
         let caller = Caller::new(link, published.clone());
         let log = LogStore::new(&disk);
@@ -150,7 +150,7 @@ impl Consensus {
         let raft = Raft::new(RaftId(id), raft_config, caller.clone(), log, machine).await?;
         // From here on its metrics say what the disk holds.
         raft.with_raft_state(|_| ()).await?;
-        let steward = Steward {
+        let reconciler = VoterReconciler {
             id,
             raft: raft.clone(),
             published: published.clone(),
@@ -159,7 +159,7 @@ impl Consensus {
         };
         let proposer =
             Proposer::new(id, raft.clone(), published.clone(), caller.clone(), admission);
-        let steward = Background::run(steward.run());
+        let reconciler = Background::run(reconciler.run());
         Ok(Self {
             id,
             config,
@@ -169,7 +169,7 @@ impl Consensus {
             proposer,
             fetching: Mutex::default(),
             disk: closing,
-            _steward: steward,
+            _reconciler: reconciler,
         })
     }
 
@@ -232,7 +232,7 @@ impl Consensus {
         deadline: Duration,
     ) -> Result<Arc<Layout>, FetchError> {
         match self.caller.call(node, address, Body::Layout, deadline).await {
-            Ok(Answer::Layout(Some(layout))) => {
+            Ok(Response::Layout(Some(layout))) => {
                 let _one = self.fetching.lock().await;
                 if let Some(known) = self.published.layout()
                     && known.version() < layout.version()
@@ -245,8 +245,8 @@ impl Consensus {
                 }
                 Ok(Arc::new(*layout))
             }
-            Ok(Answer::Layout(None)) => Err(FetchError::None),
-            Ok(_) => Err(FetchError::Call("the answer is to another question".to_owned())),
+            Ok(Response::Layout(None)) => Err(FetchError::None),
+            Ok(_) => Err(FetchError::Call("unexpected response type".to_owned())),
             Err(error) => Err(FetchError::Call(error.to_string())),
         }
     }
@@ -276,7 +276,7 @@ impl Consensus {
     pub async fn shutdown(&self) {
         self.disk.0.close();
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "the consensus did not end cleanly");
+            tracing::warn!(%error, "layout consensus did not shut down cleanly");
         }
     }
 }

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::config::{Peer, RaftId, Snapshot, Types, Vote};
 use super::format::{self, FormatError};
 use super::published::Published;
-use super::wire::{Answer, Body, Refusal, Request, SnapshotMessage};
+use super::wire::{Body, Refusal, Request, Response, SnapshotMessage};
 use crate::identity::NodeId;
 
 /// Most bytes of a request or an answer.
@@ -56,7 +56,7 @@ pub enum LinkError {
     #[error("the request was not sent: {0}")]
     NotSent(String),
     /// The request may have been served. Whether to repeat it depends on the request.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     NoAnswer(String),
 }
 
@@ -65,13 +65,13 @@ pub enum LinkError {
 pub(crate) enum CallError {
     #[error(transparent)]
     Link(#[from] LinkError),
-    #[error("the node at {address} refused the request: {refusal}")]
+    #[error("the node at {address} rejected the request: {refusal}")]
     Refused { address: SocketAddr, refusal: Refusal },
-    #[error("the answer can't be read: {0}")]
-    Answer(FormatError),
-    #[error("the request can't be written: {0}")]
+    #[error("can't decode the response: {0}")]
+    Response(FormatError),
+    #[error("can't encode the request: {0}")]
     Request(FormatError),
-    #[error("the answer is to another question")]
+    #[error("unexpected response type")]
     Mismatch,
 }
 
@@ -103,21 +103,23 @@ impl Caller {
         address: SocketAddr,
         body: Body,
         deadline: Duration,
-    ) -> Result<Answer, CallError> {
+    ) -> Result<Response, CallError> {
         let cluster = self.published.layout().map(|layout| layout.cluster());
         let request = format::encode("request", &Request { cluster, body });
         let request = request.map_err(CallError::Request)?;
         if request.len() > MESSAGE_BYTES_MAX {
-            let problem =
-                format!("it has {} bytes, {MESSAGE_BYTES_MAX} are allowed", request.len());
+            let problem = format!(
+                "the request has {} bytes, the limit is {MESSAGE_BYTES_MAX}",
+                request.len()
+            );
             return Err(LinkError::NotSent(problem).into());
         }
         let answer = self.link.call(to, address, request, deadline);
         let answer = tokio::time::timeout(deadline, answer).await;
-        let late = |_| LinkError::NoAnswer(format!("nothing came within {deadline:?}"));
+        let late = |_| LinkError::NoAnswer(format!("timed out after {deadline:?}"));
         let answer = answer.map_err(late)??;
-        let answer = format::decode("answer", &answer).map_err(CallError::Answer)?;
-        if let Answer::Refused(refusal) = answer {
+        let answer = format::decode("answer", &answer).map_err(CallError::Response)?;
+        if let Response::Refused(refusal) = answer {
             return Err(CallError::Refused { address, refusal });
         }
         if let Some(to) = to {
@@ -162,7 +164,7 @@ pub(crate) struct PeerLink {
 }
 
 impl PeerLink {
-    async fn call(&self, body: Body, deadline: Duration) -> Result<Answer, CallError> {
+    async fn call(&self, body: Body, deadline: Duration) -> Result<Response, CallError> {
         // The layout knows a new address before the consensus has taken it over.
         let layout = self.caller.published.layout();
         let member = layout.as_ref().and_then(|layout| layout.member(self.target));
@@ -186,7 +188,7 @@ impl RaftNetwork<Types> for PeerLink {
         option: RPCOption,
     ) -> RaftResult<AppendEntriesResponse<RaftId>> {
         match self.call(Body::Append(request), option.hard_ttl()).await {
-            Ok(Answer::Append(answer)) => Ok(answer),
+            Ok(Response::Append(answer)) => Ok(answer),
             Ok(_) => Err(unreachable(&CallError::Mismatch).into()),
             Err(error) => Err(unreachable(&error).into()),
         }
@@ -198,7 +200,7 @@ impl RaftNetwork<Types> for PeerLink {
         option: RPCOption,
     ) -> RaftResult<VoteResponse<RaftId>> {
         match self.call(Body::Vote(request), option.hard_ttl()).await {
-            Ok(Answer::Vote(answer)) => Ok(answer),
+            Ok(Response::Vote(answer)) => Ok(answer),
             Ok(_) => Err(unreachable(&CallError::Mismatch).into()),
             Err(error) => Err(unreachable(&error).into()),
         }
@@ -229,7 +231,7 @@ impl RaftNetwork<Types> for PeerLink {
             answer = call => answer,
         };
         match answer {
-            Ok(Answer::Snapshot(vote)) => Ok(SnapshotResponse::new(vote)),
+            Ok(Response::Snapshot(vote)) => Ok(SnapshotResponse::new(vote)),
             Ok(_) => Err(unreachable(&CallError::Mismatch).into()),
             Err(error) => Err(unreachable(&error).into()),
         }

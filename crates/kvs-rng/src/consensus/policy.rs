@@ -63,8 +63,8 @@ pub(crate) fn next_step(layout: &Layout, view: &View<'_>) -> Option<Step> {
     let replaced = |address| layout.members().values().any(|member| member.address == address);
     let mut gone = view.nodes.iter().filter(|(id, _)| layout.member(**id).is_none());
     gone.find(|(id, address)| {
-        let hears_no_more = (view.caught_up)(**id) || (view.silent)(**id) || replaced(**address);
-        !voters.contains(id) && hears_no_more
+        let can_remove = (view.caught_up)(**id) || (view.silent)(**id) || replaced(**address);
+        !voters.contains(id) && can_remove
     })
     .map(|(id, _)| Step::Dismiss(*id))
 }
@@ -82,7 +82,7 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
 
     while chosen.len() > wanted {
         let worst = |id: &NodeId| {
-            ((view.silent)(*id), *id != view.leader, crowd(layout, &chosen, *id), *id)
+            ((view.silent)(*id), *id != view.leader, voters_in_zone(layout, &chosen, *id), *id)
         };
         let Some(worst) = chosen.iter().copied().max_by_key(worst) else { break };
         chosen.remove(&worst);
@@ -97,7 +97,7 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
     let goal =
         if reachable % 2 == 1 { reachable } else { (reachable.max(1) - 1).max(chosen.len()) };
     while chosen.len() < goal {
-        let best = |id: &NodeId| (crowd(layout, &chosen, *id), *id);
+        let best = |id: &NodeId| (voters_in_zone(layout, &chosen, *id), *id);
         let Some(best) = fit.iter().copied().min_by_key(best) else { break };
         fit.remove(&best);
         chosen.insert(best);
@@ -106,7 +106,7 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
 }
 
 /// How many of `chosen` are in the zone of `node`.
-fn crowd(layout: &Layout, chosen: &BTreeSet<NodeId>, node: NodeId) -> usize {
+fn voters_in_zone(layout: &Layout, chosen: &BTreeSet<NodeId>, node: NodeId) -> usize {
     let zone = |id: NodeId| layout.member(id).map(|member| member.zone.as_str());
     chosen.iter().filter(|id| zone(**id) == zone(node)).count()
 }

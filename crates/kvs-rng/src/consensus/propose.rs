@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::config::{Decision, Proposal, Raft};
 use super::network::Caller;
 use super::published::Published;
-use super::wire::{Answer, ProposeMessage, Proposed, Update};
+use super::wire::{ProposeMessage, Proposed, Response, Update};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, LayoutError};
 
@@ -77,8 +77,8 @@ pub(crate) struct Proposer {
     published: Published,
     caller: Caller,
     admission: Arc<dyn Admission>,
-    room: Semaphore,
-    turn: Mutex<()>,
+    permits: Semaphore,
+    lock: Mutex<()>,
     /// When a change last had to wait for data that moves for another one.
     waits: std::sync::Mutex<Option<Instant>>,
     /// Who said last that it still saves the ring, and when.
@@ -93,9 +93,9 @@ impl Proposer {
         caller: Caller,
         admission: Arc<dyn Admission>,
     ) -> Self {
-        let (room, turn) = (Semaphore::new(PROPOSALS_MAX), Mutex::new(()));
+        let (permits, lock) = (Semaphore::new(PROPOSALS_MAX), Mutex::new(()));
         let (waits, saves) = (std::sync::Mutex::default(), std::sync::Mutex::default());
-        Self { id, raft, published, caller, admission, room, turn, waits, saves }
+        Self { id, raft, published, caller, admission, permits, lock, waits, saves }
     }
 
     /// Makes a change, wherever the leader is, within `deadline`.
@@ -144,7 +144,7 @@ impl Proposer {
     }
 
     /// Whether a change is what the one says who saves the ring by `layout`; takes note of it.
-    fn is_of_saver(&self, layout: &Layout, change: &Change) -> bool {
+    fn note_backup_keepalive(&self, layout: &Layout, change: &Change) -> bool {
         let id = match change {
             Change::Stop(saver) => saver.id,
             Change::Keep { saver } => *saver,
@@ -169,7 +169,7 @@ impl Proposer {
     }
 
     async fn attempt(&self, update: Update<'_>, deadline: Duration, pass_on: bool) -> Proposed {
-        let Ok(_room) = self.room.try_acquire() else { return Proposed::Busy };
+        let Ok(_permit) = self.permits.try_acquire() else { return Proposed::Busy };
         let (leader, address) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow();
@@ -201,9 +201,9 @@ impl Proposer {
     ) -> Proposed {
         let message = update.request(deadline, again);
         match self.caller.call(Some(node), address, message, deadline).await {
-            Ok(Answer::Propose(proposed)) => proposed,
+            Ok(Response::Propose(proposed)) => proposed,
             Err(error) if error.not_served() => Proposed::NoLeader,
-            Ok(_) => Proposed::Unknown(format!("node {node} gave a strange answer")),
+            Ok(_) => Proposed::Unknown(format!("unexpected response from node {node}")),
             Err(error) => Proposed::Unknown(error.to_string()),
         }
     }
@@ -214,14 +214,14 @@ impl Proposer {
         match timeout(deadline, self.decide(update, &submitted)).await {
             Ok(proposed) => proposed,
             Err(_) if submitted.load(Ordering::SeqCst) => {
-                Proposed::Unknown("a majority of the voters did not answer in time".to_owned())
+                Proposed::Unknown("timed out waiting for a majority of the voters".to_owned())
             }
             Err(_) => Proposed::NoMajority,
         }
     }
 
     async fn decide(&self, update: Update<'_>, submitted: &AtomicBool) -> Proposed {
-        let _turn = self.turn.lock().await;
+        let _guard = self.lock.lock().await;
         loop {
             match self.raft.ensure_linearizable().await {
                 Ok(_) => {}
@@ -273,7 +273,7 @@ impl Proposer {
 
     /// The layout after `change`, and whether data moves for it; or the answer, if there is nothing to vote on.
     async fn changed(&self, layout: &Layout, change: &Change) -> Result<(Layout, bool), Proposed> {
-        if self.is_of_saver(layout, change) {
+        if self.note_backup_keepalive(layout, change) {
             return Err(Proposed::Applied(Box::new(layout.clone())));
         }
         // An invalid change is refused before any member is asked about it.

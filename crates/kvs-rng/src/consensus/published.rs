@@ -8,10 +8,10 @@ use crate::layout::Layout;
 
 /// Where layouts are published. Clones are handles of the same.
 #[derive(Clone, Default)]
-pub(crate) struct Published(Arc<Places>);
+pub(crate) struct Published(Arc<Channels>);
 
 #[derive(Default)]
-struct Places {
+struct Channels {
     /// The newest layout that this node has heard of, from whomever.
     shown: watch::Sender<Option<Arc<Layout>>>,
     /// The newest layout that came through this node's log.

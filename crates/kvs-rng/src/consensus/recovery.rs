@@ -28,16 +28,16 @@ const EPOCH_TERMS: u64 = 1 << 32;
 #[non_exhaustive]
 pub enum RecoverError {
     /// The store holds no layout: the node never was part of a cluster.
-    #[error("this node has no layout to go on with; nothing changed")]
+    #[error("this node has no layout to recover from; nothing changed")]
     NoLayout,
     /// The node was removed from the cluster.
-    #[error("node {node} is no member of the layout that it holds; nothing changed")]
+    #[error("node {node} is not a member of its stored layout; nothing changed")]
     NotMember {
         /// The node.
         node: NodeId,
     },
     /// There were 2^32 recoveries.
-    #[error("there is no epoch left; nothing changed")]
+    #[error("all recovery epochs are used up; nothing changed")]
     Epochs,
     /// The store failed. A repetition makes good whatever was done.
     #[error("the store failed: {0}")]
@@ -115,8 +115,8 @@ pub async fn force_voters(
         cluster = %layout.cluster(),
         version = layout.version(),
         term,
-        "RECOVERY: this node alone votes on the layout from now on; changes that only the lost voters \
-         knew are gone, and the lost voters must not be started again on their old disks",
+        "RECOVERY: this node is now the layout's only voter; changes known only to the lost voters are \
+         discarded, and those voters must not be restarted on their old disks",
     );
     Ok(layout)
 }

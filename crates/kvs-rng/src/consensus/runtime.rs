@@ -93,7 +93,7 @@ impl AsyncRuntime for SeamRuntime {
 pub(crate) struct SeamRng(Arc<dyn Random>);
 
 impl RngCore for SeamRng {
-    #[expect(clippy::cast_possible_truncation, reason = "any half of random bits is random")]
+    #[expect(clippy::cast_possible_truncation, reason = "any 32 of the random bits will do")]
     fn next_u32(&mut self) -> u32 {
         self.0.next_u64() as u32
     }

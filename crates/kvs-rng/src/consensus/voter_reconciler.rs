@@ -21,7 +21,7 @@ const LAG_MAX: u64 = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The steward of one node.
-pub(crate) struct Steward {
+pub(crate) struct VoterReconciler {
     pub(crate) id: NodeId,
     pub(crate) raft: Raft,
     pub(crate) published: Published,
@@ -29,7 +29,7 @@ pub(crate) struct Steward {
     pub(crate) config: ConsensusConfig,
 }
 
-impl Steward {
+impl VoterReconciler {
     /// Works until it is dropped or the consensus stops.
     pub(crate) async fn run(self) {
         let mut metrics = self.raft.metrics();
@@ -66,7 +66,7 @@ impl Steward {
                     tracing::warn!(
                         ?step,
                         problem,
-                        "the voters on the layout stay as they are for now"
+                        "failed to change the layout's voters; will retry"
                     );
                     (pause * 2).min(PAUSE_MAX)
                 }
@@ -105,7 +105,7 @@ impl Steward {
     }
 
     async fn take(&self, step: &Step) -> Result<(), String> {
-        tracing::info!(?step, "the voters on the layout change");
+        tracing::info!(?step, "changing the layout's voters");
         let change = match step {
             Step::Reach(id, address) => {
                 ChangeMembers::SetNodes([(RaftId(*id), Peer { address: *address })].into())
@@ -119,7 +119,7 @@ impl Steward {
         match timeout(self.config.election_max * 2, change).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err("a majority of the voters did not answer in time".to_owned()),
+            Err(_) => Err("timed out waiting for a majority of the voters".to_owned()),
         }
     }
 }

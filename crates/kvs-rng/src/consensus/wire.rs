@@ -81,12 +81,12 @@ pub(crate) struct ProposeMessage<T = Change> {
 
 /// What an answer is given for its way, so that its sender can still say how things stand; less if
 /// there is little time.
-const ANSWER_TIME: Duration = Duration::from_millis(500);
+const RESPONSE_TIME: Duration = Duration::from_millis(500);
 
 impl<T: Clone> ProposeMessage<T> {
     /// A change for a sender that waits for `deadline`.
     pub(crate) fn new(change: &T, deadline: Duration, pass_on: bool) -> Self {
-        let deadline = deadline - ANSWER_TIME.min(deadline / 4);
+        let deadline = deadline - RESPONSE_TIME.min(deadline / 4);
         let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
         Self { change: Box::new(change.clone()), deadline_ms, pass_on }
     }
@@ -94,7 +94,7 @@ impl<T: Clone> ProposeMessage<T> {
 
 /// The answer to a request.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Answer {
+pub(crate) enum Response {
     /// To [`Body::Append`].
     Append(AppendEntriesResponse<RaftId>),
     /// To [`Body::Vote`].
@@ -132,7 +132,7 @@ pub(crate) enum Proposed {
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum Refusal {
     /// It came from a node of another cluster.
-    #[error("it belongs to the cluster {mine}, the request to {}", name(yours))]
+    #[error("the node belongs to the cluster {mine}, the sender to {}", name(yours))]
     Cluster {
         /// The receiver's.
         mine: ClusterId,
@@ -140,10 +140,10 @@ pub(crate) enum Refusal {
         yours: Option<ClusterId>,
     },
     /// Its bytes were no request, or not its sender's.
-    #[error("it can't read the request: {0}")]
+    #[error("invalid request: {0}")]
     Malformed(String),
     /// The node's consensus has stopped.
-    #[error("its consensus has stopped: {0}")]
+    #[error("layout consensus has stopped there: {0}")]
     Stopped(String),
 }
 

@@ -30,9 +30,9 @@ const PAUSE: Duration = Duration::from_secs(60);
 /// end.
 const REHASH: Duration = Duration::from_millis(600);
 /// Writes that are on their way to all replicas look like differences for a moment.
-const MOMENT: Duration = Duration::from_secs(2);
+const RECHECK_DELAY: Duration = Duration::from_secs(2);
 /// With clients that write all the time there always are some, so fewer rows are nothing to tell.
-const MANY: u64 = 100;
+const LOG_ROWS_MIN: u64 = 100;
 /// Buckets that are asked for at a time.
 pub(super) const BUCKETS_MAX: usize = 1_024;
 
@@ -65,10 +65,10 @@ impl Coordinator {
             match self.replica().rehash(bucket).await {
                 Ok(false) => {}
                 Ok(true) => tracing::warn!(node = %self.id(), %bucket,
-                    "the digests of a bucket were not those of its rows: they are mended. If this node hasn't crashed \
-                     while the bucket came here, is its disk in order?"),
+                    "a bucket's digests did not match its rows and were rebuilt; unless this node crashed while \
+                     receiving the bucket, check its disk"),
                 Err(error) => {
-                    tracing::warn!(node = %self.id(), %bucket, %error, "the rows of a bucket could not be read");
+                    tracing::warn!(node = %self.id(), %bucket, %error, "failed to read a bucket's rows");
                     // It may be the same with all others.
                     return Bucket(bucket.0 + 1);
                 }
@@ -90,16 +90,16 @@ impl Coordinator {
                 .collect();
             for buckets in shared.chunks(BUCKETS_MAX).take_while(|_| self.is_up(node)) {
                 match self.compare(&layout, node, buckets).await {
-                    Ok(rows) if rows < MANY => {
+                    Ok(rows) if rows < LOG_ROWS_MIN => {
                         tracing::debug!(node = %self.id(), from = %node, rows, "compared");
                     }
                     Ok(rows) => {
                         tracing::info!(node = %self.id(), from = %node, rows,
-                            "this node lacked rows, or had older ones: it has them now");
+                            "anti-entropy repaired missing or stale rows on this node");
                     }
                     Err(error) => {
                         tracing::debug!(node = %self.id(), with = %node, %error,
-                            "replicas are compared another time");
+                            "anti-entropy with a peer failed; will retry");
                         break;
                     }
                 }
@@ -116,7 +116,7 @@ impl Coordinator {
     ) -> Result<u64, ReadError> {
         let mut differing = self.differing(with, buckets).await?;
         if !differing.is_empty() {
-            sleep(MOMENT).await;
+            sleep(RECHECK_DELAY).await;
             differing = self.differing(with, &differing).await?;
         }
         self.inner.meters.compared(buckets.len(), differing.len());
@@ -126,14 +126,14 @@ impl Coordinator {
             if !self.replica().may_mint(bucket) {
                 continue;
             }
-            match self.take_over(bucket, layout, with).await {
-                Ok(taken) => {
-                    self.inner.meters.fetched.increment(taken.rows);
-                    rows += taken.rows;
+            match self.pull_bucket(bucket, layout, with).await {
+                Ok(pulled) => {
+                    self.inner.meters.fetched.increment(pulled.rows);
+                    rows += pulled.rows;
                 }
                 Err(error) => {
                     tracing::debug!(node = %self.id(), %with, %bucket, %error,
-                        "a bucket is compared another time");
+                        "anti-entropy of a bucket failed; will retry");
                 }
             }
         }

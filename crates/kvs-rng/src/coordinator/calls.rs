@@ -6,9 +6,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::error::Failure;
 use super::message::{
-    self, Answer, BucketRequest, BucketsRequest, Held, ItemMessage, ItemsAnswer, KeysRequest,
-    MESSAGE_BYTES, MessageError, PageRequest, ReadRequest, RowsButAnswer, RowsButRequest,
-    ScanRequest, StoreRequest, StoredAnswer, read_items,
+    self, BucketRequest, BucketsRequest, Flagged, ItemMessage, ItemsResponse, KeysRequest,
+    MESSAGE_BYTES, MessageError, PageRequest, ReadRequest, Response, RowsButRequest,
+    RowsButResponse, ScanRequest, StoreRequest, StoreResponse, read_items,
 };
 use super::{Coordinator, PeerError, later};
 use crate::bytes::Bytes;
@@ -32,21 +32,21 @@ impl Coordinator {
     ) -> Result<T, Failure> {
         let deadline = until.saturating_duration_since(Instant::now());
         if deadline.is_zero() {
-            return Err(Failure::NotSent("no time was left".to_owned()));
+            return Err(Failure::NotSent("the deadline has passed".to_owned()));
         }
         let call = self.inner.peers.call(to, method, body, deadline);
         // The peers keep the deadline themselves; this makes sure of it.
         let Ok(answer) = timeout_at(until, call).await else {
-            return Err(Failure::Lost("no answer in time".to_owned()));
+            return Err(Failure::Lost("no response in time".to_owned()));
         };
         match message::decode(&answer?)? {
-            Answer::Done(done) => Ok(done),
-            Answer::Layout { mine } => Err(Failure::Layout { mine }),
-            Answer::Refused(refusal) => {
+            Response::Done(done) => Ok(done),
+            Response::Layout { mine } => Err(Failure::Layout { mine }),
+            Response::Refused(refusal) => {
                 let reason = message::shortened(&refusal.reason);
                 Err(Failure::Refused(message::Refusal { reason, ..refusal }))
             }
-            Answer::Short(short) => Err(Failure::Short(short)),
+            Response::Short(short) => Err(Failure::Short(short)),
         }
     }
 
@@ -86,7 +86,7 @@ impl Coordinator {
             return Ok(self.replica().scan(bucket, partition, range, order, rows, bytes).await?);
         }
         let body = message::encode(request)?;
-        let answer: ItemsAnswer = self.call(node, message::SCAN, body, until).await?;
+        let answer: ItemsResponse = self.call(node, message::SCAN, body, until).await?;
         Ok((read_items(answer.items)?, answer.more))
     }
 
@@ -101,12 +101,12 @@ impl Coordinator {
         bytes: usize,
     ) -> Result<(Vec<Item>, bool), PeerError> {
         let since = self.since(bucket);
-        let page = self.held_page_at(node, bucket, since, after, rows, bytes).await;
+        let page = self.flagged_page_at(node, bucket, since, after, rows, bytes).await;
         Ok(page.map_err(peer_error)?.held)
     }
 
     /// The same, with whether the node has all that it ever acknowledged, if the bucket is as it was `since`.
-    pub(super) async fn held_page_at(
+    pub(super) async fn flagged_page_at(
         &self,
         node: NodeId,
         bucket: Bucket,
@@ -114,7 +114,7 @@ impl Coordinator {
         after: Option<&Key>,
         rows: usize,
         bytes: usize,
-    ) -> Result<Held<(Vec<Item>, bool)>, Failure> {
+    ) -> Result<Flagged<(Vec<Item>, bool)>, Failure> {
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let body = message::encode(&PageRequest {
             layout: since,
@@ -124,13 +124,13 @@ impl Coordinator {
             bytes: number(bytes),
         })?;
         let until = later(self.inner.gather_timeout);
-        let answer: Held<ItemsAnswer> = self.call(node, message::PAGE, body, until).await?;
-        let Held { held: ItemsAnswer { items, more }, is_whole } = answer;
-        Ok(Held { held: (read_items(items)?, more), is_whole })
+        let answer: Flagged<ItemsResponse> = self.call(node, message::PAGE, body, until).await?;
+        let Flagged { held: ItemsResponse { items, more }, is_whole } = answer;
+        Ok(Flagged { held: (read_items(items)?, more), is_whole })
     }
 
     /// Keys of a bucket at `node` whose partitions begin with `prefix`, without their values.
-    pub(super) async fn held_keys_at(
+    pub(super) async fn flagged_keys_at(
         &self,
         node: NodeId,
         bucket: Bucket,
@@ -138,7 +138,7 @@ impl Coordinator {
         prefix: &[u8],
         after: Option<&Key>,
         rows: usize,
-    ) -> Result<Held<(Vec<Item>, bool)>, Failure> {
+    ) -> Result<Flagged<(Vec<Item>, bool)>, Failure> {
         let body = message::encode(&KeysRequest {
             layout: since,
             bucket: bucket.0,
@@ -147,24 +147,24 @@ impl Coordinator {
             rows: u32::try_from(rows).unwrap_or(u32::MAX),
         })?;
         let until = later(self.inner.gather_timeout);
-        let answer: Held<ItemsAnswer> = self.call(node, message::KEYS, body, until).await?;
-        let Held { held: ItemsAnswer { items, more }, is_whole } = answer;
-        Ok(Held { held: (read_items(items)?, more), is_whole })
+        let answer: Flagged<ItemsResponse> = self.call(node, message::KEYS, body, until).await?;
+        let Flagged { held: ItemsResponse { items, more }, is_whole } = answer;
+        Ok(Flagged { held: (read_items(items)?, more), is_whole })
     }
 
     /// The digests of a bucket at `node`.
     pub async fn digests_at(&self, node: NodeId, bucket: Bucket) -> Result<Leaves, PeerError> {
-        let digests = self.held_digests_at(node, bucket, self.since(bucket)).await;
+        let digests = self.flagged_digests_at(node, bucket, self.since(bucket)).await;
         Ok(digests.map_err(peer_error)?.held)
     }
 
     /// The same, with whether the node has all that it ever acknowledged, if the bucket is as it was `since`.
-    pub(super) async fn held_digests_at(
+    pub(super) async fn flagged_digests_at(
         &self,
         node: NodeId,
         bucket: Bucket,
         since: u64,
-    ) -> Result<Held<Leaves>, Failure> {
+    ) -> Result<Flagged<Leaves>, Failure> {
         let body = message::encode(&BucketRequest { layout: since, bucket: bucket.0 })?;
         let until = later(self.inner.gather_timeout);
         self.call(node, message::DIGESTS, body, until).await
@@ -186,7 +186,7 @@ impl Coordinator {
     /// Rows of a part of a bucket at `node` but those with `known` digests, at most `rows` of at most `bytes` bytes or
     /// a single larger one; with whether the node has all that it ever acknowledged. Only if the bucket is as it was
     /// `since`.
-    #[expect(clippy::too_many_arguments, reason = "all of them are of the request")]
+    #[expect(clippy::too_many_arguments, reason = "each argument is a field of the request")]
     pub(super) async fn rows_but_at(
         &self,
         node: NodeId,
@@ -196,7 +196,7 @@ impl Coordinator {
         known: Vec<u64>,
         rows: usize,
         bytes: usize,
-    ) -> Result<Held<Found<Item>>, Failure> {
+    ) -> Result<Flagged<Found<Item>>, Failure> {
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let request = RowsButRequest {
             layout: since,
@@ -210,10 +210,11 @@ impl Coordinator {
         };
         let until = later(self.inner.gather_timeout);
         let body = message::encode(&request)?;
-        let answer: Held<RowsButAnswer> = self.call(node, message::ROWS_BUT, body, until).await?;
-        let Held { held: RowsButAnswer { items, next }, is_whole } = answer;
+        let answer: Flagged<RowsButResponse> =
+            self.call(node, message::ROWS_BUT, body, until).await?;
+        let Flagged { held: RowsButResponse { items, next }, is_whole } = answer;
         let next = next.map(message::KeyMessage::read).transpose()?;
-        Ok(Held { held: Found { found: read_items(items)?, next }, is_whole })
+        Ok(Flagged { held: Found { found: read_items(items)?, next }, is_whole })
     }
 
     /// Sends `items` of one bucket to `node`, in messages of at most 16 MiB. A key that is larger is sent by itself.
@@ -264,7 +265,7 @@ impl Coordinator {
         for chunk in chunks(items, bytes_max) {
             let items = chunk.iter().map(ItemMessage::from).collect();
             let body = message::encode(&StoreRequest { layout: since, bucket: bucket.0, items })?;
-            let stored: StoredAnswer = self.call(node, message::STORE, body, until).await?;
+            let stored: StoreResponse = self.call(node, message::STORE, body, until).await?;
             more.extend(read_items(stored.more)?);
         }
         Ok(more)

@@ -6,7 +6,7 @@ use kvs_core::limits::LimitError;
 use kvs_core::{DbaError, Outcome};
 use thiserror::Error;
 
-use super::message::{self, Answer, MessageError, Refusal, Short};
+use super::message::{self, MessageError, Refusal, Response, Short};
 use crate::identity::NodeId;
 use crate::layout::Saver;
 use crate::peers::PeerError;
@@ -32,7 +32,7 @@ pub enum RingError {
     },
 
     /// This node is not part of a ring yet. Not applied; may be retried.
-    #[error("{operation}: this node has no layout of a ring yet; nothing was done")]
+    #[error("{operation}: this node has no layout yet; nothing was done")]
     NoLayout {
         /// What was asked for.
         operation: &'static str,
@@ -48,7 +48,7 @@ pub enum RingError {
     },
 
     /// Somebody saves the ring. Not applied; may be retried when that is done.
-    #[error("{saver}: try again when that is done")]
+    #[error("{saver}: try again when the backup has finished")]
     Saved {
         /// What was asked for.
         operation: &'static str,
@@ -57,7 +57,7 @@ pub enum RingError {
     },
 
     /// Too many calls are in flight here. Not applied; may be retried.
-    #[error("{operation}: too many calls are in flight at this node; nothing was done")]
+    #[error("{operation}: this node has too many requests in flight; nothing was done")]
     Busy {
         /// What was asked for.
         operation: &'static str,
@@ -128,16 +128,16 @@ impl RingError {
     }
 
     /// What another node is told of it.
-    pub(super) fn to_answer<T>(&self) -> Answer<T> {
+    pub(super) fn to_response<T>(&self) -> Response<T> {
         let is_unknown = self.outcome() == Outcome::Unknown;
         match self {
-            Self::Quorum { needed, answered, failed, .. } => Answer::Short(Short {
+            Self::Quorum { needed, answered, failed, .. } => Response::Short(Short {
                 needed: u32::try_from(*needed).unwrap_or(u32::MAX),
                 answered: answered.clone(),
                 failed: failed.clone(),
                 is_unknown,
             }),
-            other => Answer::Refused(Refusal {
+            other => Response::Refused(Refusal {
                 is_unknown,
                 is_retryable: other.is_retryable(),
                 elsewhere: other.is_elsewhere(),
@@ -200,13 +200,13 @@ pub(super) enum Failure {
     #[error("{0}")]
     Lost(String),
     /// Its layout is another one; not executed.
-    #[error("it has version {mine} of the layout")]
+    #[error("the replica has layout version {mine}")]
     Layout { mine: u64 },
     /// It said no.
     #[error("{}", .0.reason)]
     Refused(Refusal),
     /// It minted a write, but too few others have it.
-    #[error("too few replicas answered it")]
+    #[error("too few replicas acknowledged the write")]
     Short(Short),
     /// Its answer makes no sense, or it could not be asked.
     #[error("{0}")]

@@ -44,7 +44,7 @@ impl Tally {
         outcome: Outcome,
     ) -> RingError {
         let failed = self.failed.iter().map(|(node, failure)| named(*node, failure));
-        let silent = self.silent.iter().map(|node| named(*node, "no answer in time"));
+        let silent = self.silent.iter().map(|node| named(*node, "no response in time"));
         RingError::Quorum {
             operation,
             needed,

@@ -11,7 +11,7 @@ use crate::layout::Layout;
 use crate::replica::{Estimate, ReplicaError};
 
 /// What has expired counts as deleted once all clocks are so far past that.
-const CLOCKS_APART: Duration = Duration::from_secs(120);
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(120);
 
 impl Coordinator {
     /// Estimates how much of what this node holds has ended, in buckets whose replicas all seem to be up.
@@ -59,7 +59,7 @@ impl Coordinator {
         let mut failed = Vec::new();
         for bucket in differing {
             let is_fetched = self.is_up(from)
-                && self.take_over(bucket, layout, from).await.is_ok_and(|taken| taken.is_whole);
+                && self.pull_bucket(bucket, layout, from).await.is_ok_and(|pulled| pulled.is_whole);
             if !is_fetched {
                 failed.push(bucket);
             }
@@ -70,5 +70,5 @@ impl Coordinator {
 
 /// What expired by then has done so by all clocks, if the slowest of them is at `now_ms`.
 pub(crate) fn expired_by(now_ms: u64) -> u64 {
-    now_ms.saturating_sub(u64::try_from(CLOCKS_APART.as_millis()).unwrap_or(u64::MAX))
+    now_ms.saturating_sub(u64::try_from(CLOCK_SKEW_MAX.as_millis()).unwrap_or(u64::MAX))
 }

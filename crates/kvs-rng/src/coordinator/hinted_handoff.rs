@@ -63,31 +63,33 @@ impl Coordinator {
 
     /// Says that a node that was away is there again.
     pub fn seen_up(&self, node: NodeId) {
-        tracing::debug!(%node, "seen up");
+        tracing::debug!(%node, "peer is up again");
         self.inner.seen_up.notify_one();
     }
 
     async fn replay_all(&self) {
-        self.forget_gone().await;
+        self.drop_hints_of_removed().await;
         let counts = self.hints().counts().await;
         let replays = counts.into_keys().filter(|node| self.is_up(*node)).map(|node| async move {
             match self.replay_to(node).await {
                 Ok(0) => {}
-                Ok(keys) => tracing::info!(%node, keys, "a node was brought what it has missed"),
-                Err(error) => tracing::debug!(%node, %error, "hints are kept for another time"),
+                Ok(keys) => tracing::info!(%node, keys, "replayed hints to a node"),
+                Err(error) => tracing::debug!(%node, %error, "hint replay failed; will retry"),
             }
         });
         join_all(replays).await;
     }
 
     /// Removes hints for nodes that are no members any more. Who took the place of one repairs itself.
-    async fn forget_gone(&self) {
+    async fn drop_hints_of_removed(&self) {
         let Some(layout) = self.layout() else { return };
         let counts = self.hints().counts().await;
         for node in counts.into_keys().filter(|node| layout.member(*node).is_none()) {
             match self.hints().forget(node).await {
-                Ok(keys) => tracing::info!(%node, keys, "forgot the hints for a node that is gone"),
-                Err(error) => tracing::debug!(%node, %error, "hints for a node that is gone stay"),
+                Ok(keys) => tracing::info!(%node, keys, "dropped the hints for a removed node"),
+                Err(error) => {
+                    tracing::debug!(%node, %error, "failed to drop the hints for a removed node")
+                }
             }
         }
     }
@@ -139,7 +141,7 @@ impl Coordinator {
                     // Else nobody would be told of all that comes behind it.
                     Err(ReplicaError::Store(error)) if !error.is_retryable() => {
                         tracing::warn!(%node, bucket = %hint.bucket, %error,
-                            "a record can't be read that a node has missed: it is left to the other replicas");
+                            "can't read a hinted record; other replicas will have to repair it");
                         Versions::default()
                     }
                     found => found?,

@@ -89,7 +89,7 @@ impl Merge {
     async fn begin(ring: Ring, prefix: Arc<[u8]>, after: Option<Key>) -> Result<Self> {
         let layout = ring.coordinator().layout().ok_or_else(|| DbaError::Ring {
             operation: "listing keys",
-            reason: "this node has no layout of a ring yet".to_owned(),
+            reason: "this node has no layout yet".to_owned(),
             outcome: Outcome::NotApplied,
             is_retryable: true,
         })?;

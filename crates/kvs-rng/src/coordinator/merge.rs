@@ -6,16 +6,16 @@ use std::ops::Bound;
 use kvs_core::{Key, Order, Range};
 
 use super::message::MessageError;
-use super::read::Held;
+use super::read::KeyVersions;
 use crate::identity::NodeId;
 use crate::replica::Item;
 
 /// The rows that replicas gave for one range, joined.
 pub(super) struct Merged {
     /// What all replicas together hold, up to the frontier.
-    pub(super) rows: Held,
+    pub(super) rows: KeyVersions,
     /// What each of them holds of it.
-    pub(super) answers: Vec<(NodeId, Held)>,
+    pub(super) answers: Vec<(NodeId, KeyVersions)>,
     /// The last key that every replica has told all it knows up to; `None` if that is the whole
     /// range.
     pub(super) frontier: Option<Key>,
@@ -37,11 +37,11 @@ pub(super) fn merge(answers: Vec<(NodeId, (Vec<Item>, bool))>, order: Order) -> 
         (Some(frontier), Order::Ascending) => key <= frontier,
         (Some(frontier), Order::Descending) => key >= frontier,
     };
-    let mut rows = Held::new();
+    let mut rows = KeyVersions::new();
     let mut held_all = Vec::with_capacity(answers.len());
     for (node, (items, _)) in answers {
         let known = items.into_iter().filter(|item| is_known(&item.key));
-        let held: Held = known.map(|item| (item.key, item.versions)).collect();
+        let held: KeyVersions = known.map(|item| (item.key, item.versions)).collect();
         for (key, versions) in &held {
             rows.entry(key.clone()).or_default().join(versions.clone());
         }
@@ -65,10 +65,10 @@ pub(super) fn check(
         Order::Descending => a.key > b.key,
     });
     if !in_order || !items.iter().all(|item| in_place(&item.key)) {
-        return Err(MessageError::new("it gave rows that it was not asked for"));
+        return Err(MessageError::new("the replica returned rows that were not requested"));
     }
     if more && items.is_empty() {
-        return Err(MessageError::new("it has more rows, and gave none"));
+        return Err(MessageError::new("the replica reported more rows but returned none"));
     }
     Ok(())
 }
@@ -96,7 +96,7 @@ pub(super) fn behind(range: Range, last: &[u8], order: Order) -> Range {
 }
 
 /// The keys of which some replica holds less than the join.
-pub(super) fn is_stale(rows: &Held, answers: &[(NodeId, Held)]) -> bool {
+pub(super) fn is_stale(rows: &KeyVersions, answers: &[(NodeId, KeyVersions)]) -> bool {
     let differs = |held: &BTreeMap<_, _>| held.len() != rows.len() || held != rows;
     answers.iter().any(|(_, held)| differs(held))
 }

@@ -50,7 +50,7 @@ const USUAL_BYTES: usize = 256;
 
 /// Bytes are no message. Nothing was done; final.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("not a message of the ring: {detail}")]
+#[error("invalid ring message: {detail}")]
 pub struct MessageError {
     /// What is wrong with them.
     pub detail: String,
@@ -74,13 +74,13 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MessageErro
     match bytes {
         [VERSION, body @ ..] => match postcard::take_from_bytes(body) {
             Ok((message, [])) => Ok(message),
-            Ok((_, rest)) => Err(MessageError::new(format!("{} bytes are left over", rest.len()))),
+            Ok((_, rest)) => Err(MessageError::new(format!("{} trailing bytes", rest.len()))),
             Err(error) => Err(MessageError::new(error)),
         },
-        [version, ..] => Err(MessageError::new(format!(
-            "it has version {version}, this release knows {VERSION}"
-        ))),
-        [] => Err(MessageError::new("it is empty")),
+        [version, ..] => {
+            Err(MessageError::new(format!("unsupported version {version} (expected {VERSION})")))
+        }
+        [] => Err(MessageError::new("empty input")),
     }
 }
 
@@ -258,35 +258,35 @@ pub(super) struct RowsButRequest {
 
 /// Items, and the key behind which to go on, if there may be more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct RowsButAnswer {
+pub(super) struct RowsButResponse {
     pub(super) items: Vec<ItemMessage>,
     pub(super) next: Option<KeyMessage>,
 }
 
 /// Items, and whether there are more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ItemsAnswer {
+pub(super) struct ItemsResponse {
     pub(super) items: Vec<ItemMessage>,
     pub(super) more: bool,
 }
 
 /// What was held, beyond what came, of the keys that were to be stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct StoredAnswer {
+pub(super) struct StoreResponse {
     pub(super) more: Vec<ItemMessage>,
 }
 
 /// What a replica holds, and whether that is all that it ever acknowledged: a replica that recovers
 /// says what it has, and that it may be too little.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Held<T> {
+pub(super) struct Flagged<T> {
     pub(super) held: T,
     pub(super) is_whole: bool,
 }
 
 /// What comes back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Answer<T> {
+pub(super) enum Response<T> {
     /// It was done.
     Done(T),
     /// The layouts differ; nothing was done.

@@ -197,7 +197,7 @@ impl Coordinator {
         }
         let fetch = self.inner.layouts.fetch_newer(from);
         if tokio::time::timeout(FETCH_TIMEOUT, fetch).await.is_err() {
-            tracing::debug!(%from, "a newer layout did not come in time");
+            tracing::debug!(%from, "timed out fetching a newer layout");
         }
     }
 

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::Coordinator;
 use super::calls::item_len;
 use super::error::Failure;
-use super::message::Held;
+use super::message::Flagged;
 use super::telemetry::Reason;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -31,13 +31,13 @@ pub(super) enum ReadError {
     Peer(#[from] Failure),
     #[error(transparent)]
     Replica(#[from] ReplicaError),
-    #[error("it gave rows that it was not asked for")]
-    Strange,
+    #[error("the replica returned rows that were not requested")]
+    UnexpectedRows,
 }
 
 /// What came from another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Taken {
+pub(super) struct Pulled {
     /// Whether that has all that it ever acknowledged.
     pub(super) is_whole: bool,
     /// How many rows were newer there.
@@ -86,20 +86,20 @@ impl Page {
 
 impl Coordinator {
     /// Stores what `from` holds of a bucket and this node doesn't, as long as both go by the same replicas as `layout`.
-    pub(super) async fn take_over(
+    pub(super) async fn pull_bucket(
         &self,
         bucket: Bucket,
         layout: &Layout,
         from: NodeId,
-    ) -> Result<Taken, ReadError> {
+    ) -> Result<Pulled, ReadError> {
         let since = layout.records_since(bucket);
-        let theirs = self.held_digests_at(from, bucket, since).await?;
+        let theirs = self.flagged_digests_at(from, bucket, since).await?;
         let ours = self.replica().digests(bucket).await?;
-        let mut taken = Taken { is_whole: theirs.is_whole, rows: 0 };
+        let mut pulled = Pulled { is_whole: theirs.is_whole, rows: 0 };
         let leaves = ours.differing(&theirs.held).filter(|leaf| theirs.held.sum(*leaf) != 0);
         let part = Part { leaves: leaves.collect(), ..Part::default() };
         if part.leaves.is_empty() {
-            return Ok(taken);
+            return Ok(pulled);
         }
         // Where nothing is held there is nothing to read.
         let known = part.leaves.iter().all(|leaf| ours.sum(*leaf) == 0).then(Vec::new);
@@ -110,8 +110,8 @@ impl Coordinator {
         let page = match self.next_page(&mut reading).await {
             // A release that doesn't know how refuses, and gives all. One that can't be reached gives nothing.
             Err(ReadError::Peer(error @ Failure::NotSent(_))) => {
-                tracing::debug!(%from, %bucket, %error, "a whole bucket is read");
-                return self.take_over_all(bucket, layout, from, taken).await;
+                tracing::debug!(%from, %bucket, %error, "falling back to reading the whole bucket");
+                return self.pull_whole_bucket(bucket, layout, from, pulled).await;
             }
             page => page?,
         };
@@ -122,11 +122,11 @@ impl Coordinator {
             loop {
                 let (is_last, bytes) = (page.is_last, page.bytes());
                 // Of long rows no more than one page is on its way beside the one that is stored.
-                let room = if bytes <= 2 * PAGE_BYTES { 1 } else { PAGES_AHEAD };
+                let capacity = if bytes <= 2 * PAGE_BYTES { 1 } else { PAGES_AHEAD };
                 // Who stores no more has said why.
                 if pages.send(page).await.is_err()
                     || is_last
-                    || pages.reserve_many(room).await.is_err()
+                    || pages.reserve_many(capacity).await.is_err()
                 {
                     return Ok::<_, ReadError>(());
                 }
@@ -135,20 +135,20 @@ impl Coordinator {
         };
         let storing = async move {
             // It is never closed.
-            let _turn = if is_copied { self.inner.copying.acquire().await.ok() } else { None };
+            let _permit = if is_copied { self.inner.copying.acquire().await.ok() } else { None };
             while let Some(page) = Page::next(&mut arrived, bulk_bytes.unwrap_or(0)).await {
-                taken.is_whole &= page.is_whole;
-                taken.rows += self.take_in(bucket, layout, page.rows).await?;
+                pulled.is_whole &= page.is_whole;
+                pulled.rows += self.store_pulled(bucket, layout, page.rows).await?;
                 if page.is_last {
                     break;
                 }
             }
-            Ok(taken)
+            Ok(pulled)
         };
         // What has come is stored, also if no more does.
-        let (read, taken) = join(reading, storing).await;
+        let (read, pulled) = join(reading, storing).await;
         read?;
-        taken
+        pulled
     }
 
     async fn next_page(&self, reading: &mut Reading) -> Result<Page, ReadError> {
@@ -159,53 +159,53 @@ impl Coordinator {
         }
         let (part, known) = (&reading.part, reading.known.clone().unwrap_or_default());
         let page = self.rows_but_at(from, bucket, since, part, known, PAGE_ROWS, PAGE_BYTES);
-        let Held { held, is_whole } = page.await?;
+        let Flagged { held, is_whole } = page.await?;
         let next = held.next.or_else(|| {
             reading.known = None;
             reading.part.upto.take()
         });
         if next.is_some() && next <= reading.part.after {
-            return Err(ReadError::Strange);
+            return Err(ReadError::UnexpectedRows);
         }
         let is_last = next.is_none();
         reading.part.after = next;
         Ok(Page { rows: held.found, is_whole, is_last })
     }
 
-    async fn take_over_all(
+    async fn pull_whole_bucket(
         &self,
         bucket: Bucket,
         layout: &Layout,
         from: NodeId,
-        mut taken: Taken,
-    ) -> Result<Taken, ReadError> {
+        mut pulled: Pulled,
+    ) -> Result<Pulled, ReadError> {
         let mut after = None;
         loop {
             let since = layout.records_since(bucket);
             let page =
-                self.held_page_at(from, bucket, since, after.as_ref(), PAGE_ROWS, PAGE_BYTES);
-            let Held { held: (items, more), is_whole } = page.await?;
-            taken.is_whole &= is_whole;
+                self.flagged_page_at(from, bucket, since, after.as_ref(), PAGE_ROWS, PAGE_BYTES);
+            let Flagged { held: (items, more), is_whole } = page.await?;
+            pulled.is_whole &= is_whole;
             let last = items.last().map(|item| item.key.clone());
             if more && (last.is_none() || last == after) {
-                return Err(ReadError::Strange);
+                return Err(ReadError::UnexpectedRows);
             }
-            taken.rows += self.take_in(bucket, layout, items).await?;
+            pulled.rows += self.store_pulled(bucket, layout, items).await?;
             if !more {
-                return Ok(taken);
+                return Ok(pulled);
             }
             after = last;
         }
     }
 
-    async fn take_in(
+    async fn store_pulled(
         &self,
         bucket: Bucket,
         layout: &Layout,
         items: Vec<Item>,
     ) -> Result<u64, ReadError> {
         if items.iter().any(|item| layout.bucket_of(item.key.partition()) != bucket) {
-            return Err(ReadError::Strange);
+            return Err(ReadError::UnexpectedRows);
         }
         if items.is_empty() {
             return Ok(0);

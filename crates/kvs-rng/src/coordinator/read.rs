@@ -92,4 +92,4 @@ pub(super) fn needed_to_read(
 }
 
 /// What one replica holds of some keys.
-pub(super) type Held = BTreeMap<Key, Versions>;
+pub(super) type KeyVersions = BTreeMap<Key, Versions>;

@@ -9,7 +9,7 @@ use kvs_core::env;
 use tokio::time::timeout_at;
 
 use super::fan_out::Gathered;
-use super::read::Held;
+use super::read::KeyVersions;
 use super::{Coordinator, later};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
@@ -40,23 +40,33 @@ impl Coordinator {
             }
             let held = |versions| BTreeMap::from([(key.clone(), versions)]);
             let answers = answers.into_iter().map(|(node, versions)| (node, held(versions)));
-            this.mend(bucket, since, answers.collect()).await;
+            this.repair_replicas(bucket, since, answers.collect()).await;
         });
     }
 
     /// The same for several keys and the answers that are there.
-    pub(super) fn repair_keys(&self, bucket: Bucket, since: u64, answers: Vec<(NodeId, Held)>) {
+    pub(super) fn repair_keys(
+        &self,
+        bucket: Bucket,
+        since: u64,
+        answers: Vec<(NodeId, KeyVersions)>,
+    ) {
         let Some(permit) = self.inner.in_flight.repair() else { return };
         let this = self.clone();
         env::spawn(async move {
             let _permit = permit;
-            this.mend(bucket, since, answers).await;
+            this.repair_replicas(bucket, since, answers).await;
         });
     }
 
     /// Nothing is mended if the bucket has changed since the answers came.
-    async fn mend(&self, bucket: Bucket, since: u64, answers: Vec<(NodeId, Held)>) {
-        let mut joined = Held::new();
+    async fn repair_replicas(
+        &self,
+        bucket: Bucket,
+        since: u64,
+        answers: Vec<(NodeId, KeyVersions)>,
+    ) {
+        let mut joined = KeyVersions::new();
         for (key, versions) in answers.iter().flat_map(|(_, held)| held) {
             joined.entry(key.clone()).or_default().join(versions.clone());
         }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::error::{Failure, RingError};
 use super::fan_out::gather;
 use super::merge::{self, Merged};
-use super::message::Held;
+use super::message::Flagged;
 use super::read::needed_to_read;
 use super::{Coordinator, LAYOUT_TRIES};
 use crate::hash::Bucket;
@@ -40,7 +40,7 @@ impl Coordinator {
         resolver: &dyn Resolver,
         options: &CallOptions,
     ) -> Result<RecordPage, RingError> {
-        let buckets = self.layout_for("read of all records")?.hashing().buckets();
+        let buckets = self.layout_for("full scan")?.hashing().buckets();
         if place.part >= buckets {
             return Ok(RecordPage::default());
         }
@@ -74,11 +74,11 @@ impl Coordinator {
         wanted: &Wanted,
         options: &CallOptions,
     ) -> Result<Merged, RingError> {
-        let until = self.until("read of all records", options)?;
+        let until = self.until("full scan", options)?;
         let _permit = self.inner.in_flight.scan(until).await?;
         let mut tries = 0;
         loop {
-            let layout = self.layout_for("read of all records")?;
+            let layout = self.layout_for("full scan")?;
             match self.bucket_rows_under(layout, bucket, wanted, options, until).await {
                 Err(RingError::LayoutChanged { from, .. }) if tries < LAYOUT_TRIES => {
                     tries += 1;
@@ -100,7 +100,7 @@ impl Coordinator {
         let nodes = self.preferred(layout.replicas(bucket));
         let needed = needed_to_read(&layout, bucket, options.consistency);
         let since = layout.records_since(bucket);
-        let gathered = gather("read of all records", since, &nodes, needed, until, |node| {
+        let gathered = gather("full scan", since, &nodes, needed, until, |node| {
             let (this, wanted) = (self.clone(), wanted.clone());
             // Its old replicas have what a new one may still lack.
             let may_lack = layout.is_joiner(bucket, node);
@@ -134,24 +134,26 @@ impl Coordinator {
             let page = match wanted {
                 Wanted::Rows { after } => {
                     let after = after.as_ref();
-                    self.held_page_at(node, bucket, since, after, PAGE_ROWS, PAGE_BYTES).await
+                    self.flagged_page_at(node, bucket, since, after, PAGE_ROWS, PAGE_BYTES).await
                 }
                 Wanted::Keys { prefix, after, rows } => {
-                    self.held_keys_at(node, bucket, since, prefix, after.as_ref(), *rows).await
+                    self.flagged_keys_at(node, bucket, since, prefix, after.as_ref(), *rows).await
                 }
             };
-            let Held { held, is_whole } = page?;
+            let Flagged { held, is_whole } = page?;
             (held, is_whole)
         };
         if !is_whole && !may_lack {
             return Err(Failure::NotSent(
-                "it may have lost something, and is being repaired".to_owned(),
+                "the replica may have lost writes and is recovering".to_owned(),
             ));
         }
         let (items, more) = held;
         let (Wanted::Rows { after } | Wanted::Keys { after, .. }) = wanted;
         if more && items.last().map(|item| &item.key) <= after.as_ref() {
-            return Err(Failure::Lost("it has more rows, and gave none".to_owned()));
+            return Err(Failure::Lost(
+                "the replica reported more rows but returned none".to_owned(),
+            ));
         }
         Ok((items, more))
     }

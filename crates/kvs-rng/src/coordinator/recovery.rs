@@ -50,8 +50,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) enum RecoverError {
     /// Too few replicas could be read to the end.
     #[error(
-        "{needed} other replicas without loss have to be read, or all {others}; \
-         {whole} and {partial} with possible loss were; {}", failed.join(", ")
+        "must read {needed} complete replicas, or all {others} others; read {whole} complete and {partial} \
+         possibly incomplete ones; {}", failed.join(", ")
     )]
     TooFew { needed: usize, others: usize, whole: usize, partial: usize, failed: Vec<String> },
     /// What was read could not be stored here.
@@ -99,15 +99,14 @@ impl Coordinator {
         tracing::info!(
             %node,
             buckets = left.len(),
-            "this node may have lost writes, in a loss of power or with its disk: repairing it from \
-             the others"
+            "this node may have lost writes in a power loss or with its disk; recovering from the other replicas"
         );
         let may_have_lost_acknowledged = self.replica().condition() == Condition::Recovering;
         if may_have_lost_acknowledged && self.layout().is_some_and(|it| it.quorum().w == 1) {
             tracing::warn!(
                 %node,
-                "at W = 1 a write may have been acknowledged by this node alone: what it took in the \
-                 last second before a loss of power, or held on a lost disk, may be lost for good"
+                "with W = 1, this node alone may have acknowledged a write: writes from the last second before a \
+                 power loss, or on a lost disk, may be permanently lost"
             );
         }
         let mut pause = PAUSE_MIN;
@@ -146,7 +145,7 @@ impl Coordinator {
         match self.replica().recovered_all().await {
             Ok(()) => tracing::info!(%node, "this node is repaired"),
             Err(error) => {
-                tracing::warn!(%node, %error, "that all is repaired could not be recorded")
+                tracing::warn!(%node, %error, "the end of recovery could not be recorded")
             }
         }
     }
@@ -179,8 +178,8 @@ impl Coordinator {
             if whole >= wanted || (whole >= needed && !self.is_up(node)) {
                 break;
             }
-            match self.take_over(bucket, layout, node).await {
-                Ok(taken) if taken.is_whole => whole += 1,
+            match self.pull_bucket(bucket, layout, node).await {
+                Ok(pulled) if pulled.is_whole => whole += 1,
                 Ok(_) => partial += 1,
                 Err(ReadError::Replica(error)) => return Err(error.into()),
                 Err(error) => failed.push(format!("{node} ({error})")),

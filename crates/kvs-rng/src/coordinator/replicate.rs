@@ -40,8 +40,8 @@ impl Coordinator {
                 done => return done.map(|found| (found, layout)),
             };
             self.fetch_layout(from).await;
-            let Some(anew) = self.held_anew(bucket, &items).await else { break };
-            (layout, items) = anew;
+            let Some(current) = self.reread(bucket, &items).await else { break };
+            (layout, items) = current;
             // Whoever saves the ring has not waited for the writes of a node that was away.
             if layout.saver().is_some_and(|saver| saver.absent.contains(&self.id())) {
                 break;
@@ -54,26 +54,26 @@ impl Coordinator {
 
     /// The layout of this moment, and what this replica holds under it of the keys of some items; `None` if it holds them
     /// no more.
-    async fn held_anew(&self, bucket: Bucket, items: &[Item]) -> Option<(Arc<Layout>, Vec<Item>)> {
+    async fn reread(&self, bucket: Bucket, items: &[Item]) -> Option<(Arc<Layout>, Vec<Item>)> {
         let _stay = self.replica().fence().stay().await;
         let layout = self.layout().filter(|it| it.replicas(bucket).contains(&self.id()))?;
-        let mut anew = Vec::with_capacity(items.len());
+        let mut current = Vec::with_capacity(items.len());
         for Item { key, versions: minted } in items {
             let versions = self.replica().get(bucket, key).await.ok()?;
             if !versions.descends(minted) {
                 return None;
             }
-            anew.push(Item { key: key.clone(), versions });
+            current.push(Item { key: key.clone(), versions });
         }
-        Some((layout, anew))
+        Some((layout, current))
     }
 
     /// Brings `node` what was minted here, as this replica holds it now that the bucket has changed.
-    async fn send_anew(&self, node: NodeId, bucket: Bucket, items: &[Item]) -> Result<(), Failure> {
+    async fn resend(&self, node: NodeId, bucket: Bucket, items: &[Item]) -> Result<(), Failure> {
         let mut tries = 0;
-        while let Some((layout, anew)) = self.held_anew(bucket, items).await {
+        while let Some((layout, current)) = self.reread(bucket, items).await {
             let since = layout.records_since(bucket);
-            match self.send_since(node, bucket, since, &anew).await {
+            match self.send_since(node, bucket, since, &current).await {
                 Err(Failure::Layout { mine }) if mine > since && tries < LAYOUT_TRIES => {
                     tries += 1;
                     self.fetch_layout(node).await;
@@ -81,7 +81,7 @@ impl Coordinator {
                 sent => return sent,
             }
         }
-        Err(Failure::NotSent("the bucket has left this node".to_owned()))
+        Err(Failure::NotSent("the bucket has moved to other nodes".to_owned()))
     }
 
     /// `items` are in the store of this replica. It counts as one of the W once they are synced, which
@@ -176,14 +176,14 @@ impl Coordinator {
                 silent.remove(&node);
                 let stored = match stored {
                     // What was minted is to be stored wherever its bucket is now.
-                    Err(Failure::Layout { .. }) => this.send_anew(node, bucket, &items).await,
+                    Err(Failure::Layout { .. }) => this.resend(node, bucket, &items).await,
                     stored => stored.map(drop),
                 };
                 // This node has it in its store; there is no hint for oneself.
                 if let Err(failure) = stored
                     && node != this.id()
                 {
-                    tracing::debug!(%node, %bucket, %failure, "a replica has missed a write");
+                    tracing::debug!(%node, %bucket, %failure, "a replica missed a write");
                     missed.push(node);
                 }
             }
@@ -191,7 +191,7 @@ impl Coordinator {
             let keys: Vec<&Key> = items.iter().map(|item| &item.key).collect();
             for node in missed {
                 if let Err(error) = this.hints().add(node, bucket, &keys).await {
-                    tracing::warn!(%node, %error, "a hint was not kept");
+                    tracing::warn!(%node, %error, "failed to store a hint");
                 }
             }
         };

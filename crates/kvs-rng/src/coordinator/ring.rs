@@ -155,7 +155,7 @@ impl Ready for Ring {
         let reason = match self.coordinator.state() {
             RingState::Effective => match self.coordinator.buckets_out_of_reach() {
                 0 => return Ok(()),
-                buckets => format!("too few replicas are up of {buckets} buckets"),
+                buckets => format!("{buckets} buckets have too few live replicas"),
             },
             RingState::ReadOnly => "too few nodes are up for writes".to_owned(),
             RingState::Unsatisfied => "too few nodes are up for reads and writes".to_owned(),

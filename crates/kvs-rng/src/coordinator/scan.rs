@@ -12,7 +12,7 @@ use super::error::{Failure, RingError};
 use super::fan_out::gather;
 use super::merge::{self, Merged};
 use super::message::ScanRequest;
-use super::read::{Held, needed_to_read};
+use super::read::{KeyVersions, needed_to_read};
 use super::{Coordinator, LAYOUT_TRIES};
 use crate::bytes::Bytes;
 use crate::layout::Layout;
@@ -169,7 +169,7 @@ impl PageBuilder {
 }
 
 fn in_order<'a>(
-    rows: &'a Held,
+    rows: &'a KeyVersions,
     order: Order,
 ) -> Box<dyn Iterator<Item = (&'a kvs_core::Key, &'a crate::version::Versions)> + Send + 'a> {
     match order {

@@ -13,9 +13,10 @@ use super::anti_entropy::BUCKETS_MAX;
 use super::calls::item_len;
 use super::error::RingError;
 use super::message::{
-    self, Answer, BucketRequest, BucketsRequest, Held, ItemMessage, ItemsAnswer, KeyMessage,
-    KeysRequest, MESSAGE_BYTES, MessageError, PageRequest, ReadRequest, Refusal, RowsButAnswer,
-    RowsButRequest, ScanRequest, StoreRequest, StoredAnswer, WriteRequest, read_items,
+    self, BucketRequest, BucketsRequest, Flagged, ItemMessage, ItemsResponse, KeyMessage,
+    KeysRequest, MESSAGE_BYTES, MessageError, PageRequest, ReadRequest, Refusal, Response,
+    RowsButRequest, RowsButResponse, ScanRequest, StoreRequest, StoreResponse, WriteRequest,
+    read_items,
 };
 use super::write::check;
 use super::{Coordinator, LAYOUT_TRIES, later};
@@ -32,7 +33,7 @@ use crate::replica::{
 #[non_exhaustive]
 pub enum HandleError {
     /// There is no such method. Nothing was done.
-    #[error("the ring has no method {method:#06x}; nothing was done")]
+    #[error("unknown ring method {method:#06x}; nothing was done")]
     Method {
         /// What was asked for.
         method: u16,
@@ -44,7 +45,7 @@ pub enum HandleError {
 
 /// What other replicas ask to take over what they lack. An old copy of a data folder has what was deleted, and forgotten
 /// since: it tells nobody.
-const TELLING: [u16; 5] =
+const REPAIR_METHODS: [u16; 5] =
     [message::PAGE, message::DIGESTS, message::SUMS, message::ROWS_BUT, message::KEYS];
 
 /// A request that says since when its sender knows the bucket as it is.
@@ -92,9 +93,9 @@ impl Coordinator {
         method: u16,
         body: &[u8],
     ) -> Result<Vec<u8>, HandleError> {
-        if TELLING.contains(&method) && self.replica().condition() == Condition::OldFolder {
+        if REPAIR_METHODS.contains(&method) && self.replica().condition() == Condition::OldFolder {
             let refusal = RingError::from(ReplicaError::OldFolder { node: self.id() });
-            return answer(&refusal.to_answer::<()>());
+            return answer(&refusal.to_response::<()>());
         }
         match method {
             message::WRITE => self.handle_write(from, message::decode(body)?).await,
@@ -102,7 +103,7 @@ impl Coordinator {
             method => {
                 let read = || self.handle_reading(from, method, body);
                 let read = self.replica().fence().unchanged(LAYOUT_TRIES, read).await;
-                read.unwrap_or_else(|| answer(&elsewhere::<()>("its layout changes just now")))
+                read.unwrap_or_else(|| answer(&elsewhere::<()>("the node's layout is changing")))
             }
         }
     }
@@ -122,8 +123,8 @@ impl Coordinator {
             message::PROBE => {
                 let request: BucketRequest = message::decode(body)?;
                 match self.agree(from, &request).await {
-                    Ok(_) => answer(&Answer::Done(())),
-                    Err(mine) => answer(&Answer::<()>::Layout { mine }),
+                    Ok(_) => answer(&Response::Done(())),
+                    Err(mine) => answer(&Response::<()>::Layout { mine }),
                 }
             }
             message::SUMS => self.handle_sums(from, message::decode(body)?).await,
@@ -180,31 +181,31 @@ impl Coordinator {
         // Minting agrees on it anew: others are waited for here.
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let WriteRequest { partition: Bytes(partition), rows, deadline_ms, .. } = request;
         let writes: Vec<Write> = rows.into_iter().map(Write::from).collect();
         let bytes = check(&partition, &writes).map_err(MessageError::new)?;
         let bucket = layout.bucket_of(&partition);
         if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("it doesn't hold the bucket"));
+            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
         }
         let Some(permit) = self.inner.in_flight.forwarded(bytes) else {
-            return answer(&RingError::Busy { operation: "write" }.to_answer::<()>());
+            return answer(&RingError::Busy { operation: "write" }.to_response::<()>());
         };
         let until = later(Duration::from_millis(deadline_ms).min(self.inner.gather_timeout * 10));
         let this = self.clone();
         let written = uncancelled(async move {
             let _permit = permit;
-            this.look_for_quorum(&layout, bucket, until).await?;
+            this.check_quorum(&layout, bucket, until).await?;
             this.mint(&layout, &partition, writes, until).await
         });
         match written.await {
-            Ok(()) => answer(&Answer::Done(())),
+            Ok(()) => answer(&Response::Done(())),
             Err(RingError::LayoutChanged { .. }) => {
-                answer(&elsewhere::<()>("its layout is about to change"))
+                answer(&elsewhere::<()>("the node's layout is about to change"))
             }
-            Err(error) => answer(&error.to_answer::<()>()),
+            Err(error) => answer(&error.to_response::<()>()),
         }
     }
 
@@ -215,19 +216,19 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let (layout, stay) = match self.agree_to_stay(from, &request).await {
             Ok(agreed) => agreed,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let bucket = Bucket(request.bucket);
         let items = read_items(request.items)?;
         if items.iter().any(|item| layout.bucket_of(item.key.partition()) != bucket) {
-            return Err(MessageError::new("an item is not of the bucket").into());
+            return Err(MessageError::new("an item belongs to another bucket").into());
         }
         if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("it doesn't hold the bucket"));
+            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
         }
         match self.replica().store_under(stay, bucket, items).await {
-            Ok(stored) => answer(&stored_answer(&stored.more)),
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Ok(stored) => answer(&store_response(&stored.more)),
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 
@@ -238,16 +239,16 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let key = request.key.read()?;
         let bucket = layout.bucket_of(key.partition());
         if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("it doesn't hold the bucket"));
+            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
         }
         match self.replica().get(bucket, &key).await {
-            Ok(versions) => answer(&Answer::Done(Bytes(versions.encode()))),
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Ok(versions) => answer(&Response::Done(Bytes(versions.encode()))),
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 
@@ -258,20 +259,20 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let partition = &request.partition.0;
         let bucket = layout.bucket_of(partition);
         if !self.holds(&layout, bucket) {
-            return answer(&elsewhere::<()>("it doesn't hold the bucket"));
+            return answer(&elsewhere::<()>("the node is not a replica of the bucket"));
         }
         let (rows, bytes) = bounded(request.rows, request.bytes);
         let order = request.order();
         let scanned =
             self.replica().scan(bucket, partition, &request.range, order, rows, bytes).await;
         match scanned {
-            Ok(found) => answer(&Answer::Done(items_answer(&found))),
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Ok(found) => answer(&Response::Done(items_response(&found))),
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 
@@ -282,7 +283,7 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let after = request.after.map(message::KeyMessage::read).transpose()?;
         let (rows, bytes) = bounded(request.rows, request.bytes);
@@ -290,8 +291,10 @@ impl Coordinator {
         // Before the rows are read: what is repaired meanwhile may have been missing.
         let is_whole = self.is_whole(&layout, bucket);
         match self.replica().page(bucket, after.as_ref(), rows, bytes).await {
-            Ok(found) => answer(&Answer::Done(Held { held: items_answer(&found), is_whole })),
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Ok(found) => {
+                answer(&Response::Done(Flagged { held: items_response(&found), is_whole }))
+            }
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 
@@ -302,15 +305,17 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let after = request.after.map(message::KeyMessage::read).transpose()?;
         let (rows, _) = bounded(request.rows, 0);
         let bucket = Bucket(request.bucket);
         let is_whole = self.is_whole(&layout, bucket);
         match self.replica().keys(bucket, &request.prefix.0, after.as_ref(), rows).await {
-            Ok(found) => answer(&Answer::Done(Held { held: items_answer(&found), is_whole })),
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Ok(found) => {
+                answer(&Response::Done(Flagged { held: items_response(&found), is_whole }))
+            }
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 
@@ -321,14 +326,14 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let bucket = Bucket(request.bucket);
         check_bucket(&layout, bucket)?;
         let is_whole = self.is_whole(&layout, bucket);
         match self.replica().digests(bucket).await {
-            Ok(leaves) => answer(&Answer::Done(Held { held: leaves, is_whole })),
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Ok(leaves) => answer(&Response::Done(Flagged { held: leaves, is_whole })),
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 
@@ -339,16 +344,16 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let buckets: Vec<Bucket> = request.buckets.into_iter().map(Bucket).collect();
         if buckets.len() > BUCKETS_MAX {
-            return Err(MessageError::new("these are too many buckets").into());
+            return Err(MessageError::new("too many buckets").into());
         }
         buckets.iter().try_for_each(|bucket| check_bucket(&layout, *bucket))?;
         match self.sums(&buckets).await {
-            Ok(sums) => answer(&Answer::Done(sums)),
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Ok(sums) => answer(&Response::Done(sums)),
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 
@@ -359,7 +364,7 @@ impl Coordinator {
     ) -> Result<Vec<u8>, HandleError> {
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
-            Err(mine) => return answer(&Answer::<()>::Layout { mine }),
+            Err(mine) => return answer(&Response::<()>::Layout { mine }),
         };
         let (rows, bytes) = bounded(request.rows, request.bytes);
         let bucket = Bucket(request.bucket);
@@ -372,10 +377,10 @@ impl Coordinator {
         match self.replica().rows_but(bucket, &part, &known, rows, bytes).await {
             Ok(Found { found, next }) => {
                 let items = found.into_iter().map(ItemMessage::from).collect();
-                let held = RowsButAnswer { items, next: next.as_ref().map(Into::into) };
-                answer(&Answer::Done(Held { held, is_whole }))
+                let held = RowsButResponse { items, next: next.as_ref().map(Into::into) };
+                answer(&Response::Done(Flagged { held, is_whole }))
             }
-            Err(error) => answer(&RingError::from(error).to_answer::<()>()),
+            Err(error) => answer(&RingError::from(error).to_response::<()>()),
         }
     }
 }
@@ -385,16 +390,16 @@ fn check_bucket(layout: &Layout, bucket: Bucket) -> Result<(), MessageError> {
     if bucket.0 < layout.hashing().buckets() {
         return Ok(());
     }
-    Err(MessageError::new("there is no such bucket"))
+    Err(MessageError::new("no such bucket"))
 }
 
-fn answer<T: Serialize>(answer: &Answer<T>) -> Result<Vec<u8>, HandleError> {
+fn answer<T: Serialize>(answer: &Response<T>) -> Result<Vec<u8>, HandleError> {
     Ok(message::encode(answer)?)
 }
 
 /// Not here, but another node may do it.
-fn elsewhere<T>(reason: &str) -> Answer<T> {
-    Answer::Refused(Refusal {
+fn elsewhere<T>(reason: &str) -> Response<T> {
+    Response::Refused(Refusal {
         is_unknown: false,
         is_retryable: true,
         elsewhere: true,
@@ -402,20 +407,20 @@ fn elsewhere<T>(reason: &str) -> Answer<T> {
     })
 }
 
-fn items_answer((items, more): &(Vec<Item>, bool)) -> ItemsAnswer {
+fn items_response((items, more): &(Vec<Item>, bool)) -> ItemsResponse {
     let items = items.iter().map(ItemMessage::from).collect();
-    ItemsAnswer { items, more: *more }
+    ItemsResponse { items, more: *more }
 }
 
 /// As many items as one answer has room for. What is left out will stand beside the write.
-fn stored_answer(more: &[Item]) -> Answer<StoredAnswer> {
-    let mut room = MESSAGE_BYTES;
+fn store_response(more: &[Item]) -> Response<StoreResponse> {
+    let mut capacity = MESSAGE_BYTES;
     let fits = more.iter().take_while(|item| {
-        let left = room.checked_sub(item_len(item));
-        room = left.unwrap_or_default();
+        let left = capacity.checked_sub(item_len(item));
+        capacity = left.unwrap_or_default();
         left.is_some()
     });
-    Answer::Done(StoredAnswer { more: fits.map(ItemMessage::from).collect() })
+    Response::Done(StoreResponse { more: fits.map(ItemMessage::from).collect() })
 }
 
 /// As much as one answer may hold.

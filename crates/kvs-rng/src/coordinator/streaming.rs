@@ -26,10 +26,10 @@ use crate::layout::{Layout, Stage};
 /// How many buckets of a stage are read at once.
 const BUCKETS_AT_ONCE: usize = 4;
 /// So many may go on together, and no more than are read in this time: the sooner they do, the less has changed.
-const TOGETHER: usize = 64;
-const TOGETHER_WITHIN: Duration = Duration::from_secs(5);
+const BATCH_BUCKETS: usize = 64;
+const BATCH_TIME: Duration = Duration::from_secs(5);
 /// How long a new layout is waited for, if nothing is to be read.
-const REST: Duration = Duration::from_secs(1);
+const IDLE_WAIT: Duration = Duration::from_secs(1);
 /// The pause after buckets could not be read.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -54,7 +54,7 @@ impl Coordinator {
                         sleep(PAUSE).await;
                     }
                 }
-                _ => drop(timeout(REST, changed).await),
+                _ => drop(timeout(IDLE_WAIT, changed).await),
             }
         }
     }
@@ -76,9 +76,9 @@ impl Coordinator {
     /// Reads buckets until there is a newer layout; says whether any was read.
     async fn receive(&self, layout: &Layout, buckets: &[Bucket]) -> bool {
         let mut has_read = false;
-        for buckets in buckets.chunks(TOGETHER) {
+        for buckets in buckets.chunks(BATCH_BUCKETS) {
             let began = Instant::now();
-            let is_time_up = || began.elapsed() >= TOGETHER_WITHIN;
+            let is_time_up = || began.elapsed() >= BATCH_TIME;
             let mut reads = stream::iter(buckets.iter().copied())
                 .take_while(|_| ready(!is_time_up()))
                 .map(|bucket| async move { (bucket, self.receive_one(layout, bucket).await) })
@@ -95,7 +95,7 @@ impl Coordinator {
             // What is lost of a bucket that is being copied comes once it is joint.
             let counts = read.iter().any(|bucket| layout.stage(*bucket) == Stage::Joint);
             if counts && let Err(error) = self.replica().sync_all().await {
-                tracing::warn!(node = %self.id(), %error, "buckets that move here could not be synced");
+                tracing::warn!(node = %self.id(), %error, "failed to sync incoming buckets");
                 return has_read;
             }
             has_read = true;
@@ -114,7 +114,7 @@ impl Coordinator {
         match self.copy_from_others(layout, bucket, needed, needed).await {
             Ok(()) => true,
             Err(error) => {
-                tracing::debug!(node = %self.id(), %bucket, %error, "a bucket that moves here is read again");
+                tracing::debug!(node = %self.id(), %bucket, %error, "failed to stream an incoming bucket; will retry");
                 false
             }
         }

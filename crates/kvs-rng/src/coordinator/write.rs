@@ -82,7 +82,7 @@ impl Coordinator {
             return Err(RingError::Saved { operation: "write", saver: saver.clone() });
         }
         let bucket = layout.bucket_of(partition);
-        self.look_for_quorum(&layout, bucket, until).await?;
+        self.check_quorum(&layout, bucket, until).await?;
         let mut nodes = self.preferred(layout.replicas(bucket));
         if layout.stage(bucket) == Stage::Joint {
             // Of a minter that leaves the bucket meanwhile nobody learns what became of the write.
@@ -94,7 +94,7 @@ impl Coordinator {
 
     /// Refuses a write for which W replicas are not to be had, before anything is minted. Asks those
     /// that seem to be down only if it depends on them.
-    pub(super) async fn look_for_quorum(
+    pub(super) async fn check_quorum(
         &self,
         layout: &Layout,
         bucket: Bucket,

@@ -62,20 +62,20 @@ pub(super) fn read(stored: &[u8], value: &[u8]) -> Result<Hint> {
     let mark = match value.split_first() {
         Some((&VERSION, mark)) => mark.try_into().ok().map(u64::from_be_bytes),
         Some((version, _)) => {
-            let problem = format!("unknown version {version}, this release knows {VERSION}");
+            let problem = format!("unsupported version {version} (expected {VERSION})");
             return Err(DbaError::decode(WHAT, problem));
         }
         None => None,
     };
-    let mark = mark.ok_or_else(|| DbaError::decode(WHAT, "its value has a wrong length"))?;
+    let mark = mark.ok_or_else(|| DbaError::decode(WHAT, "invalid value length"))?;
     match stored_key::decode(inner)? {
         (RowKind::Plain, key) => Ok(Hint { bucket, key, mark }),
-        (kind, _) => Err(DbaError::decode(WHAT, format!("it is of a key of kind {}", kind.name()))),
+        (kind, _) => Err(DbaError::decode(WHAT, format!("unexpected key kind {}", kind.name()))),
     }
 }
 
 fn parts(stored: &[u8]) -> Result<(NodeId, Bucket, &[u8])> {
-    let cut = || DbaError::decode(WHAT, "its key is cut off");
+    let cut = || DbaError::decode(WHAT, "truncated key");
     let (&[_], rest) = stored.split_first_chunk().ok_or_else(cut)?;
     let (node, rest) = rest.split_first_chunk().ok_or_else(cut)?;
     let (bucket, inner) = rest.split_first_chunk().ok_or_else(cut)?;

@@ -28,7 +28,7 @@ async fn hints_are_kept_for_each_node_and_survive() {
 }
 
 #[tokio::test]
-async fn what_was_missed_again_stays() {
+async fn a_hint_renewed_during_replay_is_kept() {
     let hints = Hints::open(&Store::memory()).await.unwrap();
     let (a, b) = (Key::from("a"), Key::from("b"));
     hints.add(node(1), Bucket(0), &[&a, &b]).await.unwrap();

@@ -130,7 +130,7 @@ impl<'de> Visitor<'de> for Fields {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut fields: A) -> Result<LayoutV1, A::Error> {
         fn next<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(from: &mut A) -> Result<T, A::Error> {
-            from.next_element()?.ok_or_else(|| A::Error::custom("a layout is cut off"))
+            from.next_element()?.ok_or_else(|| A::Error::custom("truncated layout"))
         }
         let cluster = next(&mut fields)?;
         let name = next(&mut fields)?;
@@ -168,12 +168,9 @@ impl<'de> Visitor<'de> for Fields {
 
 impl Layout {
     /// Its bytes; the same for the same layout.
-    #[expect(
-        clippy::expect_used,
-        reason = "postcard refuses only what it can't know the length of"
-    )]
+    #[expect(clippy::expect_used, reason = "postcard only fails on sequences of unknown length")]
     pub fn encode(&self) -> Vec<u8> {
-        LayoutV1::from(self.clone()).to_bytes().expect("a layout has bytes")
+        LayoutV1::from(self.clone()).to_bytes().expect("a layout is always serializable")
     }
 
     /// Reads the bytes of a layout. Anything else is refused: another tag, a newer version, missing
@@ -252,17 +249,17 @@ impl TryFrom<LayoutV1> for Layout {
         } = bytes;
         let refused = |detail: &str| LayoutError::Decode { detail: detail.to_owned() };
         if !members.is_sorted_by(|a, b| a.id < b.id) {
-            return Err(refused("its members are out of order"));
+            return Err(refused("the members are out of order"));
         }
         if level == Some(Level::BASE) {
-            return Err(refused("it names the base level, which is never written"));
+            return Err(refused("the base level must not be stored explicitly"));
         }
         let members = members.into_iter().map(|member| (member.id, member)).collect();
         let buckets = hashing.buckets() as usize;
         let (first_move, since, moving) =
             moves.map_or((0, Vec::new(), None), |it| (it.first_move, it.since, it.moving));
         if first_move > 0 && since.len() != buckets || since.iter().any(|since| *since > version) {
-            return Err(refused("its buckets have moved at times that can't be"));
+            return Err(refused("invalid bucket versions"));
         }
         let (collected, collection) =
             collects.map_or((Vec::new(), None), |it| (it.collected, it.collection.map(Arc::new)));
@@ -271,11 +268,11 @@ impl TryFrom<LayoutV1> for Layout {
             || collected.iter().any(|collected| *collected > version)
             || collection.as_ref().is_some_and(|it| !it.buckets.iter().all(was_collected))
         {
-            return Err(refused("it collects what can't be"));
+            return Err(refused("invalid GC state"));
         }
         let (stopped, saver) = stops.map_or((0, None), |it| (it.stopped, it.saver.map(Arc::new)));
         if stopped > version || saver.is_some() && stopped == 0 {
-            return Err(refused("writing can't have stopped then"));
+            return Err(refused("invalid write-block version"));
         }
         let moving = moving
             .map(|it| Moving::new(it.began, (it.quorum, it.table), it.stages, it.leaving, &table));
@@ -312,7 +309,9 @@ impl TryFrom<LayoutV1> for Layout {
         });
         let is_full = layout.table.copies() == layout.copies() && !layout.table.has_gaps();
         if !fits(&layout.table) || !is_full || !moves_well {
-            return Err(refused("its table doesn't go with its members, buckets and quorum"));
+            return Err(refused(
+                "the placement table doesn't match the members, buckets and quorum",
+            ));
         }
         Ok(layout)
     }

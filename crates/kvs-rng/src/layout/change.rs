@@ -127,9 +127,9 @@ impl Layout {
                 next.quorum = *quorum;
             }
             Change::Replace { old, member } => {
-                let place =
+                let replaced =
                     next.members.remove(old).ok_or(LayoutError::UnknownNode { id: *old })?;
-                check_place(&place, member)?;
+                check_replacement(&replaced, member)?;
                 if let Some(known) = next.members.get(&member.id) {
                     let (id, address) = (known.id, known.address);
                     return Err(LayoutError::AlreadyMember { id, address });
@@ -140,7 +140,7 @@ impl Layout {
                 if let Some(moving) = &mut next.moving {
                     moving.replace(*old, member.id, &next.table);
                 }
-                next.date(self);
+                next.stamp_changes(self);
                 return Ok(next);
             }
             Change::MoveOn { of, steps } => return self.moved_on(*of, steps),
@@ -163,7 +163,7 @@ impl Layout {
             if !is_new && next.table == self.table {
                 return Err(LayoutError::Unchanged);
             }
-            next.date(self);
+            next.stamp_changes(self);
         }
         Ok(next)
     }
@@ -189,7 +189,7 @@ pub(super) fn check_member(
 }
 
 /// Whether `member` can take the place of `old`: what decides where data is must be the same.
-fn check_place(old: &Member, member: &Member) -> Result<(), LayoutError> {
+fn check_replacement(old: &Member, member: &Member) -> Result<(), LayoutError> {
     let differs = |what, expected: &dyn ToString, given: &dyn ToString| {
         let (expected, given) = (expected.to_string(), given.to_string());
         if expected == given {

@@ -36,8 +36,8 @@ pub enum LayoutError {
 
     /// The node is to take the place of a member, but that place is another one.
     #[error(
-        "node {id} can't take the place of node {old}: its {what} is {given}, not {expected}; \
-         start it with the same"
+        "node {id} can't replace node {old}: its {what} is {given}, not {expected}; restart it with the old \
+         node's {what}"
     )]
     OtherPlace {
         /// The node that wants the place.
@@ -60,37 +60,37 @@ pub enum LayoutError {
     },
 
     /// Without its last node there is no cluster.
-    #[error("node {id} is the last one and can't leave")]
+    #[error("node {id} is the last member and can't leave")]
     LastNode {
         /// The node.
         id: NodeId,
     },
 
     /// The layout is already what the change makes it.
-    #[error("the layout is already so: nothing changed")]
+    #[error("the layout already has these settings: nothing changed")]
     Unchanged,
 
     /// There is nothing to cancel.
-    #[error("no data is moving: nothing changed")]
+    #[error("no rebalance is in progress: nothing changed")]
     Resting,
 
     /// Data is moving for another change.
     #[error(
-        "data is still moving for another change: try again when it has arrived (`kvs ring status`); \
-         `kvs ring cancel` stops that one, if it still can be"
+        "another rebalance is in progress: try again when it has finished (`kvs ring status`), or try to \
+         cancel it (`kvs ring cancel`)"
     )]
     Moving,
 
     /// The change that is under way can't be stopped: the quorum wants more copies than there were, and some nodes have come
     /// while others left.
     #[error(
-        "some nodes have come by now while others left, so this can't be stopped any more: it is over when all \
-         data has arrived (`kvs ring status`)"
+        "this rebalance can no longer be cancelled, because nodes have both joined and left: wait for it to \
+         finish (`kvs ring status`)"
     )]
     Mixed,
 
     /// A member that is to leave is on its way out already.
-    #[error("node {id} is leaving already: `kvs ring status` shows how far it is")]
+    #[error("node {id} is already leaving: `kvs ring status` shows the progress")]
     Leaving {
         /// The member.
         id: NodeId,
@@ -98,44 +98,44 @@ pub enum LayoutError {
 
     /// The same, for some seconds.
     #[error(
-        "data is moving for another change, and some of it is halfway: try again in some seconds"
+        "another rebalance is switching some buckets to their new replicas: try again in a few seconds"
     )]
     Joint,
 
     /// Copies that are gone are being made anew.
     #[error(
-        "a member is gone for good, and what it held is being copied from the others: that can't be stopped"
+        "the replicas of a permanently removed member are being rebuilt, which can't be cancelled"
     )]
     Restoring,
 
     /// Some nodes have yet to remove what was collected before.
-    #[error("what was deleted before is still being removed: try again when that is done")]
+    #[error("the previous garbage collection is still running: try again when it has finished")]
     Collecting,
 
     /// Somebody saves the ring already.
-    #[error("{by} saves the ring already: try again when that is done")]
+    #[error("{by} is already backing up the ring: try again when it has finished")]
     Saving {
         /// Who.
         by: String,
     },
 
     /// Whoever says so doesn't save the ring.
-    #[error("the ring has taken writes again since this one was to save it")]
+    #[error("the ring has resumed writes since this backup began")]
     NotSaving,
 
     /// Who saves the ring has too long a name.
-    #[error("whoever saves the ring must have a name of at most {NAME_LEN_MAX} bytes")]
+    #[error("a backup's name may have at most {NAME_LEN_MAX} bytes")]
     SaverName,
 
     /// The layout is another one by now.
-    #[error("this was found out for version {of} of the layout, which has changed since")]
+    #[error("the change was prepared for layout version {of}, which is outdated")]
     Outdated {
         /// The version.
         of: u64,
     },
 
     /// A bucket can't go on like that.
-    #[error("bucket {bucket} is at another stage of its way")]
+    #[error("bucket {bucket} is in a different rebalance stage")]
     Stage {
         /// The bucket.
         bucket: Bucket,
@@ -161,7 +161,7 @@ pub enum LayoutError {
     ClusterName,
 
     /// Too few or too many virtual nodes.
-    #[error("{virtual_nodes} virtual nodes are outside of 1 to {VIRTUAL_NODES_MAX}")]
+    #[error("the number of virtual nodes must be 1 to {VIRTUAL_NODES_MAX}, not {virtual_nodes}")]
     VirtualNodes {
         /// What was given.
         virtual_nodes: u32,
@@ -186,7 +186,7 @@ pub enum LayoutError {
     Quorum(#[from] QuorumError),
 
     /// Bytes that are no layout.
-    #[error("not a layout: {detail}")]
+    #[error("invalid layout: {detail}")]
     Decode {
         /// What was found.
         detail: String,

@@ -98,7 +98,7 @@ impl Layout {
         }
         let mut next = self.clone();
         next.version += 1;
-        next.date_buckets(self);
+        next.init_bucket_versions(self);
         next.collected.resize(self.hashing.buckets() as usize, 0);
         for bucket in &collection.buckets {
             if let Some(collected) = next.collected.get_mut(bucket.0 as usize) {

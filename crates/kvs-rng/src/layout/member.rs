@@ -45,9 +45,9 @@ impl Member {
         } else if !(1..=WEIGHT_MAX).contains(&self.weight) {
             "its weight must be 1 to 1000"
         } else if self.address.port() == 0 || self.address.ip().is_unspecified() {
-            "its address is none that others could connect to"
+            "its address must have a specific IP and a nonzero port"
         } else if matches!(self.address, SocketAddr::V6(v6) if v6.scope_id() | v6.flowinfo() != 0) {
-            "its address has a scope, which means something else on every node"
+            "its address must not have an IPv6 scope or flow label"
         } else {
             return Ok(());
         };

@@ -213,8 +213,8 @@ impl Layout {
         }
         let is_alone = self.quorum.n == 1 && self.members.len() > 1;
         is_alone.then_some(
-            "N is 1: each record is on one node only, and lost with its disk; \
-             `kvs ring quorum 3,2,2` changes that",
+            "N is 1: each record has a single replica and is lost if that disk fails; `kvs ring quorum 3,2,2` \
+             adds replicas",
         )
     }
 

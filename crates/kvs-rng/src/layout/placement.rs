@@ -23,9 +23,9 @@ pub struct Table {
 }
 
 /// At the end of a list whose nodes are gone.
-const NOBODY: NodeId = NodeId::from_bytes([0; 16]);
+const GAP: NodeId = NodeId::from_bytes([0; 16]);
 /// Its position in the list of nodes.
-const NOWHERE: u16 = u16::MAX;
+const GAP_INDEX: u16 = u16::MAX;
 
 impl Table {
     /// Every bucket on one node.
@@ -49,7 +49,7 @@ impl Table {
             nodes.extend(list.into_iter().take(copies).copied());
             // Lossless: there are at most REPLICAS_MAX copies.
             lengths.push((nodes.len() - start) as u8);
-            nodes.resize(start + copies, NOBODY);
+            nodes.resize(start + copies, GAP);
         }
         if lengths.iter().all(|length| usize::from(*length) == copies) {
             lengths.clear();
@@ -126,7 +126,7 @@ impl From<Table> for TableV1 {
     fn from(table: Table) -> Self {
         let nodes: Vec<_> = table.nodes().into_iter().collect();
         // Lossless: a layout has at most MEMBERS_MAX nodes and REPLICAS_MAX copies.
-        let place = |node| nodes.binary_search(node).map_or(NOWHERE, |place| place as u16);
+        let place = |node| nodes.binary_search(node).map_or(GAP_INDEX, |place| place as u16);
         let places = table.nodes.iter().map(place).collect();
         Self { copies: table.copies as u8, nodes, places }
     }
@@ -136,31 +136,32 @@ impl TryFrom<TableV1> for Table {
     type Error = LayoutError;
 
     fn try_from(bytes: TableV1) -> Result<Self, LayoutError> {
-        let refused = |detail: &str| LayoutError::Decode { detail: format!("its table {detail}") };
+        let refused =
+            |detail: &str| LayoutError::Decode { detail: format!("the placement table {detail}") };
         let copies = usize::from(bytes.copies);
         if copies == 0 || !bytes.places.len().is_multiple_of(copies) {
-            return Err(refused("is not made of lists of equal length"));
+            return Err(refused("has lists of unequal length"));
         }
         if !bytes.nodes.is_sorted_by(|a, b| a < b) {
             return Err(refused("has its nodes out of order"));
         }
         let mut lists = Vec::new();
         for places in bytes.places.chunks_exact(copies) {
-            let length = places.iter().position(|place| *place == NOWHERE).unwrap_or(copies);
+            let length = places.iter().position(|place| *place == GAP_INDEX).unwrap_or(copies);
             let (places, gaps) = places.split_at(length);
             let nodes = places.iter().map(|place| bytes.nodes.get(usize::from(*place)));
             let nodes = nodes.collect::<Option<Vec<_>>>();
-            let Some(nodes) = nodes.filter(|_| gaps.iter().all(|gap| *gap == NOWHERE)) else {
-                return Err(refused("places a bucket on a node that is not there"));
+            let Some(nodes) = nodes.filter(|_| gaps.iter().all(|gap| *gap == GAP_INDEX)) else {
+                return Err(refused("places a bucket on an unknown node"));
             };
             if nodes.iter().collect::<BTreeSet<_>>().len() < length {
-                return Err(refused("places a bucket twice on a node"));
+                return Err(refused("places a bucket on the same node twice"));
             }
             lists.push(nodes);
         }
         let table = Self::of_lists(copies, lists.into_iter());
         if table.nodes().len() < bytes.nodes.len() {
-            return Err(refused("names a node that holds nothing"));
+            return Err(refused("lists a node without buckets"));
         }
         Ok(table)
     }

@@ -56,7 +56,10 @@ pub(super) struct Plan {
     quotas: Vec<usize>,
 }
 
-#[expect(clippy::indexing_slicing, reason = "nodes and buckets are numbered by these very vectors")]
+#[expect(
+    clippy::indexing_slicing,
+    reason = "node and bucket numbers are indices into these vectors"
+)]
 impl Plan {
     fn new(
         members: &BTreeMap<NodeId, Member>,

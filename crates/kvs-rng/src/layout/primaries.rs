@@ -31,7 +31,10 @@ struct Primaries<'a> {
     quotas: Vec<usize>,
 }
 
-#[expect(clippy::indexing_slicing, reason = "nodes and buckets are numbered by these very vectors")]
+#[expect(
+    clippy::indexing_slicing,
+    reason = "node and bucket numbers are indices into these vectors"
+)]
 impl<'a> Primaries<'a> {
     /// Buckets whose primary still holds them keep it; the others get the one that lacks most.
     fn new(plan: &'a Plan) -> Self {

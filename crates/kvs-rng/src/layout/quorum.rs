@@ -93,7 +93,7 @@ impl FromStr for Quorum {
 #[non_exhaustive]
 pub enum QuorumError {
     /// Not three numbers.
-    #[error("{text:?} is no quorum: it takes three numbers N,W,R like 3,2,2")]
+    #[error("{text:?} is not a valid quorum: it takes three numbers N,W,R, like 3,2,2")]
     Syntax {
         /// The beginning of what was given.
         text: String,
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_quorum_is_refused() {
+    fn invalid_quorums_are_rejected() {
         for text in ["", "3", "3,2", "3,2,2,2", "3,2,2,", "a,b,c", "-1,1,1", "256,1,1", "3;2;2"] {
             assert!(text.parse::<Quorum>().is_err(), "{text}");
         }

@@ -62,50 +62,52 @@ impl<'a> Division<'a> {
         let zones = self.claims.iter().map(|claim| claim.zone + 1).max().unwrap_or_default();
         let mut zone_given = vec![0; zones];
         let claims = self.claims.iter().zip(&self.given).enumerate();
-        let mut turns: BinaryHeap<_> = claims
+        let mut candidates: BinaryHeap<_> = claims
             .filter(|(_, (claim, given))| eligible(claim) && **given < claim.most)
-            .map(|(node, (claim, given))| Turn { claim: *claim, given: *given, node })
+            .map(|(node, (claim, given))| Candidate { claim: *claim, given: *given, node })
             .collect();
         let mut left = total;
         while left > 0
-            && let Some(mut turn) = turns.pop()
+            && let Some(mut candidate) = candidates.pop()
         {
-            let Some(zone) = zone_given.get_mut(turn.claim.zone).filter(|zone| **zone < zone_most)
+            let Some(zone) =
+                zone_given.get_mut(candidate.claim.zone).filter(|zone| **zone < zone_most)
             else {
                 continue;
             };
             *zone += 1;
             left -= 1;
-            turn.given += 1;
-            if let Some(given) = self.given.get_mut(turn.node) {
-                *given = turn.given;
+            candidate.given += 1;
+            if let Some(given) = self.given.get_mut(candidate.node) {
+                *given = candidate.given;
             }
-            if turn.given < turn.claim.most {
-                turns.push(turn);
+            if candidate.given < candidate.claim.most {
+                candidates.push(candidate);
             }
         }
     }
 }
 
 /// A node that waits for its turn.
-struct Turn {
+struct Candidate {
     claim: Claim,
     given: usize,
     node: usize,
 }
 
-impl Turn {
+impl Candidate {
     /// Whether what it would get is something it has already.
     fn has_it(&self) -> bool {
         self.claim.has > self.given
     }
 }
 
-impl Ord for Turn {
+impl Ord for Candidate {
     /// The greatest is next.
     fn cmp(&self, other: &Self) -> Ordering {
-        let scaled =
-            |turn: &Self, by: &Self| u64::from(turn.claim.weight) * (2 * by.given as u64 + 1);
+        let scaled = |candidate: &Self, by: &Self| {
+            u64::from(candidate.claim.weight) * (2 * by.given as u64 + 1)
+        };
         scaled(self, other)
             .cmp(&scaled(other, self))
             .then(self.has_it().cmp(&other.has_it()))
@@ -114,19 +116,19 @@ impl Ord for Turn {
     }
 }
 
-impl PartialOrd for Turn {
+impl PartialOrd for Candidate {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Turn {
+impl PartialEq for Candidate {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Turn {}
+impl Eq for Candidate {}
 
 #[cfg(test)]
 mod tests {

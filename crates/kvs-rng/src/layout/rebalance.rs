@@ -278,7 +278,7 @@ impl Layout {
             let moving = Moving::new(next.version, before, stages, leaving, &next.table);
             next.moving = Some(moving);
         }
-        next.date(self);
+        next.stamp_changes(self);
         Ok(next)
     }
 
@@ -312,28 +312,28 @@ impl Layout {
     }
 
     /// The same with what was halfway back at its old replicas, which hold all that was acknowledged.
-    fn calm(&self) -> Self {
-        let mut calm = self.clone();
-        if let Some(moving) = &mut calm.moving {
+    fn reverted(&self) -> Self {
+        let mut reverted = self.clone();
+        if let Some(moving) = &mut reverted.moving {
             for stage in moving.stages.iter_mut().filter(|stage| **stage == Stage::Joint) {
                 *stage = Stage::Copying;
             }
             moving.join(&self.table);
         }
-        calm
+        reverted
     }
 
     /// The layout at rest, without a member that is gone for good: nobody must have to wait for who never comes back. So
     /// shorter lists are as if others were gone, too, and of two quorums one is made that does for both.
     fn without(&self, node: NodeId) -> Result<Self, LayoutError> {
-        let mut calm = self.calm();
-        if let Some(moving) = &mut calm.moving
+        let mut reverted = self.reverted();
+        if let Some(moving) = &mut reverted.moving
             && moving.is_begun()
             && let Some(quorum) = moving.quorum.covering(self.quorum)
         {
-            (moving.quorum, calm.quorum) = (quorum, quorum);
+            (moving.quorum, reverted.quorum) = (quorum, quorum);
         }
-        let mut rest = calm.at_rest(true)?;
+        let mut rest = reverted.at_rest(true)?;
         rest.table = rest.table.without(node);
         // It may have been on its way out.
         rest.members.extend(self.members.get(&node).map(|member| (node, member.clone())));
@@ -348,23 +348,23 @@ impl Layout {
         if moving.table.has_gaps() {
             return Err(LayoutError::Restoring);
         }
-        let calm = self.calm();
-        let rest = calm.at_rest(self.has_as_many_copies()).map(|mut rest| {
+        let reverted = self.reverted();
+        let rest = reverted.at_rest(self.has_as_many_copies()).map(|mut rest| {
             let (holders, goal) = (rest.table.nodes(), self.table.nodes());
             rest.members.clone_from(&self.members);
             rest.members.retain(|node, _| holders.contains(node) || !goal.contains(node));
             rest
         });
         let Some(mut next) = rest.ok().filter(|rest| rest.table.copies() == rest.copies()) else {
-            let mut back = calm.turned_back(moving);
+            let mut back = reverted.turned_back(moving);
             // What was joint is other than it was, too.
-            back.date(self);
+            back.stamp_changes(self);
             // Of fewer than N nodes some have come while others left: all of that has to end first.
             let fits = back.table.copies() == back.copies();
             return if fits { Ok(back) } else { Err(LayoutError::Mixed) };
         };
         next.version += 1;
-        next.date(self);
+        next.stamp_changes(self);
         Ok(next)
     }
 
@@ -383,7 +383,7 @@ impl Layout {
         let before = (self.quorum, self.table.clone());
         next.moving =
             Some(Moving::new(next.version, before, stages.collect(), leaving, &next.table));
-        next.date(self);
+        next.stamp_changes(self);
         next
     }
 
@@ -410,12 +410,12 @@ impl Layout {
         } else {
             moving.join(&next.table);
         }
-        next.date(self);
+        next.stamp_changes(self);
         Ok(next)
     }
 
     /// Notes which buckets are others than `before`.
-    pub(super) fn date(&mut self, before: &Self) {
+    pub(super) fn stamp_changes(&mut self, before: &Self) {
         if self.moving.is_none() && self.since.is_empty() {
             return;
         }
@@ -434,7 +434,7 @@ impl Layout {
                 || !same(&joiners, &before.joiners(*bucket).collect::<Vec<_>>())
         };
         let changed: Vec<Bucket> = self.buckets().filter(is_new).collect();
-        self.date_buckets(before);
+        self.init_bucket_versions(before);
         for bucket in changed {
             if let Some(since) = self.since.get_mut(bucket.0 as usize) {
                 *since = self.version;
@@ -443,7 +443,7 @@ impl Layout {
     }
 
     /// Lets each bucket have a version of its own, if until now all went by that of the layout.
-    pub(super) fn date_buckets(&mut self, before: &Self) {
+    pub(super) fn init_bucket_versions(&mut self, before: &Self) {
         if before.since.is_empty() {
             self.first_move = before.version;
             self.since = vec![before.version; self.hashing.buckets() as usize];

@@ -35,7 +35,7 @@ impl Layout {
     ) -> Vec<(Bucket, Stage)> {
         let joint = self.buckets().filter(|bucket| self.stage(*bucket) == Stage::Joint).count();
         let buckets = self.hashing().buckets() as usize;
-        let mut room =
+        let mut slots =
             if waits { 0 } else { (buckets * JOINT_PERCENT / 100).max(1).saturating_sub(joint) };
         let mut steps = Vec::new();
         for bucket in self.buckets() {
@@ -45,8 +45,8 @@ impl Layout {
                 self.receivers(bucket).iter().all(read) && self.has_log_arrived(arrivals, bucket)
             };
             match self.stage(bucket) {
-                Stage::Copying if room > 0 && is_ready() => {
-                    room -= 1;
+                Stage::Copying if slots > 0 && is_ready() => {
+                    slots -= 1;
                     steps.push((bucket, Stage::Joint));
                 }
                 Stage::Joint if is_ready() => steps.push((bucket, Stage::Settled)),

@@ -56,24 +56,24 @@ impl Config {
         if self.cluster.len() > CLUSTER_NAME_MAX {
             let length = self.cluster.len();
             return refuse(format!(
-                "the cluster's name has {length} bytes, at most {CLUSTER_NAME_MAX} are allowed"
+                "the cluster name has {length} bytes, the limit is {CLUSTER_NAME_MAX}"
             ));
         }
         if self.keys.len() > KEYS_MAX {
-            return refuse(format!(
-                "{} keys are given, at most {KEYS_MAX} are allowed",
-                self.keys.len()
-            ));
+            return refuse(format!("{} keys were given, the limit is {KEYS_MAX}", self.keys.len()));
         }
         if self.seeds.len() > SEEDS_MAX {
             return refuse(format!(
-                "{} seeds are given, at most {SEEDS_MAX} are allowed",
+                "{} seeds were given, the limit is {SEEDS_MAX}",
                 self.seeds.len()
             ));
         }
         let advertised = self.advertise.unwrap_or(self.bind);
         if advertised.ip().is_unspecified() {
-            return refuse(format!("others can't send to {}: give an address", advertised.ip()));
+            return refuse(format!(
+                "peers can't send to {}: advertise a specific address",
+                advertised.ip()
+            ));
         }
         self.timing.check()
     }
@@ -153,13 +153,13 @@ impl Timing {
         for (name, duration) in durations {
             if duration.is_zero() || duration > Duration::from_hours(1) {
                 let problem =
-                    format!("{name} is {duration:?}, it must be over zero and at most an hour");
+                    format!("{name} must be above zero and at most an hour, not {duration:?}");
                 return Err(MembershipError::Config { problem });
             }
         }
         if self.probe_timeout * 2 > self.probe_period {
             let problem = format!(
-                "probe_timeout is {:?}, it must be at most half of probe_period, {:?}",
+                "probe_timeout ({:?}) must be at most half of probe_period ({:?})",
                 self.probe_timeout, self.probe_period
             );
             return Err(MembershipError::Config { problem });
@@ -195,14 +195,14 @@ impl Timing {
 #[non_exhaustive]
 pub enum MembershipError {
     /// The configuration can't be used. Final.
-    #[error("membership can't start: {problem}")]
+    #[error("gossip can't start: {problem}")]
     Config {
         /// What is wrong with it.
         problem: String,
     },
     /// The address can't be used: it is not of this machine, somebody else uses it, or the system has
     /// no sockets left. May be tried again.
-    #[error("membership can't receive datagrams at {address}: {source}")]
+    #[error("gossip can't bind to {address}: {source}")]
     Bind {
         /// Where it should have received.
         address: SocketAddr,

@@ -74,19 +74,19 @@ impl fmt::Debug for GossipKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub(crate) enum OpenError {
-    #[error("it is longer than {DATAGRAM_MAX} bytes")]
+    #[error("longer than {DATAGRAM_MAX} bytes")]
     Long,
-    #[error("it is cut short")]
+    #[error("truncated")]
     Short,
-    #[error("its format {0} is not known here")]
+    #[error("unknown format {0}")]
     Format(u8),
-    #[error("it is not encrypted, and this node has a cluster key")]
+    #[error("not encrypted, but this node has a cluster key")]
     NotSealed,
-    #[error("it is encrypted, and this node has no cluster key")]
+    #[error("encrypted, but this node has no cluster key")]
     NoKey,
-    #[error("it was sealed with another key or for another cluster, or was damaged")]
+    #[error("encrypted with another key or for another cluster, or corrupt")]
     Seal,
-    #[error("it is of another cluster, or was damaged")]
+    #[error("from another cluster, or corrupt")]
     Check,
 }
 

@@ -18,7 +18,7 @@ use crate::identity::NodeId;
 pub(super) type Detector = Foca<Identity, PostcardCodec, Xoshiro256PlusPlus, Adverts>;
 
 /// How many members that are down a lonely node tries at a time.
-const LONELY_TRIES: usize = 8;
+const ISOLATED_TRIES: usize = 8;
 
 pub(super) fn detector(
     identity: Identity,
@@ -53,7 +53,7 @@ pub(super) fn some_lost(detector: &Detector, random: &dyn Random) -> Vec<Identit
     let lost: Vec<_> = lost.filter(|identity| identity.node != us).collect();
     let start = random.next_u64() % (lost.len().max(1) as u64);
     let start = usize::try_from(start).unwrap_or_default();
-    lost.iter().cycle().skip(start).take(lost.len().min(LONELY_TRIES)).copied().collect()
+    lost.iter().cycle().skip(start).take(lost.len().min(ISOLATED_TRIES)).copied().collect()
 }
 
 /// Who seems to be up, this node among them.

@@ -14,22 +14,22 @@ use crate::identity::{Incarnation, NodeId};
 pub(crate) enum Dropped {
     #[error(transparent)]
     Unopened(#[from] OpenError),
-    #[error("it is no message of this protocol")]
+    #[error("not a gossip message")]
     NoMessage,
-    #[error("its packet makes no sense: {0}")]
+    #[error("malformed packet: {0}")]
     Packet(String),
     #[error(
-        "it is meant for node {to} and not for this one; its sender is at {from}. Two nodes may claim \
-         one address, or the other one lived here before"
+        "sent by {from} to node {to}, which is not this node; either two nodes claim one address, or that \
+         node used this address before"
     )]
     Misaddressed { to: NodeId, from: SocketAddr },
     #[error(
-        "a process at {address} claims to be this node, with incarnation {} where this process has {}: \
-         the data folder was copied; the process with the higher incarnation prevails", incarnation.0,
+        "a process at {address} claims to be this node, with incarnation {} (this process has {}): the data \
+         directory was copied; the higher incarnation wins", incarnation.0,
         ours.0
     )]
     Impostor { address: SocketAddr, incarnation: Incarnation, ours: Incarnation },
-    #[error("it names nodes beyond the {MEMBERS_MAX} that are remembered")]
+    #[error("the member table is at its limit of {MEMBERS_MAX} nodes")]
     Crowded,
 }
 

@@ -19,19 +19,19 @@ use super::identity::Identity;
 use super::limits::{OUTGOING_MAX, SEEDS_MAX};
 use super::message::Message;
 use super::packet::Packet;
-use super::rejoin_limit::Pace;
+use super::rejoin_limit::RejoinLimit;
 use super::timers::{Due, Timers};
 use super::view::{Counters, Members};
 use crate::identity::NodeId;
 
 /// How long to wait for more newcomers before they are told what this node advertises.
-const NEWCOMERS: Duration = Duration::from_millis(500);
+const JOIN_DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// How many times longer than while alone to wait before missing seeds are tried again.
-const IN_COMPANY: u32 = 10;
+const CONNECTED_SEED_FACTOR: u32 = 10;
 
 /// How often a node that leaves tells so, each time to three members: any one may be lost.
-const FAREWELLS: usize = 3;
+const LEAVE_ROUNDS: usize = 3;
 
 /// One node's part in the protocol. All times are since one fixed moment, and never go back.
 pub(crate) struct Gossip {
@@ -47,7 +47,7 @@ pub(crate) struct Gossip {
     sequence: u64,
     timers: Timers,
     outgoing: VecDeque<(SocketAddr, Vec<u8>)>,
-    pace: Pace,
+    rejoin_limit: RejoinLimit,
     /// Others call this node down, and it has not come back yet.
     declared_down: bool,
     left: bool,
@@ -79,7 +79,7 @@ impl Gossip {
             sequence: 0,
             timers: Timers::default(),
             outgoing: VecDeque::new(),
-            pace: Pace::default(),
+            rejoin_limit: RejoinLimit::default(),
             declared_down: false,
             left: false,
             tuned_for: 0,
@@ -87,7 +87,7 @@ impl Gossip {
             counters: Counters::default(),
         };
         gossip.timers.arm(Due::Seeds, Duration::ZERO);
-        gossip.settle(Duration::ZERO);
+        gossip.refresh(Duration::ZERO);
         gossip
     }
 
@@ -106,7 +106,7 @@ impl Gossip {
         if let Err(dropped) = &admitted {
             dropped.count(&mut self.counters);
         }
-        self.settle(now);
+        self.refresh(now);
         admitted
     }
 
@@ -116,7 +116,7 @@ impl Gossip {
             self.fire(due, now);
             self.drain(now);
         }
-        self.settle(now);
+        self.refresh(now);
     }
 
     /// When to call [`elapse`](Self::elapse) next; never, once the node has left.
@@ -129,7 +129,7 @@ impl Gossip {
         if !self.left && self.advert != Some(advert) {
             self.advert = Some(advert);
             self.spread(now);
-            self.settle(now);
+            self.refresh(now);
         }
     }
 
@@ -152,7 +152,7 @@ impl Gossip {
         }
         self.left = true;
         let mut result = self.detector.leave_cluster(&mut self.runtime);
-        for _ in 1..FAREWELLS {
+        for _ in 1..LEAVE_ROUNDS {
             result = result.and_then(|()| self.detector.gossip(&mut self.runtime));
         }
         self.fault(result);
@@ -215,8 +215,8 @@ impl Gossip {
         if to.node != self.node() {
             return Err(Dropped::Misaddressed { to: to.node, from: from.address });
         }
-        let stranger = |node| !detector::knows(&self.detector, node);
-        if detector::is_full(&self.detector) && packet.nodes().any(stranger) {
+        let is_unknown = |node| !detector::knows(&self.detector, node);
+        if detector::is_full(&self.detector) && packet.nodes().any(is_unknown) {
             return Err(Dropped::Crowded);
         }
         self.detector.handle_data(bytes, &mut self.runtime).map_err(Dropped::packet)
@@ -281,7 +281,7 @@ impl Gossip {
                 self.fault(result);
             }
         }
-        let pause = self.timing.seed_period * if alone { 1 } else { IN_COMPANY };
+        let pause = self.timing.seed_period * if alone { 1 } else { CONNECTED_SEED_FACTOR };
         self.timers.arm(Due::Seeds, now.saturating_add(pause));
     }
 
@@ -291,12 +291,11 @@ impl Gossip {
         let Some(renewed) = self.detector.identity().renewed() else { return };
         self.counters.renewals += 1;
         self.declared_down = false;
-        if self.pace.renewed(now) {
+        if self.rejoin_limit.renewed(now) {
             tracing::warn!(
                 node = %renewed.node, incarnation = renewed.incarnation.0, address = %renewed.address,
-                "others go on calling this node down although it answers: either they can't reach \
-                 its address, or they know a later process of this node, as when its data folder is \
-                 a copy"
+                "peers keep declaring this node down although it responds: either they can't reach its address, \
+                 or they know a later incarnation of it because its data directory is a copy"
             );
         }
         let result = self.detector.change_identity(renewed, &mut self.runtime);
@@ -325,7 +324,7 @@ impl Gossip {
         self.timers.arm(Due::Readvertise, now.saturating_add(self.timing.advert_period));
     }
 
-    fn settle(&mut self, now: Duration) {
+    fn refresh(&mut self, now: Duration) {
         self.drain(now);
         let others = self.detector.num_members();
         if others != self.tuned_for {
@@ -350,14 +349,14 @@ impl Gossip {
         while let Some(notification) = self.runtime.to_notify() {
             match notification {
                 Notification::MemberUp(_) | Notification::Rename(..) if self.advert.is_some() => {
-                    self.timers.arm(Due::Readvertise, now.saturating_add(NEWCOMERS));
+                    self.timers.arm(Due::Readvertise, now.saturating_add(JOIN_DEBOUNCE));
                 }
                 Notification::Idle => {
                     self.timers.arm(Due::Seeds, now.saturating_add(self.timing.seed_period));
                 }
                 Notification::Defunct if !self.left => {
                     self.declared_down = true;
-                    self.timers.arm(Due::Renew, self.pace.next(now));
+                    self.timers.arm(Due::Renew, self.rejoin_limit.next(now));
                 }
                 _ => {}
             }
@@ -382,7 +381,7 @@ impl Gossip {
     fn fault(&mut self, result: Result<(), foca::Error>) {
         if let Err(error) = result {
             self.counters.faults += 1;
-            tracing::debug!(%error, "the failure detector stumbled");
+            tracing::debug!(%error, "failure detector error");
         }
     }
 }

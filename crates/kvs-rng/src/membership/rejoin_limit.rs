@@ -11,12 +11,12 @@ const CALM: Duration = Duration::from_secs(30);
 /// Limits how often a node that others call down comes back: at once the first time, then after pauses
 /// that double. Without that, two processes that claim one node would answer each other without end.
 #[derive(Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct RejoinLimit {
     last: Option<Duration>,
     pause: Duration,
 }
 
-impl Pace {
+impl RejoinLimit {
     /// When it may come back if it is declared down now.
     pub(super) fn next(&self, now: Duration) -> Duration {
         self.last.map_or(now, |last| now.max(last.saturating_add(self.pause)))
@@ -37,22 +37,22 @@ mod tests {
 
     #[test]
     fn pauses_grow_and_are_forgotten() {
-        let mut pace = Pace::default();
+        let mut rejoin_limit = RejoinLimit::default();
         let mut now = Duration::from_secs(1);
-        assert_eq!(pace.next(now), now);
-        let mut complaints = 0;
+        assert_eq!(rejoin_limit.next(now), now);
+        let mut warnings = 0;
         let mut last_pause = Duration::ZERO;
         for _ in 0..10 {
-            complaints += u32::from(pace.renewed(now));
-            let pause = pace.next(now) - now;
+            warnings += u32::from(rejoin_limit.renewed(now));
+            let pause = rejoin_limit.next(now) - now;
             assert!(pause > last_pause || pause == PAUSE_MAX);
             (last_pause, now) = (pause, now + pause);
         }
         assert_eq!(last_pause, PAUSE_MAX);
-        assert!(complaints > 0);
+        assert!(warnings > 0);
         now += CALM;
-        assert!(!pace.renewed(now));
-        assert_eq!(pace.next(now), now + PAUSE_MIN);
-        assert_eq!(pace.next(now + CALM), now + CALM);
+        assert!(!rejoin_limit.renewed(now));
+        assert_eq!(rejoin_limit.next(now), now + PAUSE_MIN);
+        assert_eq!(rejoin_limit.next(now + CALM), now + CALM);
     }
 }

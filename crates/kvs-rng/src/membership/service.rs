@@ -17,7 +17,7 @@ use super::gossip::Gossip;
 use super::identity::Identity;
 use super::limits::{DATAGRAM_MAX, RECEIVE_BURST};
 use super::view::{Counters, Members};
-use super::warnings::Complaints;
+use super::warnings::DropWarnings;
 use crate::identity::NodeId;
 
 /// How long a datagram may wait for room in the network's buffers; then it is lost.
@@ -221,7 +221,7 @@ impl Shared {
 async fn drive(shared: Arc<Shared>) {
     // One byte more than is allowed, to notice what is too long.
     let mut buffer = [0; DATAGRAM_MAX + 1];
-    let mut complaints = Complaints::default();
+    let mut warnings = DropWarnings::default();
     let mut burst = 0;
     loop {
         if burst == RECEIVE_BURST {
@@ -247,7 +247,7 @@ async fn drive(shared: Arc<Shared>) {
                         let datagram = buffer.get(..length).unwrap_or_default();
                         let received = shared.act(|gossip, now| gossip.receive(now, datagram, from));
                         if let Err(dropped) = received {
-                            complaints.about(shared.start.elapsed(), from, &dropped);
+                            warnings.about(shared.start.elapsed(), from, &dropped);
                         }
                     }
                     Err(error) => {

@@ -10,17 +10,17 @@ const PAUSE: Duration = Duration::from_secs(5);
 
 /// Writes at most one line in five seconds.
 #[derive(Debug, Default)]
-pub(super) struct Complaints {
+pub(super) struct DropWarnings {
     /// When the next line may be written.
     next: Duration,
     held_back: u64,
 }
 
-impl Complaints {
+impl DropWarnings {
     /// A datagram was dropped.
     pub(super) fn about(&mut self, now: Duration, from: SocketAddr, dropped: &Dropped) {
         if let Some(held_back) = self.due(now) {
-            tracing::warn!(%from, held_back, "a membership datagram was dropped: {dropped}");
+            tracing::warn!(%from, held_back, "dropped a gossip datagram: {dropped}");
         }
     }
 
@@ -41,12 +41,12 @@ mod tests {
 
     #[test]
     fn lines_are_few_and_tell_how_many_there_could_have_been() {
-        let mut complaints = Complaints::default();
+        let mut warnings = DropWarnings::default();
         let at = Duration::from_secs;
-        assert_eq!(complaints.due(at(1)), Some(0));
-        assert_eq!(complaints.due(at(2)), None);
-        assert_eq!(complaints.due(at(5)), None);
-        assert_eq!(complaints.due(at(6)), Some(2));
-        assert_eq!(complaints.due(at(20)), Some(0));
+        assert_eq!(warnings.due(at(1)), Some(0));
+        assert_eq!(warnings.due(at(2)), None);
+        assert_eq!(warnings.due(at(5)), None);
+        assert_eq!(warnings.due(at(6)), Some(2));
+        assert_eq!(warnings.due(at(20)), Some(0));
     }
 }

@@ -43,7 +43,7 @@ impl Buckets {
     }
 
     /// Waits for the lock of a bucket; waiters are served in order.
-    #[expect(clippy::indexing_slicing, reason = "there are as many stripes as remainders")]
+    #[expect(clippy::indexing_slicing, reason = "the index is taken modulo the stripe count")]
     pub(super) async fn lock(&self, bucket: Bucket) -> Locked {
         let stripe = self.stripes[bucket.0 as usize % STRIPES].clone();
         Locked { bucket, stripe: stripe.lock_owned().await }

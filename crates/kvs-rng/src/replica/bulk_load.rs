@@ -60,10 +60,10 @@ impl Inner {
             self.joining.raw.write(wrong).await?;
         }
         let loaded = self.raw.bulk_load(write_set(bucket, changes, &BTreeMap::new())).await;
-        self.tell(&loaded);
+        self.log_write_result(&loaded);
         loaded?;
         let written = self.raw.write_unsynced(write_set(bucket, iter::empty(), &sums)).await;
-        self.tell(&written);
+        self.log_write_result(&written);
         written?;
         sums.iter().for_each(|(leaf, sum)| leaves.set(*leaf, *sum));
         locked.put_back(leaves);

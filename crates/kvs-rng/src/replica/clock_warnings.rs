@@ -13,13 +13,13 @@ const PAUSE: Duration = Duration::from_secs(60);
 
 /// Writes at most one line a minute.
 #[derive(Default)]
-pub(super) struct WrongClocks(Mutex<Option<Instant>>);
+pub(super) struct ClockWarnings(Mutex<Option<Instant>>);
 
-impl WrongClocks {
+impl ClockWarnings {
     /// A write of `minter` came with a timestamp that is not followed.
     pub(super) fn about(&self, us: NodeId, minter: NodeId, ahead: &ClockAhead) {
         if self.is_due() {
-            tracing::warn!(node = %us, %minter, "a write is stored whose clock was wrong: {ahead}");
+            tracing::warn!(node = %us, %minter, "stored a write with a timestamp from the future: {ahead}");
         }
     }
 
@@ -39,7 +39,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn lines_are_few() {
-        let clocks = WrongClocks::default();
+        let clocks = ClockWarnings::default();
         assert!(clocks.is_due() && !clocks.is_due());
         tokio::time::advance(PAUSE).await;
         assert!(clocks.is_due() && !clocks.is_due());

@@ -45,7 +45,7 @@ pub struct Found<T> {
 }
 
 /// Whether to look at further rows.
-struct GoOn(bool);
+struct Continue(bool);
 
 impl Replica {
     /// The sum of all digests of a bucket: replicas that hold the same have the same, and others don't but for one
@@ -63,7 +63,7 @@ impl Replica {
         let mut found = Vec::new();
         let next = self.look_at(bucket, part, (PAGE_ROWS, PAGE_BYTES), |row| {
             found.extend(self.inner().row_digest(bucket, row)?);
-            Ok(GoOn(found.len() < DIGESTS_MAX))
+            Ok(Continue(found.len() < DIGESTS_MAX))
         });
         let next = next.await?;
         Ok(Found { found, next })
@@ -91,7 +91,7 @@ impl Replica {
                 let versions = std::mem::take(&mut row.value);
                 found.push(EncodedItem { key: rows::read_key(&row.key)?, versions });
             }
-            Ok(GoOn(found.len() < rows && size < bytes))
+            Ok(Continue(found.len() < rows && size < bytes))
         });
         let next = next.await?;
         Ok(Found { found, next })
@@ -104,7 +104,7 @@ impl Replica {
         bucket: Bucket,
         part: &Part,
         wanted: (usize, usize),
-        mut each: impl FnMut(&mut StoredRow) -> Result<GoOn, ReplicaError> + Send,
+        mut each: impl FnMut(&mut StoredRow) -> Result<Continue, ReplicaError> + Send,
     ) -> Result<Option<Key>, ReplicaError> {
         let (mut start, mut end) = rows::bucket_range(bucket, part.after.as_ref());
         if let Some(upto) = &part.upto {
@@ -125,8 +125,8 @@ impl Replica {
                 if !part.leaves.contains(&rows::leaf(rows::inner(&row.key))) {
                     continue;
                 }
-                let GoOn(goes_on) = each(&mut row)?;
-                if !goes_on {
+                let Continue(proceed) = each(&mut row)?;
+                if !proceed {
                     return Ok(Some(rows::read_key(&row.key)?));
                 }
             }

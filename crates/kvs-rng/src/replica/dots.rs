@@ -14,7 +14,7 @@ use crate::version::Dot;
 /// How many dots are reserved at a time, with one sync.
 pub const DOTS_RESERVED: u64 = 1 << 16;
 
-const WHAT: &str = "counter of a node's writes";
+const WHAT: &str = "write counter";
 const NAME: &[u8] = b"replica/counter";
 
 /// The counter of a node's writes.
@@ -77,7 +77,7 @@ impl Dots {
 /// Adds to `writes` the block behind `reserved`; gives its end.
 fn reserve(reserved: u64, writes: &mut WriteSet) -> Result<u64> {
     let end = reserved.checked_add(DOTS_RESERVED);
-    let end = end.ok_or_else(|| DbaError::decode(WHAT, "it is at its end"))?;
+    let end = end.ok_or_else(|| DbaError::decode(WHAT, "the counter is exhausted"))?;
     writes.stored(&key(), Some(&rows::number(end)));
     Ok(end)
 }

@@ -27,8 +27,8 @@ pub enum ReplicaError {
     /// answers may lack what was acknowledged. Not applied; final for this data folder: remove it
     /// and join as a new node.
     #[error(
-        "the data folder of node {node} is an old copy: others know writes of this node that it \
-         doesn't; nothing was done. Remove the folder and let the node join anew"
+        "node {node}'s data directory is a stale copy: peers have later writes by this node; nothing was \
+         done. Delete the directory and let the node join again"
     )]
     OldFolder {
         /// This node.
@@ -38,7 +38,7 @@ pub enum ReplicaError {
     /// The node started uncleanly or with a new disk, and the bucket has not been repaired since. Not applied; may be
     /// retried, and other replicas may answer at once.
     #[error(
-        "bucket {bucket} is not yet repaired since this node lost power or its disk; nothing was done"
+        "bucket {bucket} is still recovering from a power loss or a lost disk on this node; nothing was done"
     )]
     Recovering {
         /// The bucket.
@@ -47,14 +47,14 @@ pub enum ReplicaError {
 
     /// The bucket has come to this node, which has yet to read what the others hold of it. Not applied; may be retried,
     /// and other replicas mint at once.
-    #[error("bucket {bucket} is on its way to this node; nothing was done")]
+    #[error("bucket {bucket} is still being streamed to this node; nothing was done")]
     Joining {
         /// The bucket.
         bucket: Bucket,
     },
 
     /// Writes are held back while the layout changes. Not applied; may be retried in a moment.
-    #[error("writes are held back for a moment, while a node joins; nothing was done")]
+    #[error("writes are briefly paused while a node joins; nothing was done")]
     Held,
 
     /// The replica has been closed. Not applied; final for this handle.
@@ -63,7 +63,7 @@ pub enum ReplicaError {
 
     /// The store failed to note what must be on disk before a write may begin. Not applied; may be
     /// retried if the store's error says so.
-    #[error("the write was not begun: {0}")]
+    #[error("the write was not started: {0}")]
     NotBegun(#[source] DbaError),
 
     /// The store failed; its error says whether anything may have changed.

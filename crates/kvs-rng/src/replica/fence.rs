@@ -40,10 +40,12 @@ pub struct Fence {
 }
 
 /// As long as it lives, the layout of the node stays as it is.
-pub struct Stay(#[expect(dead_code, reason = "it is held")] OwnedRwLockReadGuard<()>);
+pub struct Stay(#[expect(dead_code, reason = "only held for its lock")] OwnedRwLockReadGuard<()>);
 
 /// As long as it lives, nobody touches the replica.
-pub struct Change(#[expect(dead_code, reason = "it is held")] OwnedRwLockWriteGuard<()>);
+pub struct Change(
+    #[expect(dead_code, reason = "only held for its lock")] OwnedRwLockWriteGuard<()>,
+);
 
 impl Fence {
     /// For a request: not for longer than it takes here, and never while another one is waited for.
@@ -86,7 +88,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_change_waits_for_no_read_and_has_it_run_anew() {
+    async fn a_layout_change_restarts_reads_instead_of_waiting() {
         let fence = Fence::default();
         let (begun, reads) = (Mutex::new(None), AtomicU64::new(0));
         let (ready, waits) = oneshot::channel();

@@ -22,7 +22,7 @@ use crate::hash::Bucket;
 use crate::layout::Collection;
 use crate::version::{VersionVector, Versions};
 
-const WHAT: &str = "version of the layout under which replicas were compared";
+const WHAT: &str = "layout version of the last anti-entropy pass";
 const NAME: &[u8] = b"replica/compared";
 /// Rows that are looked at in one step, and bytes of them.
 const PAGE_ROWS: usize = 1_024;

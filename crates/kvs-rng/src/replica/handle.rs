@@ -8,7 +8,7 @@ use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Key, Order, Store};
 
 use super::buckets::Buckets;
-use super::clock_warnings::WrongClocks;
+use super::clock_warnings::ClockWarnings;
 use super::dots::Dots;
 use super::error::ReplicaError;
 use super::fence::Fence;
@@ -16,7 +16,7 @@ use super::gc::{Collected, Ended};
 use super::leaves::Leaves;
 use super::rebalance::Joining;
 use super::rows;
-use super::stale_directory::Witness;
+use super::stale_directory::LastWrites;
 use super::start::{Condition, Start};
 use crate::bucket_store::{Removal, WriteFreeze};
 use crate::hash::Bucket;
@@ -41,10 +41,10 @@ pub(super) struct Inner {
     pub(super) dots: Dots,
     pub(super) start: Start,
     pub(super) freeze: WriteFreeze,
-    pub(super) witness: Witness,
+    pub(super) last_writes: LastWrites,
     /// Whether the last write failed.
     pub(super) failing: AtomicBool,
-    pub(super) wrong_clocks: WrongClocks,
+    pub(super) clock_warnings: ClockWarnings,
     pub(super) fence: Fence,
     pub(super) joining: Joining,
     pub(super) collected: Collected,
@@ -80,8 +80,8 @@ impl Replica {
         // The mark tells of it from now on.
         store.forget_loss()?;
         let (raw, buckets) = (store.raw(), Buckets::new());
-        let (freeze, witness) = (WriteFreeze::default(), Witness::default());
-        let (failing, wrong_clocks) = (AtomicBool::default(), WrongClocks::default());
+        let (freeze, last_writes) = (WriteFreeze::default(), LastWrites::default());
+        let (failing, clock_warnings) = (AtomicBool::default(), ClockWarnings::default());
         let inner = Inner {
             node,
             clock,
@@ -90,9 +90,9 @@ impl Replica {
             dots,
             start,
             freeze,
-            witness,
+            last_writes,
             failing,
-            wrong_clocks,
+            clock_warnings,
             fence: Fence::default(),
             joining,
             collected: Collected::default(),

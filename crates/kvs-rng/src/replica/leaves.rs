@@ -17,7 +17,7 @@ pub struct Leaves {
 
 impl Leaves {
     /// The sum of `leaf`.
-    #[expect(clippy::indexing_slicing, reason = "there is a leaf for each value of a byte")]
+    #[expect(clippy::indexing_slicing, reason = "every byte value is a valid leaf index")]
     pub fn sum(&self, leaf: u8) -> u64 {
         self.sums[usize::from(leaf)]
     }
@@ -37,7 +37,7 @@ impl Leaves {
         (0..=u8::MAX).filter(|leaf| self.sum(*leaf) != other.sum(*leaf))
     }
 
-    #[expect(clippy::indexing_slicing, reason = "there is a leaf for each value of a byte")]
+    #[expect(clippy::indexing_slicing, reason = "every byte value is a valid leaf index")]
     pub(super) fn set(&mut self, leaf: u8, sum: u64) {
         self.sums[usize::from(leaf)] = sum;
     }

@@ -73,7 +73,7 @@
 //! let a = Replica::open(&a, NodeId::new(&env), clock(), boot_id(), true).await?;
 //! let b = Replica::open(&b, NodeId::new(&env), clock(), boot_id(), true).await?;
 //!
-//! // One replica takes the write, the other gets what came of it.
+//! // One replica versions the write, and the other stores the result.
 //! let bucket = Bucket(835);
 //! let items = a.mint(bucket, b"cart", vec![Write::put("", "milk")]).await?;
 //! assert_ne!(a.digests(bucket).await?, b.digests(bucket).await?);

@@ -21,7 +21,7 @@ use super::handle::Replica;
 use super::rows;
 use crate::hash::Bucket;
 
-const WHAT: &str = "count of writes that a node may lack";
+const WHAT: &str = "counter of dropped writes";
 const NAME: &[u8] = b"replica/forgotten";
 
 /// Which buckets come to this node, and what it has forgotten.

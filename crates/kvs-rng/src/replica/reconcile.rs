@@ -48,8 +48,8 @@ impl Inner {
         let mut changes = Changes::default();
         for Item { key, versions } in found {
             self.observe(&versions);
-            let place = changes.read(&self, bucket, key).await?;
-            if let Some(change) = changes.changes.get_mut(place) {
+            let index = changes.read(&self, bucket, key).await?;
+            if let Some(change) = changes.changes.get_mut(index) {
                 change.is_changed |= change.item.versions.join(versions);
                 check_readable(&change.item.versions)?;
             }
@@ -57,8 +57,8 @@ impl Inner {
         let dots = self.dots.take(minted.len()).await.map_err(ReplicaError::NotBegun)?;
         let mut settled = Vec::new();
         for ((key, minted), dot) in minted.into_iter().zip(dots) {
-            let place = changes.read(&self, bucket, key).await?;
-            let Some(change) = changes.changes.get_mut(place) else { continue };
+            let index = changes.read(&self, bucket, key).await?;
+            let Some(change) = changes.changes.get_mut(index) else { continue };
             let versions = &mut change.item.versions;
             let ours = versions.siblings().iter().find(|sibling| sibling.dot == minted);
             let Some(ours) = ours.filter(|_| versions.siblings().len() > 1).cloned() else {

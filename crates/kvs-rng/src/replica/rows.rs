@@ -114,12 +114,12 @@ pub(super) fn read_number(what: &'static str, value: &[u8]) -> Result<u64> {
     let problem = match value {
         [DIGEST_VERSION, rest @ ..] => match rest.try_into() {
             Ok(bytes) => return Ok(u64::from_be_bytes(bytes)),
-            Err(_) => format!("it has {} bytes instead of 8", rest.len()),
+            Err(_) => format!("expected 8 bytes, found {}", rest.len()),
         },
         [version, ..] => {
-            format!("it has format version {version}, this release knows {DIGEST_VERSION}")
+            format!("unsupported format version {version} (expected {DIGEST_VERSION})")
         }
-        [] => "it is empty".to_owned(),
+        [] => "empty input".to_owned(),
     };
     Err(DbaError::decode(what, problem))
 }
@@ -129,9 +129,9 @@ pub(super) fn read_leaves(rows: &[StoredRow]) -> Result<Leaves> {
     let mut leaves = Leaves::default();
     for row in rows {
         let [leaf] = inner(&row.key) else {
-            return Err(DbaError::decode("leaf of a bucket", "its key has a wrong length"));
+            return Err(DbaError::decode("bucket leaf", "invalid key length"));
         };
-        leaves.set(*leaf, read_number("leaf of a bucket", &row.value)?);
+        leaves.set(*leaf, read_number("bucket leaf", &row.value)?);
     }
     Ok(leaves)
 }

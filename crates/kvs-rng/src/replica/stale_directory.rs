@@ -28,9 +28,9 @@ pub struct LastWrite {
 
 /// The last write of each other node that was stored here since the start.
 #[derive(Default)]
-pub(super) struct Witness(Mutex<BTreeMap<NodeId, LastWrite>>);
+pub(super) struct LastWrites(Mutex<BTreeMap<NodeId, LastWrite>>);
 
-impl Witness {
+impl LastWrites {
     /// Remembers what `versions` say of the nodes that wrote them, other than `this` one.
     pub(super) fn note(&self, this: NodeId, bucket: Bucket, key: &Key, versions: &Versions) {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -50,7 +50,7 @@ impl Witness {
 impl Replica {
     /// The last write of another node that was stored here since the start; `None` if there was none.
     pub fn last_write_of(&self, node: NodeId) -> Option<LastWrite> {
-        let seen = self.inner().witness.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = self.inner().last_writes.0.lock().unwrap_or_else(PoisonError::into_inner);
         seen.get(&node).cloned()
     }
 

@@ -12,12 +12,12 @@ use super::error::ReplicaError;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-const WHAT: &str = "mark of a running node";
+const WHAT: &str = "running marker";
 const NAME: &[u8] = b"replica/running";
 const VERSION: u8 = 1;
 const FLAG_DURABLE: u8 = 0x01;
 const FLAG_RECOVERING: u8 = 0x02;
-const FLAG_OLD_FOLDER: u8 = 0x04;
+const FLAG_STALE_DIRECTORY: u8 = 0x04;
 const FLAG_CATCHING_UP: u8 = 0x08;
 
 /// What a replica may be asked.
@@ -39,28 +39,28 @@ pub enum Condition {
 
 /// The mark that is on disk while a node runs, and stays if it doesn't end cleanly.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct RunningMarker {
     pub(super) boot_id: Option<String>,
     /// Each write was synced before it was acknowledged.
     pub(super) durable: bool,
     pub(super) recovering: bool,
     pub(super) catching_up: bool,
-    pub(super) old_folder: bool,
+    pub(super) stale_directory: bool,
 }
 
-impl Mark {
+impl RunningMarker {
     pub(super) fn encode(&self) -> Vec<u8> {
         let flag = |is: bool, flag: u8| if is { flag } else { 0 };
         let flags = flag(self.durable, FLAG_DURABLE)
             | flag(self.recovering, FLAG_RECOVERING)
             | flag(self.catching_up, FLAG_CATCHING_UP)
-            | flag(self.old_folder, FLAG_OLD_FOLDER);
+            | flag(self.stale_directory, FLAG_STALE_DIRECTORY);
         let boot_id = self.boot_id.as_deref().unwrap_or_default();
         [&[VERSION, flags], boot_id.as_bytes()].concat()
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self> {
-        const FLAGS: u8 = FLAG_DURABLE | FLAG_RECOVERING | FLAG_OLD_FOLDER | FLAG_CATCHING_UP;
+        const FLAGS: u8 = FLAG_DURABLE | FLAG_RECOVERING | FLAG_STALE_DIRECTORY | FLAG_CATCHING_UP;
         let problem = match bytes {
             [VERSION, flags, boot_id @ ..] if flags & !FLAGS == 0 => {
                 let boot_id = str::from_utf8(boot_id)
@@ -71,37 +71,37 @@ impl Mark {
                     durable: flags & FLAG_DURABLE != 0,
                     recovering: flags & FLAG_RECOVERING != 0,
                     catching_up: flags & FLAG_CATCHING_UP != 0,
-                    old_folder: flags & FLAG_OLD_FOLDER != 0,
+                    stale_directory: flags & FLAG_STALE_DIRECTORY != 0,
                 });
             }
             [VERSION, flags, ..] => format!("unknown flags {flags:#04x}"),
-            [VERSION] | [] => "it is cut off".to_owned(),
+            [VERSION] | [] => "truncated".to_owned(),
             [version, ..] => {
-                format!("it has format version {version}, this release knows {VERSION}")
+                format!("unsupported format version {version} (expected {VERSION})")
             }
         };
         Err(DbaError::decode(WHAT, problem))
     }
 
     /// Whether the next start has to know of it.
-    fn is_to_be_mended(&self) -> bool {
-        self.recovering || self.catching_up || self.old_folder
+    fn needs_repair(&self) -> bool {
+        self.recovering || self.catching_up || self.stale_directory
     }
 
     /// Whether the system has gone down since, as far as can be told, if its run is now `boot_id`.
-    fn is_of_another_run(&self, boot_id: Option<&str>) -> bool {
+    fn has_rebooted(&self, boot_id: Option<&str>) -> bool {
         boot_id.is_none() || self.boot_id.as_deref() != boot_id
     }
 
     /// Whether a node that is started in the run `boot_id` of its system, and finds this mark, may
     /// have lost what it had acknowledged.
     fn may_have_lost(&self, boot_id: Option<&str>) -> bool {
-        self.recovering || (!self.durable && self.is_of_another_run(boot_id))
+        self.recovering || (!self.durable && self.has_rebooted(boot_id))
     }
 
     /// Whether it may have lost what it had minted.
     fn may_have_lost_mints(&self, boot_id: Option<&str>) -> bool {
-        self.catching_up || self.is_of_another_run(boot_id)
+        self.catching_up || self.has_rebooted(boot_id)
     }
 }
 
@@ -109,14 +109,14 @@ impl Mark {
 /// that was: it has lost nothing then. To be said before the replica is opened.
 pub async fn ended_synced(store: &Store) -> Result<()> {
     let raw = store.vital().raw();
-    let found = raw.get(key()).await?.map(|bytes| Mark::decode(&bytes)).transpose()?;
+    let found = raw.get(key()).await?.map(|bytes| RunningMarker::decode(&bytes)).transpose()?;
     match found {
-        Some(mark) if !mark.is_to_be_mended() => take_away(&raw).await,
+        Some(mark) if !mark.needs_repair() => remove_marker(&raw).await,
         _ => Ok(()),
     }
 }
 
-async fn take_away(raw: &StoredRows) -> Result<()> {
+async fn remove_marker(raw: &StoredRows) -> Result<()> {
     let mut writes = WriteSet::default();
     writes.stored(&key(), None);
     raw.write(writes).await
@@ -128,7 +128,7 @@ pub(super) struct Start {
     /// Its writes are synced.
     raw: StoredRows,
     /// As it is on disk.
-    mark: tokio::sync::Mutex<Mark>,
+    mark: tokio::sync::Mutex<RunningMarker>,
     recovering: AtomicBool,
     catching_up: AtomicBool,
     /// It was one of these in this run, and is no more.
@@ -137,7 +137,7 @@ pub(super) struct Start {
     found_loss: AtomicBool,
     /// Buckets that are as good as if nothing had happened.
     repaired: Mutex<BTreeSet<Bucket>>,
-    old_folder: AtomicBool,
+    stale_directory: AtomicBool,
     closed: AtomicBool,
 }
 
@@ -152,7 +152,7 @@ impl Start {
         has_lost: bool,
         writes: &mut WriteSet,
     ) -> Result<Self> {
-        let found = raw.get(key()).await?.map(|bytes| Mark::decode(&bytes)).transpose()?;
+        let found = raw.get(key()).await?.map(|bytes| RunningMarker::decode(&bytes)).transpose()?;
         let found = found.as_ref();
         let recovering =
             has_lost || found.is_some_and(|found| found.may_have_lost(boot_id.as_deref()));
@@ -161,8 +161,8 @@ impl Start {
         // A run after one that was killed is as durable as both: what the first one wrote may still
         // be on its way to the disk.
         let durable = durable && found.is_none_or(|found| found.durable);
-        let old_folder = found.is_some_and(|found| found.old_folder);
-        let mark = Mark { boot_id, durable, recovering, catching_up, old_folder };
+        let stale_directory = found.is_some_and(|found| found.stale_directory);
+        let mark = RunningMarker { boot_id, durable, recovering, catching_up, stale_directory };
         writes.stored(&key(), Some(&mark.encode()));
         Ok(Self {
             node,
@@ -173,13 +173,13 @@ impl Start {
             recovered: AtomicBool::new(false),
             found_loss: AtomicBool::new(false),
             repaired: Mutex::default(),
-            old_folder: AtomicBool::new(old_folder),
+            stale_directory: AtomicBool::new(stale_directory),
             closed: AtomicBool::new(false),
         })
     }
 
     pub(super) fn condition(&self) -> Condition {
-        if self.old_folder.load(Ordering::Acquire) {
+        if self.stale_directory.load(Ordering::Acquire) {
             Condition::OldFolder
         } else if self.recovering.load(Ordering::Acquire) {
             Condition::Recovering
@@ -249,24 +249,24 @@ impl Start {
 
     /// Others know a write `counter` of this node that it can't have made.
     pub(super) async fn found_stray(&self, counter: u64) -> Result<()> {
-        if !self.old_folder.swap(true, Ordering::AcqRel) {
+        if !self.stale_directory.swap(true, Ordering::AcqRel) {
             let node = self.node;
-            tracing::error!(%node, counter, "others know a write that this node has not made: its \
-                data folder is an old copy; it neither mints nor reads any more");
+            tracing::error!(%node, counter, "peers have a write beyond this node's counter, so its data directory \
+                is a stale copy; it no longer coordinates writes or serves reads");
         }
         let mut mark = self.mark.lock().await;
-        self.write(&mut mark, |mark| mark.old_folder = true).await
+        self.write(&mut mark, |mark| mark.stale_directory = true).await
     }
 
     /// Others know of later runs of this node than those that this data folder has seen.
     pub(super) async fn found_old_folder(&self, reason: &str) -> Result<()> {
-        if !self.old_folder.swap(true, Ordering::AcqRel) {
+        if !self.stale_directory.swap(true, Ordering::AcqRel) {
             let node = self.node;
-            tracing::error!(%node, reason, "others say that this node's data folder is an old copy; \
-                it neither mints nor reads any more");
+            tracing::error!(%node, reason, "peers report that this node's data directory is a stale copy; it no \
+                longer coordinates writes or serves reads");
         }
         let mut mark = self.mark.lock().await;
-        self.write(&mut mark, |mark| mark.old_folder = true).await
+        self.write(&mut mark, |mark| mark.stale_directory = true).await
     }
 
     /// Others have a write that this node once made, and it has it no more: it has lost writes without
@@ -284,8 +284,8 @@ impl Start {
         self.found_loss.store(true, Ordering::Release);
         tracing::error!(
             node = %self.node, %bucket,
-            "others have a write of this node that its data folder lacks: the folder may be an old \
-             copy; all buckets are repaired from the others before they are read here"
+            "peers have a write by this node that is missing here, so its data directory may be a stale copy; \
+             each bucket is repaired from the other replicas before it serves reads"
         );
         let mut mark = self.mark.lock().await;
         self.write(&mut mark, |mark| mark.recovering = true).await
@@ -303,13 +303,17 @@ impl Start {
     /// Takes the mark away, if nothing is left to be mended.
     pub(super) async fn ended(&self) -> Result<()> {
         let mark = self.mark.lock().await;
-        if mark.is_to_be_mended() {
+        if mark.needs_repair() {
             return Ok(());
         }
-        take_away(&self.raw).await
+        remove_marker(&self.raw).await
     }
 
-    async fn write(&self, mark: &mut Mark, change: impl FnOnce(&mut Mark)) -> Result<()> {
+    async fn write(
+        &self,
+        mark: &mut RunningMarker,
+        change: impl FnOnce(&mut RunningMarker),
+    ) -> Result<()> {
         let mut changed = mark.clone();
         change(&mut changed);
         if changed == *mark {

@@ -140,7 +140,7 @@ pub struct Stored {
 pub(super) struct Changes {
     pub(super) changes: Vec<Change>,
     /// Where the change of each stored key is; empty as long as each key is greater than the one before.
-    places: BTreeMap<Vec<u8>, usize>,
+    indices: BTreeMap<Vec<u8>, usize>,
     /// Nothing is held of any of them.
     are_new: bool,
 }
@@ -166,7 +166,7 @@ impl Change {
 impl Changes {
     /// Whether nothing is held of any key, and each is greater than the one before.
     pub(super) fn are_new_in_order(&self) -> bool {
-        self.are_new && self.places.is_empty()
+        self.are_new && self.indices.is_empty()
     }
 
     /// Reads what is held of `key`, unless that has been done; gives its place.
@@ -179,15 +179,15 @@ impl Changes {
         let stored = rows::key(bucket, &key);
         let next = self.changes.len();
         let is_greatest = self.changes.last().is_none_or(|last| last.stored < stored);
-        if !is_greatest && self.places.is_empty() {
-            let places = self.changes.iter().enumerate();
-            self.places = places.map(|(place, change)| (change.stored.clone(), place)).collect();
+        if !is_greatest && self.indices.is_empty() {
+            let indices = self.changes.iter().enumerate();
+            self.indices = indices.map(|(index, change)| (change.stored.clone(), index)).collect();
         }
-        if !self.places.is_empty() {
-            if let Some(place) = self.places.get(&stored) {
-                return Ok(*place);
+        if !self.indices.is_empty() {
+            if let Some(index) = self.indices.get(&stored) {
+                return Ok(*index);
             }
-            self.places.insert(stored.clone(), next);
+            self.indices.insert(stored.clone(), next);
         }
         let mut versions = match self.are_new {
             true => Versions::default(),
@@ -216,18 +216,18 @@ impl Inner {
             return Err(ReplicaError::Held);
         }
         let mut changes = Changes::default();
-        let mut places = Vec::with_capacity(writes.len());
+        let mut indices = Vec::with_capacity(writes.len());
         for write in &writes {
             let key = Key::new(partition, write.clustering.as_slice());
-            places.push(changes.read(&self, bucket, key).await?);
+            indices.push(changes.read(&self, bucket, key).await?);
         }
         let mut changes = changes.changes;
         changes.iter().for_each(|change| self.observe(&change.item.versions));
         let timestamp = self.clock.now();
         self.clock.check(timestamp)?;
         let dots = self.dots.take(writes.len()).await.map_err(ReplicaError::NotBegun)?;
-        for ((write, place), dot) in writes.into_iter().zip(places).zip(dots) {
-            let Some(change) = changes.get_mut(place) else { continue };
+        for ((write, index), dot) in writes.into_iter().zip(indices).zip(dots) {
+            let Some(change) = changes.get_mut(index) else { continue };
             let Write { value, expires_at_ms, seen, .. } = write;
             let sibling = Sibling { dot, timestamp, expires_at_ms, value };
             match change.item.versions.write(sibling, seen.as_ref()) {
@@ -261,9 +261,9 @@ impl Inner {
                 // What others hold is stored all the same.
                 self.start.found_stray(known).await.map_err(ReplicaError::NotBegun)?;
             }
-            self.witness.note(self.node, bucket, &key, &versions);
-            let place = changes.read(&self, bucket, key).await?;
-            if let Some(change) = changes.changes.get_mut(place) {
+            self.last_writes.note(self.node, bucket, &key, &versions);
+            let index = changes.read(&self, bucket, key).await?;
+            if let Some(change) = changes.changes.get_mut(index) {
                 change.has_more |= !versions.descends(&change.item.versions);
                 let held = change.item.versions.context().counter(self.node);
                 if !is_stray && known > held && !self.joining.may_lack(known) {
@@ -299,20 +299,20 @@ impl Inner {
     pub(super) fn observe(&self, versions: &Versions) {
         for sibling in versions.siblings() {
             if let Err(ahead) = self.clock.observe(sibling.timestamp) {
-                self.wrong_clocks.about(self.node, sibling.dot.node, &ahead);
+                self.clock_warnings.about(self.node, sibling.dot.node, &ahead);
             }
         }
     }
 
     /// Tells the log when the store begins to fail, as on a full disk, and when that is over.
-    pub(super) fn tell(&self, written: &Result<(), DbaError>) {
+    pub(super) fn log_write_result(&self, written: &Result<(), DbaError>) {
         let failed_before = self.failing.swap(written.is_err(), Ordering::Relaxed);
         match written {
             Err(error) if !failed_before => {
-                tracing::error!(node = %self.node, %error, "this replica takes no writes");
+                tracing::error!(node = %self.node, %error, "this replica can't write to its store");
             }
             Ok(()) if failed_before => {
-                tracing::info!(node = %self.node, "this replica takes writes again");
+                tracing::info!(node = %self.node, "this replica can write again");
             }
             _ => {}
         }
@@ -323,7 +323,7 @@ impl Inner {
         let mut writes = WriteSet::default();
         writes.stored(&[&[RowKind::Meta as u8], NOTHING].concat(), None);
         let written = self.raw.write_unsynced(writes).await;
-        self.tell(&written);
+        self.log_write_result(&written);
         written
     }
 
@@ -331,7 +331,7 @@ impl Inner {
     pub(super) async fn synced(&self) -> Result<(), ReplicaError> {
         let synced = self.raw.synced().await;
         if synced.is_err() {
-            self.tell(&synced);
+            self.log_write_result(&synced);
         }
         Ok(synced?)
     }
@@ -351,7 +351,7 @@ impl Inner {
             (write_set(bucket, changes, &sums), sums)
         };
         let written = self.raw.write_unsynced(writes).await;
-        self.tell(&written);
+        self.log_write_result(&written);
         match &written {
             Ok(()) => sums.iter().for_each(|(leaf, sum)| leaves.set(*leaf, *sum)),
             Err(error) if error.outcome() == Outcome::NotApplied => {}

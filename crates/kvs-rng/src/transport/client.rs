@@ -90,7 +90,9 @@ impl Client {
                 answer
             }
             // The table was dropped with the call in it; it can't be said how far it came.
-            Ok(Err(_)) => Err(Failure::Lost(Reason::Ended("it was dropped".to_owned()))),
+            Ok(Err(_)) => {
+                Err(Failure::Lost(Reason::Ended("the connection was dropped".to_owned())))
+            }
             Err(_) => match call.calls.forget(id) {
                 Some(Waiting { unsent: Some(_), .. }) => {
                     Err(Failure::NotSent(Reason::Deadline(timeout)))
@@ -165,7 +167,7 @@ impl Calls {
             return Err(busy());
         }
         if table.unsent + body.len() > UNSENT_BYTES_MAX {
-            let what = "bytes of requests that wait to be written";
+            let what = "unsent request bytes";
             return Err(Reason::Busy { what, limit: UNSENT_BYTES_MAX });
         }
         table.unsent += body.len();
@@ -265,8 +267,8 @@ async fn run(
         written = writing.run(&mut requests, keep_alive) => End {
             broken: true,
             reason: match written {
-                Ok(()) => "it is not used any more".to_owned(),
-                Err(error) => format!("writing: {error}"),
+                Ok(()) => "the connection is no longer used".to_owned(),
+                Err(error) => format!("write failed: {error}"),
             },
         },
         () = calls.idle.notified() => {
@@ -284,7 +286,7 @@ async fn read<R: tokio::io::AsyncRead + Unpin>(calls: &Calls, listening: &mut Li
     loop {
         let frame = match listening.next().await {
             Ok(Some(frame)) => frame,
-            Ok(None) => return End { broken: true, reason: "the peer closed it".to_owned() },
+            Ok(None) => return End { broken: true, reason: "closed by the peer".to_owned() },
             Err(error) => return End { broken: true, reason: error.to_string() },
         };
         let answer = match frame.kind {

@@ -220,7 +220,7 @@ async fn unstalled(write: impl Future<Output = io::Result<()>>) -> io::Result<()
     match timeout(WRITE_STALL_MAX, write).await {
         Ok(done) => done,
         Err(_) => {
-            let problem = format!("the peer took nothing for {WRITE_STALL_MAX:?}");
+            let problem = format!("the peer accepted no data for {WRITE_STALL_MAX:?}");
             Err(io::Error::new(io::ErrorKind::TimedOut, problem))
         }
     }

@@ -70,13 +70,13 @@ impl Node {
 
     /// Waits until this node turns out to be of another cluster than a peer that connected before it
     /// was of any, or speaks the peer's protocol no more; and says which.
-    async fn parted(&self, theirs: Option<ClusterId>, protocol: u16) -> &'static str {
+    async fn incompatible(&self, theirs: Option<ClusterId>, protocol: u16) -> &'static str {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             let ours = self.hello(Channel::Control);
             if ours.cluster.zip(theirs).is_some_and(|(ours, theirs)| ours != theirs) {
-                return "this node is of another cluster";
+                return "this node belongs to another cluster";
             }
             if protocol < ours.protocol_min {
                 return "the peer needs a newer release";
@@ -155,7 +155,7 @@ impl Dial for Node {
         let (peer, mut connection) = match self.open(address, channel).await {
             Ok(opened) => opened,
             Err(error) => {
-                tracing::warn!(%address, ?channel, %error, "no connection to the peer");
+                tracing::warn!(%address, ?channel, %error, "can't connect to the peer");
                 return Err(error);
             }
         };
@@ -172,7 +172,7 @@ impl Dial for Node {
 /// has to go.
 pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, server: Arc<Server>) {
     let connections = Arc::new(Semaphore::new(node.config.connections_max));
-    let mut strangers = WaitingRoom::new(HANDSHAKES_MAX);
+    let mut handshakes = WaitingRoom::new(HANDSHAKES_MAX);
     let _task = server.phases.task();
     loop {
         let accepted = tokio::select! {
@@ -183,16 +183,16 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
         let (stream, from) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "an inbound connection failed");
+                tracing::warn!(%error, "failed to accept a connection");
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
         let Ok(connection) = connections.clone().try_acquire_owned() else {
-            tracing::warn!(%from, "an inbound connection was closed: too many");
+            tracing::warn!(%from, "an inbound connection was closed: too many connections");
             continue;
         };
-        let mut place = strangers.enter();
+        let mut slot = handshakes.enter();
         let (node, server) = (node.clone(), server.clone());
         spawn(async move {
             let _task = server.phases.task();
@@ -200,16 +200,16 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
                 biased;
                 () = server.phases.reached(Phase::Draining) => return,
                 shaken = node.handshake(node.listening(stream)) => shaken,
-                () = &mut place => {
-                    tracing::warn!(%from, "an inbound connection was closed: too many came after it");
+                () = &mut slot => {
+                    tracing::warn!(%from, "an inbound connection was closed: too many pending handshakes");
                     return;
                 }
             };
-            drop(place);
+            drop(slot);
             let (peer, mut established) = match shaken {
                 Ok(shaken) => shaken,
                 Err(error) => {
-                    tracing::warn!(%from, %error, "an inbound connection was closed");
+                    tracing::warn!(%from, %error, "an inbound connection was closed: handshake failed");
                     return;
                 }
             };
@@ -221,12 +221,12 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
             let served = tokio::select! {
                 biased;
                 // It says why when the peer connects again.
-                why = node.parted(cluster, protocol) => Err(why.to_owned()),
+                why = node.incompatible(cluster, protocol) => Err(why.to_owned()),
                 served = server.serve(peer, established, traffic.clone()) => served,
             };
             if let Err(error) = served {
                 traffic.failed();
-                tracing::warn!(%from, peer = %id, %error, "a connection from a peer broke");
+                tracing::warn!(%from, peer = %id, %error, "an inbound connection failed");
             }
             drop(connection);
         });

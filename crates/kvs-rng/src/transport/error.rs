@@ -26,7 +26,7 @@ pub enum CallError {
     },
     /// The request was sent, or may have been, and no answer came: it may have been executed, or may
     /// still be.
-    #[error("the answer of {to} was lost: {reason}")]
+    #[error("the response from {to} was lost: {reason}")]
     Lost {
         /// Whom it was for.
         to: SocketAddr,
@@ -34,7 +34,7 @@ pub enum CallError {
         reason: Reason,
     },
     /// The request was executed, and its answer is a failure.
-    #[error("{to} answered: {fault}")]
+    #[error("{to} returned an error: {fault}")]
     Fault {
         /// Who answered.
         to: SocketAddr,
@@ -63,7 +63,7 @@ pub enum Reason {
         retry: Duration,
     },
     /// Another node than the one asked for is there. Final until one of the two moves.
-    #[error("node {found} is there, not {expected}")]
+    #[error("found node {found} at this address, expected {expected}")]
     WrongNode {
         /// Who was asked for.
         expected: NodeId,
@@ -85,7 +85,7 @@ pub enum Reason {
     #[error("the deadline of {0:?} passed")]
     Deadline(Duration),
     /// The connection ended. May be tried again.
-    #[error("the connection ended: {0}")]
+    #[error("the connection closed: {0}")]
     Ended(String),
     /// The peer did not run the request. May be tried again, or elsewhere.
     #[error("declined: {0}")]
@@ -114,7 +114,7 @@ pub enum ConnectError {
     #[error(transparent)]
     Handshake(#[from] HandshakeError),
     /// The connection that was there broke.
-    #[error("the connection broke: {0}")]
+    #[error("the connection failed: {0}")]
     Broken(String),
 }
 
@@ -132,7 +132,7 @@ pub enum StartError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The address can't be listened at.
-    #[error("listening at {address}: {source}")]
+    #[error("can't listen on {address}: {source}")]
     Listen {
         /// The address.
         address: SocketAddr,

@@ -110,7 +110,7 @@ impl Frame {
 #[non_exhaustive]
 pub enum FrameError {
     /// The length is impossible.
-    #[error("a frame of {length} bytes was announced; {LENGTH_MIN} to {limit} are allowed here")]
+    #[error("invalid frame length {length}: expected {LENGTH_MIN} to {limit} bytes")]
     Length {
         /// What was announced.
         length: usize,
@@ -118,10 +118,10 @@ pub enum FrameError {
         limit: usize,
     },
     /// There is no such kind.
-    #[error("frame kind {0} is unknown")]
+    #[error("unknown frame kind {0}")]
     Kind(u8),
     /// The kind has no place here.
-    #[error("an unexpected frame of kind {0:?}")]
+    #[error("unexpected frame of kind {0:?}")]
     Unexpected(Kind),
     /// The stream ended inside of a frame.
     #[error("the connection was closed in the middle of a frame")]
@@ -130,7 +130,7 @@ pub enum FrameError {
     #[error("the peer was silent for {0} ms")]
     Silent(u128),
     /// The stream failed.
-    #[error("reading: {0}")]
+    #[error("read failed: {0}")]
     Io(#[from] io::Error),
 }
 

@@ -89,7 +89,7 @@ enum State {
 
 impl State {
     /// The same, after a look at the connection and the time.
-    fn settle(&mut self) {
+    fn refresh(&mut self) {
         if let Self::Ready(client) = self
             && let Some(End { broken, reason }) = client.end()
         {
@@ -157,7 +157,7 @@ impl Pool {
         let slot = self.slots().table.get(&(address, channel)).cloned();
         slot.is_some_and(|slot| {
             let mut state = slot.state();
-            state.settle();
+            state.refresh();
             matches!(
                 *state,
                 State::Failed { failures: 1.., .. } | State::Connecting { failures: 1.. }
@@ -170,7 +170,7 @@ impl Pool {
     fn connect_if_due(self: &Arc<Self>, slot: &Arc<Slot>, address: SocketAddr, channel: Channel) {
         {
             let mut state = slot.state();
-            state.settle();
+            state.refresh();
             let failures = match &*state {
                 State::Idle => 0,
                 State::Failed { failures, until, .. } if *until <= Instant::now() => failures + 1,
@@ -219,7 +219,7 @@ impl Pool {
         if slots.table.len() >= SLOTS_MAX {
             slots.table.retain(|_, slot| {
                 let mut state = slot.state();
-                state.settle();
+                state.refresh();
                 matches!(*state, State::Ready(_) | State::Connecting { .. })
             });
         }

@@ -60,7 +60,7 @@ impl Server {
                 read.map_err(|error| error.to_string())
             }
             written = writing.run(&mut queue, self.keep_alive) => {
-                written.map_err(|error| format!("writing: {error}"))
+                written.map_err(|error| format!("write failed: {error}"))
             }
         }
     }
@@ -150,7 +150,8 @@ fn answer_frame(id: u64, answer: Result<Vec<u8>, Fault>) -> Frame {
             return Frame { kind: Kind::Answer, id, code: 0, body };
         }
         Ok(body) => {
-            let message = format!("the answer has {} bytes, a frame {FRAME_MAX}", body.len());
+            let message =
+                format!("the response has {} bytes, the frame limit is {FRAME_MAX}", body.len());
             Fault::new(Fault::ANSWER_TOO_LARGE, message)
         }
         Err(fault) => fault,

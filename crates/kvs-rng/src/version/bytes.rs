@@ -35,12 +35,12 @@ impl<'a> Reader<'a> {
                 return Ok(Self { what, rest });
             }
             [first, second, ..] if *first == tag => {
-                format!("it has format version {second}, this release knows {version}")
+                format!("unsupported format version {second} (expected {version})")
             }
             [first, ..] if *first != tag => {
-                format!("unknown tag {first:#04x}, this release knows {tag:#04x}")
+                format!("unknown tag {first:#04x} (expected {tag:#04x})")
             }
-            _ => format!("it has only {} bytes", bytes.len()),
+            _ => format!("truncated to {} bytes", bytes.len()),
         };
         Err(DbaError::decode(what, problem))
     }
@@ -102,7 +102,7 @@ impl<'a> Reader<'a> {
         let count = self.varint()?;
         match usize::try_from(count) {
             Ok(count) if count > most => {
-                Err(self.wrong(format!("it has {count} {things}, the limit is {most}")))
+                Err(self.wrong(format!("found {count} {things}, the limit is {most}")))
             }
             Ok(count) if count <= self.rest.len() / bytes_min => Ok(count),
             _ => Err(self.cut_off()),
@@ -113,7 +113,7 @@ impl<'a> Reader<'a> {
     pub(super) fn end(self) -> Result<()> {
         match self.rest.len() {
             0 => Ok(()),
-            left => Err(self.wrong(format!("{left} bytes are left over"))),
+            left => Err(self.wrong(format!("{left} trailing bytes"))),
         }
     }
 
@@ -123,7 +123,7 @@ impl<'a> Reader<'a> {
     }
 
     fn cut_off(&self) -> DbaError {
-        self.wrong("it is cut off")
+        self.wrong("truncated")
     }
 }
 
@@ -164,8 +164,8 @@ mod tests {
         let long = [[0xFF; 9].as_slice(), &[0x02]].concat();
         let longer = [[0xFF; 10].as_slice(), &[0x00]].concat();
         let cases: [(&[u8], &str); 5] = [
-            (&[], "cut off"),
-            (&[0x80], "cut off"),
+            (&[], "truncated"),
+            (&[0x80], "truncated"),
             (&[0x80, 0x00], "shortest"),
             (&long, "64 bits"),
             (&longer, "64 bits"),

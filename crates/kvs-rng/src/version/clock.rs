@@ -36,8 +36,8 @@ pub struct HybridClock {
 /// come, or once the clock that is wrong is set right.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error(
-    "the timestamp {stamp} is {ahead_ms} ms ahead of this node's system clock, {limit_ms} ms are \
-     allowed; one of the two clocks is wrong"
+    "the timestamp {stamp} is {ahead_ms} ms ahead of this node's system clock (the limit is {limit_ms} \
+     ms); one of the two clocks is wrong"
 )]
 pub struct ClockAhead {
     /// The timestamp.

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_digest_is_held_still() {
+    fn the_digest_is_stable() {
         let mut versions = Versions::default();
         assert_eq!(versions.digest(b"key"), 0);
         versions.write(value(dot(7, 9), "value"), None).unwrap();

@@ -92,7 +92,7 @@ impl Versions {
             for _ in 0..count {
                 let sibling = read_sibling(newest, &mut reader)?;
                 if sibling.dot.counter <= before {
-                    return Err(reader.wrong("its siblings are not in order"));
+                    return Err(reader.wrong("the siblings are out of order"));
                 }
                 before = sibling.dot.counter;
                 siblings.push(sibling);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_held_still() {
+    fn the_format_is_stable() {
         let (versions, bytes) = fixture();
         assert_eq!(versions.encode(), bytes);
         assert_eq!(Versions::decode(&bytes).unwrap(), versions);
@@ -222,7 +222,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(versions in versions()) {
+        fn encoding_round_trips(versions in versions()) {
             let bytes = versions.encode();
             prop_assert_eq!(bytes.len(), versions.encoded_len());
             prop_assert_eq!(Versions::decode(&bytes).unwrap(), versions);
@@ -286,19 +286,19 @@ mod tests {
             (vec![TAG], "1 bytes"),
             (with(0, 0x57), "unknown tag 0x57"),
             (with(1, 2), "format version 2"),
-            (with(2, 4), "cut off"),
-            (with(2, 2), "left over"),
-            (with(3, 9), "nodes are not in order"),
+            (with(2, 4), "truncated"),
+            (with(2, 2), "trailing bytes"),
+            (with(3, 9), "nodes are out of order"),
             (vec![TAG, VERSION, 0x81, 0x20], "4097 nodes, the limit is 4096"),
-            (vec![TAG, VERSION, 0x80, 0x20], "cut off"),
+            (vec![TAG, VERSION, 0x80, 0x20], "truncated"),
             (node(&[0, 0]), "counter is 0"),
             (node(&[1, 0x81, 0x80, 0x01]), "16385 more siblings"),
             (node(&[1, 1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 2]), "older than the first"),
             (node(&[1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 4]), "unknown flags 0x04"),
-            (node(&[2, 2, 0, 0]), "cut off"),
+            (node(&[2, 2, 0, 0]), "truncated"),
             (
                 node(&[&[2, 2][..], &[0, 0, 0, 0, 0, 0, 0, 0, 0, 2].repeat(2)].concat()),
-                "siblings are not in order",
+                "siblings are out of order",
             ),
             (
                 node(&[&[1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0][..], &huge].concat()),

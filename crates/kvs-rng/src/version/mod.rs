@@ -51,18 +51,18 @@
 //! clock.advance(Duration::from_secs(1));
 //! at_b.write(Sibling::new(Dot::new(b, 1), stamps.now(), "salt"), None)?;
 //!
-//! // Joined, both are kept; which order they are joined in doesn't matter.
+//! // A join keeps both, in either order.
 //! at_a.join(at_b.clone());
 //! at_b.join(at_a.clone());
 //! assert_eq!(at_a, at_b);
 //! assert_eq!(at_a.siblings().len(), 2);
 //!
-//! // A reader may have one answer ...
+//! // A reader can resolve them to one value ...
 //! let now_ms = env.clock.now_ms();
 //! let answer = LastWriteWins.resolve(&key, at_a.siblings(), now_ms);
 //! assert_eq!(answer.value(), Some(&b"salt"[..]));
 //!
-//! // ... or all of them, and write its own in their place.
+//! // ... or read all of them and write a replacement.
 //! let read = at_b.into_read(&key, now_ms);
 //! assert_eq!(read.values.len(), 2);
 //! let seen = read.token.seen(&key)?;

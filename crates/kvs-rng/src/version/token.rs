@@ -54,10 +54,10 @@ impl CausalToken {
         // First the tag, so that a token of another format is called that.
         Reader::open(WHAT, &self.0, TAG, VERSION)?;
         let Some((body, checksum_found)) = self.0.split_last_chunk() else {
-            return Err(DbaError::decode(WHAT, "it is cut off"));
+            return Err(DbaError::decode(WHAT, "truncated"));
         };
         if u64::from_be_bytes(*checksum_found) != checksum(key, body) {
-            let problem = format!("it is damaged, or not a token of the key {key}");
+            let problem = format!("corrupt, or not a token of the key {key}");
             return Err(DbaError::decode(WHAT, problem));
         }
         let mut reader = Reader::open(WHAT, body, TAG, VERSION)?;
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_held_still() {
+    fn the_format_is_stable() {
         let key = Key::new("partition", "clustering");
         let token = CausalToken::new(&key, &[dot(7, 200)].into_iter().collect());
         let body = [&[0x43, 0x01, 1], &[7; 16][..], &[0xC8, 0x01]].concat();
@@ -100,7 +100,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(seen in vector()) {
+        fn encoding_round_trips(seen in vector()) {
             let key = Key::from("a");
             let token = CausalToken::new(&key, &seen);
             prop_assert_eq!(CausalToken::from_bytes(token.as_bytes()).seen(&key).unwrap(), seen);
@@ -148,11 +148,11 @@ mod tests {
 
         let cases = [
             (CausalToken::from_bytes([]), "0 bytes"),
-            (CausalToken::from_bytes([TAG, VERSION]), "cut off"),
+            (CausalToken::from_bytes([TAG, VERSION]), "truncated"),
             (CausalToken::from_bytes([1, 2, 3]), "unknown tag 0x01"),
             (CausalToken::from_bytes([TAG, 9, 0]), "format version 9"),
-            (sealed(&key, &[TAG, VERSION, 0, 0]), "left over"),
-            (sealed(&key, &[TAG, VERSION, 2]), "cut off"),
+            (sealed(&key, &[TAG, VERSION, 0, 0]), "trailing bytes"),
+            (sealed(&key, &[TAG, VERSION, 2]), "truncated"),
             (sealed(&key, &[TAG, VERSION, 0x81, 0x20]), "4097 nodes"),
         ];
         for (token, expected) in cases {

@@ -112,7 +112,7 @@ pub(super) fn read_newest(
 ) -> kvs_core::Result<Dot> {
     let node = NodeId::from_bytes(reader.array()?);
     if before.counters.last_key_value().is_some_and(|(last, _)| *last >= node) {
-        return Err(reader.wrong("its nodes are not in order"));
+        return Err(reader.wrong("the nodes are out of order"));
     }
     match reader.varint()? {
         0 => Err(reader.wrong("a node's counter is 0")),
@@ -155,7 +155,7 @@ pub enum VectorError {
     Limit(#[from] LimitError),
 
     /// Nodes are out of order or doubled, or a counter is 0.
-    #[error("the entry of node {0} in a version vector is out of order, doubled or 0")]
+    #[error("the version vector entry of node {0} is out of order, duplicated or 0")]
     Entry(NodeId),
 }
 

@@ -56,7 +56,7 @@ pub enum WriteError {
     /// The replica has seen this dot already, so the write would be taken for an old one: the node
     /// that mints has an old data folder, or the key comes from another cluster. Final.
     #[error(
-        "the write {dot} was already seen by this key: the counter went back; nothing was written"
+        "this key has already seen the write {dot}, so the counter went backwards; nothing was written"
     )]
     DotUsed {
         /// The dot that was to be minted.
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_has_a_limit_of_minters() {
+    fn a_key_has_a_limit_of_writing_nodes() {
         let minter = |n: usize| {
             let mut bytes = [0; 16];
             bytes[..8].copy_from_slice(&n.to_be_bytes());

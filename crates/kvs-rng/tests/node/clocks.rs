@@ -60,7 +60,7 @@ async fn a_clock_that_is_a_year_ahead_causes_no_damage() {
         assert!(Duration::from_millis(ahead_ms) < AHEAD_MAX, "{ahead_ms}");
     }
     let said = std::fs::read_to_string(log.path()).unwrap();
-    let line = said.lines().find(|line| line.contains("a write is stored whose clock was wrong"));
+    let line = said.lines().find(|line| line.contains("a timestamp from the future"));
     let line = line.expect("the log says so");
     let wrong = format!("minter={}", machines[2].node().id());
     assert!(line.contains(&wrong) && line.contains("ahead of this node's system clock"), "{line}");

@@ -269,7 +269,7 @@ async fn a_permanently_lost_node_can_be_removed() {
     let (first, second) = (machines[0].node().id(), machines[1].node().id());
     machines[0].node().place(second, Some(300), Some("cellar".to_owned())).await.unwrap();
     let unchanged = machines[0].node().place(second, Some(300), None).await.unwrap_err();
-    assert!(unchanged.to_string().contains("already so"), "{unchanged}");
+    assert!(unchanged.to_string().contains("already has these settings"), "{unchanged}");
     machines[0].node().set_quorum(Quorum { n: 1, w: 1, r: 1 }).await.unwrap();
     await_rebalance(&machines).await;
     assert_placement(&machines, "new").await;

@@ -169,7 +169,7 @@ fn start_backup(cluster: &Cluster, client: &mut Client) -> std::process::Child {
                 saver = save();
             }
             let refused = client.put("a", "b").err()?;
-            refused.text.contains("the ring takes no writes while kvs").then_some(())
+            refused.text.contains("the ring is read-only while kvs").then_some(())
         },
     );
     saver

@@ -166,7 +166,7 @@ fn the_cluster_tolerates_one_full_disk() {
     let during = Written::fill(&mut client, "during", 200, 60_000);
     load.wait_for_progress(100);
     let full = cluster[2].log();
-    assert!(full.contains("this replica takes no writes"), "the full disk is not logged:\n{full}");
+    assert!(full.contains("this replica can't write"), "the full disk is not logged:\n{full}");
     let ready = || get(cluster[2].addresses().http, "/readyz");
     until(ready, || ready().contains("free up disk space").then_some(()));
     let is_logged = || cluster[2].log().contains("not ready").then_some(());
@@ -222,12 +222,12 @@ fn consensus_resumes_after_all_disks_were_full() {
         || "the disks do not fill up".to_owned(),
         || {
             let _ = client.put("large", &"x".repeat(100_000));
-            let is_full = |n: &usize| cluster[*n].log().contains("takes no writes");
+            let is_full = |n: &usize| cluster[*n].log().contains("this replica can't write");
             others.iter().all(is_full).then_some(())
         },
     );
     cluster[first].kill();
-    let unable = "the consensus on the layout can't write";
+    let unable = "layout consensus can't write";
     for n in &others {
         until(|| cluster[*n].log(), || cluster[*n].log().contains(unable).then_some(()));
     }

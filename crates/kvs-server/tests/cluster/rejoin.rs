@@ -83,7 +83,7 @@ fn a_wiped_node_without_join_is_not_readmitted() {
     for node in cluster.nodes() {
         until(
             || format!("{} does not log the reason:\n{}", node.name, node.log()),
-            || node.log().contains("on an empty folder with nobody to join").then_some(()),
+            || node.log().contains("bootstraps its own cluster").then_some(()),
         );
     }
     load.wait_for_progress(50);

@@ -86,7 +86,7 @@ fn status_warns_of_unreplicated_data_until_the_quorum_changes() {
     second.start();
     let addr = second.addresses().resp;
     let status = || String::from_utf8(ring(addr, &["status"]).stdout).unwrap();
-    let warning = "each record is on one node only";
+    let warning = "each record has a single replica";
     assert!(status().contains(warning), "{}", status());
     until(|| "no warning in the log".to_owned(), || first.log().contains(warning).then_some(()));
 
@@ -105,7 +105,7 @@ fn status_warns_of_unreplicated_data_until_the_quorum_changes() {
 
     let mut client = Client::new(addr);
     until(|| "no write is accepted".to_owned(), || client.put("greeting", "hello").ok());
-    refused("2,2,1", "already so");
+    refused("2,2,1", "already has these settings");
     // The quorum can also be changed once the ring holds data.
     let changed = ring(addr, &["quorum", "2,2,2"]);
     assert!(changed.status.success(), "{changed:?}");

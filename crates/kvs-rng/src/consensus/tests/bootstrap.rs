@@ -19,7 +19,7 @@ async fn a_node_founds_a_cluster_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_first_layout_is_of_the_founder_alone() {
+async fn the_first_layout_has_only_the_founder() {
     let mut cluster = Cluster::new(1);
     cluster.start(1).await;
     let two = first_layout(1, 1).apply(&Change::Join(member(2))).unwrap();
@@ -84,7 +84,7 @@ async fn joining_says_why_it_fails() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_that_is_not_wanted_is_refused() {
+async fn admission_can_reject_a_change() {
     struct Full;
     #[async_trait]
     impl Admission for Full {

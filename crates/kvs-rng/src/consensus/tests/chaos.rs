@@ -129,7 +129,7 @@ fn run(seed: u64) -> Outcomes {
 }
 
 #[test]
-fn what_is_said_of_a_change_is_true() {
+fn reported_outcomes_match_the_log() {
     let runs: Vec<_> = (0..3).map(run).collect();
     let sum = |count: fn(&Outcomes) -> usize| runs.iter().map(count).sum::<usize>();
     // Otherwise nothing was tried.

@@ -118,7 +118,7 @@ async fn a_broken_disk_stops_its_node_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn disks_that_take_no_writes_for_a_while_end_no_consensus() {
+async fn consensus_survives_temporary_write_failures() {
     let mut cluster = Cluster::new(1);
     let disks = [(); 3].map(|()| Disk::default());
     for (n, disk) in (1..).zip(&disks) {

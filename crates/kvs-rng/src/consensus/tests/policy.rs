@@ -147,7 +147,7 @@ fn a_node_that_was_replaced_is_not_waited_for() {
 }
 
 #[test]
-fn who_leaves_has_no_vote_when_its_data_has_moved() {
+fn a_leaving_node_loses_its_vote() {
     let leaving = Change::Leave(member(1).id);
     let layout = layout(&[0, 0]).apply_in_stages(&leaving).unwrap();
     assert_eq!(layout.leaving().collect::<Vec<_>>(), [member(1).id]);

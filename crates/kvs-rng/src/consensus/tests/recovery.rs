@@ -5,7 +5,7 @@ use super::super::machine::keep_newest;
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn a_survivor_goes_on_alone() {
+async fn a_survivor_becomes_the_only_voter() {
     let mut cluster = Cluster::of(5).await;
     let before = cluster.layout(4);
     for n in 1..=5 {
@@ -67,7 +67,7 @@ async fn recovering_twice_is_recovering_once_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn there_must_be_something_to_go_on_with() {
+async fn recovery_needs_a_layout() {
     let empty = force_voters(&Store::memory(), id(1), address(1)).await;
     assert!(matches!(empty, Err(RecoverError::NoLayout)), "{empty:?}");
 
@@ -78,7 +78,7 @@ async fn there_must_be_something_to_go_on_with() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_survivor_goes_on_with_what_it_was_told_last() {
+async fn a_survivor_keeps_its_fetched_layout() {
     let mut cluster = Cluster::of(1).await;
     let quorum = Quorum { n: 3, w: 2, r: 2 };
     let told = cluster.layout(1).apply(&Change::SetQuorum(quorum)).unwrap();

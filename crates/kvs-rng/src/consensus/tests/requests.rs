@@ -7,7 +7,7 @@ use super::super::config::{SnapshotMeta, Types, Vote};
 use super::super::wire::{Refusal, Request, SnapshotMessage};
 use super::*;
 
-async fn answer(node: &Consensus, from: u8, request: &[u8]) -> Answer {
+async fn answer(node: &Consensus, from: u8, request: &[u8]) -> Response {
     format::decode("answer", &node.handle(id(from), request).await).unwrap()
 }
 
@@ -31,21 +31,21 @@ fn append(n: u8) -> Body {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_no_request_is_refused() {
+async fn malformed_requests_are_rejected() {
     let cluster = Cluster::of(2).await;
     let node = cluster.node(1);
     let good = request(1, Body::Layout);
-    assert!(matches!(answer(&node, 2, &good).await, Answer::Layout(Some(_))));
+    assert!(matches!(answer(&node, 2, &good).await, Response::Layout(Some(_))));
     let long = [good.as_slice(), &[0]].concat();
     let other_version = [&[9], &good[1..]].concat();
     for bad in [&[][..], &good[..good.len() - 1], &long, &other_version, &[1; 100], &[255; 100]] {
         let refused = answer(&node, 2, bad).await;
-        assert!(matches!(refused, Answer::Refused(Refusal::Malformed(_))), "{refused:?}");
+        assert!(matches!(refused, Response::Refused(Refusal::Malformed(_))), "{refused:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_speaks_for_another() {
+async fn votes_of_other_nodes_are_rejected() {
     let cluster = Cluster::of(2).await;
     let (node, term) = (cluster.node(1), cluster.status(1).term);
     let snapshot = SnapshotMessage { vote: vote(2), meta: SnapshotMeta::default(), data: vec![1] };
@@ -56,8 +56,8 @@ async fn nobody_speaks_for_another() {
     ];
     for body in bodies {
         let refused = answer(&node, 3, &request(1, body)).await;
-        let Answer::Refused(refusal) = refused else { panic!("{refused:?}") };
-        assert!(refusal.to_string().contains("speaks for"), "{refusal}");
+        let Response::Refused(refusal) = refused else { panic!("{refused:?}") };
+        assert!(refusal.to_string().contains("sent a vote of"), "{refusal}");
     }
     assert_eq!(cluster.status(1).term, term);
 }
@@ -69,7 +69,7 @@ async fn a_node_of_another_cluster_does_not_lead() {
     let stranger = format::encode("request", &Request { cluster: None, body: append(9) }).unwrap();
     for bytes in [request(7, append(9)), stranger] {
         let refused = answer(&node, 9, &bytes).await;
-        assert!(matches!(refused, Answer::Refused(Refusal::Cluster { .. })), "{refused:?}");
+        assert!(matches!(refused, Response::Refused(Refusal::Cluster { .. })), "{refused:?}");
     }
     assert_eq!(cluster.status(1).term, term);
 }
@@ -81,7 +81,7 @@ async fn a_broken_snapshot_harms_nobody() {
     for data in [vec![], vec![1, 2, 3], vec![255; 1000]] {
         let snapshot = SnapshotMessage { vote: vote(1), meta: SnapshotMeta::default(), data };
         let refused = answer(&node, 1, &request(1, Body::Snapshot(Box::new(snapshot)))).await;
-        assert!(matches!(refused, Answer::Refused(Refusal::Malformed(_))), "{refused:?}");
+        assert!(matches!(refused, Response::Refused(Refusal::Malformed(_))), "{refused:?}");
     }
     let change = Change::SetQuorum(Quorum { n: 2, w: 2, r: 1 });
     node.propose(&change, LONG).await.unwrap();

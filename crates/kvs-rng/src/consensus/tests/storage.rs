@@ -83,7 +83,7 @@ fn entries(indexes: impl IntoIterator<Item = u64>) -> Vec<Entry> {
 }
 
 #[tokio::test]
-async fn what_was_written_is_there_when_it_is_opened_again() {
+async fn state_survives_reopening() {
     let store = Store::memory();
     let mut log = LogStore::new(&Disk::new(&store));
     // More than one page.

@@ -30,7 +30,7 @@ fn putting(cluster: &Cluster, n: usize, key: &'static str) -> JoinHandle<kvs_cor
 }
 
 #[tokio::test]
-async fn the_minter_syncs_while_the_others_do() {
+async fn replicas_sync_concurrently() {
     let (cluster, disks) = durable().await;
     let minter = cluster.replicas("a")[0];
     disks[minter].hold_syncs();
@@ -67,7 +67,7 @@ async fn a_put_waits_for_as_many_syncs_as_the_quorum_says() {
 }
 
 #[tokio::test]
-async fn a_minter_whose_sync_fails_counts_for_nothing() {
+async fn a_coordinator_whose_sync_fails_does_not_count() {
     for others_that_fail in [0, 1] {
         let (cluster, disks) = durable().await;
         let replicas = cluster.replicas("a");
@@ -120,7 +120,7 @@ async fn beside(ring: &Ring, partition: &str, value: &str) {
 
 /// Power goes after the others have a write and before its minter has synced it.
 #[tokio::test(start_paused = true)]
-async fn a_lost_mint_is_not_minted_over() {
+async fn a_locally_lost_write_is_not_superseded() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     let key = Key::from("a");
     let before = copy(&cluster.stores[0]).await;

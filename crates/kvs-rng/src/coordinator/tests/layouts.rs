@@ -20,7 +20,7 @@ impl Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_coordinator_behind_fetches_and_begins_anew() {
+async fn an_outdated_coordinator_fetches_the_layout_and_retries() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     let old = cluster.layout.version();
     (1..3).for_each(|n| cluster.renew(n));
@@ -52,7 +52,7 @@ async fn a_replica_behind_fetches_and_serves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_minted_under_an_old_layout_is_stored() {
+async fn writes_versioned_under_an_old_layout_are_stored() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     cluster.renew(1);
     cluster.renew(2);
@@ -62,7 +62,7 @@ async fn what_was_minted_under_an_old_layout_is_stored() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_was_away_as_writing_stopped_acknowledges_nothing_meanwhile() {
+async fn a_node_that_missed_a_write_block_acknowledges_nothing() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let saver = Saver { id: 7, name: "a backup".to_owned(), absent: [cluster.ids[0]].into() };
     let stopped = Arc::new(cluster.layout.apply(&Change::Stop(saver)).unwrap());
@@ -77,7 +77,7 @@ async fn who_was_away_as_writing_stopped_acknowledges_nothing_meanwhile() {
 
 /// It may have been deleted meanwhile, and the others may have forgotten that.
 #[tokio::test(start_paused = true)]
-async fn what_was_read_before_a_bucket_changed_is_not_stored_after() {
+async fn rows_read_under_an_old_layout_are_rejected() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     cluster.isolate(2, Link::Cut);
     put(&cluster.rings[0], "a", "1").await.unwrap();

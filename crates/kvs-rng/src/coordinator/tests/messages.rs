@@ -82,7 +82,7 @@ async fn every_request_is_served_and_read_exactly() {
         }
         let longer = [&body[..], &[0]].concat();
         let error = node.handle(from, method, &longer).await.unwrap_err().to_string();
-        assert!(error.contains("left over"), "{error}");
+        assert!(error.contains("trailing bytes"), "{error}");
         let other = [&[9], &body[1..]].concat();
         let error = node.handle(from, method, &other).await.unwrap_err().to_string();
         assert!(error.contains("version 9") && error.contains("nothing was done"), "{error}");
@@ -108,7 +108,7 @@ async fn requests_that_make_no_sense_are_refused() {
     let wrong = Bucket((bucket.0 + 1) % 16).0;
     let request = StoreRequest { layout, bucket: wrong, items };
     let error = replica.handle(from, STORE, &encode(&request).unwrap()).await.unwrap_err();
-    assert!(error.to_string().contains("not of the bucket"), "{error}");
+    assert!(error.to_string().contains("belongs to another bucket"), "{error}");
     let request = BucketRequest { layout, bucket: 16 };
     let error = replica.handle(from, DIGESTS, &encode(&request).unwrap()).await.unwrap_err();
     assert!(error.to_string().contains("no such bucket"), "{error}");
@@ -121,14 +121,14 @@ async fn requests_that_make_no_sense_are_refused() {
     // Another layout: nothing is done, and it is said which one is here.
     let request = BucketRequest { layout: layout - 1, bucket: 0 };
     let answer = replica.handle(from, PROBE, &encode(&request).unwrap()).await.unwrap();
-    assert_eq!(decode::<Answer<()>>(&answer).unwrap(), Answer::Layout { mine: layout });
+    assert_eq!(decode::<Response<()>>(&answer).unwrap(), Response::Layout { mine: layout });
     let request = BucketRequest { layout: u64::MAX, bucket: 0 };
     let answer = replica.handle(from, PROBE, &encode(&request).unwrap()).await.unwrap();
-    assert_eq!(decode::<Answer<()>>(&answer).unwrap(), Answer::Layout { mine: layout });
+    assert_eq!(decode::<Response<()>>(&answer).unwrap(), Response::Layout { mine: layout });
 }
 
 #[test]
-fn the_format_is_held_still() {
+fn the_format_is_stable() {
     let request = ReadRequest { layout: 300, key: (&Key::new("pa", "c")).into() };
     assert_eq!(encode(&request).unwrap(), [1, 0xAC, 0x02, 2, b'p', b'a', 1, b'c']);
     let row = RowMessage::from(&Write::put("c", "v"));
@@ -136,7 +136,7 @@ fn the_format_is_held_still() {
         WriteRequest { layout: 1, partition: Bytes(vec![7]), rows: vec![row], deadline_ms: 9 };
     let expected = [1, 1, 1, 7, 1, 1, b'c', 1, 1, b'v', 0, 0, 9];
     assert_eq!(encode(&request).unwrap(), expected);
-    assert_eq!(encode(&Answer::<()>::Layout { mine: 5 }).unwrap(), [1, 1, 5]);
+    assert_eq!(encode(&Response::<()>::Layout { mine: 5 }).unwrap(), [1, 1, 5]);
 }
 
 /// A peer whose answers are what somebody made up.

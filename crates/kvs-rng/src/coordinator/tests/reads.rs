@@ -44,7 +44,7 @@ async fn eventual_reads_ask_one() {
 
 /// No hint is replayed here.
 #[tokio::test(start_paused = true)]
-async fn reads_of_all_need_every_replica_and_mend_them() {
+async fn reads_of_all_need_and_repair_every_replica() {
     let cluster = Cluster::new(5, "3,2,2").await;
     let (key, replicas) = (Key::from("a"), cluster.replicas("a"));
     cluster.isolate(replicas[2], Link::Cut);

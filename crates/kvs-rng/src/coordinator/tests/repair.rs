@@ -4,7 +4,7 @@ use super::*;
 use crate::replica::Write;
 
 #[tokio::test(start_paused = true)]
-async fn a_read_mends_what_it_finds_stale() {
+async fn a_read_repairs_stale_replicas() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let key = Key::from("a");
     for stale in 0..3 {
@@ -19,7 +19,7 @@ async fn a_read_mends_what_it_finds_stale() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scan_mends_what_it_finds_stale() {
+async fn a_scan_repairs_stale_replicas() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.isolate(2, Link::Cut);
     cluster.rings[0].put(&Key::new("p", "a"), b"1".into()).await.unwrap();
@@ -32,7 +32,7 @@ async fn a_scan_mends_what_it_finds_stale() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hints_bring_what_was_missed() {
+async fn hints_replay_missed_writes() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let minter = cluster.coordinator(0);
     cluster.isolate(2, Link::Cut);
@@ -115,7 +115,7 @@ async fn buckets_can_be_paged_and_sent() {
 
 /// Nobody reads, and there are no hints.
 #[tokio::test(start_paused = true)]
-async fn replicas_that_differ_become_equal_by_themselves() {
+async fn anti_entropy_converges_replicas() {
     let cluster = Cluster::new(3, "3,2,2").await;
     for n in 0..1_000 {
         put(&cluster.rings[0], &format!("key {n}"), "same").await.unwrap();
@@ -165,8 +165,8 @@ async fn only_rows_that_differ_are_sent() {
     let more: Vec<_> =
         (0..40_000_usize).step_by(10_000).map(|n| Write::put(n.to_be_bytes(), "x")).collect();
     theirs.replica().mint(bucket, partition.as_bytes(), more).await.unwrap();
-    let taken = mine.take_over(bucket, &cluster.layout, cluster.ids[1]).await.unwrap();
-    assert_eq!((taken.rows, taken.is_whole), (4, true));
+    let pulled = mine.pull_bucket(bucket, &cluster.layout, cluster.ids[1]).await.unwrap();
+    assert_eq!((pulled.rows, pulled.is_whole), (4, true));
     assert_eq!(
         mine.replica().digests(bucket).await.unwrap(),
         theirs.replica().digests(bucket).await.unwrap()
@@ -176,15 +176,15 @@ async fn only_rows_that_differ_are_sent() {
     let many = (0..300_usize).map(|n| Write::put(n.to_be_bytes(), "y")).collect();
     theirs.replica().mint(bucket, partition.as_bytes(), many).await.unwrap();
     let before = cluster.calls(message::ROWS_BUT);
-    let taken = mine.take_over(bucket, &cluster.layout, cluster.ids[1]).await.unwrap();
-    assert_eq!(taken.rows, 300);
+    let pulled = mine.pull_bucket(bucket, &cluster.layout, cluster.ids[1]).await.unwrap();
+    assert_eq!(pulled.rows, 300);
     let asked = cluster.calls(message::ROWS_BUT) - before;
     assert!(asked <= 4, "{asked} requests");
 
     // One that only takes too long isn't asked for all of it.
     cluster.link(0, 1, Some(Link::Misses(message::ROWS_BUT)));
     theirs.replica().mint(bucket, partition.as_bytes(), vec![Write::put("y", "y")]).await.unwrap();
-    assert!(mine.take_over(bucket, &cluster.layout, cluster.ids[1]).await.is_err());
+    assert!(mine.pull_bucket(bucket, &cluster.layout, cluster.ids[1]).await.is_err());
     assert_eq!(cluster.calls(message::PAGE), 0);
 
     // Who has nothing gets all, also from a release that sends whole buckets.
@@ -194,8 +194,8 @@ async fn only_rows_that_differ_are_sent() {
         let (empty, full) = (other.coordinator(0), other.coordinator(1));
         let writes = (0..5_000).map(write).collect();
         full.replica().mint(bucket, partition.as_bytes(), writes).await.unwrap();
-        let taken = empty.take_over(bucket, &other.layout, other.ids[1]).await.unwrap();
-        assert_eq!(taken.rows, 5_000);
+        let pulled = empty.pull_bucket(bucket, &other.layout, other.ids[1]).await.unwrap();
+        assert_eq!(pulled.rows, 5_000);
         assert_eq!(
             empty.replica().sum(bucket).await.unwrap(),
             full.replica().sum(bucket).await.unwrap()

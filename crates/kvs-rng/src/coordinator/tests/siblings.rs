@@ -47,7 +47,7 @@ async fn concurrent_puts_are_siblings_until_they_are_settled() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_put_without_a_token_settles_what_its_minter_holds() {
+async fn a_put_without_a_token_supersedes_local_siblings() {
     let cluster = Cluster::new(3, "3,2,2").await;
     concurrent(&cluster, "a").await;
     put(&cluster.rings[2], "a", "new").await.unwrap();
@@ -56,7 +56,7 @@ async fn a_put_without_a_token_settles_what_its_minter_holds() {
 
 /// The minter has missed what the client has read: it catches up before it mints.
 #[tokio::test(start_paused = true)]
-async fn a_token_replaces_what_its_minter_has_not_seen() {
+async fn a_token_supersedes_versions_that_the_replica_missed() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let key = Key::from("a");
     cluster.isolate(2, Link::Cut);

@@ -148,7 +148,7 @@ async fn silence_is_unknown_after_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_no_replica_forwards() {
+async fn a_non_replica_forwards_writes() {
     let cluster = Cluster::new(5, "3,2,2").await;
     let stranger = cluster.stranger("a");
     put(&cluster.rings[stranger], "a", "1").await.unwrap();
@@ -179,7 +179,7 @@ async fn who_is_no_replica_forwards() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_answer_is_unknown_and_nothing_is_minted_twice() {
+async fn a_lost_response_is_unknown_and_not_retried() {
     let cluster = Cluster::new(5, "3,2,2").await;
     let stranger = cluster.stranger("a");
     cluster.link(stranger, cluster.replicas("a")[0], Link::LosesAnswers);
@@ -192,7 +192,7 @@ async fn a_lost_answer_is_unknown_and_nothing_is_minted_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_outcome_of_a_forwarded_write_is_the_minters() {
+async fn a_forwarded_write_reports_the_replicas_outcome() {
     let cluster = Cluster::new(5, "3,2,2").await;
     let (stranger, first) = (cluster.stranger("a"), cluster.replicas("a")[0]);
     for other in &cluster.replicas("a")[1..] {
@@ -250,7 +250,7 @@ use kvs_core::Page;
 
 /// It would have a later time than what others have written since.
 #[tokio::test(start_paused = true)]
-async fn what_had_to_wait_for_too_long_is_not_written() {
+async fn a_write_past_its_deadline_is_not_applied() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let held_up = cluster.coordinator(0).replica().fence().change().await;
     let ring = cluster.rings[0].clone();

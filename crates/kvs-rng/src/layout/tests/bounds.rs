@@ -134,7 +134,7 @@ fn a_new_quorum_moves_only_what_it_adds() {
 }
 
 #[test]
-fn what_a_node_was_first_of_falls_to_all_others() {
+fn a_nodes_primaries_fail_over_to_all_others() {
     for nodes in [3, 5, 10] {
         let layout = ring(1024, 3, &(0..nodes).map(node).collect::<Vec<_>>());
         let mut heirs: BTreeMap<_, BTreeMap<_, u32>> = BTreeMap::new();

@@ -114,7 +114,7 @@ fn hex(text: &str) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_no_layout_is_refused() {
+fn invalid_layout_bytes_are_rejected() {
     let bytes = tiny().encode();
     let with = |at: usize, byte: u8| {
         let mut bytes = bytes.clone();
@@ -130,12 +130,12 @@ fn what_is_no_layout_is_refused() {
         (with(1, 2), "schema version 2, but this type reads only up to version 1"),
         (longer, "1 bytes are left over"),
         (bytes[..last].to_vec(), "Hit the end"),
-        (with(last, 3), "not a layout"),
-        (with(last, bytes[last - 1]), "not a layout"),
+        (with(last, 3), "invalid layout"),
+        (with(last, bytes[last - 1]), "invalid layout"),
     ];
     for (bytes, expected) in cases {
         let error = Layout::decode(&bytes).unwrap_err().to_string();
-        assert!(error.starts_with("not a layout") && error.contains(expected), "{error}");
+        assert!(error.starts_with("invalid layout") && error.contains(expected), "{error}");
     }
     for length in 0..last {
         assert!(Layout::decode(&bytes[..length]).is_err());
@@ -168,6 +168,6 @@ fn a_table_that_does_not_go_with_the_members_is_refused() {
     broken[3].members.pop_first();
     for layout in broken {
         let error = Layout::decode(&layout.encode()).unwrap_err().to_string();
-        assert!(error.contains("its table doesn't go with"), "{error}");
+        assert!(error.contains("table doesn't match"), "{error}");
     }
 }

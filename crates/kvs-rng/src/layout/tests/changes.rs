@@ -18,7 +18,7 @@ fn a_layout_begins_with_one_node_that_holds_everything() {
 }
 
 #[test]
-fn what_can_be_no_layout_is_not_founded() {
+fn invalid_first_layouts_are_rejected() {
     let found = |name: &str, virtual_nodes, quorum: &str, first| {
         let quorum = quorum.parse().unwrap();
         let cluster = ClusterId::from_bytes([1; 16]);
@@ -27,7 +27,7 @@ fn what_can_be_no_layout_is_not_founded() {
             .to_string()
     };
     assert!(found("", 128, "1,1,1", node(1)).contains("1 to 255 bytes"));
-    assert!(found("c", 0, "1,1,1", node(1)).contains("outside of 1 to 1024"));
+    assert!(found("c", 0, "1,1,1", node(1)).contains("must be 1 to 1024"));
     assert!(found("c", 1025, "1,1,1", node(1)).contains("1025 virtual nodes"));
     assert!(found("c", 128, "3,4,1", node(1)).contains("W must be 1 to N"));
     assert!(found("c", 128, "1,1,1", member(1, "", 0)).contains("weight must be 1 to 1000"));
@@ -42,9 +42,9 @@ fn members_that_make_no_sense_are_refused() {
         (member(2, &"z".repeat(256), 100), "zone may have at most 255 bytes"),
         (Member { name: String::new(), ..node(2) }, "name must have 1 to 255 bytes"),
         (Member { name: "n".repeat(256), ..node(2) }, "name must have 1 to 255 bytes"),
-        (at("0.0.0.0:4343"), "none that others could connect to"),
-        (at("127.0.0.1:0"), "none that others could connect to"),
-        (at("[fe80::1%3]:4343"), "has a scope"),
+        (at("0.0.0.0:4343"), "a specific IP and a nonzero port"),
+        (at("127.0.0.1:0"), "a specific IP and a nonzero port"),
+        (at("[fe80::1%3]:4343"), "an IPv6 scope"),
         (Member { address: node(1).address, ..node(2) }, "it is the address of node"),
     ];
     for (member, expected) in cases {
@@ -58,10 +58,10 @@ fn changes_that_make_no_sense_are_refused() {
     refused(&layout, &Change::Join(node(1)), "is already a member, at 127.0.0.1:4001");
     let moved = Member { address: node(3).address, ..node(1) };
     refused(&layout, &Change::Join(moved), "is already a member");
-    refused(&layout, &Change::Update(node(1)), "already so");
+    refused(&layout, &Change::Update(node(1)), "already has these settings");
     refused(&layout, &Change::Update(node(3)), "is not a member");
     refused(&layout, &Change::Leave(node(3).id), "is not a member");
-    refused(&layout, &Change::SetQuorum(layout.quorum()), "already so");
+    refused(&layout, &Change::SetQuorum(layout.quorum()), "already has these settings");
     refused(&layout, &Change::SetQuorum(quorum("3,4,1")), "W must be 1 to N");
     let place = |old: u8, member: Member| Change::Replace { old: node(old).id, member };
     let at_1 = |number: u8| Member { address: node(1).address, ..node(number) };
@@ -72,7 +72,7 @@ fn changes_that_make_no_sense_are_refused() {
     refused(&layout, &place(1, zoned), r#"its zone is "east", not """#);
     refused(&layout, &place(1, Member { weight: 50, ..at_1(4) }), "its weight is 50, not 100");
     let alone = layout.apply(&Change::Leave(node(1).id)).unwrap();
-    refused(&alone, &Change::Leave(node(2).id), "is the last one and can't leave");
+    refused(&alone, &Change::Leave(node(2).id), "is the last member and can't leave");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn addresses_may_change_hands() {
 }
 
 #[test]
-fn who_takes_the_place_of_another_takes_its_buckets_and_no_others() {
+fn a_replacement_gets_exactly_the_old_nodes_buckets() {
     let layout = ring(64, 2, &[node(1), node(2), node(3)]);
     let new = Member { address: node(2).address, ..node(4) };
     let change = Change::Replace { old: node(2).id, member: new.clone() };

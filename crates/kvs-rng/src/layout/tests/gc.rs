@@ -21,7 +21,7 @@ fn collect(layout: &Layout, collection: Collection) -> Result<Layout, LayoutErro
 }
 
 #[test]
-fn what_has_ended_under_the_marks_is_covered() {
+fn gc_covers_dead_keys_below_the_marks() {
     let collection = of(&[3]);
     let write = |number: u8, counter, expires_at_ms, value: Option<&str>| Sibling {
         dot: Dot::new(node(number).id, counter),
@@ -77,7 +77,7 @@ fn one_collection_comes_after_the_other_and_none_while_data_moves() {
     assert_eq!(collect(&before, of(&[])), Err(LayoutError::Unchanged));
     let strange = collect(&before, of(&[64])).unwrap();
     let error = Layout::decode(&strange.encode()).unwrap_err().to_string();
-    assert!(error.contains("collects what can't be"), "{error}");
+    assert!(error.contains("invalid GC state"), "{error}");
     let collecting = collect(&before, of(&[0])).unwrap();
     assert_eq!(collect(&collecting, of(&[1])), Err(LayoutError::Collecting));
 

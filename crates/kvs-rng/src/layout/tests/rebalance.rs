@@ -53,7 +53,7 @@ fn a_bucket_goes_from_its_old_replicas_over_both_to_the_new_ones() {
 }
 
 #[test]
-fn who_leaves_is_a_member_until_its_data_has_gone() {
+fn a_leaving_node_stays_until_its_data_has_moved() {
     let before = with("3,2,2", &[node(1), node(2), node(3), node(4)]);
     let copying = before.apply_in_stages(&Change::Leave(node(2).id)).unwrap();
     assert_eq!(copying.members().len(), 4);
@@ -108,7 +108,7 @@ fn one_change_follows_another_when_no_bucket_is_halfway() {
 
 /// A change that can be made soon has the one before it wait; this one can't.
 #[test]
-fn what_has_to_wait_for_all_data_holds_nothing_up() {
+fn a_change_that_waits_for_a_rebalance_does_not_stall_it() {
     let three = [node(1), node(2), node(3)];
     let set = |text| Change::SetQuorum(quorum(text));
     for (before, first, second) in [
@@ -139,7 +139,7 @@ fn another_quorum_is_that_of_buckets_that_have_settled() {
 }
 
 #[test]
-fn who_is_gone_for_good_counts_for_nothing_and_is_replaced() {
+fn a_removed_node_stops_counting_and_is_replaced() {
     let before = with("2,2,1", &[node(1), node(2), node(3)]);
     let gone = node(2).id;
     let remove = Change::Remove { node: gone, accepts_loss: false };
@@ -175,7 +175,7 @@ fn who_is_gone_for_good_counts_for_nothing_and_is_replaced() {
 }
 
 #[test]
-fn who_is_lost_while_lists_get_shorter_is_not_waited_for() {
+fn a_node_can_be_removed_while_lists_shrink() {
     let before = with("3,2,2", &[node(1), node(2), node(3)]);
     let leaving = before.apply_in_stages(&Change::Leave(node(1).id)).unwrap();
     let steps = |layout: &Layout, stage| {
@@ -205,7 +205,7 @@ fn begun(copying: &Layout) -> Layout {
 }
 
 #[test]
-fn who_is_lost_while_the_quorum_changes_is_not_waited_for() {
+fn a_node_can_be_removed_during_a_quorum_change() {
     for (from, to) in
         [("1,1,1", "3,2,2"), ("3,2,2", "3,3,1"), ("3,2,2", "2,2,1"), ("3,3,1", "1,1,1")]
     {
@@ -233,7 +233,7 @@ fn who_is_lost_while_the_quorum_changes_is_not_waited_for() {
 }
 
 #[test]
-fn what_can_not_stay_beside_the_rest_goes_back() {
+fn cancelling_moves_incompatible_buckets_back() {
     let three = [node(1), node(2), node(3)];
     for (before, change) in [
         (with("1,1,1", &three), Change::SetQuorum(quorum("3,2,2"))),
@@ -263,7 +263,7 @@ fn what_can_not_stay_beside_the_rest_goes_back() {
 }
 
 #[test]
-fn who_holds_nothing_stays_when_a_change_is_cancelled() {
+fn cancelling_keeps_members_without_buckets() {
     let first = found(1, quorum("1,1,1"), node(1));
     let three = [node(2), node(3)]
         .into_iter()

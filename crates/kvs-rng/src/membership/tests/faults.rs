@@ -243,7 +243,7 @@ fn a_lonely_node_comes_back() {
 }
 
 #[test]
-fn who_leaves_is_seen_down_at_once() {
+fn a_leaving_node_is_seen_down_at_once() {
     for (nodes, mut world) in formed() {
         world.run(secs(2));
         world.act(address(nodes), |gossip, now| {
@@ -330,7 +330,7 @@ fn of_two_processes_with_one_incarnation_all_see_the_same() {
 }
 
 #[test]
-fn a_node_from_an_old_copy_of_its_folder_stays_out_and_keeps_calm() {
+fn a_node_with_a_stale_directory_stays_out_quietly() {
     for (nodes, mut world) in formed() {
         world.stop(nodes);
         world.start_as(address(nodes), id(nodes), 5);
@@ -414,7 +414,7 @@ fn a_run_is_replayed_from_its_seed() {
 }
 
 #[test]
-fn strangers_beyond_the_limit_are_not_remembered() {
+fn nodes_beyond_the_limit_are_not_remembered() {
     let (_, mut world) = formed().next().unwrap();
     let us = world.gossip(1).identity();
     let random = kvs_core::env::SeededRandom::new(1);

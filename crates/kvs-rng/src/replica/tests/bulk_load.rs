@@ -33,7 +33,7 @@ async fn only_what_is_new_is_loaded() {
 }
 
 #[tokio::test]
-async fn a_load_that_ends_before_its_digests_are_written_is_mended() {
+async fn an_interrupted_load_is_repaired_by_rehashing() {
     let (disk, replica, items) = joining(Writes::Lose).await;
     replica.store(BUCKET, items.clone()).await.unwrap_err();
     drop(replica);

@@ -7,7 +7,7 @@ use super::disk::Disk;
 use super::*;
 
 #[tokio::test]
-async fn who_has_nothing_costs_no_row_that_is_not_given() {
+async fn an_empty_peer_causes_no_extra_row_reads() {
     let disk = Disk::default();
     let replica = open(&disk.store(), 1).await;
     let writes = (0..100_u8).map(|n| Write::put([n], [n])).collect();

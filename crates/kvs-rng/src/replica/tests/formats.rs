@@ -4,7 +4,7 @@ use kvs_core::{Order, RowKind, StoredRow};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::super::start::Mark;
+use super::super::start::RunningMarker;
 use super::*;
 
 async fn stored(store: &Store, kind: RowKind) -> Vec<(String, String)> {
@@ -53,21 +53,21 @@ async fn stored_bytes_never_change() {
 fn marks_read_back_and_anything_else_is_an_error() {
     for bits in 0..16 {
         for boot_id in [None, Some("boot".to_owned())] {
-            let (durable, recovering, old_folder) = (bits & 1 > 0, bits & 2 > 0, bits & 4 > 0);
+            let (durable, recovering, stale_directory) = (bits & 1 > 0, bits & 2 > 0, bits & 4 > 0);
             let catching_up = bits & 8 > 0;
-            let mark = Mark { boot_id, durable, recovering, catching_up, old_folder };
-            assert_eq!(Mark::decode(&mark.encode()).unwrap(), mark);
+            let mark = RunningMarker { boot_id, durable, recovering, catching_up, stale_directory };
+            assert_eq!(RunningMarker::decode(&mark.encode()).unwrap(), mark);
         }
     }
     let cases: [(&[u8], &str); 5] = [
-        (&[], "cut off"),
-        (&[1], "cut off"),
+        (&[], "truncated"),
+        (&[1], "truncated"),
         (&[2, 0], "format version 2"),
         (&[1, 16], "unknown flags 0x10"),
         (&[1, 0, 0xFF], "utf-8"),
     ];
     for (bytes, expected) in cases {
-        let error = Mark::decode(bytes).unwrap_err().to_string();
+        let error = RunningMarker::decode(bytes).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -78,10 +78,10 @@ async fn rows_that_make_no_sense_are_errors() {
     let key = rows::leaf_key(BUCKET, 9);
     let cases = [
         (row(&key, &[]), "empty"),
-        (row(&key, &[1, 0]), "1 bytes instead of 8"),
-        (row(&key, &[1; 10]), "9 bytes instead of 8"),
+        (row(&key, &[1, 0]), "8 bytes, found 1"),
+        (row(&key, &[1; 10]), "8 bytes, found 9"),
         (row(&key, &[2; 9]), "format version 2"),
-        (row(&key[..5], &[1; 9]), "wrong length"),
+        (row(&key[..5], &[1; 9]), "invalid key length"),
     ];
     for (row, expected) in cases {
         let error = rows::read_leaves(&[row]).unwrap_err().to_string();

@@ -68,7 +68,7 @@ async fn what_is_collected_counts_as_never_written_before_it_is_removed() {
 }
 
 #[tokio::test]
-async fn who_has_nothing_is_given_nothing_that_was_collected() {
+async fn collected_rows_are_not_sent_to_an_empty_peer() {
     let replica = open(&Store::memory(), 1).await;
     let writes = vec![Write::put("stays", "here"), Write::delete("goes")];
     let minted = replica.mint(BUCKET, b"p", writes).await.unwrap();
@@ -87,7 +87,7 @@ async fn who_has_nothing_is_given_nothing_that_was_collected() {
 }
 
 #[tokio::test]
-async fn what_is_written_anew_builds_on_nothing_and_stays() {
+async fn a_rewritten_key_starts_fresh_and_survives_gc() {
     let store = Store::memory();
     let replica = open(&store, 1).await;
     for n in 0..3 {
@@ -106,7 +106,7 @@ async fn what_is_written_anew_builds_on_nothing_and_stays() {
 
 /// Others may still know writes of this node that it has forgotten.
 #[tokio::test]
-async fn what_is_forgotten_is_not_taken_for_lost() {
+async fn purged_writes_are_not_reported_as_lost() {
     let store = Store::memory();
     let (replica, other) = (open(&store, 1).await, open(&Store::memory(), 2).await);
     let deleted = replica.mint(BUCKET, b"p", vec![Write::delete("")]).await.unwrap();

@@ -5,7 +5,7 @@ use kvs_core::engine::WriteSet;
 use super::*;
 
 #[tokio::test]
-async fn damaged_digests_are_mended() {
+async fn damaged_digests_are_rebuilt() {
     let replica = open(&Store::memory(), 1).await;
     for n in 0..2_000_u32 {
         replica.mint(BUCKET, b"p", vec![Write::put(n.to_be_bytes(), "value")]).await.unwrap();

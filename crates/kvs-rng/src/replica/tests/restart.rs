@@ -153,7 +153,7 @@ async fn a_closed_replica_refuses() {
 }
 
 #[tokio::test]
-async fn an_old_folder_is_found_by_the_key_that_is_written() {
+async fn a_write_detects_a_stale_directory() {
     let store = Store::memory();
     let replica = open(&store, 1).await;
     // As an earlier incarnation of the node left it, whose counter is gone.
@@ -167,13 +167,13 @@ async fn an_old_folder_is_found_by_the_key_that_is_written() {
 
     let error = mint(&replica, "late").await.unwrap_err();
     assert!(matches!(error, ReplicaError::OldFolder { .. }), "{error:?}");
-    assert!(!error.is_retryable() && error.to_string().contains("old copy"), "{error}");
+    assert!(!error.is_retryable() && error.to_string().contains("stale copy"), "{error}");
     assert_eq!(all(&replica, BUCKET).await, [early]);
     assert_eq!(replica.condition(), Condition::OldFolder);
 }
 
 #[tokio::test]
-async fn an_old_folder_is_found_by_what_others_know() {
+async fn peers_reveal_a_stale_directory() {
     let store = Store::memory();
     let replica = start(&store, "one", true).await;
     let mut versions = Versions::default();

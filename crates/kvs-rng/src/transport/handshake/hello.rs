@@ -69,8 +69,9 @@ impl Hello {
     pub(super) fn frame(&self) -> Result<Frame, HandshakeError> {
         let mut body = MAGIC.to_vec();
         body.push(LAYOUT);
-        let body = postcard::to_extend(self, body)
-            .map_err(|error| HandshakeError::NotANode(format!("own hello: {error}")))?;
+        let body = postcard::to_extend(self, body).map_err(|error| {
+            HandshakeError::NotANode(format!("can't encode the hello: {error}"))
+        })?;
         Ok(Frame { body, ..Frame::bare(Kind::Hello) })
     }
 
@@ -79,20 +80,18 @@ impl Hello {
         let error = |what: String| Err(HandshakeError::NotANode(what));
         let Some((layout, rest)) = body.strip_prefix(MAGIC).and_then(|rest| rest.split_first())
         else {
-            return error("its hello begins with other bytes".to_owned());
+            return error("the hello has the wrong magic bytes".to_owned());
         };
         if *layout != LAYOUT {
-            return error(format!(
-                "its hello has the layout {layout}, this release knows {LAYOUT}"
-            ));
+            return error(format!("unsupported hello version {layout} (expected {LAYOUT})"));
         }
         match postcard::take_from_bytes::<Self>(rest) {
-            Ok((_, [_, ..])) => error("its hello has trailing bytes".to_owned()),
+            Ok((_, [_, ..])) => error("the hello has trailing bytes".to_owned()),
             Ok((hello, [])) if hello.cluster_name.len() > CLUSTER_NAME_MAX => {
-                error(format!("its cluster name has {} bytes", hello.cluster_name.len()))
+                error(format!("the cluster name is too long ({} bytes)", hello.cluster_name.len()))
             }
             Ok((hello, [])) => Ok(hello),
-            Err(problem) => error(format!("its hello: {problem}")),
+            Err(problem) => error(format!("invalid hello: {problem}")),
         }
     }
 
@@ -108,10 +107,10 @@ impl Hello {
         if us == them {
             let same = (self.incarnation, self.address) == (other.incarnation, other.address);
             if same {
-                return refusal(Cause::Itself, format!("both sides are node {us} itself"));
+                return refusal(Cause::Itself, format!("node {us} connected to itself"));
             }
             let reason = format!(
-                "node {us} at {} and at {}: one of the two has a copy of the other's data folder",
+                "node {us} is running at both {} and {}: one data directory is a copy of the other",
                 self.address, other.address
             );
             return refusal(Cause::Copy, reason);
@@ -120,9 +119,8 @@ impl Hello {
             && ours != theirs
         {
             let reason = format!(
-                "node {us} is in cluster {ours}, node {them} in cluster {theirs}; was one of them \
-                 started on an empty folder with nobody to join? Then it has founded a cluster of \
-                 its own"
+                "node {us} is in cluster {ours}, node {them} in cluster {theirs}; a node that is started on an \
+                 empty directory without a join address bootstraps its own cluster"
             );
             return refusal(Cause::Cluster, reason);
         }

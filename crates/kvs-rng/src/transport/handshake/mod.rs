@@ -106,10 +106,10 @@ pub enum HandshakeError {
     #[error(transparent)]
     Secure(#[from] SecureError),
     /// What came is nothing that a node says.
-    #[error("not a node of this system: {0}")]
+    #[error("the peer is not a kvs node: {0}")]
     NotANode(String),
     /// The connection ended.
-    #[error("the connection ended during the handshake: {0}")]
+    #[error("the connection closed during the handshake: {0}")]
     Ended(String),
     /// It took too long.
     #[error("the handshake took longer than {0:?}")]
@@ -224,7 +224,7 @@ async fn expect<R: AsyncRead + Unpin>(
             Err(HandshakeError::RefusedByPeer(Refusal { cause, reason }))
         }
         Some(frame) => Err(FrameError::Unexpected(frame.kind).into()),
-        None => Err(HandshakeError::Ended("the peer closed it".to_owned())),
+        None => Err(HandshakeError::Ended("closed by the peer".to_owned())),
     }
 }
 

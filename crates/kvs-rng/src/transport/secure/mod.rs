@@ -75,6 +75,6 @@ pub enum SecureError {
     #[error("TLS: {0}")]
     Tls(String),
     /// The connection ended.
-    #[error("the connection ended while it was being secured (the peer may use no key): {0}")]
+    #[error("the connection closed during the security handshake (the peer may use no key): {0}")]
     Ended(String),
 }

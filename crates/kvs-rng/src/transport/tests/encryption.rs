@@ -91,7 +91,7 @@ async fn nodes_with_certificates_work_together() {
 }
 
 #[tokio::test]
-async fn certificates_of_strangers_are_refused() {
+async fn certificates_of_other_authorities_are_rejected() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let listening = node(ours.certificates(SERVER_NAME, &ours)).await;
     // It trusts nobody here.

@@ -125,7 +125,7 @@ fn told(seed: u64) -> String {
 }
 
 #[test]
-fn a_story_is_told_the_same_way_again() {
+fn simulated_runs_are_deterministic() {
     let first = told(1);
     for wanted in ["Ok(", "Lost", "Unreachable", "ShuttingDown"] {
         assert!(first.contains(wanted), "no {wanted} in\n{first}");

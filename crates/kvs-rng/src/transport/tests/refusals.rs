@@ -64,7 +64,7 @@ async fn a_cluster_that_is_known_later_is_told() {
 }
 
 #[tokio::test]
-async fn who_connected_before_is_parted_with_if_it_is_of_another_cluster() {
+async fn a_connected_peer_of_another_cluster_is_dropped() {
     let [x, y] = [1, 2].map(|byte| ClusterId::from_bytes([byte; 16]));
     let of_x = Node::with(changed(|c| c.cluster = Some(x))).await;
     let none = Node::start().await;
@@ -77,7 +77,7 @@ async fn who_connected_before_is_parted_with_if_it_is_of_another_cluster() {
 }
 
 #[tokio::test]
-async fn who_connected_before_is_parted_with_if_its_protocol_is_spoken_no_more() {
+async fn a_connected_peer_with_an_outdated_protocol_is_dropped() {
     let older = Node::with(changed(|c| c.protocols = 1..=1)).await;
     let (same, b) = (Node::start().await, Node::start().await);
     older.ask(&b, ECHO, b"").await.unwrap();
@@ -203,7 +203,7 @@ async fn more_connections_than_allowed_are_closed() {
 }
 
 #[tokio::test]
-async fn strangers_that_say_nothing_keep_nobody_out() {
+async fn silent_connections_do_not_block_peers() {
     let b = Node::with(changed(|c| c.handshake_timeout = LONG)).await;
     let mut strangers = Vec::new();
     for _ in 0..HANDSHAKES_MAX {

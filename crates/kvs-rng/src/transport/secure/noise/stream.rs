@@ -67,9 +67,9 @@ impl NoiseStream {
         self.sealed.copy_within(self.start..self.end, 0);
         (self.start, self.end) = (0, self.end - self.start);
         // There is room: a whole message would have been opened.
-        let mut room = ReadBuf::new(self.sealed.get_mut(self.end..).unwrap_or_default());
-        ready!(Pin::new(&mut self.inner).poll_read(cx, &mut room))?;
-        let read = room.filled().len();
+        let mut free = ReadBuf::new(self.sealed.get_mut(self.end..).unwrap_or_default());
+        ready!(Pin::new(&mut self.inner).poll_read(cx, &mut free))?;
+        let read = free.filled().len();
         self.end += read;
         if read == 0 && self.end > 0 {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
