@@ -1,4 +1,4 @@
-//! The beginning of a cluster.
+//! Cluster bootstrap.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use super::{Consensus, ConsensusError, FoundError};
 use crate::layout::Layout;
 
 impl Consensus {
-    /// Founds a cluster with this node as its only member.
+    /// Bootstraps a cluster with this node as its only member.
     ///
-    /// Refused if the node is part of one. If it fails half way, founding again goes on.
+    /// Fails if the node already belongs to a cluster. If the call fails halfway, calling it again resumes.
     pub async fn found(&self, layout: Layout) -> Result<Arc<Layout>, FoundError> {
         let first = layout.member(self.id).filter(|_| layout.members().len() == 1);
         let first = first.ok_or(FoundError::Members { node: self.id })?;
@@ -41,7 +41,7 @@ impl Consensus {
         }
     }
 
-    /// Whether founding was begun here and not ended.
+    /// Returns whether a bootstrap was started on this node but not finished.
     fn is_bootstrapping(&self) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();

@@ -1,4 +1,4 @@
-//! The types that `openraft` is used with, and the times it keeps.
+//! The type configuration and timing for `openraft`.
 
 use std::fmt;
 use std::io::Cursor;
@@ -15,7 +15,7 @@ use crate::identity::NodeId;
 use crate::layout::Layout;
 
 openraft::declare_raft_types!(
-    /// What the consensus is about.
+    /// The types of the layout's Raft group.
     pub(crate) Types:
         D = Proposal,
         R = Decision,
@@ -26,26 +26,26 @@ openraft::declare_raft_types!(
         AsyncRuntime = SeamRuntime,
 );
 
-/// The consensus of one node.
+/// One node's Raft instance.
 pub(crate) type Raft = openraft::Raft<Types>;
-/// An entry of the log.
+/// A log entry.
 pub(crate) type Entry = openraft::Entry<Types>;
-/// Where an entry is, and who led when it was made.
+/// An entry's index and the leader that created it.
 pub(crate) type LogId = openraft::LogId<RaftId>;
-/// Who leads, or wants to.
+/// A vote for a leader or candidate.
 pub(crate) type Vote = openraft::Vote<RaftId>;
-/// Who votes and who only learns.
+/// The voters and learners.
 pub(crate) type Membership = openraft::Membership<RaftId, Peer>;
-/// A membership and its place in the log.
+/// A membership and its log id.
 pub(crate) type StoredMembership = openraft::StoredMembership<RaftId, Peer>;
-/// What a snapshot holds.
+/// Snapshot metadata.
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<RaftId, Peer>;
 /// A snapshot.
 pub(crate) type Snapshot = openraft::Snapshot<Types>;
-/// The disk failed, or holds what it shouldn't.
+/// A disk failure or corrupt data.
 pub(crate) type StorageError = openraft::StorageError<RaftId>;
 
-/// A [`NodeId`] with a default, which `openraft` asks for: the nil UUID, which no node has.
+/// A [`NodeId`] with the `Default` that `openraft` requires: the nil UUID, which no node has.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct RaftId(pub(crate) NodeId);
@@ -68,7 +68,7 @@ impl fmt::Debug for RaftId {
     }
 }
 
-/// Where a node was last known to be.
+/// A node's last known address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Peer {
     pub(crate) address: SocketAddr,
@@ -80,42 +80,41 @@ impl Default for Peer {
     }
 }
 
-/// What is put to the vote: the next layout, whole, and not the change that makes it. A release with
-/// another planner would make another layout of the same change.
+/// A log entry's payload. It contains the complete next layout rather than the change, because a release with a
+/// different planner would derive a different layout from the same change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Proposal {
-    /// The version it was made of; `None` for the first layout of a cluster.
+    /// The version that `next` was derived from, or `None` for a cluster's first layout.
     pub(crate) base: Option<u64>,
     pub(crate) next: Box<Layout>,
 }
 
-/// What became of an entry of the log.
+/// The result of applying a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Decision {
-    /// The entry was none of ours.
+    /// The entry was not a proposal.
     Nothing,
-    /// The proposed layout is the layout.
+    /// The proposed layout is now current.
     Applied,
-    /// The layout was no longer the one that the proposal was made of. It stays as it is.
+    /// The proposal's base version was outdated, so the layout is unchanged.
     Stale,
 }
 
-/// The times and sizes of the consensus. The same on all nodes.
+/// Raft timing and snapshot settings. They must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsensusConfig {
-    /// How often a leader lets the others know that it is there, and how long it waits for one answer.
-    /// A tenth to a quarter of the election timeout; default 250 ms, for nodes of one site.
+    /// The leader's heartbeat interval, and its timeout for one response. Use a tenth to a quarter of the election
+    /// timeout. The default of 250 ms suits a single site.
     pub heartbeat: Duration,
-    /// The shortest silence after which a voter stands for election; each node draws its own between
-    /// this and `election_max`. More than `heartbeat`; default 1 s.
+    /// The minimum election timeout. Each node picks a random timeout between this and `election_max`. Must exceed
+    /// `heartbeat`; default 1 s.
     pub election_min: Duration,
-    /// The longest. More than `election_min`; default 2 s.
+    /// The maximum election timeout. Must exceed `election_min`; default 2 s.
     pub election_max: Duration,
-    /// How long a voter may be silent before the vote goes to another member, if there is one that is
-    /// up. Far more than `election_max`; default 30 s.
+    /// How long a voter may be silent before a live member replaces it. Should be far above `election_max`; default 30
+    /// s.
     pub voter_grace: Duration,
-    /// A snapshot is made, and the log before it dropped, each time this many entries have been
-    /// agreed. At least 1; default 64.
+    /// The number of committed entries between snapshots. Each snapshot compacts the log. At least 1; default 64.
     pub snapshot_entries: u64,
 }
 
@@ -131,15 +130,15 @@ impl Default for ConsensusConfig {
     }
 }
 
-/// Longest election timeout.
+/// The upper limit for the election timeout.
 const ELECTION_MAX: Duration = Duration::from_secs(3600);
-/// How long sending a snapshot may take.
+/// The timeout for sending a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most entries of the log in one message.
+/// The maximum number of log entries per message.
 const APPEND_ENTRIES_MAX: u64 = 64;
 
 impl ConsensusConfig {
-    /// Checked, and as `openraft` wants it.
+    /// Validates the settings and converts them for `openraft`.
     pub(crate) fn raft(&self) -> Result<Arc<openraft::Config>, ConsensusError> {
         if self.heartbeat < Duration::from_millis(1) || self.election_max > ELECTION_MAX {
             let problem = "heartbeat must be at least 1 ms, election_max at most 1 hour";

@@ -1,8 +1,8 @@
-//! What the consensus writes, and what it does when the disk is full.
+//! Raft's disk writes, which wait out a full disk.
 //!
-//! `openraft` ends for good at the first write that fails, and with it this node's part in the consensus,
-//! until the node is started again. A full disk passes; so its writes wait for room. Until then the node
-//! is to the others as one that stands still.
+//! `openraft` shuts down at the first failed write, which would take this node out of the Raft group until it restarts.
+//! A full disk is usually temporary, so writes are retried until space is available. To its peers, the node looks
+//! stalled during that time.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,16 +14,16 @@ use tokio::time::{Instant, sleep};
 
 use crate::watch_cell::WatchCell;
 
-/// The pause before a write that found no room is tried again.
+/// The delay before a failed write is retried.
 const PAUSE: Duration = Duration::from_millis(500);
-/// How long the engine may fail otherwise, if nothing else is said: one that has met a full disk takes some
-/// seconds to recover once there is room.
+/// The default time for which other engine errors are retried. An engine needs a few seconds to recover from a full
+/// disk after space is freed.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The rows of the consensus. Clones are handles of the same.
+/// Raft's stored rows. Clones share state.
 #[derive(Clone)]
 pub(crate) struct Disk {
-    /// Its writes are synced, and are refused last on a full disk: there are few, and they are small.
+    /// Synced, and the last writes to be rejected on a full disk, because they are few and small.
     raw: StoredRows,
     patience: Duration,
     waiting: Arc<Waiting>,
@@ -31,7 +31,7 @@ pub(crate) struct Disk {
 
 #[derive(Default)]
 struct Waiting {
-    /// Why a write waits, if one does.
+    /// The error that a write is currently retrying, if any.
     why: Mutex<Option<String>>,
     is_over: WatchCell<bool>,
 }
@@ -41,20 +41,20 @@ impl Disk {
         Self { raw: store.vital().raw(), patience: PATIENCE, waiting: Arc::default() }
     }
 
-    /// The same for an engine that may fail as long as that, for another reason than a full disk.
+    /// Sets how long engine errors other than a full disk are retried.
     pub(crate) fn with_patience(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
 
-    /// The rows, for reading.
+    /// Returns the rows for reading.
     pub(crate) fn raw(&self) -> &StoredRows {
         &self.raw
     }
 
-    /// Applies all writes or none, and syncs them. Waits for room as long as that takes.
+    /// Applies the writes atomically and syncs them. Waits indefinitely for disk space.
     ///
     /// # Errors
-    /// The store failed for another reason, or nobody [waits](Self::close) any more.
+    /// The store failed for another reason, or the disk was [closed](Self::close).
     pub(crate) async fn write(&self, writes: WriteSet) -> Result<(), DbaError> {
         let began = Instant::now();
         loop {
@@ -66,7 +66,7 @@ impl Disk {
             };
             let may_pass = match &error {
                 DbaError::DiskFull { .. } => true,
-                // Whether it was applied or not: the same rows are written again.
+                // Retrying is safe even if the write was applied, because it writes the same rows.
                 DbaError::Engine { .. } => began.elapsed() < self.patience,
                 _ => false,
             };
@@ -85,12 +85,12 @@ impl Disk {
         }
     }
 
-    /// Why a write waits at present, if one does.
+    /// Returns the error that a write is currently retrying, if any.
     pub(crate) fn waits(&self) -> Option<String> {
         self.waiting.why.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// No write waits from now on.
+    /// Stops retrying failed writes.
     pub(crate) fn close(&self) {
         self.waiting.is_over.update(|is_over| *is_over = true);
     }
@@ -103,7 +103,7 @@ impl Disk {
     }
 }
 
-/// Closes a disk when it is dropped: the tasks of `openraft` would go on waiting.
+/// Closes a disk on drop, so that the tasks of `openraft` don't retry forever.
 pub(crate) struct CloseOnDrop(pub(crate) Disk);
 
 impl Drop for CloseOnDrop {

@@ -1,4 +1,4 @@
-//! Why the consensus can't be had.
+//! Consensus errors.
 
 use std::sync::Arc;
 
@@ -9,15 +9,14 @@ use super::config::{RaftId, StorageError};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
-/// The consensus of this node can't start or has stopped.
+/// This node's Raft instance can't start or has stopped.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConsensusError {
-    /// The times make no sense. Nothing was started.
+    /// The configuration is invalid. Nothing was started.
     #[error("invalid consensus configuration: {0}")]
     Config(String),
-    /// The store failed, or holds what can't be read; or the consensus was shut down. Final until the
-    /// node is started again.
+    /// The store failed or is corrupt, or Raft was shut down. Not retryable until the node restarts.
     #[error("layout consensus has stopped on this node: {0}")]
     Stopped(String),
 }
@@ -40,64 +39,63 @@ impl From<openraft::error::Fatal<RaftId>> for ConsensusError {
     }
 }
 
-/// Why no cluster was founded.
+/// A cluster could not be bootstrapped.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum FoundError {
-    /// This node is part of a cluster. Nothing changed; final.
+    /// This node already belongs to a cluster. Nothing changed; not retryable.
     #[error("this node already belongs to a cluster; no cluster was created")]
     Exists,
-    /// The layout is not one of this node alone. Nothing changed; final.
+    /// This node is not the layout's only member. Nothing changed; not retryable.
     #[error("a cluster's first layout must have the bootstrapping node {node} as its only member")]
     Members {
         /// This node.
         node: NodeId,
     },
-    /// The consensus failed on the way. Founding again goes on where it stopped.
+    /// Raft failed during the bootstrap. Another attempt resumes where this one stopped.
     #[error(transparent)]
     Consensus(#[from] ConsensusError),
 }
 
-/// Why a change of the layout was not made, as far as is known.
+/// A layout change failed, or its outcome is unknown.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum ProposeError {
-    /// The change makes no sense on the layout as it is, or is not wanted. Not applied; final as long
-    /// as the layout stays so.
+    /// The change is invalid for the current layout, or admission rejected it. Not applied; not retryable on the same
+    /// layout.
     #[error("the change was rejected: {reason}")]
     Refused {
-        /// Why.
+        /// The reason.
         reason: String,
-        /// The layout that it was refused on, if there is one.
+        /// The layout that the change was checked against, if any.
         layout: Option<Arc<Layout>>,
     },
-    /// No leader was found in time: none is elected, or none can be reached from here. Not applied; may
-    /// be retried.
+    /// No leader is elected or reachable. Not applied; retryable.
     #[error("timed out waiting for a layout leader; nothing changed")]
     NoLeader,
-    /// The leader can't reach a majority of the voters. Not applied; may be retried when they are back.
+    /// The leader can't reach a majority of the voters. Not applied; retryable once they are back.
     #[error("a majority of the layout's voters is unreachable; nothing changed")]
     NoMajority,
-    /// Too many changes were under way. Not applied; may be retried.
+    /// Too many changes are in progress. Not applied; retryable.
     #[error("too many layout changes are in progress; nothing changed")]
     Busy,
-    /// It can't be found out now whether the change is wanted. Not applied; may be retried.
+    /// The change can't be admitted yet. Not applied; retryable.
     #[error("nothing changed yet: {0}")]
     NotNow(String),
-    /// The change was on its way when its time was up or its leader was lost. It may have been applied
-    /// or may still be: look at the layout before repeating it.
+    /// The change was in flight when it timed out or the leader failed. It may have been applied, or may still be, so
+    /// check the layout before retrying.
     #[error("the change may have been applied, or may still be: {0}")]
     Unknown(String),
-    /// None of the seeds could be asked, or none would answer. Not applied; may be retried.
+    /// No seed was reachable or responded. Not applied; retryable.
     #[error("no cluster member could be reached; nothing changed: {0}")]
     Unreachable(String),
-    /// This node's consensus has stopped. Not applied; final until the node is started again.
+    /// This node's Raft instance has stopped. Not applied; not retryable until the node restarts.
     #[error("nothing changed: {0}")]
     Stopped(String),
 }
 
 impl ProposeError {
-    /// Whether anything may have changed.
+    /// Returns whether the change may have been applied.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Unknown(_) => Outcome::Unknown,
@@ -105,7 +103,7 @@ impl ProposeError {
         }
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         matches!(
             self,
@@ -114,14 +112,14 @@ impl ProposeError {
     }
 }
 
-/// Why a node's layout could not be fetched. Nothing changed; may be retried.
+/// A node's layout could not be fetched. Nothing changed; retryable.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum FetchError {
-    /// The node could not be asked, or refused.
+    /// The node was unreachable or rejected the request.
     #[error("{0}")]
     Call(String),
-    /// It has none: it is in no cluster yet.
+    /// The node hasn't joined a cluster yet.
     #[error("the node has no layout yet")]
     None,
 }

@@ -1,13 +1,13 @@
-//! Bytes on disk and on the wire: a version, then postcard, and nothing behind it.
+//! The disk and wire format: a version byte, then postcard, with no trailing bytes.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-/// The one version there is so far.
+/// The only format version so far.
 const VERSION: u8 = 1;
 
-/// Bytes that are not what they should be.
+/// An encoding or decoding error.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub(crate) enum FormatError {
     #[error("{what}: empty input")]
@@ -20,14 +20,14 @@ pub(crate) enum FormatError {
     Trailing { what: &'static str, bytes: usize },
 }
 
-/// `value` as bytes. `what` names it in errors.
+/// Encodes `value`. `what` names it in errors.
 pub(crate) fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<u8>, FormatError> {
     let malformed =
         |error: postcard::Error| FormatError::Malformed { what, problem: error.to_string() };
     postcard::to_extend(value, vec![VERSION]).map_err(malformed)
 }
 
-/// The value that `bytes` hold, all of them.
+/// Decodes a value, and rejects trailing bytes.
 pub(crate) fn decode<T: DeserializeOwned>(
     what: &'static str,
     bytes: &[u8],

@@ -12,18 +12,17 @@ use super::wire::{Body, Refusal, Request, Response, SnapshotMessage, Update};
 use crate::identity::NodeId;
 
 impl Consensus {
-    /// Serves the request that a [`Link`](super::Link) brought from the node `from`, whose name the
-    /// transport vouches for, and gives the bytes to answer with.
+    /// Serves a request that a [`Link`](super::Link) delivered from the node `from`, which the transport has
+    /// authenticated. Returns the encoded response.
     ///
-    /// Bytes that make no sense, and requests of another cluster, are answered with a refusal. A
-    /// proposal takes as long as its sender gave it, at most a minute; everything else as long as a
-    /// write to the disk.
+    /// Malformed requests and requests from other clusters get a rejection. A proposal takes up to its sender's
+    /// deadline, at most a minute. Other requests take at most one disk write.
     pub async fn handle(&self, from: NodeId, request: &[u8]) -> Vec<u8> {
         let answer = match format::decode("request", request) {
             Ok(request) => self.answer(from, request).await.unwrap_or_else(Response::Refused),
             Err(error) => Response::Refused(Refusal::Malformed(error.to_string())),
         };
-        // What can't be encoded is sent as nothing, which the other side takes for a broken answer.
+        // If encoding fails, send an empty body, which the peer treats as a malformed response.
         format::encode("answer", &answer).unwrap_or_default()
     }
 
@@ -58,7 +57,7 @@ impl Consensus {
         })
     }
 
-    /// A node without a cluster may ask, but not lead.
+    /// Rejects other clusters. A node without a cluster may propose and fetch, but not lead.
     fn check_cluster(&self, request: &Request) -> Result<(), Refusal> {
         let Some(layout) = self.published.layout() else { return Ok(()) };
         let asks = matches!(request.body, Body::Propose(_) | Body::Layout);
@@ -70,7 +69,7 @@ impl Consensus {
         }
     }
 
-    /// While a write waits for the disk, requests would only wait behind it.
+    /// Rejects requests while a write is waiting for the disk, because they would only queue behind it.
     fn check_disk(&self, request: &Request) -> Result<(), Refusal> {
         match self.waits_for_disk() {
             Some(why) if !matches!(request.body, Body::Layout) => Err(Refusal::Stopped(why)),
@@ -92,7 +91,7 @@ impl Consensus {
     }
 }
 
-/// Nobody leads or stands for election in another's name.
+/// Rejects a vote that names a node other than the sender.
 fn check_sender(from: NodeId, vote: &Vote) -> Result<(), Refusal> {
     let claimed = vote.leader_id().node_id;
     if claimed == RaftId(from) {

@@ -1,4 +1,4 @@
-//! A new node's way into a cluster.
+//! Joining a cluster through its seeds.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,16 +10,15 @@ use super::wire::{Body, ProposeMessage, Response};
 use super::{Consensus, ProposeError, outcome};
 use crate::layout::{Change, Layout, Member};
 
-/// Longest time to join in.
+/// The upper limit for a join deadline.
 const JOIN_MAX: Duration = Duration::from_secs(24 * 3600);
-/// Longest wait for one seed while joining.
+/// The timeout for one seed.
 const SEED_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause after all seeds have been asked in vain.
+/// The delay after all seeds have failed.
 const SEEDS_PAUSE: Duration = Duration::from_millis(500);
 
 impl Consensus {
-    /// Joins the cluster that the nodes at `seeds` are of, as `member`, which is this node: see
-    /// [`enter`](Self::enter).
+    /// Joins the seeds' cluster as `member`, which describes this node. See [`enter`](Self::enter).
     pub async fn join(
         &self,
         member: &Member,
@@ -29,12 +28,11 @@ impl Consensus {
         self.enter(&Change::Join(member.clone()), seeds, deadline).await
     }
 
-    /// Gets into the cluster that the nodes at `seeds` are of, by `change`: this node
-    /// [joins](Change::Join), or [takes the place](Change::Replace) of another.
+    /// Enters the seeds' cluster with `change`, which either [adds](Change::Join) this node or
+    /// [replaces](Change::Replace) a member with it.
     ///
-    /// Asks one seed after the other, again and again until `deadline` (at most a day), and waits until the layout that
-    /// has this node in it is on this node's disk. Joining again is harmless: done at once if the node
-    /// is a member.
+    /// Tries the seeds in turn until `deadline` (at most a day), then waits until a layout that includes this node is
+    /// on its disk. Returns immediately if the node is already a member.
     pub async fn enter(
         &self,
         change: &Change,
@@ -54,7 +52,7 @@ impl Consensus {
                     Ok(()) => return self.arrival(until).await,
                     Err(error @ ProposeError::Refused { .. }) => return Err(error),
                     Err(error @ ProposeError::Unknown(_)) => unknown = Some(error),
-                    // Who leads says most, and others may not be there.
+                    // Keep the leader's error, which says more than that of an unreachable seed.
                     Err(_) if matches!(last, ProposeError::NotNow(_)) => {}
                     Err(error) => last = error,
                 }
@@ -77,7 +75,7 @@ impl Consensus {
         match answer {
             Ok(Response::Propose(proposed)) => match outcome(proposed) {
                 Ok(_) => Ok(()),
-                // An earlier attempt of ours.
+                // An earlier attempt already succeeded.
                 Err(ProposeError::Refused { layout: Some(layout), .. })
                     if layout.member(self.id).is_some() =>
                 {
@@ -93,7 +91,7 @@ impl Consensus {
         }
     }
 
-    /// The layout, if this node is in it.
+    /// Returns the layout if this node is a member of it.
     fn own_layout(&self) -> Option<Arc<Layout>> {
         self.published.layout().filter(|layout| layout.member(self.id).is_some())
     }

@@ -1,4 +1,4 @@
-//! The log and the vote of a node, in its store.
+//! Storage for the Raft log and vote.
 //!
 //! ```text
 //! Log  0x00 index (8 bytes, big endian)  → version, entry
@@ -6,9 +6,9 @@
 //! Meta "consensus/purged"                → version, id of the last entry dropped
 //! ```
 //!
-//! Everything is synced before it is acknowledged: a vote or an entry that a node forgot could elect
-//! two leaders. On a full disk they [wait](super::disk). What is committed is not kept: the state machine keeps what it applied, and the rest
-//! is found out again from the others.
+//! Everything is synced before it is acknowledged, because a forgotten vote or entry could elect two leaders. On a full
+//! disk, writes [wait](super::disk). The commit index is not stored: the state machine persists what it has applied,
+//! and the node learns the rest from its peers.
 
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
@@ -25,18 +25,18 @@ use super::config::{Entry, LogId, RaftId, StorageError, Types, Vote};
 use super::disk::Disk;
 use super::format;
 
-/// Which of a node's logs this one is.
+/// The key byte that identifies the layout's log.
 const LAYOUT_LOG: u8 = 0x00;
-/// Rows of one page when the log is read or cut.
+/// Rows per page when reading or deleting entries.
 const PAGE_ROWS: usize = 256;
-/// Bytes after which a page ends, and a message to a node that lags.
+/// The byte limit of a page, and thus of a message to a lagging node.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Names of the rows about the log.
+/// The names of the log's metadata rows.
 const VOTE: &[u8] = b"consensus/vote";
 const PURGED: &[u8] = b"consensus/purged";
 
-/// The log and the vote. Clones are handles of the same.
+/// The log and the vote. Clones share state.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     disk: Disk,
@@ -45,17 +45,17 @@ pub(crate) struct LogStore {
 type IoError = StorageIOError<RaftId>;
 
 impl LogStore {
-    /// The log on `disk`.
+    /// Opens the log on `disk`.
     pub(crate) fn new(disk: &Disk) -> Self {
         Self { disk: disk.clone() }
     }
 
-    /// The vote last given.
+    /// Returns the last saved vote.
     pub(crate) async fn vote(&self) -> Result<Option<Vote>, StorageError> {
         Ok(read(self.disk.raw(), "vote", VOTE).await?)
     }
 
-    /// The last entry, or else the last that was dropped.
+    /// Returns the last purged id and the last log id, which falls back to the purged one.
     pub(crate) async fn state(&self) -> Result<LogState<Types>, StorageError> {
         let purged: Option<LogId> = read(self.disk.raw(), "last purged entry", PURGED).await?;
         let mut last = self.page(all(), Order::Descending, 1).await?;
@@ -63,7 +63,7 @@ impl LogStore {
         Ok(LogState { last_purged_log_id: purged, last_log_id: last.or(purged) })
     }
 
-    /// Adds entries in one write.
+    /// Appends entries in one write.
     pub(crate) async fn add(
         &self,
         entries: impl IntoIterator<Item = Entry>,
@@ -79,7 +79,7 @@ impl LogStore {
         Ok(done.map_err(|error| IoError::write_logs(AnyError::new(&error)))?)
     }
 
-    /// Entries of `range`, as many as fit a page.
+    /// Reads one page of the entries in `range`.
     async fn page(
         &self,
         range: kvs_core::Range,
@@ -100,7 +100,7 @@ impl LogStore {
         rows.into_iter().map(entry).collect()
     }
 
-    /// Removes entries a page at a time, from one end, so that a crash leaves no hole.
+    /// Deletes entries page by page from one end, so that a crash leaves no hole.
     async fn remove(&self, range: kvs_core::Range, order: Order) -> Result<(), StorageError> {
         let failed = |error: kvs_core::DbaError| IoError::write_logs(AnyError::new(&error));
         loop {
@@ -183,7 +183,7 @@ impl RaftLogStorage<Types> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        // The layout changes rarely: waiting for the disk right here costs nobody anything.
+        // The layout rarely changes, so waiting for the disk inline is fine.
         let entries: Vec<_> = entries.into_iter().collect();
         self.add(entries).await?;
         flushed.log_io_completed(Ok(()));
@@ -196,7 +196,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
-        // Entries that a crash leaves below the mark are never read, and go with the next purge.
+        // Entries that a crash leaves below the purged id are never read, and the next purge deletes them.
         write(&self.disk, "last purged entry", PURGED, &upto).await?;
         let range = (Bound::Included(key(0)), Bound::Included(key(upto.index)));
         self.remove(range, Order::Ascending).await
@@ -213,12 +213,12 @@ fn all() -> kvs_core::Range {
     (Bound::Included(key(0)), Bound::Included(key(u64::MAX)))
 }
 
-/// The stored key of a node's own row about the consensus.
+/// Returns the stored key of a Raft metadata row.
 pub(crate) fn meta_key(name: &[u8]) -> Vec<u8> {
     [&[RowKind::Meta as u8], name].concat()
 }
 
-/// Reads a row about the consensus.
+/// Reads a Raft metadata row.
 pub(crate) async fn read<T: DeserializeOwned>(
     raw: &StoredRows,
     what: &'static str,
@@ -230,7 +230,7 @@ pub(crate) async fn read<T: DeserializeOwned>(
     value.map_err(|error| IoError::read(AnyError::new(&error)))
 }
 
-/// Writes a row about the consensus.
+/// Writes a Raft metadata row.
 pub(crate) async fn write<T: Serialize>(
     disk: &Disk,
     what: &'static str,

@@ -1,12 +1,12 @@
-//! What the agreed entries make: the layout.
+//! The Raft state machine, whose state is the layout.
 //!
 //! ```text
 //! Meta "consensus/state"   → version, last entry applied, membership, layout
 //! Meta "consensus/newest"  → version, a newer layout that another node has told of
 //! ```
 //!
-//! The layout changes rarely and is small, so its whole state is written, and synced, each time
-//! entries are applied, and a snapshot is just the bytes of that state.
+//! The layout is small and rarely changes, so the whole state is written and synced whenever entries are applied. A
+//! snapshot is simply the encoded state.
 
 use std::io::Cursor;
 
@@ -32,7 +32,7 @@ const NEWEST: &[u8] = b"consensus/newest";
 
 type IoError = StorageIOError<RaftId>;
 
-/// What the entries applied so far have made.
+/// The state after the entries applied so far.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct State {
     pub(crate) applied: Option<LogId>,
@@ -41,18 +41,18 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// The state kept in a store; the empty one if there is none.
+    /// Loads the stored state, or an empty one if there is none.
     pub(crate) async fn load(raw: &StoredRows) -> Result<Self, StorageError> {
         let state = log::read(raw, "layout state", STATE).await;
         Ok(state.map(Option::unwrap_or_default)?)
     }
 
-    /// A state from the bytes of a snapshot.
+    /// Decodes a snapshot.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         format::decode("layout snapshot", bytes)
     }
 
-    /// Applies one entry. The same state and entry give the same result on every node.
+    /// Applies one entry. The result is deterministic across nodes.
     pub(super) fn apply(&mut self, entry: Entry) -> Decision {
         self.applied = Some(entry.log_id);
         match entry.payload {
@@ -94,17 +94,17 @@ impl State {
     }
 }
 
-/// The layout that the node of a store goes on with when it starts; `None` if it has none yet.
+/// Returns the layout that the store's node starts with, or `None` if it has none yet.
 ///
 /// # Errors
-/// The store failed or holds what can't be read.
+/// The store failed or is corrupt.
 pub async fn held_layout(store: &Store) -> Result<Option<Layout>, ConsensusError> {
     let raw = store.raw();
     let (held, newest) = (State::load(&raw).await?.layout, newest(&raw).await?);
     Ok(newer(held, newest))
 }
 
-/// Keeps a layout that another node has told of.
+/// Stores a layout that was fetched from another node.
 pub(crate) async fn keep_newest(disk: &Disk, layout: &Layout) -> Result<(), StorageError> {
     Ok(log::write(disk, "newest layout", NEWEST, layout).await?)
 }
@@ -113,7 +113,7 @@ pub(super) async fn newest(raw: &StoredRows) -> Result<Option<Layout>, StorageEr
     Ok(log::read(raw, "newest layout", NEWEST).await?)
 }
 
-/// The newer one of two layouts of a cluster.
+/// Returns the newer of two layouts of one cluster.
 pub(super) fn newer(held: Option<Layout>, told: Option<Layout>) -> Option<Layout> {
     match (held, told) {
         (Some(held), Some(told))
@@ -125,7 +125,7 @@ pub(super) fn newer(held: Option<Layout>, told: Option<Layout>) -> Option<Layout
     }
 }
 
-/// Applies entries and keeps the result.
+/// Applies entries and persists the result.
 pub(crate) struct Machine {
     disk: Disk,
     state: State,
@@ -133,7 +133,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Goes on with the state kept on `disk`, and publishes its layout.
+    /// Loads the state from `disk` and publishes its layout.
     pub(crate) async fn open(disk: &Disk, published: Published) -> Result<Self, StorageError> {
         let state = State::load(disk.raw()).await?;
         if let Some(layout) = &state.layout {
@@ -145,7 +145,7 @@ impl Machine {
         Ok(Self { disk: disk.clone(), state, published })
     }
 
-    /// Keeps `state` and then goes by it.
+    /// Persists `state`, then makes it current.
     async fn keep(&mut self, state: State) -> Result<(), StorageError> {
         log::write(&self.disk, "layout state", STATE, &state).await?;
         self.state = state;
@@ -197,7 +197,7 @@ impl RaftStateMachine<Types> for Machine {
     }
 }
 
-/// Makes a snapshot of the state as it was.
+/// Builds a snapshot from a copy of the state.
 pub(crate) struct Builder(State);
 
 impl RaftSnapshotBuilder<Types> for Builder {

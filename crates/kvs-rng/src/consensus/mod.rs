@@ -1,32 +1,28 @@
-//! How the layout is agreed.
+//! Consensus on the layout.
 //!
-//! The [`Layout`] says who holds what, so two nodes that go by different layouts of the same version
-//! would lose data. It changes by consensus alone: a log of layouts, each made of the one before, kept
-//! by 1, 3 or 5 *voters* with Raft (Ongaro and Ousterhout, *In Search of an Understandable Consensus
-//! Algorithm*, USENIX ATC 2014), in the implementation `openraft`. All other members are *learners*:
-//! they get the log, so every member has the layout on its own disk and serves from it even when it
-//! reaches nobody.
+//! The [`Layout`] assigns data to nodes, so two different layouts with the same version would lose data. It therefore
+//! changes only by consensus. One, three or five *voters* replicate a log of layouts with Raft (Ongaro and Ousterhout,
+//! *In Search of an Understandable Consensus Algorithm*, USENIX ATC 2014), as implemented by `openraft`. All other
+//! members are *learners*. They receive the log too, so every member has the layout on its own disk and can serve from
+//! it while isolated.
 //!
 //! # The life of a change
-//! [`Consensus::propose`] on any node takes the [`Change`] to the leader, which makes the next layout
-//! and puts it to the vote. When a majority of the voters has it on disk, every node applies it and
-//! shows it to those that watch [`Consensus::layout`]. Changes are ordered by the log: each is made of
-//! the layout of that moment, or refused.
+//! [`Consensus::propose`] on any node forwards the [`Change`] to the leader, which computes the next layout and appends
+//! it to the log. Once a majority of the voters has it on disk, every node applies it and publishes it through
+//! [`Consensus::layout`]. The log orders changes: each one is applied to the latest layout, or rejected.
 //!
 //! # The life of a node
-//! The first node [`found`](Consensus::found)s a cluster; others [`join`](Consensus::join) through any
-//! member. A *steward* on the leader then brings the log to the newcomer and gives out votes: one voter
-//! for fewer than three members, three up to four, five from five on, spread over zones. A member that
-//! leaves loses first its vote, then the log.
+//! The first node [bootstraps](Consensus::found) a cluster, and others [join](Consensus::join) through any member. The
+//! *voter reconciler* on the leader then replicates the log to the new node and assigns the voters, spread over zones:
+//! one for up to two members, three for three or four, and five for five or more. A leaving member is first demoted to
+//! a learner, then removed.
 //!
 //! # When nodes fail
-//! A leader that is silent for the election timeout is replaced. Without a majority of the voters
-//! nothing changes, and everybody serves on from the last layout. A node whose disk is full takes no part
-//! until there is room again. When a majority is gone for good,
-//! [`force_voters`] is the way out.
+//! A leader that is silent for the election timeout is replaced. Without a majority of the voters the layout can't
+//! change, and nodes keep serving from the last one. A node with a full disk drops out until space is freed. If a
+//! majority is permanently lost, use [`force_voters`].
 //!
-//! What is *not* handled: nodes that lie. Who speaks is for the transport to prove; what members say
-//! is believed.
+//! Byzantine nodes are *not* handled. The transport authenticates senders, and members are trusted.
 
 mod bootstrap;
 mod config;
@@ -81,9 +77,9 @@ pub use network::{Link, LinkError, MESSAGE_BYTES_MAX};
 pub use propose::{Admission, AdmitAll, DEADLINE_MAX, Denial, PROPOSALS_MAX};
 pub use recovery::{RecoverError, force_voters};
 
-/// A node's part in the consensus on the layout. See the [module](self).
+/// A node's handle to the layout's Raft group. See the [module](self).
 ///
-/// It ends when it is dropped; [`shutdown`](Self::shutdown) also waits for the end.
+/// Dropping it stops Raft. [`shutdown`](Self::shutdown) also waits until Raft has stopped.
 pub struct Consensus {
     id: NodeId,
     config: ConsensusConfig,
@@ -91,35 +87,35 @@ pub struct Consensus {
     published: Published,
     caller: Caller,
     proposer: Proposer,
-    /// One layout at a time is kept that another node has told of.
+    /// Serializes the storing of layouts fetched from other nodes.
     fetching: Mutex<()>,
     disk: CloseOnDrop,
     _reconciler: Background,
 }
 
-/// How the consensus stands, as one node sees it.
+/// One node's view of the Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsensusStatus {
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
-    /// Whose votes count.
+    /// The voting members.
     pub voters: BTreeSet<NodeId>,
-    /// Who gets the log and has no vote.
+    /// The members that receive the log but don't vote.
     pub learners: BTreeSet<NodeId>,
-    /// Counts elections; jumps to the next multiple of 2^32 at a forced recovery.
+    /// The Raft term. A forced recovery advances it to the next multiple of 2^32.
     pub term: u64,
-    /// For the leader: how long ago a majority was last heard of.
+    /// On the leader, the time since a majority last responded.
     pub majority_heard: Option<Duration>,
-    /// Why the consensus of this node has stopped, if it has.
+    /// Why this node's Raft instance has stopped, if it has.
     pub stopped: Option<String>,
 }
 
 impl Consensus {
-    /// Starts the node `id`, going on with what `store` holds. Its votes and entries are synced to the
-    /// disk whatever the store's durability.
+    /// Starts Raft for node `id` from the state in `store`. Votes and entries are synced regardless of the store's
+    /// durability.
     ///
-    /// A node with an empty store waits to [`found`](Self::found) a cluster or to [`join`](Self::join)
-    /// one. `admission` is asked when this node leads. Random numbers come from `env`.
+    /// A node with an empty store waits for a call to [`found`](Self::found) or [`join`](Self::join). `admission` is
+    /// consulted while this node is the leader. Random numbers come from `env`.
     pub async fn start(
         id: NodeId,
         store: &Store,
@@ -131,7 +127,7 @@ impl Consensus {
         Self::start_on(Disk::new(store), id, link, admission, env, config).await
     }
 
-    /// [`start`](Self::start) on a disk with a patience of its own.
+    /// Like [`start`](Self::start), but on a preconfigured [`Disk`].
     pub(crate) async fn start_on(
         disk: Disk,
         id: NodeId,
@@ -148,7 +144,7 @@ impl Consensus {
         let log = LogStore::new(&disk);
         SeamRuntime::draw_from(env.random.clone());
         let raft = Raft::new(RaftId(id), raft_config, caller.clone(), log, machine).await?;
-        // From here on its metrics say what the disk holds.
+        // After this call, the metrics reflect the state on disk.
         raft.with_raft_state(|_| ()).await?;
         let reconciler = VoterReconciler {
             id,
@@ -173,17 +169,17 @@ impl Consensus {
         })
     }
 
-    /// The newest layout that this node knows to be agreed, and those that come; `None` before it is
-    /// part of a cluster.
+    /// Subscribes to the newest committed layout that this node knows. The value is `None` until the node joins a
+    /// cluster.
     pub fn layout(&self) -> watch::Receiver<Option<Arc<Layout>>> {
         self.published.watch()
     }
 
-    /// Makes a change of the layout within `deadline` (at most [`DEADLINE_MAX`]), wherever the leader
-    /// is, and gives the layout made by it.
+    /// Applies a change through the leader within `deadline` (at most [`DEADLINE_MAX`]), and returns the resulting
+    /// layout.
     ///
-    /// Of changes proposed at the same time each is made of the layout that the one before left, or
-    /// refused. The layout given may be newer than what [`layout`](Self::layout) shows for a moment.
+    /// Concurrent changes are serialized, and each is applied to the previous one's result or rejected. The returned
+    /// layout may briefly be newer than the one in [`layout`](Self::layout).
     pub async fn propose(
         &self,
         change: &Change,
@@ -213,18 +209,18 @@ impl Consensus {
         outcome(self.proposer.propose(update, deadline).await)
     }
 
-    /// Whether a change of the layout waits until data has moved for another one; known to the leader.
+    /// Returns whether a layout change is waiting for the current rebalance. Only the leader knows.
     pub fn is_waited_for(&self) -> bool {
         self.proposer.is_waited_for()
     }
 
-    /// When the one who saves the ring last said that it is still at it; known to the leader.
+    /// Returns the time of a write-blocking backup's last keep-alive. Only the leader knows.
     pub(crate) fn saver_heard(&self, saver: u64) -> Option<Instant> {
         self.proposer.saver_heard(saver)
     }
 
-    /// Asks a node for its layout, and shows it here if it is of this node's cluster and newer. For a
-    /// node that hears of a newer layout than it has.
+    /// Fetches another node's layout, and publishes it if it belongs to this cluster and is newer. Called when this
+    /// node hears of a newer layout.
     pub async fn fetch(
         &self,
         node: Option<NodeId>,
@@ -238,7 +234,7 @@ impl Consensus {
                     && known.version() < layout.version()
                     && known.cluster() == layout.cluster()
                 {
-                    // This node must never go back behind a layout that it has shown.
+                    // Persist first, so that a restart never reverts to a layout older than a published one.
                     let kept = machine::keep_newest(&self.disk.0, &layout).await;
                     kept.map_err(|error| FetchError::Call(error.to_string()))?;
                     self.published.show(&layout);
@@ -251,7 +247,7 @@ impl Consensus {
         }
     }
 
-    /// How the consensus stands.
+    /// Returns this node's view of the Raft group.
     pub fn status(&self) -> ConsensusStatus {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
@@ -266,13 +262,13 @@ impl Consensus {
         }
     }
 
-    /// Why this node takes no part at present although it has not [stopped](ConsensusStatus::stopped): its
-    /// disk is full, or takes no writes for another reason. `None` if it does.
+    /// Returns the disk error, such as a full disk, that currently keeps this node from taking part although it has not
+    /// [stopped](ConsensusStatus::stopped).
     pub fn waits_for_disk(&self) -> Option<String> {
         self.disk.0.waits()
     }
 
-    /// Stops and waits until nothing is written any more.
+    /// Stops Raft and waits for its last write.
     pub async fn shutdown(&self) {
         self.disk.0.close();
         if let Err(error) = self.raft.shutdown().await {

@@ -1,4 +1,4 @@
-//! The way from one node's consensus to another's.
+//! Raft's network layer.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,20 +25,19 @@ use super::published::Published;
 use super::wire::{Body, Refusal, Request, Response, SnapshotMessage};
 use crate::identity::NodeId;
 
-/// Most bytes of a request or an answer.
+/// The maximum size of a request or response, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// Pauses between attempts to reach a node that can't be reached; the last one again and again.
+/// Delays between attempts to reach an unreachable node. The last one repeats.
 const BACKOFF_MS: [u64; 4] = [100, 200, 500, 1000];
 
 /// Carries requests between nodes.
 #[async_trait]
 pub trait Link: Send + Sync + 'static {
-    /// Sends `request` to the node `to` and gives its answer.
+    /// Sends `request` to the node `to` and returns the response.
     ///
-    /// `address` is where the node was last known to be; the link may know better. `to` is `None` when
-    /// only the address is known: any node that answers there will do. On the other side the bytes go
-    /// through [`Consensus::handle`](super::Consensus::handle). Neither side's bytes are more than
-    /// [`MESSAGE_BYTES_MAX`].
+    /// `address` is the node's last known address, which the link may override. If `to` is `None`, any node at that
+    /// address is accepted. The receiver passes the bytes to [`Consensus::handle`](super::Consensus::handle). Neither
+    /// message exceeds [`MESSAGE_BYTES_MAX`].
     async fn call(
         &self,
         to: Option<NodeId>,
@@ -48,19 +47,19 @@ pub trait Link: Send + Sync + 'static {
     ) -> Result<Vec<u8>, LinkError>;
 }
 
-/// Why there is no answer.
+/// A call got no response.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum LinkError {
-    /// The request never left: it was not and will not be served. May be retried.
+    /// The request was never sent, so it won't be executed. Retryable.
     #[error("the request was not sent: {0}")]
     NotSent(String),
-    /// The request may have been served. Whether to repeat it depends on the request.
+    /// The request may have been executed. Whether a retry is safe depends on the request.
     #[error("no response: {0}")]
     NoAnswer(String),
 }
 
-/// Why a call failed.
+/// A failed call.
 #[derive(Debug, Error)]
 pub(crate) enum CallError {
     #[error(transparent)]
@@ -76,13 +75,13 @@ pub(crate) enum CallError {
 }
 
 impl CallError {
-    /// Whether the request certainly was not served.
+    /// Returns whether the request was definitely not executed.
     pub(crate) fn not_served(&self) -> bool {
         matches!(self, Self::Link(LinkError::NotSent(_)) | Self::Refused { .. } | Self::Request(_))
     }
 }
 
-/// Requests and answers over a [`Link`]. Clones share what they know.
+/// A typed client over a [`Link`]. Clones share state.
 #[derive(Clone)]
 pub(crate) struct Caller {
     link: Arc<dyn Link>,
@@ -91,12 +90,12 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    /// Requests over `link`, for the cluster of the published layout.
+    /// Creates a client for the cluster of the published layout.
     pub(crate) fn new(link: Arc<dyn Link>, published: Published) -> Self {
         Self { link, published, heard: Arc::default() }
     }
 
-    /// Asks a node.
+    /// Sends a request and decodes the response.
     pub(crate) async fn call(
         &self,
         to: Option<NodeId>,
@@ -128,7 +127,7 @@ impl Caller {
         Ok(answer)
     }
 
-    /// Notes a sign of life of a member.
+    /// Records that a member was just heard from.
     pub(crate) fn hear(&self, from: NodeId) {
         let Some(layout) = self.published.layout() else { return };
         let member = |node: &NodeId| layout.member(*node).is_some();
@@ -142,7 +141,7 @@ impl Caller {
         }
     }
 
-    /// When a node was last heard of; at first never.
+    /// Returns when a node was last heard from, if ever.
     pub(crate) fn heard(&self, node: NodeId) -> Option<Instant> {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
     }
@@ -156,7 +155,7 @@ impl RaftNetworkFactory<Types> for Caller {
     }
 }
 
-/// The way to one node.
+/// The client for one peer.
 pub(crate) struct PeerLink {
     caller: Caller,
     target: NodeId,
@@ -165,7 +164,7 @@ pub(crate) struct PeerLink {
 
 impl PeerLink {
     async fn call(&self, body: Body, deadline: Duration) -> Result<Response, CallError> {
-        // The layout knows a new address before the consensus has taken it over.
+        // The layout has a member's new address before Raft's membership does.
         let layout = self.caller.published.layout();
         let member = layout.as_ref().and_then(|layout| layout.member(self.target));
         let address = member.map_or(self.address, |member| member.address);
@@ -173,7 +172,7 @@ impl PeerLink {
     }
 }
 
-/// As `openraft` sees it: a pause before the next attempt.
+/// Converts an error so that `openraft` backs off before retrying.
 fn unreachable(error: &CallError) -> Unreachable {
     Unreachable::new(&AnyError::error(error))
 }
@@ -206,7 +205,7 @@ impl RaftNetwork<Types> for PeerLink {
         }
     }
 
-    /// Pieces are not sent: a snapshot is small enough for one message.
+    /// Chunked snapshots are unsupported, because a snapshot fits in one message.
     async fn install_snapshot(
         &mut self,
         _request: InstallSnapshotRequest<Types>,

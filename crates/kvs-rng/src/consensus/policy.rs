@@ -1,9 +1,9 @@
-//! Who votes on the layout.
+//! Voter selection.
 //!
-//! One voter for fewer than three members, three for up to four, five from five on: an even number
-//! would survive no more losses than the odd one below it. All other members learn. Voters are spread
-//! over zones; a voter that is up keeps its vote unless there are too many, and the vote of one that
-//! has been silent for long goes to a member that is up.
+//! There is one voter for up to two members, three for three or four, and five for five or more. An even number would
+//! tolerate no more failures than the odd number below it. All other members are learners. Voters are spread over
+//! zones. A live voter keeps its vote unless there are too many voters, and a long-silent voter is replaced by a live
+//! member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
-/// How many of `members` vote.
+/// Returns the number of voters for `members` members.
 pub(crate) fn voters_wanted(members: usize) -> usize {
     match members {
         0..3 => 1,
@@ -20,32 +20,32 @@ pub(crate) fn voters_wanted(members: usize) -> usize {
     }
 }
 
-/// The consensus as it is, as its leader sees it.
+/// The leader's view of the Raft group.
 pub(crate) struct View<'a> {
     /// The leader.
     pub(crate) leader: NodeId,
-    /// All nodes that get the log, and where they are.
+    /// All voters and learners, with their addresses.
     pub(crate) nodes: BTreeMap<NodeId, SocketAddr>,
-    /// Those that vote: two sets while the one is being replaced by the other.
+    /// The voters: two sets during a joint configuration.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
-    /// Whether a node has the log, or nearly.
+    /// Whether a node's log is nearly up to date.
     pub(crate) caught_up: &'a dyn Fn(NodeId) -> bool,
-    /// Whether a node has been silent for long.
+    /// Whether a node has been silent for longer than the grace period.
     pub(crate) silent: &'a dyn Fn(NodeId) -> bool,
 }
 
-/// One step towards the consensus as it should be.
+/// One membership change towards the desired configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// A new node gets the log, or a known one at a new address.
+    /// Adds a learner, or updates a node's address.
     Reach(NodeId, SocketAddr),
-    /// Others vote. Those that voted learn.
+    /// Replaces the voters. Former voters become learners.
     Vote(BTreeSet<NodeId>),
-    /// A node gets the log no more.
+    /// Removes a learner.
     Dismiss(NodeId),
 }
 
-/// The next step, if there is anything to do.
+/// Returns the next step, if any is needed.
 pub(crate) fn next_step(layout: &Layout, view: &View<'_>) -> Option<Step> {
     if let [_, .., goal] = view.voters.as_slice() {
         return Some(Step::Vote(goal.clone()));
@@ -59,7 +59,7 @@ pub(crate) fn next_step(layout: &Layout, view: &View<'_>) -> Option<Step> {
     if chosen != voters && !chosen.is_empty() {
         return Some(Step::Vote(chosen));
     }
-    // The last it should hear is that it left; one that was replaced hears nothing any more.
+    // Keep a removed node until it has learned of its removal, unless it is silent or was replaced.
     let replaced = |address| layout.members().values().any(|member| member.address == address);
     let mut gone = view.nodes.iter().filter(|(id, _)| layout.member(**id).is_none());
     gone.find(|(id, address)| {
@@ -70,7 +70,7 @@ pub(crate) fn next_step(layout: &Layout, view: &View<'_>) -> Option<Step> {
 }
 
 fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-    // Who is on its way out may be stopped as soon as its data has moved.
+    // A leaving node may be stopped as soon as its data has moved, so it must not vote.
     let leaving: BTreeSet<NodeId> = layout.leaving().collect();
     let stays = |id: &&NodeId| !leaving.contains(*id);
     let members: BTreeSet<NodeId> = layout.members().keys().filter(stays).copied().collect();
@@ -87,12 +87,12 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
         let Some(worst) = chosen.iter().copied().max_by_key(worst) else { break };
         chosen.remove(&worst);
     }
-    // A silent voter is replaced, one at a time.
+    // Replace one silent voter at a time.
     let silent = chosen.iter().copied().find(|id| (view.silent)(*id));
     if let Some(silent) = silent.filter(|_| !fit.is_empty()) {
         chosen.remove(&silent);
     }
-    // Up to an odd number only, unless it is one that there already was.
+    // Grow only to an odd number, but don't shrink an existing even set.
     let reachable = wanted.min(chosen.len() + fit.len());
     let goal =
         if reachable % 2 == 1 { reachable } else { (reachable.max(1) - 1).max(chosen.len()) };
@@ -105,7 +105,7 @@ fn choose(layout: &Layout, view: &View<'_>, voters: &BTreeSet<NodeId>) -> BTreeS
     chosen
 }
 
-/// How many of `chosen` are in the zone of `node`.
+/// Counts the nodes of `chosen` in the zone of `node`.
 fn voters_in_zone(layout: &Layout, chosen: &BTreeSet<NodeId>, node: NodeId) -> usize {
     let zone = |id: NodeId| layout.member(id).map(|member| member.zone.as_str());
     chosen.iter().filter(|id| zone(**id) == zone(node)).count()

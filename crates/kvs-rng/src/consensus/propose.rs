@@ -1,9 +1,9 @@
-//! Changes of the layout on their way through the leader.
+//! Proposing layout changes through the leader.
 //!
-//! The leader makes sure that it still leads and knows all that was agreed, makes the next layout of
-//! the newest one, and puts that to the vote. One proposal at a time; should another leader's come in
-//! between, the log finds the proposal stale and the leader makes it anew. So changes are ordered by the
-//! log, and each is made of the layout that it takes the place of.
+//! The leader confirms its leadership and that it has applied all committed entries, computes the next layout from the
+//! latest one, and appends it to the log. It handles one proposal at a time. If another leader's proposal commits in
+//! between, the state machine rejects this one as stale and the leader recomputes it. Each layout is therefore derived
+//! from the one that it replaces.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,34 +22,34 @@ use super::wire::{ProposeMessage, Proposed, Response, Update};
 use crate::identity::NodeId;
 use crate::layout::{Change, Layout, LayoutError};
 
-/// Most changes under way through one node.
+/// The maximum number of concurrent changes through one node.
 pub const PROPOSALS_MAX: usize = 64;
-/// Longest time that one change is given.
+/// The upper limit for a change's deadline.
 pub const DEADLINE_MAX: Duration = Duration::from_secs(60);
-/// Pause before a leader is looked for again.
+/// The delay before looking for a leader again.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long it is taken into account that a change had to wait: whoever wants it proposes it again meanwhile.
+/// How long a deferred change counts as waiting. Its proposer retries within this time.
 const WAIT: Duration = Duration::from_secs(15);
 
-/// Says which changes are wanted, beyond those that make sense: the leader asks before it proposes.
+/// Admission control for valid changes. The leader consults it before proposing.
 #[async_trait]
 pub trait Admission: Send + Sync + 'static {
-    /// Whether `change` may be made of `layout`; if not, why.
+    /// Checks whether `change` may be applied to `layout`.
     async fn admit(&self, layout: &Layout, change: &Change) -> Result<(), Denial>;
 
-    /// The same, and whether data has to [move](Layout::apply_in_stages) for it.
+    /// Like [`admit`](Self::admit), but also returns whether the change needs a [rebalance](Layout::apply_in_stages).
     async fn admit_moving(&self, layout: &Layout, change: &Change) -> Result<bool, Denial> {
         self.admit(layout, change).await?;
         Ok(false)
     }
 }
 
-/// Why a change is not wanted.
+/// The reason why a change was not admitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Denial {
-    /// It is not, as long as things stand so.
+    /// The change is rejected in the current state.
     Refused(String),
-    /// It can't be found out now. It may be proposed again.
+    /// The change can't be decided now, and may be proposed again.
     NotNow(String),
 }
 
@@ -59,7 +59,7 @@ impl From<String> for Denial {
     }
 }
 
-/// Every change is wanted.
+/// Admits every change.
 #[derive(Clone, Copy, Debug)]
 pub struct AdmitAll;
 
@@ -70,7 +70,7 @@ impl Admission for AdmitAll {
     }
 }
 
-/// Takes changes to the leader, and makes them if it is this node.
+/// Forwards changes to the leader, or applies them if this node is the leader.
 pub(crate) struct Proposer {
     id: NodeId,
     raft: Raft,
@@ -79,9 +79,9 @@ pub(crate) struct Proposer {
     admission: Arc<dyn Admission>,
     permits: Semaphore,
     lock: Mutex<()>,
-    /// When a change last had to wait for data that moves for another one.
+    /// When a change was last deferred because of a rebalance.
     waits: std::sync::Mutex<Option<Instant>>,
-    /// Who said last that it still saves the ring, and when.
+    /// The id and time of the latest backup keep-alive.
     saves: std::sync::Mutex<Option<(u64, Instant)>>,
 }
 
@@ -98,7 +98,7 @@ impl Proposer {
         Self { id, raft, published, caller, admission, permits, lock, waits, saves }
     }
 
-    /// Makes a change, wherever the leader is, within `deadline`.
+    /// Applies a change through the leader within `deadline`.
     pub(crate) async fn propose(&self, update: Update<'_>, deadline: Duration) -> Proposed {
         let until = Instant::now() + deadline.min(DEADLINE_MAX);
         for attempt in 0.. {
@@ -117,8 +117,8 @@ impl Proposer {
         Proposed::NoLeader
     }
 
-    /// A member that may know the leader when this node knows none or can't reach it: another one for
-    /// each attempt.
+    /// Picks a member to forward through when this node doesn't know or can't reach the leader. Each attempt uses a
+    /// different one.
     fn helper(&self, attempt: usize) -> Option<(NodeId, SocketAddr)> {
         let layout = self.published.layout()?;
         let others = layout.members().values().filter(|member| member.id != self.id);
@@ -126,24 +126,25 @@ impl Proposer {
         others.map(|member| (member.id, member.address)).nth(attempt % count)
     }
 
-    /// Whether a change waits for a moment in which no bucket is joint.
+    /// Returns whether a change is waiting until no bucket is joint.
     pub(crate) fn is_waited_for(&self) -> bool {
         let waits = self.waits.lock().unwrap_or_else(PoisonError::into_inner);
         waits.is_some_and(|since| since.elapsed() < WAIT)
     }
 
-    /// A change waits since a moment, or none does any more.
+    /// Records when a change was deferred, or that none is waiting.
     fn waits(&self, since: Option<Instant>) {
         *self.waits.lock().unwrap_or_else(PoisonError::into_inner) = since;
     }
 
-    /// When this one last said that it still saves the ring.
+    /// Returns the time of this backup's last keep-alive.
     pub(crate) fn saver_heard(&self, saver: u64) -> Option<Instant> {
         let saves = *self.saves.lock().unwrap_or_else(PoisonError::into_inner);
         saves.filter(|(id, _)| *id == saver).map(|(_, heard)| heard)
     }
 
-    /// Whether a change is what the one says who saves the ring by `layout`; takes note of it.
+    /// Records `change` as a keep-alive and returns `true` if it comes from the backup that is blocking writes in
+    /// `layout`.
     fn note_backup_keepalive(&self, layout: &Layout, change: &Change) -> bool {
         let id = match change {
             Change::Stop(saver) => saver.id,
@@ -191,7 +192,7 @@ impl Proposer {
         self.pass_on(update, deadline, (leader, address), false).await
     }
 
-    /// Lets another node make a change, or pass it on again.
+    /// Forwards a change to another node, which may forward it once more if `again` is set.
     async fn pass_on(
         &self,
         update: Update<'_>,
@@ -208,7 +209,7 @@ impl Proposer {
         }
     }
 
-    /// Makes a change as the leader.
+    /// Applies a change as the leader.
     async fn lead(&self, update: Update<'_>, deadline: Duration) -> Proposed {
         let submitted = AtomicBool::new(false);
         match timeout(deadline, self.decide(update, &submitted)).await {
@@ -249,7 +250,7 @@ impl Proposer {
                 },
             };
             let next = Box::new(next);
-            // What nobody could read would stop the consensus of all.
+            // An undecodable layout would stop Raft on every node.
             if let Err(error) = Layout::decode(&next.encode()) {
                 return refused(&layout, error);
             }
@@ -262,16 +263,17 @@ impl Proposer {
                     }
                     return Proposed::Applied(next);
                 }
-                // Certainly not applied: on to the layout that came in between.
+                // Definitely not applied, so retry on the newer layout.
                 Ok(_) => submitted.store(false, Ordering::SeqCst),
-                // Said before the proposal is in the log, but also when it is cut off and may still
-                // be in another's.
+                // This error can occur before the append, but also after a truncation, when another node's log may
+                // still have the entry.
                 Err(error) => return Proposed::Unknown(error.to_string()),
             }
         }
     }
 
-    /// The layout after `change`, and whether data moves for it; or the answer, if there is nothing to vote on.
+    /// Returns the layout after `change` and whether it needs a rebalance, or the final result if there is nothing to
+    /// propose.
     async fn changed(&self, layout: &Layout, change: &Change) -> Result<(Layout, bool), Proposed> {
         if self.note_backup_keepalive(layout, change) {
             return Err(Proposed::Applied(Box::new(layout.clone())));

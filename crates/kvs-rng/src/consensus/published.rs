@@ -1,4 +1,4 @@
-//! Where the layouts of a node are seen.
+//! Publishing layouts within a node.
 
 use std::sync::Arc;
 
@@ -6,26 +6,26 @@ use tokio::sync::watch;
 
 use crate::layout::Layout;
 
-/// Where layouts are published. Clones are handles of the same.
+/// The channels on which layouts are published. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Published(Arc<Channels>);
 
 #[derive(Default)]
 struct Channels {
-    /// The newest layout that this node has heard of, from whomever.
+    /// The newest layout from any source.
     shown: watch::Sender<Option<Arc<Layout>>>,
-    /// The newest layout that came through this node's log.
+    /// The newest layout from this node's log.
     agreed: watch::Sender<Option<Arc<Layout>>>,
 }
 
 impl Published {
-    /// Notes what came through the log, and shows it.
+    /// Records and publishes a layout from the log.
     pub(crate) fn agree(&self, layout: &Layout) {
         self.0.agreed.send_replace(Some(Arc::new(layout.clone())));
         self.show(layout);
     }
 
-    /// Shows `layout` to all who watch, unless they have seen it or a newer one.
+    /// Publishes `layout` if it is newer than the current one.
     pub(crate) fn show(&self, layout: &Layout) {
         self.0.shown.send_if_modified(|shown| {
             let newer = shown.as_ref().is_none_or(|shown| {
@@ -38,17 +38,17 @@ impl Published {
         });
     }
 
-    /// The newest layout.
+    /// Returns the newest layout.
     pub(crate) fn layout(&self) -> Option<Arc<Layout>> {
         self.0.shown.borrow().clone()
     }
 
-    /// The newest layout, and those that come.
+    /// Subscribes to the newest layout.
     pub(crate) fn watch(&self) -> watch::Receiver<Option<Arc<Layout>>> {
         self.0.shown.subscribe()
     }
 
-    /// The newest layout that came through the log: what the next one is made of.
+    /// Returns the newest layout from the log, which is the base for the next proposal.
     pub(crate) fn agreed(&self) -> Option<Arc<Layout>> {
         self.0.agreed.borrow().clone()
     }

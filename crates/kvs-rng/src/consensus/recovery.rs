@@ -1,8 +1,7 @@
-//! Going on after a majority of the voters is lost for good.
+//! Forced recovery after a majority of the voters is permanently lost.
 //!
-//! Without a majority nothing is agreed any more, and rightly: the others might be alive behind a
-//! broken network and go on without us. Only a person can know that they are gone. [`force_voters`]
-//! is for that person.
+//! Without a majority, Raft rightly commits nothing: the other voters might be alive behind a partition and still
+//! making progress. Only an operator can know that they are gone, and can then call [`force_voters`].
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -19,15 +18,15 @@ use super::machine::{State, newer, newest};
 use crate::identity::NodeId;
 use crate::layout::Layout;
 
-/// Terms of one epoch. Elections count terms up one by one; a recovery goes to the next epoch, which
-/// no number of elections among the lost voters reaches.
+/// Terms per epoch. Elections increment the term by one, whereas a recovery jumps to the next epoch, which elections
+/// among the lost voters can't reach.
 const EPOCH_TERMS: u64 = 1 << 32;
 
-/// Why there was no recovery. Nothing changed.
+/// A forced recovery failed. Nothing changed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RecoverError {
-    /// The store holds no layout: the node never was part of a cluster.
+    /// The store has no layout, because the node never belonged to a cluster.
     #[error("this node has no layout to recover from; nothing changed")]
     NoLayout,
     /// The node was removed from the cluster.
@@ -36,10 +35,10 @@ pub enum RecoverError {
         /// The node.
         node: NodeId,
     },
-    /// There were 2^32 recoveries.
+    /// All 2^32 epochs are used up.
     #[error("all recovery epochs are used up; nothing changed")]
     Epochs,
-    /// The store failed. A repetition makes good whatever was done.
+    /// The store failed. Retrying completes any partial work.
     #[error("the store failed: {0}")]
     Store(String),
 }
@@ -50,34 +49,32 @@ impl From<StorageError> for RecoverError {
     }
 }
 
-/// Makes a *stopped* node the only voter, so that the layout can change again when it is started. Gives
-/// the layout it goes on with; the other members learn from it as soon as they reach it, and vote again
-/// once they have.
+/// Makes a *stopped* node the only voter, so that the layout can change again once the node starts. Returns the layout
+/// that it will use. The other members become learners when they reach it, and voters once they have caught up.
 ///
-/// To be used on **one** node only, when a majority of the voters will never come back: of the nodes
-/// left, the one whose layout has the highest version. If a majority is merely unreachable, wait.
+/// Use this on **one** node only, and only if a majority of the voters will never return. Choose the surviving node
+/// with the highest layout version. If the majority is merely unreachable, wait.
 ///
-/// What may be lost: changes of the layout that the lost voters agreed on and this node has not heard
-/// of. Data is not touched. The lost voters must not be started again on their old disks; should one be,
-/// it follows this node as soon as they meet, but until then two of them could agree on changes of their
-/// own.
+/// Layout changes that the lost voters committed without this node are discarded. Data is not touched. The lost voters
+/// must not be restarted on their old disks. Such a node follows this one as soon as they connect, but until then two
+/// of them could commit conflicting changes.
 pub async fn force_voters(
     store: &Store,
     node: NodeId,
     address: SocketAddr,
 ) -> Result<Layout, RecoverError> {
     let disk = Disk::new(store);
-    // Who repairs a node by hand is told that its disk is full.
+    // Report a full disk to the operator instead of waiting.
     disk.close();
     let mut state = State::load(disk.raw()).await?;
     let mut log = LogStore::new(&disk);
-    // Alone it commits all that its log has.
+    // As the only voter, this node commits its entire log.
     let left = state.applied.map_or(0, |applied| applied.index + 1);
     for entry in log.try_get_log_entries(left..).await? {
         state.apply(entry);
     }
     let agreed = state.layout.ok_or(RecoverError::NoLayout)?;
-    // It may have heard of more than its own log has.
+    // The node may have fetched a layout that is newer than its log.
     let newest = newer(Some(agreed.clone()), newest(disk.raw()).await?);
     let layout = newest.unwrap_or_else(|| agreed.clone());
     if layout.member(node).is_none() {
@@ -85,7 +82,7 @@ pub async fn force_voters(
     }
     let mut last = log.state().await?.last_log_id;
     if let Some(applied) = state.applied.filter(|applied| Some(*applied) > last) {
-        // A snapshot went ahead of the log.
+        // An installed snapshot is ahead of the log.
         log.purge(applied).await?;
         last = Some(applied);
     }

@@ -1,4 +1,4 @@
-//! The runtime that the consensus runs on, through our seams.
+//! The `openraft` runtime, built on the seams that simulation replaces.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -21,11 +21,11 @@ thread_local! {
 }
 
 impl SeamRuntime {
-    /// Makes `random` the source for what is started next on this thread.
+    /// Sets the random source for the next Raft instance that starts on this thread.
     ///
-    /// `openraft` asks for random numbers through a function without arguments, and it asks once: for
-    /// the election timeout of a node, before the future that starts the node first yields. So it is
-    /// enough to call this right before polling that future, and each node draws from its own source.
+    /// `openraft` gets random numbers from a function without arguments. It calls it once, for the election timeout,
+    /// before its startup future first yields. Calling this right before polling that future therefore gives each node
+    /// its own source.
     pub(crate) fn draw_from(random: Arc<dyn Random>) {
         RANDOM.set(Some(random));
     }
@@ -89,7 +89,7 @@ impl AsyncRuntime for SeamRuntime {
     }
 }
 
-/// A source of `kvs_core` as `openraft` wants it.
+/// Adapts a `kvs_core` random source for `openraft`.
 pub(crate) struct SeamRng(Arc<dyn Random>);
 
 impl RngCore for SeamRng {
@@ -112,7 +112,7 @@ impl RngCore for SeamRng {
     }
 }
 
-/// The sending half of a channel for one value.
+/// The sending half of a oneshot channel.
 pub(crate) struct SeamSender<T>(oneshot::Sender<T>);
 
 impl<T: OptionalSend> AsyncOneshotSendExt<T> for SeamSender<T> {

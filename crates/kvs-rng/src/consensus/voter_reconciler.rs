@@ -1,8 +1,8 @@
-//! Keeps the consensus in step with the layout.
+//! Keeps Raft's membership in line with the layout.
 //!
-//! Runs on every node and acts on the leader: it compares who gets the log and who votes with the
-//! members of the layout, and takes one [`Step`] at a time. Each step is a membership change of Raft,
-//! safe at any moment; a steward that stops half way is continued by the next leader's.
+//! Runs on every node, but acts only on the leader. It compares Raft's voters and learners with the layout's members,
+//! and takes one [`Step`] at a time. Each step is a Raft membership change that is safe on its own, so a new leader can
+//! resume an interrupted sequence.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ use super::policy::{Step, View, next_step};
 use super::published::Published;
 use crate::identity::NodeId;
 
-/// How many entries a node may lack and still be said to have the log.
+/// The number of entries by which a node may lag and still count as caught up.
 const LAG_MAX: u64 = 8;
-/// Longest pause after a step that failed.
+/// The maximum delay after a failed step.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// The steward of one node.
+/// One node's reconciler task.
 pub(crate) struct VoterReconciler {
     pub(crate) id: NodeId,
     pub(crate) raft: Raft,
@@ -30,7 +30,7 @@ pub(crate) struct VoterReconciler {
 }
 
 impl VoterReconciler {
-    /// Works until it is dropped or the consensus stops.
+    /// Runs until it is dropped or Raft stops.
     pub(crate) async fn run(self) {
         let mut metrics = self.raft.metrics();
         let mut layouts = self.published.watch();
@@ -60,7 +60,7 @@ impl VoterReconciler {
                 continue;
             };
             pause = match self.take(&step).await {
-                // Enough for the step to show in the metrics.
+                // Long enough for the step to appear in the metrics.
                 Ok(()) => self.config.heartbeat / 5,
                 Err(problem) => {
                     tracing::warn!(
@@ -78,7 +78,7 @@ impl VoterReconciler {
     fn step(&self, metrics: &RaftMetrics<RaftId, Peer>, since: Instant) -> Option<Step> {
         let layout = self.published.layout()?;
         let membership = metrics.membership_config.membership();
-        // Who is dismissed leads only until the others know that. The next leader goes on.
+        // A removed leader is about to step down, so leave the rest to its successor.
         membership.get_node(&RaftId(self.id))?;
         let behind = metrics.last_log_index.unwrap_or_default().saturating_sub(LAG_MAX);
         let caught_up = |id: NodeId| {

@@ -1,4 +1,4 @@
-//! What nodes say to each other about the layout.
+//! The wire messages of layout consensus.
 
 use std::time::Duration;
 
@@ -9,25 +9,25 @@ use super::config::{RaftId, SnapshotMeta, Types, Vote};
 use crate::identity::ClusterId;
 use crate::layout::{Change, Layout, Level};
 
-/// A request, and the cluster its sender is of, if of any yet.
+/// A request, with the sender's cluster if it has one.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub(crate) cluster: Option<ClusterId>,
     pub(crate) body: Body,
 }
 
-/// What is asked for.
+/// A request body.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Body {
-    /// Entries of the log, or none: a heartbeat.
+    /// Log entries, or a heartbeat if there are none.
     Append(AppendEntriesRequest<Types>),
     /// A candidate asks for a vote.
     Vote(VoteRequest<RaftId>),
-    /// The whole state, for a node that lags further than the log goes back.
+    /// The full state, for a node that lags behind the start of the log.
     Snapshot(Box<SnapshotMessage>),
     /// A change to propose.
     Propose(ProposeMessage),
-    /// The newest layout, please.
+    /// Requests the newest layout.
     Layout,
     /// A higher feature level to propose. Only sent when every member has confirmed that it supports the level.
     Upgrade(ProposeMessage<Upgrade>),
@@ -48,7 +48,7 @@ pub(crate) enum Update<'a> {
 }
 
 impl Update<'_> {
-    /// The request of a sender that waits for `deadline`.
+    /// Builds the request for a sender that waits for `deadline`.
     pub(crate) fn request(self, deadline: Duration, pass_on: bool) -> Body {
         match self {
             Self::Change(change) => Body::Propose(ProposeMessage::new(change, deadline, pass_on)),
@@ -59,32 +59,32 @@ impl Update<'_> {
     }
 }
 
-/// A snapshot on its way.
+/// A snapshot in transit.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SnapshotMessage {
-    /// The leader's.
+    /// The leader's vote.
     pub(crate) vote: Vote,
     pub(crate) meta: SnapshotMeta,
-    /// A [`State`](super::machine::State).
+    /// An encoded [`State`](super::machine::State).
     pub(crate) data: Vec<u8>,
 }
 
-/// A change on its way to the leader.
+/// A change that is being forwarded to the leader.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProposeMessage<T = Change> {
     pub(crate) change: Box<T>,
     /// How long the receiver may take.
     pub(crate) deadline_ms: u64,
-    /// Whether the receiver may pass it on. A change is passed on once, so it can't go in circles.
+    /// Whether the receiver may forward the change. It can be forwarded only once, which prevents loops.
     pub(crate) pass_on: bool,
 }
 
-/// What an answer is given for its way, so that its sender can still say how things stand; less if
-/// there is little time.
+/// The part of the deadline that is reserved for the response, so that the receiver can still report the outcome. Short
+/// deadlines reserve less.
 const RESPONSE_TIME: Duration = Duration::from_millis(500);
 
 impl<T: Clone> ProposeMessage<T> {
-    /// A change for a sender that waits for `deadline`.
+    /// Creates the message for a sender that waits for `deadline`.
     pub(crate) fn new(change: &T, deadline: Duration, pass_on: bool) -> Self {
         let deadline = deadline - RESPONSE_TIME.min(deadline / 4);
         let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
@@ -92,7 +92,7 @@ impl<T: Clone> ProposeMessage<T> {
     }
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Response {
     /// To [`Body::Append`].
@@ -105,44 +105,44 @@ pub(crate) enum Response {
     Propose(Proposed),
     /// To [`Body::Layout`].
     Layout(Option<Box<Layout>>),
-    /// The request was not served; nothing was done.
+    /// The request was rejected without being executed.
     Refused(Refusal),
 }
 
-/// What became of a proposed change.
+/// The outcome of a proposed change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Proposed {
-    /// It is part of this layout.
+    /// Applied, with this layout as the result.
     Applied(Box<Layout>),
-    /// It makes no sense on this layout, which stays as it is.
+    /// Invalid for this layout, which is unchanged.
     Refused { reason: String, layout: Option<Box<Layout>> },
     /// There was no leader, or it could not be reached: not applied.
     NoLeader,
     /// The leader could not reach a majority of the voters: not applied.
     NoMajority,
-    /// Too many changes were under way: not applied.
+    /// Too many changes were in progress: not applied.
     Busy,
     /// It may have been applied or may still be.
     Unknown(String),
-    /// It can't be found out whether it is wanted: not applied.
+    /// Admission can't decide yet: not applied.
     NotNow(String),
 }
 
-/// Why a request was not served.
+/// The reason why a request was rejected.
 #[derive(Clone, Debug, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum Refusal {
-    /// It came from a node of another cluster.
+    /// The sender belongs to another cluster.
     #[error("the node belongs to the cluster {mine}, the sender to {}", name(yours))]
     Cluster {
-        /// The receiver's.
+        /// The receiver's cluster.
         mine: ClusterId,
-        /// The sender's.
+        /// The sender's cluster.
         yours: Option<ClusterId>,
     },
-    /// Its bytes were no request, or not its sender's.
+    /// The request was malformed, or carried another node's vote.
     #[error("invalid request: {0}")]
     Malformed(String),
-    /// The node's consensus has stopped.
+    /// The node's Raft instance has stopped.
     #[error("layout consensus has stopped there: {0}")]
     Stopped(String),
 }

@@ -1,16 +1,15 @@
-//! Replicas compare what they hold, whether anybody reads it or not (*anti-entropy*).
+//! Anti-entropy: background repair of replicas, including keys that are never read.
 //!
-//! | what is compared | costs | of |
+//! | what is compared | size | scope |
 //! |---|---|---|
-//! | a sum for each bucket | 8 bytes | all buckets that two nodes share, in each round |
-//! | its leaves | 2 KiB | buckets whose sums differ, and do so a moment later |
-//! | digests of rows | 8 bytes | rows in leaves that differ |
+//! | one sum per bucket | 8 bytes | all buckets that two nodes share, in every round |
+//! | the bucket's leaves | 2 KiB | buckets whose sums still differ after a short delay |
+//! | row digests | 8 bytes | rows in the leaves that differ |
 //!
-//! The rows that are others there are fetched and joined to those here. Each node only fetches: what it has more,
-//! the others fetch from it.
+//! Rows that differ are fetched and merged into the local replica. Nodes only pull, so each peer fetches its own
+//! missing rows.
 //!
-//! All this rests on digests, so between the rounds each node slowly reads its own rows, and looks whether the digests are
-//! still theirs.
+//! All of this relies on the digests. Between rounds, each node therefore slowly rehashes its own rows to verify them.
 
 use std::time::Duration;
 
@@ -26,19 +25,17 @@ use crate::replica::ReplicaError;
 
 /// The pause between two rounds.
 const PAUSE: Duration = Duration::from_secs(60);
-/// How long a node reads its own rows in each pause: a hundredth of the time. The bucket at which that ends is read to its
-/// end.
+/// The time spent on rehashing per round, 1% of the total. The current bucket is always finished.
 const REHASH: Duration = Duration::from_millis(600);
-/// Writes that are on their way to all replicas look like differences for a moment.
+/// The delay before rechecking a difference, which may just be a write in flight.
 const RECHECK_DELAY: Duration = Duration::from_secs(2);
-/// With clients that write all the time there always are some, so fewer rows are nothing to tell.
+/// Under a constant write load a few rows always differ, so smaller repairs are logged only at debug level.
 const LOG_ROWS_MIN: u64 = 100;
-/// Buckets that are asked for at a time.
+/// The maximum number of buckets per request.
 pub(super) const BUCKETS_MAX: usize = 1_024;
 
 impl Coordinator {
-    /// Compares this node's replica with all others that seem to be up, once a minute until the handle is dropped,
-    /// and fetches what it lacks.
+    /// Runs anti-entropy against all live peers once a minute, until the handle is dropped.
     pub fn comparing(&self) -> Background {
         let this = self.clone();
         Background::run(async move {
@@ -51,7 +48,7 @@ impl Coordinator {
         })
     }
 
-    /// Looks whether the digests of some buckets, from `next` on, are those of their rows; gives the one to go on with.
+    /// Verifies the digests of some buckets, starting at `next`. Returns the bucket to resume at.
     async fn rehash_some(&self, next: Bucket) -> Bucket {
         let Some(layout) = self.layout() else { return next };
         let began = Instant::now();
@@ -69,7 +66,7 @@ impl Coordinator {
                      receiving the bucket, check its disk"),
                 Err(error) => {
                     tracing::warn!(node = %self.id(), %bucket, %error, "failed to read a bucket's rows");
-                    // It may be the same with all others.
+                    // Stop for this round, because the other buckets may fail too.
                     return Bucket(bucket.0 + 1);
                 }
             }
@@ -107,7 +104,7 @@ impl Coordinator {
         }
     }
 
-    /// Compares buckets with those of another node, and gives how many rows came from there.
+    /// Repairs buckets from another node, and returns the number of rows fetched.
     async fn compare(
         &self,
         layout: &Layout,
@@ -122,7 +119,7 @@ impl Coordinator {
         self.inner.meters.compared(buckets.len(), differing.len());
         let mut rows = 0;
         for bucket in differing {
-            // One that may have lost something gets it back in another way, which ends that.
+            // Recovery handles buckets that may have lost writes.
             if !self.replica().may_mint(bucket) {
                 continue;
             }
@@ -140,7 +137,7 @@ impl Coordinator {
         Ok(rows)
     }
 
-    /// The buckets whose sums differ from those at another node.
+    /// Returns the buckets whose sums differ from another node's.
     pub(super) async fn differing(
         &self,
         at: NodeId,
@@ -151,7 +148,7 @@ impl Coordinator {
         Ok(pairs.filter(|(_, (their, our))| their != our).map(|(bucket, _)| *bucket).collect())
     }
 
-    /// The sums of buckets, in their order.
+    /// Returns the sums of `buckets`, in order.
     pub(super) async fn sums(&self, buckets: &[Bucket]) -> Result<Vec<u64>, ReplicaError> {
         let mut sums = Vec::with_capacity(buckets.len());
         for bucket in buckets {

@@ -1,4 +1,4 @@
-//! The coordinator, with its replica, as one of the bucket_stores of a node: that of records.
+//! The `BucketStore` implementation for records.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -18,11 +18,11 @@ use crate::layout::Layout;
 use crate::replica::{Agreement, Found, Item, Leaves, Part, Stay};
 use crate::version::Versions;
 
-/// Room that an item takes in a message beside its key and versions.
+/// An item's size in a message, excluding its key and versions.
 const ITEM_OVERHEAD: usize = 32;
 
 impl Coordinator {
-    /// Runs a request and reads its answer.
+    /// Sends a request and decodes the response.
     pub(super) async fn call<T: DeserializeOwned>(
         &self,
         to: NodeId,
@@ -35,7 +35,7 @@ impl Coordinator {
             return Err(Failure::NotSent("the deadline has passed".to_owned()));
         }
         let call = self.inner.peers.call(to, method, body, deadline);
-        // The peers keep the deadline themselves; this makes sure of it.
+        // A backstop, since `Peers` should enforce the deadline itself.
         let Ok(answer) = timeout_at(until, call).await else {
             return Err(Failure::Lost("no response in time".to_owned()));
         };
@@ -50,7 +50,7 @@ impl Coordinator {
         }
     }
 
-    /// All that `node` holds of `key`.
+    /// Reads the versions of `key` from `node`.
     pub(super) async fn read_at(
         &self,
         node: NodeId,
@@ -69,7 +69,7 @@ impl Coordinator {
         Ok(Versions::decode(&bytes.0).map_err(MessageError::new)?)
     }
 
-    /// Rows of a partition at `node`, and whether it has more.
+    /// Reads rows of a partition from `node`, and returns whether it has more.
     pub(super) async fn scan_at(
         &self,
         node: NodeId,
@@ -90,8 +90,8 @@ impl Coordinator {
         Ok((read_items(answer.items)?, answer.more))
     }
 
-    /// Items of a bucket at `node` in key order, those behind `after`, at most `rows` of at most
-    /// `bytes` bytes or a single larger one; and whether there are more.
+    /// Reads a bucket's items after `after` from `node`, in key order, and returns whether there are more. A page has
+    /// at most `rows` items and `bytes` bytes, unless a single item is larger.
     pub async fn page_at(
         &self,
         node: NodeId,
@@ -105,7 +105,7 @@ impl Coordinator {
         Ok(page.map_err(peer_error)?.held)
     }
 
-    /// The same, with whether the node has all that it ever acknowledged, if the bucket is as it was `since`.
+    /// Like [`page_at`](Self::page_at) for bucket version `since`, and also returns whether the replica is complete.
     pub(super) async fn flagged_page_at(
         &self,
         node: NodeId,
@@ -129,7 +129,7 @@ impl Coordinator {
         Ok(Flagged { held: (read_items(items)?, more), is_whole })
     }
 
-    /// Keys of a bucket at `node` whose partitions begin with `prefix`, without their values.
+    /// Reads a bucket's keys whose partitions start with `prefix` from `node`, without values.
     pub(super) async fn flagged_keys_at(
         &self,
         node: NodeId,
@@ -152,13 +152,14 @@ impl Coordinator {
         Ok(Flagged { held: (read_items(items)?, more), is_whole })
     }
 
-    /// The digests of a bucket at `node`.
+    /// Fetches a bucket's digests from `node`.
     pub async fn digests_at(&self, node: NodeId, bucket: Bucket) -> Result<Leaves, PeerError> {
         let digests = self.flagged_digests_at(node, bucket, self.since(bucket)).await;
         Ok(digests.map_err(peer_error)?.held)
     }
 
-    /// The same, with whether the node has all that it ever acknowledged, if the bucket is as it was `since`.
+    /// Like [`digests_at`](Self::digests_at) for bucket version `since`, and also returns whether the replica is
+    /// complete.
     pub(super) async fn flagged_digests_at(
         &self,
         node: NodeId,
@@ -170,7 +171,7 @@ impl Coordinator {
         self.call(node, message::DIGESTS, body, until).await
     }
 
-    /// The sums of at most 1,024 buckets at `node`, in their order.
+    /// Fetches the sums of at most 1,024 buckets from `node`, in order.
     pub(super) async fn sums_at(
         &self,
         node: NodeId,
@@ -183,9 +184,9 @@ impl Coordinator {
         self.call(node, message::SUMS, message::encode(&request)?, until).await
     }
 
-    /// Rows of a part of a bucket at `node` but those with `known` digests, at most `rows` of at most `bytes` bytes or
-    /// a single larger one; with whether the node has all that it ever acknowledged. Only if the bucket is as it was
-    /// `since`.
+    /// Fetches the rows in `part` whose digests aren't `known` from `node`, for bucket version `since`. Also returns
+    /// whether the replica is complete. A page has at most `rows` items and `bytes` bytes, unless a single item is
+    /// larger.
     #[expect(clippy::too_many_arguments, reason = "each argument is a field of the request")]
     pub(super) async fn rows_but_at(
         &self,
@@ -232,9 +233,8 @@ impl Coordinator {
         self.send_since(node, bucket, self.since(bucket), items).await.map_err(peer_error)
     }
 
-    /// Brings `items` of one bucket, which were read when it was as it has been `since`, to `node`, in messages of at most
-    /// 16 MiB; one key that has more goes alone. After an error some may be stored there; none are if the bucket has
-    /// changed.
+    /// Like [`send`](Self::send), for items that were read at bucket version `since`. The node rejects them if the
+    /// bucket has changed.
     pub(super) async fn send_since(
         &self,
         node: NodeId,
@@ -246,8 +246,8 @@ impl Coordinator {
         self.store_at(node, bucket, since, items, MESSAGE_BYTES, until).await.map(drop)
     }
 
-    /// Has `node` store `items`, in messages of at most `bytes_max` bytes, if the bucket is as it was `since`; gives
-    /// what it held more of their keys.
+    /// Stores `items` on `node` at bucket version `since`, in messages of at most `bytes_max` bytes. Returns the state
+    /// of the keys for which the node had additional versions.
     pub(super) async fn store_at(
         &self,
         node: NodeId,
@@ -271,12 +271,12 @@ impl Coordinator {
         Ok(more)
     }
 
-    /// Since when a bucket is as it is; 0 if there is no layout.
+    /// Returns the layout version in which a bucket last changed, or 0 without a layout.
     pub(super) fn since(&self, bucket: Bucket) -> u64 {
         self.layout().map_or(0, |layout| layout.records_since(bucket))
     }
 
-    /// Keeps the layout as it is while this node's own replica is touched, if the bucket is as it was `since`.
+    /// Pins the layout for an access to the local replica. Fails unless the bucket's version is `since`.
     pub(super) async fn stay(&self, bucket: Bucket, since: u64) -> Result<Stay, Failure> {
         let stay = self.replica().fence().stay().await;
         let mine = self.since(bucket);
@@ -287,7 +287,7 @@ impl Coordinator {
     }
 }
 
-/// `items` in slices of at most `bytes_max` bytes; a larger item goes alone.
+/// Splits `items` into slices of at most `bytes_max` bytes. A larger item gets its own slice.
 fn chunks(items: &[Item], bytes_max: usize) -> impl Iterator<Item = &[Item]> {
     let mut rest = items;
     std::iter::from_fn(move || {
@@ -303,7 +303,7 @@ fn chunks(items: &[Item], bytes_max: usize) -> impl Iterator<Item = &[Item]> {
     })
 }
 
-/// Bytes of an item in a message.
+/// Returns an item's size in a message.
 pub(super) fn item_len(item: &Item) -> usize {
     let key = item.key.partition().len() + item.key.clustering().len();
     key + item.versions.encoded_len() + ITEM_OVERHEAD

@@ -1,4 +1,4 @@
-//! What can go wrong.
+//! Coordinator errors.
 
 use std::sync::Arc;
 
@@ -16,83 +16,83 @@ use crate::replica::ReplicaError;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum RingError {
-    /// A key, value, batch or page passed a limit. Not applied; final.
+    /// A key, value, batch or page exceeded a limit. Not applied; not retryable.
     #[error(transparent)]
     Limit(#[from] LimitError),
 
-    /// What was asked for makes no sense, such as a token of another key. Not applied; final.
+    /// The request is invalid, for example because its token belongs to another key. Not applied; not retryable.
     #[error(transparent)]
     Request(DbaError),
 
-    /// The call's time was up before its work began. Not applied; may be retried.
+    /// The deadline passed before the work began. Not applied; retryable.
     #[error("{operation}: the deadline passed before the work began; nothing was done")]
     Deadline {
-        /// What was asked for.
+        /// The operation.
         operation: &'static str,
     },
 
-    /// This node is not part of a ring yet. Not applied; may be retried.
+    /// This node hasn't joined a ring yet. Not applied; retryable.
     #[error("{operation}: this node has no layout yet; nothing was done")]
     NoLayout {
-        /// What was asked for.
+        /// The operation.
         operation: &'static str,
     },
 
-    /// The layout changed under the call. Not applied; may be retried.
+    /// The layout changed during the call. Not applied; retryable.
     #[error("{operation}: {from} has a newer layout; nothing was done")]
     LayoutChanged {
-        /// What was asked for.
+        /// The operation.
         operation: &'static str,
-        /// Who has it.
+        /// The node with the newer layout.
         from: NodeId,
     },
 
-    /// Somebody saves the ring. Not applied; may be retried when that is done.
+    /// A backup is blocking writes. Not applied; retryable after the backup.
     #[error("{saver}: try again when the backup has finished")]
     Saved {
-        /// What was asked for.
+        /// The operation.
         operation: &'static str,
-        /// Who saves it.
+        /// The backup.
         saver: Arc<Saver>,
     },
 
-    /// Too many calls are in flight here. Not applied; may be retried.
+    /// This node has too many calls in flight. Not applied; retryable.
     #[error("{operation}: this node has too many requests in flight; nothing was done")]
     Busy {
-        /// What was asked for.
+        /// The operation.
         operation: &'static str,
     },
 
-    /// Too few replicas answered. May be retried.
+    /// Too few replicas responded. Retryable.
     #[error(
         "{operation}: {needed} replicas had to answer; answered: {answered:?}; failed: {failed:?}; \
          outcome: {outcome:?}"
     )]
     Quorum {
-        /// What was asked for.
+        /// The operation.
         operation: &'static str,
-        /// How many replicas had to answer.
+        /// The number of replicas required.
         needed: usize,
-        /// Those that did.
+        /// The replicas that responded.
         answered: Vec<String>,
-        /// Those that didn't, and why.
+        /// The replicas that failed, with the reasons.
         failed: Vec<String>,
         /// Whether anything may have changed.
         outcome: Outcome,
     },
 
-    /// The replica of this node failed.
+    /// The local replica failed.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
 
-    /// The replica that was to do it refused.
+    /// The coordinating replica rejected the request.
     #[error("{operation}: {by} refused: {reason}")]
     Refused {
-        /// What was asked for.
+        /// The operation.
         operation: &'static str,
-        /// Who refused.
+        /// The replica.
         by: NodeId,
-        /// Why.
+        /// The reason.
         reason: String,
         /// Whether anything may have changed.
         outcome: Outcome,
@@ -100,13 +100,13 @@ pub enum RingError {
         is_retryable: bool,
     },
 
-    /// A message could not be made. Not applied; final.
+    /// A message could not be encoded. Not applied; not retryable.
     #[error(transparent)]
     Message(#[from] MessageError),
 }
 
 impl RingError {
-    /// Whether anything may have changed.
+    /// Returns whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Quorum { outcome, .. } | Self::Refused { outcome, .. } => *outcome,
@@ -116,7 +116,7 @@ impl RingError {
         }
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Limit(_) | Self::Message(_) => false,
@@ -127,7 +127,7 @@ impl RingError {
         }
     }
 
-    /// What another node is told of it.
+    /// Converts the error into a response for another node.
     pub(super) fn to_response<T>(&self) -> Response<T> {
         let is_unknown = self.outcome() == Outcome::Unknown;
         match self {
@@ -146,7 +146,7 @@ impl RingError {
         }
     }
 
-    /// Whether another replica may do what this one has not: what is wrong is wrong with this node.
+    /// Returns whether the problem is local to this node, so that another replica may succeed.
     pub(super) fn is_elsewhere(&self) -> bool {
         match self {
             Self::Busy { .. } | Self::NoLayout { .. } => true,
@@ -190,25 +190,25 @@ impl From<RingError> for DbaError {
     }
 }
 
-/// Why one replica did not do what it was asked for.
+/// The failure of a request to one replica.
 #[derive(Clone, Debug, Error)]
 pub(super) enum Failure {
-    /// Surely not executed.
+    /// Definitely not executed.
     #[error("not sent: {0}")]
     NotSent(String),
-    /// Perhaps executed.
+    /// Possibly executed.
     #[error("{0}")]
     Lost(String),
-    /// Its layout is another one; not executed.
+    /// The replica has a different layout. Not executed.
     #[error("the replica has layout version {mine}")]
     Layout { mine: u64 },
-    /// It said no.
+    /// The replica rejected the request.
     #[error("{}", .0.reason)]
     Refused(Refusal),
-    /// It minted a write, but too few others have it.
+    /// The replica versioned the write, but too few others stored it.
     #[error("too few replicas acknowledged the write")]
     Short(Short),
-    /// Its answer makes no sense, or it could not be asked.
+    /// The request could not be encoded, or the response is malformed.
     #[error("{0}")]
     Message(#[from] MessageError),
 }
@@ -226,7 +226,7 @@ impl From<ReplicaError> for Failure {
     }
 }
 
-/// The replica of this node refused, like one elsewhere.
+/// Treats a local error like a remote replica's rejection.
 impl From<RingError> for Failure {
     fn from(error: RingError) -> Self {
         Self::Refused(Refusal {
@@ -238,7 +238,7 @@ impl From<RingError> for Failure {
     }
 }
 
-/// A node and what became of it, for people.
+/// Formats a node and its failure for an error message.
 pub(super) fn named(node: NodeId, what: impl std::fmt::Display) -> String {
     format!("{node} ({what})")
 }

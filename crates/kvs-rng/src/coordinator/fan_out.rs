@@ -1,4 +1,4 @@
-//! Asking some replicas, and the others if those don't answer.
+//! Hedged requests: query a quorum first, and the remaining replicas if it is slow or fails.
 
 use std::collections::BTreeSet;
 
@@ -13,30 +13,30 @@ use super::{HEDGE_DELAY, later};
 use crate::identity::NodeId;
 use crate::layout::Needed;
 
-/// A question that is on its way.
+/// A request in flight.
 type Asked<T> = BoxFuture<'static, (NodeId, Result<T, Failure>)>;
-/// Questions that are on their way.
+/// The requests in flight.
 pub(super) type Pending<T> = FuturesUnordered<Asked<T>>;
 
-/// Enough answers.
+/// A quorum of responses.
 pub(super) struct Gathered<T> {
-    /// The first ones, in the order in which they came.
+    /// The first responses, in arrival order.
     pub(super) answers: Vec<(NodeId, T)>,
-    /// Others that may still come.
+    /// The requests that are still in flight.
     pub(super) pending: Pending<T>,
 }
 
-/// How the replicas that were asked have fared.
+/// The result for each queried replica.
 #[derive(Default)]
 pub(super) struct Tally {
     pub(super) answered: Vec<NodeId>,
     pub(super) failed: Vec<(NodeId, Failure)>,
-    /// Those that have not been heard of.
+    /// The replicas that haven't responded.
     pub(super) silent: BTreeSet<NodeId>,
 }
 
 impl Tally {
-    /// The error that there were too few answers.
+    /// Builds the error for a missed quorum.
     pub(super) fn error(
         self,
         operation: &'static str,
@@ -55,10 +55,10 @@ impl Tally {
     }
 }
 
-/// Asks the first of `nodes`, as many as are `needed`, and all others once one of them fails or is slow; gives the
-/// answers as soon as they are enough, or fails as soon as they can't be any more.
+/// Queries the shortest prefix of `nodes` that satisfies `needed`, and all other nodes as soon as one fails or is slow.
+/// Returns as soon as the quorum is reached or becomes impossible.
 ///
-/// A node to which the bucket changed later than `since` ends it: its answer would be about something else.
+/// Fails at once if a node reports a bucket version newer than `since`, because the replica set may have changed.
 pub(super) async fn gather<T: Send + 'static>(
     operation: &'static str,
     since: u64,

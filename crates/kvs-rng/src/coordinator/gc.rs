@@ -1,4 +1,4 @@
-//! What this node does for a [collection](crate::layout::Collection) of records.
+//! This node's part in the [garbage collection](crate::layout::Collection) of records.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use crate::identity::NodeId;
 use crate::layout::Layout;
 use crate::replica::{Estimate, ReplicaError};
 
-/// What has expired counts as deleted once all clocks are so far past that.
+/// An expired value counts as deleted once every clock is this far past its expiry.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(120);
 
 impl Coordinator {
-    /// Estimates how much of what this node holds has ended, in buckets whose replicas all seem to be up.
+    /// Estimates the number of deleted and expired rows on this node, in buckets whose replicas all appear to be up.
     pub async fn estimate_ended(&self) -> Result<Estimate, ReplicaError> {
         let Some(layout) = self.layout() else { return Ok(Estimate::default()) };
         let is_there = |bucket: &Bucket| {
@@ -25,13 +25,13 @@ impl Coordinator {
         self.replica().estimate_ended(&buckets, expired_by(self.now_ms())).await
     }
 
-    /// The clock of this node, in milliseconds since 1970 UTC.
+    /// Returns this node's time, in milliseconds since 1970 UTC.
     pub fn now_ms(&self) -> u64 {
         self.inner.env.clock.now_ms()
     }
 
-    /// Fetches what other replicas hold of this node's buckets. Gives those of which it has, on its disk, all that each of
-    /// them held when this was called; none of which it may have lost something itself.
+    /// Runs anti-entropy for all of this node's buckets. Returns those for which this node has synced everything that
+    /// every other replica had at the time of the call. Buckets that may have lost writes locally are excluded.
     pub async fn compared(&self) -> Result<BTreeSet<Bucket>, ReplicaError> {
         let Some(layout) = self.layout() else { return Ok(BTreeSet::new()) };
         let is_sound = |bucket: &Bucket| {
@@ -53,7 +53,7 @@ impl Coordinator {
         Ok(compared)
     }
 
-    /// Fetches what another node holds of `buckets`; gives those of which that failed, or it may have lost something.
+    /// Pulls `buckets` from another node. Returns those that failed, or of which that node may have lost writes.
     async fn not_fetched(&self, layout: &Layout, from: NodeId, buckets: &[Bucket]) -> Vec<Bucket> {
         let Ok(differing) = self.differing(from, buckets).await else { return buckets.to_vec() };
         let mut failed = Vec::new();
@@ -68,7 +68,7 @@ impl Coordinator {
     }
 }
 
-/// What expired by then has done so by all clocks, if the slowest of them is at `now_ms`.
+/// Returns the cutoff up to which values have expired on every clock, given that the slowest clock shows `now_ms`.
 pub(crate) fn expired_by(now_ms: u64) -> u64 {
     now_ms.saturating_sub(u64::try_from(CLOCK_SKEW_MAX.as_millis()).unwrap_or(u64::MAX))
 }

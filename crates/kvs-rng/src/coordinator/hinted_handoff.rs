@@ -1,4 +1,4 @@
-//! Bringing nodes that were away what they have missed.
+//! Hinted handoff: replaying missed writes to nodes that were down.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,20 +20,19 @@ use crate::layout::Layout;
 use crate::replica::{Item, ReplicaError};
 use crate::version::Versions;
 
-/// How often nodes with hints are looked at.
+/// The interval between replay attempts.
 const REPLAY_INTERVAL: Duration = Duration::from_secs(10);
-/// How many hints are replayed at a time.
+/// The number of hints per page.
 const REPLAY_PAGE: usize = 100;
 
-/// A replay did not come to its end. What was stored there is stored, and the hints of the rest are
-/// kept; it may be tried again.
+/// A replay was interrupted. Replayed keys stay stored and the remaining hints are kept. Retryable.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ReplayError {
-    /// The node could not be brought something.
+    /// The target node was unreachable or rejected the rows.
     #[error(transparent)]
     Peer(#[from] PeerError),
-    /// This node could not read what it has to send.
+    /// This node could not read the rows to send.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
     /// This node could not read or remove its hints.
@@ -45,8 +44,8 @@ pub enum ReplayError {
 }
 
 impl Coordinator {
-    /// Replays hints until the handle is dropped: to nodes that are [seen up](Self::seen_up), and
-    /// every ten seconds to all that seem to be. One page of a hundred keys is on its way to each.
+    /// Replays hints until the handle is dropped: when a node is [seen up](Self::seen_up), and every ten seconds to all
+    /// live nodes. Each node has one page of 100 keys in flight.
     pub fn replaying(&self) -> Background {
         let this = self.clone();
         Background::run(async move {
@@ -61,7 +60,7 @@ impl Coordinator {
         })
     }
 
-    /// Says that a node that was away is there again.
+    /// Reports that a node is up again, which triggers a replay.
     pub fn seen_up(&self, node: NodeId) {
         tracing::debug!(%node, "peer is up again");
         self.inner.seen_up.notify_one();
@@ -80,7 +79,7 @@ impl Coordinator {
         join_all(replays).await;
     }
 
-    /// Removes hints for nodes that are no members any more. Who took the place of one repairs itself.
+    /// Drops the hints for nodes that are no longer members. A replacement node recovers by other means.
     async fn drop_hints_of_removed(&self) {
         let Some(layout) = self.layout() else { return };
         let counts = self.hints().counts().await;
@@ -94,8 +93,8 @@ impl Coordinator {
         }
     }
 
-    /// Brings `node` what this node holds of all keys that there are hints of, page by page, and
-    /// removes the hints. Gives how many keys.
+    /// Sends the current state of every hinted key to `node`, page by page, and removes the hints. Returns the number
+    /// of keys.
     pub async fn replay_to(&self, node: NodeId) -> Result<u64, ReplayError> {
         let (mut replayed, mut tries, mut after) = (0, 0, None);
         'pages: loop {
@@ -127,18 +126,18 @@ impl Coordinator {
         }
     }
 
-    /// What this node holds of the keys that `node` has missed, up to a message of it.
+    /// Reads the current state of the hinted keys, up to the size of one message.
     async fn hinted(&self, node: NodeId, hints: Vec<Hint>) -> Result<Hinted, ReplayError> {
         let _stay = self.replica().fence().stay().await;
         let layout = self.layout_for("replay")?;
         let mut items: BTreeMap<Bucket, Vec<Item>> = BTreeMap::new();
         let (mut looked_at, mut bytes) = (Vec::new(), 0);
         for hint in hints {
-            // Who doesn't hold the bucket any more needs nothing of it, and has nothing that others still need.
+            // Skip the key if either node is no longer a replica of its bucket.
             let replicas = layout.replicas(hint.bucket);
             if replicas.contains(&node) && replicas.contains(&self.id()) {
                 let versions = match self.replica().get(hint.bucket, &hint.key).await {
-                    // Else nobody would be told of all that comes behind it.
+                    // Skip an unreadable record, which would otherwise block all later hints.
                     Err(ReplicaError::Store(error)) if !error.is_retryable() => {
                         tracing::warn!(%node, bucket = %hint.bucket, %error,
                             "can't read a hinted record; other replicas will have to repair it");
@@ -161,9 +160,9 @@ impl Coordinator {
     }
 }
 
-/// What goes to a node that has missed it.
+/// One message's worth of hinted rows.
 struct Hinted {
-    /// The layout that it was read under.
+    /// The layout under which the rows were read.
     layout: Arc<Layout>,
     items: BTreeMap<Bucket, Vec<Item>>,
     looked_at: Vec<Hint>,

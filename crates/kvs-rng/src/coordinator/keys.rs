@@ -1,4 +1,4 @@
-//! All keys of the ring, in order: each bucket has its own in order, and these are merged.
+//! Ordered key listing across the ring, as a k-way merge of the buckets.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,25 +13,25 @@ use super::Ring;
 use super::records::Wanted;
 use crate::hash::Bucket;
 
-/// How many buckets are asked at once for their first keys.
+/// The number of buckets whose first page is fetched concurrently.
 const BUCKETS_AT_ONCE: usize = 32;
-/// About how many keys are held of all buckets together, and of each at least.
+/// The approximate number of buffered keys across all buckets, and the limits per bucket.
 const KEYS_HELD: usize = 1 << 16;
 const KEYS_MIN: usize = 16;
 const KEYS_MAX: usize = 1_000;
 
-/// Keys of all buckets that are in order each, on their way to be in order together.
+/// The state of the merge.
 struct Merge {
     ring: Ring,
     prefix: Arc<[u8]>,
-    /// How many keys a bucket is asked for at a time.
+    /// The page size per bucket.
     rows: usize,
-    /// The first key of each bucket that has any.
+    /// The next key of each non-empty bucket.
     heads: BTreeMap<Key, Bucket>,
     rest: BTreeMap<Bucket, Rest>,
 }
 
-/// The further keys of a bucket, and behind which one it has to be asked for more.
+/// A bucket's buffered keys, and the cursor for its next page.
 #[derive(Default)]
 struct Rest {
     keys: VecDeque<Key>,
@@ -39,7 +39,7 @@ struct Rest {
 }
 
 impl Ring {
-    /// The keys that [`keys`](Iterate::keys) gives, from behind `after` on.
+    /// Like [`keys`](Iterate::keys), but starts after `after`.
     pub fn keys_after(&self, prefix: &[u8], after: Option<Key>) -> BoxStream<'static, Key> {
         let (ring, prefix): (_, Arc<[u8]>) = (self.clone(), prefix.into());
         stream::pages(None, move |merge: Option<Merge>| {
@@ -56,7 +56,7 @@ impl Ring {
         })
     }
 
-    /// Some keys of a bucket, and behind which one there may be more.
+    /// Fetches a page of a bucket's keys, with the cursor for the next page.
     async fn keys_of(
         &self,
         bucket: Bucket,
@@ -72,7 +72,7 @@ impl Ring {
             for (key, versions) in found.rows {
                 let is_there = match versions.siblings().len() {
                     0 | 1 => !versions.has_ended(self.now_ms()),
-                    // What these come to can depend on their values.
+                    // The resolver may need the values to decide.
                     _ => self.get(&key).await?.is_some(),
                 };
                 keys.extend(is_there.then_some(key));
@@ -110,7 +110,7 @@ impl Merge {
         Ok(merge)
     }
 
-    /// Puts the next key of a bucket among the heads, if it has one.
+    /// Moves a bucket's next key, if any, into `heads`.
     async fn advance(&mut self, bucket: Bucket) -> Result<()> {
         let Some(rest) = self.rest.get_mut(&bucket) else { return Ok(()) };
         if rest.keys.is_empty() && rest.after.is_some() {
@@ -123,7 +123,7 @@ impl Merge {
         Ok(())
     }
 
-    /// The next keys.
+    /// Returns the next page of keys.
     async fn next(&mut self) -> Result<Vec<Key>> {
         let mut keys = Vec::new();
         while keys.len() < KEYS_MAX

@@ -1,4 +1,4 @@
-//! How much is in flight at once.
+//! Limits on requests in flight.
 
 use std::sync::Arc;
 
@@ -7,21 +7,20 @@ use tokio::time::{Instant, timeout_at};
 
 use super::error::RingError;
 
-/// Most bytes of writes that are coordinated for clients at once; the same for those that other nodes
-/// forward, and for those that go on in the background.
+/// The byte limit for client writes in flight. Forwarded writes and background replication each have the same limit.
 pub(super) const WRITE_BYTES_MAX: usize = 128 << 20;
-/// Most reads at once.
+/// The maximum number of concurrent reads.
 pub(super) const READS_MAX: usize = 1024;
-/// Most pages of scans at once; each may hold 5 MiB of each replica that is asked.
+/// The maximum number of concurrent scan pages. Each may buffer 5 MiB per queried replica.
 pub(super) const SCANS_MAX: usize = 128;
-/// Most repairs at once.
+/// The maximum number of concurrent read repairs.
 pub(super) const REPAIRS_MAX: usize = 64;
-/// What a write counts beside its values.
+/// The fixed cost of a write, on top of its values.
 const WRITE_BYTES_MIN: usize = 1 << 10;
-/// The unit in which bytes are counted.
+/// Bytes per permit.
 const UNIT: usize = 1 << 10;
 
-/// Permits for what is in flight.
+/// The semaphores for requests in flight.
 pub(super) struct InFlight {
     writes: Arc<Semaphore>,
     forwarded: Arc<Semaphore>,
@@ -46,7 +45,7 @@ impl Default for InFlight {
 }
 
 impl InFlight {
-    /// Waits for room for a client's write of `bytes` bytes.
+    /// Waits for capacity for a client write of `bytes` bytes.
     pub(super) async fn write(
         &self,
         bytes: usize,
@@ -59,13 +58,13 @@ impl InFlight {
         }
     }
 
-    /// Waits until the writes have ended that clients have begun.
+    /// Waits for all client writes in flight to finish.
     pub(super) async fn no_writes(&self) {
-        // An error would mean that somebody has closed it.
+        // The semaphore is never closed, so this can't fail.
         let _ = self.writes.acquire_many(units(WRITE_BYTES_MAX)).await;
     }
 
-    /// Waits for room for a read.
+    /// Waits for capacity for a read.
     pub(super) async fn read(&self, until: Instant) -> Result<OwnedSemaphorePermit, RingError> {
         match timeout_at(until, self.reads.clone().acquire_owned()).await {
             Ok(Ok(permit)) => Ok(permit),
@@ -73,7 +72,7 @@ impl InFlight {
         }
     }
 
-    /// Waits for room for a page of a scan.
+    /// Waits for capacity for a scan page.
     pub(super) async fn scan(&self, until: Instant) -> Result<OwnedSemaphorePermit, RingError> {
         match timeout_at(until, self.scans.clone().acquire_owned()).await {
             Ok(Ok(permit)) => Ok(permit),
@@ -81,23 +80,23 @@ impl InFlight {
         }
     }
 
-    /// Room for another node's write, if there is any: it waits at that node.
+    /// Tries to reserve capacity for a forwarded write. Any queueing happens on the sender.
     pub(super) fn forwarded(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         self.forwarded.clone().try_acquire_many_owned(units(bytes)).ok()
     }
 
-    /// Room to bring `bytes` bytes to slow replicas in the background.
+    /// Tries to reserve capacity for sending `bytes` bytes to slow replicas in the background.
     pub(super) fn late(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         self.late.clone().try_acquire_many_owned(units(bytes)).ok()
     }
 
-    /// Room for a repair.
+    /// Tries to reserve capacity for a read repair.
     pub(super) fn repair(&self) -> Option<OwnedSemaphorePermit> {
         self.repairs.clone().try_acquire_owned().ok()
     }
 }
 
-/// What `bytes` count; what is larger than everything may go alone.
+/// Converts bytes to permits. A write above the limit takes all of them, and so runs alone.
 fn units(bytes: usize) -> u32 {
     let counted = bytes.saturating_add(WRITE_BYTES_MIN).min(WRITE_BYTES_MAX);
     u32::try_from(counted / UNIT).unwrap_or(u32::MAX)

@@ -1,4 +1,4 @@
-//! One scan out of several replicas'.
+//! Merging the scan results of several replicas.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -10,21 +10,20 @@ use super::read::KeyVersions;
 use crate::identity::NodeId;
 use crate::replica::Item;
 
-/// The rows that replicas gave for one range, joined.
+/// The merged rows of one range.
 pub(super) struct Merged {
-    /// What all replicas together hold, up to the frontier.
+    /// The merged rows, up to the frontier.
     pub(super) rows: KeyVersions,
-    /// What each of them holds of it.
+    /// Each replica's own rows, up to the frontier.
     pub(super) answers: Vec<(NodeId, KeyVersions)>,
-    /// The last key that every replica has told all it knows up to; `None` if that is the whole
-    /// range.
+    /// The last key that every replica's response covers, or `None` if they all cover the whole range.
     pub(super) frontier: Option<Key>,
 }
 
-/// Joins what replicas gave; each says whether it has more.
+/// Merges the replicas' pages, each of which says whether the replica has more rows.
 ///
-/// Who has more says nothing about the keys behind its last one. So everything behind the first such
-/// key is dropped: it would be an incomplete join.
+/// A truncated page says nothing about the keys after its last row. Rows beyond the earliest such key are dropped,
+/// because their merge would be incomplete.
 pub(super) fn merge(answers: Vec<(NodeId, (Vec<Item>, bool))>, order: Order) -> Merged {
     let ends = answers.iter().filter(|(_, (_, more))| *more);
     let ends = ends.filter_map(|(_, (items, _))| items.last().map(|item| item.key.clone()));
@@ -50,8 +49,7 @@ pub(super) fn merge(answers: Vec<(NodeId, (Vec<Item>, bool))>, order: Order) -> 
     Merged { rows, answers: held_all, frontier }
 }
 
-/// Checks that rows are what was asked for: of the partition, in the range, in order, and some if
-/// there are more.
+/// Checks that the rows belong to the partition and range, are in order, and aren't empty if `more` is set.
 pub(super) fn check(
     items: &[Item],
     more: bool,
@@ -87,7 +85,7 @@ fn contains((start, end): &Range, key: &[u8]) -> bool {
     after_start && before_end
 }
 
-/// What of `range` lies behind `last`.
+/// Returns the part of `range` after `last`.
 pub(super) fn behind(range: Range, last: &[u8], order: Order) -> Range {
     match order {
         Order::Ascending => (Bound::Excluded(last.to_vec()), range.1),
@@ -95,7 +93,7 @@ pub(super) fn behind(range: Range, last: &[u8], order: Order) -> Range {
     }
 }
 
-/// The keys of which some replica holds less than the join.
+/// Returns whether any replica's rows differ from the merged ones.
 pub(super) fn is_stale(rows: &KeyVersions, answers: &[(NodeId, KeyVersions)]) -> bool {
     let differs = |held: &BTreeMap<_, _>| held.len() != rows.len() || held != rows;
     answers.iter().any(|(_, held)| differs(held))

@@ -1,9 +1,8 @@
-//! What a coordinator and the replicas say to each other.
+//! The wire messages between coordinators and replicas.
 //!
-//! Each message is one byte of version, then postcard. It is read exactly: another version, or bytes
-//! left over, are errors. A request carries since when its sender knows the bucket
-//! [as it is](crate::layout::Layout::records_since), under the name `layout`; a replica that knows another one says so and does
-//! nothing.
+//! Each message is a version byte followed by postcard. Other versions and trailing bytes are errors. A request's
+//! `layout` field is the [version in which its bucket last changed](crate::layout::Layout::records_since). A replica
+//! with a different version rejects the request and reports its own.
 
 use std::fmt;
 
@@ -16,43 +15,43 @@ use crate::bytes::Bytes;
 use crate::replica::{EncodedItem, Item, Write};
 use crate::version::{VersionVector, Versions};
 
-/// Mint a write and bring it to the other replicas.
+/// Versions a write and replicates it.
 pub const WRITE: u16 = 0x0201;
-/// Join what another replica holds.
+/// Merges another replica's versions.
 pub const STORE: u16 = 0x0202;
-/// All that is held of a key.
+/// Reads all versions of a key.
 pub const READ: u16 = 0x0203;
-/// Rows of a partition.
+/// Reads rows of a partition.
 pub const SCAN: u16 = 0x0204;
-/// Keys of a bucket.
+/// Reads a page of a bucket.
 pub const PAGE: u16 = 0x0205;
-/// The digests of a bucket.
+/// Reads the digests of a bucket.
 pub const DIGESTS: u16 = 0x0206;
-/// Is anybody there?
+/// Checks that the node is reachable.
 pub const PROBE: u16 = 0x0207;
-/// The sums of buckets.
+/// Reads the sums of buckets.
 pub const SUMS: u16 = 0x0208;
-/// Rows of a bucket but those that the asking node has.
+/// Reads the rows of a bucket that the caller lacks.
 pub const ROWS_BUT: u16 = 0x0209;
-/// Keys of a bucket, without their values.
+/// Reads the keys of a bucket, without values.
 pub const KEYS: u16 = 0x020A;
 
-/// A message with several keys stays under this many bytes.
+/// The size limit of a message with several keys, in bytes.
 pub const MESSAGE_BYTES: usize = 16 << 20;
-/// Longest reason that is taken over from another node, in characters.
+/// The maximum length of an error text from another node, in characters.
 const REASON_CHARS_MAX: usize = 500;
-/// Most nodes that an answer names.
+/// The maximum number of nodes listed in an error.
 const NAMES_MAX: usize = 16;
 
 const VERSION: u8 = 1;
-/// Room that a message is given at first.
+/// The initial buffer capacity of a message.
 const USUAL_BYTES: usize = 256;
 
-/// Bytes are no message. Nothing was done; final.
+/// A message is malformed. Nothing was done; not retryable.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("invalid ring message: {detail}")]
 pub struct MessageError {
-    /// What is wrong with them.
+    /// The problem.
     pub detail: String,
 }
 
@@ -62,14 +61,14 @@ impl MessageError {
     }
 }
 
-/// The bytes of a message.
+/// Encodes a message.
 pub(super) fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, MessageError> {
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
     bytes.push(VERSION);
     postcard::to_extend(message, bytes).map_err(MessageError::new)
 }
 
-/// Reads a message, exactly.
+/// Decodes a message, and rejects trailing bytes.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MessageError> {
     match bytes {
         [VERSION, body @ ..] => match postcard::take_from_bytes(body) {
@@ -105,7 +104,7 @@ impl KeyMessage {
         &self.partition.0
     }
 
-    /// The key, within its limits.
+    /// Returns the key after checking its limits.
     pub(super) fn read(self) -> Result<Key, MessageError> {
         let key = Key::new(self.partition.0, self.clustering.0);
         key.check().map_err(MessageError::new)?;
@@ -113,7 +112,7 @@ impl KeyMessage {
     }
 }
 
-/// A key with all that is held of it.
+/// A key with all its versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ItemMessage {
     key: KeyMessage,
@@ -139,7 +138,7 @@ impl ItemMessage {
     }
 }
 
-/// Reads items, all or none.
+/// Decodes items, and fails if any is invalid.
 pub(super) fn read_items(items: Vec<ItemMessage>) -> Result<Vec<Item>, MessageError> {
     items.into_iter().map(ItemMessage::read).collect()
 }
@@ -225,7 +224,7 @@ pub(super) struct PageRequest {
 pub(super) struct KeysRequest {
     pub(super) layout: u64,
     pub(super) bucket: u32,
-    /// What their partitions begin with.
+    /// The partition prefix.
     pub(super) prefix: Bytes,
     pub(super) after: Option<KeyMessage>,
     pub(super) rows: u32,
@@ -250,13 +249,13 @@ pub(super) struct RowsButRequest {
     pub(super) leaves: Bytes,
     pub(super) after: Option<KeyMessage>,
     pub(super) upto: Option<KeyMessage>,
-    /// The digests of rows that are known.
+    /// The digests of the rows that the caller already has.
     pub(super) known: Vec<u64>,
     pub(super) rows: u32,
     pub(super) bytes: u32,
 }
 
-/// Items, and the key behind which to go on, if there may be more.
+/// Items, and the key to resume after if there may be more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RowsButResponse {
     pub(super) items: Vec<ItemMessage>,
@@ -270,31 +269,31 @@ pub(super) struct ItemsResponse {
     pub(super) more: bool,
 }
 
-/// What was held, beyond what came, of the keys that were to be stored.
+/// The state of the stored keys for which the replica had additional versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StoreResponse {
     pub(super) more: Vec<ItemMessage>,
 }
 
-/// What a replica holds, and whether that is all that it ever acknowledged: a replica that recovers
-/// says what it has, and that it may be too little.
+/// A replica's data, and whether the replica is complete, that is, has every write that it acknowledged. A recovering
+/// replica still responds, but with `is_whole` unset.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Flagged<T> {
     pub(super) held: T,
     pub(super) is_whole: bool,
 }
 
-/// What comes back.
+/// A response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Response<T> {
-    /// It was done.
+    /// Success.
     Done(T),
     /// The layouts differ; nothing was done.
     Layout {
-        /// The version here; 0 if there is none.
+        /// The replica's bucket version, or 0 without a layout.
         mine: u64,
     },
-    /// It was not done, or it is unknown whether it was.
+    /// The request failed, or its outcome is unknown.
     Refused(Refusal),
     /// Too few replicas have the write.
     Short(Short),
@@ -306,7 +305,7 @@ pub(super) struct Refusal {
     pub(super) is_unknown: bool,
     /// Whether the same request may succeed later.
     pub(super) is_retryable: bool,
-    /// Whether another replica may do it.
+    /// Whether another replica may succeed.
     pub(super) elsewhere: bool,
     pub(super) reason: String,
 }
@@ -319,12 +318,12 @@ pub(super) struct Short {
     pub(super) is_unknown: bool,
 }
 
-/// A text of another node, not longer than it need be.
+/// Truncates an error text from another node.
 pub(super) fn shortened(text: &str) -> String {
     text.chars().take(REASON_CHARS_MAX).collect()
 }
 
-/// Texts of another node, not more and not longer than they need be.
+/// Truncates a list of error texts from another node, and each text in it.
 pub(super) fn shortened_all(texts: &[String]) -> Vec<String> {
     texts.iter().take(NAMES_MAX).map(|text| shortened(text)).collect()
 }

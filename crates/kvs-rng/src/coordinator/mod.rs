@@ -1,38 +1,37 @@
-//! Quorum reads and writes over the replicas; the ring as a store.
+//! Quorum reads and writes, and the ring as a store.
 //!
-//! A [`Coordinator`] is what one node does for its clients. Any node takes any call: the layout says
-//! which N nodes hold the partition's bucket.
+//! A [`Coordinator`] executes one node's client requests. Any node accepts any request, and finds the N replicas of the
+//! partition's bucket in the layout.
 //!
 //! # A write
-//! One of the N replicas *mints* it: gives it its name and stores it, on top of what it holds. This
-//! node does so if it is a replica that stays one; otherwise it forwards the write to one, the next if that was
-//! surely not reached, and to no other once the first may have begun. The minter sends what it then
-//! holds to the other replicas, and acknowledges when W have it, itself included. The others get it
-//! in the background; who can't be reached gets a [hint](crate::hints).
+//! One of the N replicas, the *coordinating replica*, assigns the write a version and stores it on top of its own
+//! state. Function names call this *minting*. This node takes that role if it is a replica and isn't about to hand the
+//! bucket over. Otherwise it forwards the write. It tries the next replica only if the previous one definitely didn't
+//! start the write. The coordinating replica sends the key's new state to the others, and acknowledges once W replicas
+//! have it, including itself. The rest receive it in the background, and unreachable ones get a [hint](crate::hints).
 //!
 //! ```text
-//!  client ──▶ node ── Write ──▶ minter ── Store ──▶ replica     W = 2: acknowledged here
-//!                                      └─ Store ──▶ replica     in the background
+//!  client ──▶ node ── Write ──▶ replica ── Store ──▶ replica     W = 2: acknowledged here
+//!                                       └─ Store ──▶ replica     in the background
 //! ```
 //!
-//! What comes of it is told exactly: *acknowledged*; *not applied*, if nothing was minted; *unknown*,
-//! if it was minted and fewer than W are known to have it. Such a write may show later, whole. Before
-//! anything is minted the node looks whether W replicas seem to be there at all. A batch is one mint
-//! and one message, and so atomic on each replica; only one that leaves so many siblings that they
-//! don't fit into a frame is brought to the others in pieces.
+//! The outcome is one of *acknowledged*, *not applied* (no version was assigned), and *unknown* (a version was
+//! assigned, but fewer than W replicas confirmed it). A write with an unknown outcome may appear later, in full. Before
+//! assigning a version, the node checks that W replicas appear to be up. A batch is versioned at once and sent as one
+//! message, so it is atomic on each replica. The exception is a batch whose siblings don't fit in one frame, which is
+//! sent in pieces.
 //!
 //! # A read
-//! R replicas are asked, the nearest first, and all others as soon as one fails or is slow. The join
-//! of the first R answers is the answer; with R + W > N one of them has each acknowledged write.
-//! Replicas that turn out stale are mended in the background. Of a read that runs beside a write, or
-//! after one whose outcome is unknown, one may see the write and the next not, until it is repaired.
+//! The coordinator queries R replicas, nearest first, and all others as soon as one fails or is slow. The result is the
+//! merge of the first R responses. With R + W > N, they include every acknowledged write. Stale replicas are repaired
+//! in the background. During a write, or after one with an unknown outcome, one read may see the write and the next may
+//! not, until it is repaired.
 //!
-//! # Writes one after another
-//! A write without a causal token replaces what its *minter* holds. The minter may have missed a write
-//! that was acknowledged before; the two would be siblings, and clocks would decide which one wins. So
-//! each replica that stores a write answers with what more it held of the key. One of any W replicas
-//! has what was acknowledged before (W > N/2): the minter learns of it, and mints its write once more,
-//! on top of it, before it acknowledges.
+//! # Sequential writes
+//! A write without a causal token supersedes the versions on its coordinating replica. That replica may have missed an
+//! earlier acknowledged write. The two would then be siblings, and clocks would pick the winner. To prevent this, each
+//! replica that stores a write responds with any additional versions that it has. Since W > N/2, one of any W replicas
+//! has the earlier write. The coordinating replica then re-versions its write to supersede it, before acknowledging.
 
 mod anti_entropy;
 mod bucket_store;
@@ -90,14 +89,14 @@ pub use state::RingState;
 
 /// How long a coordinator waits for replicas if the call has no deadline.
 pub const GATHER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a read waits for the first replicas before it asks the others too.
+/// How long a read waits for the first replicas before it also queries the others.
 pub const HEDGE_DELAY: Duration = Duration::from_millis(20);
-/// How often a call begins anew because the layout changed.
+/// How often a call is retried after a layout change.
 const LAYOUT_TRIES: usize = 3;
-/// How long a newer layout may take to come.
+/// The timeout for fetching a newer layout.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What one node does for its clients, and for other coordinators. Clones are handles of the same.
+/// Serves a node's clients and the requests of other coordinators. Clones share state.
 #[derive(Clone)]
 pub struct Coordinator {
     inner: Arc<Inner>,
@@ -114,18 +113,17 @@ struct Inner {
     in_flight: InFlight,
     meters: Meters,
     throttle: Throttle,
-    /// Wakes the replay of hints.
+    /// Wakes the hint replay.
     seen_up: Notify,
-    /// Wakes who reads buckets that move here.
+    /// Wakes the task that streams incoming buckets.
     layout_changed: Notify,
     received: Mutex<Received>,
-    /// Held by who stores a bucket that is copied here.
+    /// Limits how many incoming buckets are stored concurrently.
     copying: Semaphore,
 }
 
 impl Coordinator {
-    /// The coordinator of node `id`, whose own replica is `replica`. [`GATHER_TIMEOUT`] suits most
-    /// networks.
+    /// Creates the coordinator of node `id` with its local `replica`. [`GATHER_TIMEOUT`] suits most networks.
     pub fn new(
         id: NodeId,
         replica: Replica,
@@ -154,43 +152,43 @@ impl Coordinator {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Takes over at most so many bytes a second of buckets that move here or differ; 0 for as many as there are. What is
-    /// to be repaired after a loss comes as fast as it can.
+    /// Limits rebalancing and anti-entropy to `bytes` per second, or removes the limit if it is 0. Recovery after data
+    /// loss is never limited.
     pub fn limit_transfers(&self, bytes: u64) {
         self.inner.throttle.set(bytes);
     }
 
-    /// The node it belongs to.
+    /// Returns this node's id.
     pub fn id(&self) -> NodeId {
         self.inner.id
     }
 
-    /// The replica of this node.
+    /// Returns the local replica.
     pub fn replica(&self) -> &Replica {
         &self.inner.replica
     }
 
-    /// The hints that this node keeps for others.
+    /// Returns the hints that this node keeps for others.
     pub fn hints(&self) -> &Hints {
         &self.inner.hints
     }
 
-    /// The newest layout here; `None` before the node is part of a ring.
+    /// Returns the current layout, or `None` before the node has joined a ring.
     pub fn layout(&self) -> Option<Arc<Layout>> {
         self.inner.layouts.current()
     }
 
-    /// Waits until the writes have ended that clients of this node have begun.
+    /// Waits for this node's client writes in flight to finish.
     pub(crate) async fn writes_ended(&self) {
         self.inner.in_flight.no_writes().await;
     }
 
-    /// The layout, for `operation`.
+    /// Returns the layout, or an error that names `operation`.
     fn layout_for(&self, operation: &'static str) -> Result<Arc<Layout>, RingError> {
         self.layout().ok_or(RingError::NoLayout { operation })
     }
 
-    /// Fetches the layout of `from`, for a moment. That of this node is here.
+    /// Fetches the layout of `from`, with a short timeout. Does nothing if `from` is this node.
     async fn fetch_layout(&self, from: NodeId) {
         if from == self.id() {
             return;
@@ -201,7 +199,7 @@ impl Coordinator {
         }
     }
 
-    /// Until when a call that begins now may take.
+    /// Returns the deadline of a call that starts now.
     fn until(&self, operation: &'static str, options: &CallOptions) -> Result<Instant, RingError> {
         let wait = options.deadline.unwrap_or(self.inner.gather_timeout);
         if wait.is_zero() {
@@ -210,13 +208,12 @@ impl Coordinator {
         Ok(later(wait))
     }
 
-    /// Whether a node seems to be up; this one is.
+    /// Returns whether a node appears to be up. This node always does.
     fn is_up(&self, node: NodeId) -> bool {
         node == self.id() || self.inner.peers.is_up(node)
     }
 
-    /// `nodes` with the best to ask first: this one, then those that seem to be up, each in their
-    /// order.
+    /// Sorts `nodes` by preference: this node, then live ones, then the rest. The sort is stable.
     fn preferred(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let mut nodes = nodes.to_vec();
         nodes.sort_by_key(|node| (*node != self.id(), !self.is_up(*node)));
@@ -224,7 +221,7 @@ impl Coordinator {
     }
 }
 
-/// The moment `wait` from now; a year stands for everything longer.
+/// Returns the instant `wait` from now, capped at a year.
 fn later(wait: Duration) -> Instant {
     const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
     Instant::now() + wait.min(YEAR)

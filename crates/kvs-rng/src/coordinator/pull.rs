@@ -1,4 +1,4 @@
-//! Taking over what another replica holds of a bucket.
+//! Pulling a bucket's missing rows from another replica.
 
 use futures_util::future::join;
 use thiserror::Error;
@@ -15,16 +15,16 @@ use crate::identity::NodeId;
 use crate::layout::{Layout, Stage};
 use crate::replica::{Item, Part, ReplicaError};
 
-/// Rows of a page. Requests of clients wait while one is read or stored.
+/// Rows per page. Client requests wait while a page is read or stored.
 const PAGE_ROWS: usize = 250;
-/// Bytes after which a page ends; one row may pass them.
+/// The byte limit of a page, which one row may exceed.
 const PAGE_BYTES: usize = 256 << 10;
-/// Pages of a bucket that may wait to be stored, so that a disk may be slow for a moment at either end.
+/// Pages buffered per bucket, to absorb brief disk stalls at either end.
 const PAGES_AHEAD: usize = 8;
-/// So many buckets that are copied are stored at once: one is made ready while another goes to the disk.
+/// The number of incoming buckets stored concurrently, so that one is prepared while another is written.
 pub(super) const STORED_AT_ONCE: usize = 2;
 
-/// Another replica could not be read to the end. What was taken over stays.
+/// A pull was interrupted. The rows stored so far are kept.
 #[derive(Debug, Error)]
 pub(super) enum ReadError {
     #[error(transparent)]
@@ -35,27 +35,27 @@ pub(super) enum ReadError {
     UnexpectedRows,
 }
 
-/// What came from another replica.
+/// The result of a pull.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pulled {
-    /// Whether that has all that it ever acknowledged.
+    /// Whether the source has every write that it acknowledged.
     pub(super) is_whole: bool,
-    /// How many rows were newer there.
+    /// The number of rows that were newer at the source.
     pub(super) rows: u64,
 }
 
-/// How far another replica has been read.
+/// The progress of a pull.
 struct Reading {
     from: NodeId,
     bucket: Bucket,
     since: u64,
-    /// What is left of it; up to a key if a request has no room for the digests of all rows here.
+    /// The remaining part. It has an upper bound if the local digests don't fit in one request.
     part: Part,
-    /// The digests of the rows here in that part, once they were read.
+    /// The digests of the local rows in that part, once read.
     known: Option<Vec<u64>>,
 }
 
-/// Rows that are others at another replica than here.
+/// A page of rows that differ from the local ones.
 struct Page {
     rows: Vec<Item>,
     is_whole: bool,
@@ -67,7 +67,7 @@ impl Page {
         self.rows.iter().map(item_len).sum()
     }
 
-    /// The next page, together with those behind it until there are so many bytes, or no more come.
+    /// Receives pages and concatenates them until they reach `bytes` bytes or the stream ends.
     async fn next(pages: &mut mpsc::Receiver<Self>, bytes: usize) -> Option<Self> {
         let mut all = pages.recv().await?;
         let mut held = all.bytes();
@@ -85,7 +85,8 @@ impl Page {
 }
 
 impl Coordinator {
-    /// Stores what `from` holds of a bucket and this node doesn't, as long as both go by the same replicas as `layout`.
+    /// Fetches and stores the rows of a bucket that `from` has and this node lacks. Fails if the bucket's version on
+    /// either node differs from that in `layout`.
     pub(super) async fn pull_bucket(
         &self,
         bucket: Bucket,
@@ -101,14 +102,15 @@ impl Coordinator {
         if part.leaves.is_empty() {
             return Ok(pulled);
         }
-        // Where nothing is held there is nothing to read.
+        // Empty local leaves have no row digests to read.
         let known = part.leaves.iter().all(|leaf| ours.sum(*leaf) == 0).then(Vec::new);
         let is_copied = layout.stage(bucket) == Stage::Copying;
-        // Rows that are new here are stored many at once, if that is of use.
+        // Bulk-load new rows if the engine benefits from it.
         let bulk_bytes = self.replica().bulk_bytes().filter(|_| is_copied && known.is_some());
         let mut reading = Reading { from, bucket, since, part, known };
         let page = match self.next_page(&mut reading).await {
-            // A release that doesn't know how refuses, and gives all. One that can't be reached gives nothing.
+            // An older release rejects this method, so fetch all rows instead. That also fails if the node is
+            // unreachable.
             Err(ReadError::Peer(error @ Failure::NotSent(_))) => {
                 tracing::debug!(%from, %bucket, %error, "falling back to reading the whole bucket");
                 return self.pull_whole_bucket(bucket, layout, from, pulled).await;
@@ -116,14 +118,14 @@ impl Coordinator {
             page => page?,
         };
         let (pages, mut arrived) = mpsc::channel(PAGES_AHEAD);
-        // The next pages come while others are stored, or wait for their turn.
+        // Prefetch pages while earlier ones are stored or wait for a permit.
         let reading = async move {
             let mut page = page;
             loop {
                 let (is_last, bytes) = (page.is_last, page.bytes());
-                // Of long rows no more than one page is on its way beside the one that is stored.
+                // With large rows, prefetch only one page.
                 let capacity = if bytes <= 2 * PAGE_BYTES { 1 } else { PAGES_AHEAD };
-                // Who stores no more has said why.
+                // If the receiver is gone, the storing side reports the error.
                 if pages.send(page).await.is_err()
                     || is_last
                     || pages.reserve_many(capacity).await.is_err()
@@ -134,7 +136,7 @@ impl Coordinator {
             }
         };
         let storing = async move {
-            // It is never closed.
+            // The semaphore is never closed.
             let _permit = if is_copied { self.inner.copying.acquire().await.ok() } else { None };
             while let Some(page) = Page::next(&mut arrived, bulk_bytes.unwrap_or(0)).await {
                 pulled.is_whole &= page.is_whole;
@@ -145,7 +147,7 @@ impl Coordinator {
             }
             Ok(pulled)
         };
-        // What has come is stored, also if no more does.
+        // Received pages are stored even if reading fails.
         let (read, pulled) = join(reading, storing).await;
         read?;
         pulled
@@ -217,7 +219,7 @@ impl Coordinator {
         };
         let (count, bytes) = (items.len(), items.iter().map(item_len).sum());
         self.inner.meters.receives(reason, bytes);
-        // A joint bucket needs more replicas than others, so it doesn't wait: they do in its place.
+        // A joint bucket needs a larger quorum, so it isn't throttled. Other buckets wait longer instead.
         let is_joint = layout.stage(bucket) == Stage::Joint;
         match reason {
             Reason::Recovery => {}
@@ -232,7 +234,7 @@ impl Coordinator {
         if reason != Reason::Recovery && !is_joint {
             self.inner.throttle.back_off(began.elapsed()).await;
         }
-        // Of some keys there may have been older versions.
+        // Exclude the keys for which the source's versions were older.
         let newer = count.saturating_sub(stored.more.len()).max(1);
         Ok(if stored.is_changed { newer as u64 } else { 0 })
     }

@@ -15,11 +15,11 @@ use crate::layout::{Layout, Needed};
 use crate::version::Versions;
 
 impl Coordinator {
-    /// All that R replicas hold of `key`, joined; [`Consistency::Eventual`] asks one replica only,
+    /// Returns the merged versions of `key` from R replicas. [`Consistency::Eventual`] queries one replica, and
     /// [`Consistency::All`] all N.
     ///
-    /// Costs a request to each replica that is asked. Fails if too few answer before the deadline, or
-    /// [`GATHER_TIMEOUT`](super::GATHER_TIMEOUT) if there is none.
+    /// Sends one request per queried replica. Fails if too few respond before the deadline, which defaults to
+    /// [`GATHER_TIMEOUT`](super::GATHER_TIMEOUT).
     pub async fn read(&self, key: &Key, options: &CallOptions) -> Result<Versions, RingError> {
         key.check()?;
         let until = self.until("get", options)?;
@@ -78,7 +78,7 @@ impl Coordinator {
     }
 }
 
-/// Which replicas a read needs.
+/// Returns the replicas that a read needs.
 pub(super) fn needed_to_read(
     layout: &Layout,
     bucket: Bucket,
@@ -91,5 +91,5 @@ pub(super) fn needed_to_read(
     }
 }
 
-/// What one replica holds of some keys.
+/// One replica's versions of some keys.
 pub(super) type KeyVersions = BTreeMap<Key, Versions>;

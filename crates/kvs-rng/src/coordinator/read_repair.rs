@@ -1,4 +1,4 @@
-//! Mending replicas that a read finds stale.
+//! Read repair.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::identity::NodeId;
 use crate::replica::Item;
 use crate::version::Versions;
 
-/// How long a read's answers that are not needed any more are waited for.
+/// How long read repair waits for responses beyond the quorum.
 const LATE: Duration = Duration::from_millis(200);
 
 impl Coordinator {
-    /// Brings the join of all answers, also of those that come in a moment, to those that gave less.
-    /// In the background; left out if too many repairs are in flight.
+    /// Sends the merge of all responses, including slightly late ones, to the stale replicas. Runs in the background,
+    /// and is skipped if too many repairs are in flight.
     pub(super) fn repair_key(
         &self,
         bucket: Bucket,
@@ -44,7 +44,7 @@ impl Coordinator {
         });
     }
 
-    /// The same for several keys and the answers that are there.
+    /// Like [`repair_key`](Self::repair_key) for several keys, without waiting for late responses.
     pub(super) fn repair_keys(
         &self,
         bucket: Bucket,
@@ -59,7 +59,7 @@ impl Coordinator {
         });
     }
 
-    /// Nothing is mended if the bucket has changed since the answers came.
+    /// Repairs nothing if the bucket has changed since the responses arrived.
     async fn repair_replicas(
         &self,
         bucket: Bucket,

@@ -1,4 +1,4 @@
-//! All records of the ring, bucket by bucket: to save them.
+//! A scan of all records, bucket by bucket, for backups.
 
 use std::sync::Arc;
 
@@ -18,22 +18,22 @@ use crate::layout::Layout;
 use crate::replica::Item;
 use crate::version::{Resolved, Resolver};
 
-/// Rows that each replica is asked for at a time, and bytes.
+/// The row and byte limits of each replica's page.
 const PAGE_ROWS: usize = 1_000;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Which rows of a bucket are wanted.
+/// The rows to fetch from a bucket.
 #[derive(Clone)]
 pub(super) enum Wanted {
-    /// All behind a key.
+    /// All rows after a key.
     Rows { after: Option<Key> },
-    /// So many of those whose partitions begin with a prefix, without their values.
+    /// Up to `rows` keys whose partitions start with `prefix`, without values.
     Keys { prefix: Arc<[u8]>, after: Option<Key>, rows: usize },
 }
 
 impl Coordinator {
-    /// A page of all records from `place` on, each as a read of it would give it now. It may have none, and still name
-    /// a next one.
+    /// Returns a page of all records starting at `place`, each resolved as a read would. An empty page may still have a
+    /// next one.
     pub async fn records(
         &self,
         place: RecordPlace,
@@ -67,7 +67,7 @@ impl Coordinator {
         (resolve(&merged, resolver, now_ms), merged.frontier)
     }
 
-    /// Rows of a bucket, as enough of its replicas have them.
+    /// Reads a page of a bucket from a quorum of its replicas.
     pub(super) async fn bucket_rows(
         &self,
         bucket: Bucket,
@@ -102,14 +102,14 @@ impl Coordinator {
         let since = layout.records_since(bucket);
         let gathered = gather("full scan", since, &nodes, needed, until, |node| {
             let (this, wanted) = (self.clone(), wanted.clone());
-            // Its old replicas have what a new one may still lack.
+            // The old replicas cover whatever a new one still lacks.
             let may_lack = layout.is_joiner(bucket, node);
             async move { this.whole_page_at(node, bucket, since, &wanted, may_lack).await }.boxed()
         });
         Ok(merge::merge(gathered.await?.answers, Order::Ascending))
     }
 
-    /// A page of a bucket at a node that has everything that it ever acknowledged of it, or `may_lack` some.
+    /// Reads a page of a bucket from `node`. Fails if the replica is incomplete, unless `may_lack` is set.
     async fn whole_page_at(
         &self,
         node: NodeId,

@@ -1,24 +1,23 @@
-//! Getting back from the other replicas what this node may have lost.
+//! Recovering possibly lost writes from the other replicas.
 //!
-//! After an unclean start or with a new disk, as [`replica`](crate::replica) tells it, each bucket is
-//! read here from other replicas before it counts for a read again. An acknowledged write is on W of the N replicas. If
-//! this one has lost it, it is still on W - 1 of the N - 1 others, so that any N - W + 1 of them have
-//! it among them, as long as none of these has lost anything itself. Others that recover too count
-//! for nothing, unless all N - 1 have been read: what the union of all lacks is nowhere.
+//! After an unclean start or on a new disk (see [`replica`](crate::replica)), each bucket is pulled from other replicas
+//! before it serves reads again. An acknowledged write is on W of the N replicas. If this node lost it, W - 1 of the N
+//! - 1 others still have it, so any N - W + 1 complete replicas include one that does. Replicas that are recovering
+//! themselves don't count, unless all N - 1 have been read. A write that none of them has no longer exists.
 //!
 //! ```text
 //! N = 3, W = 2, this node lost power:   both others are read, and have each acknowledged write
 //! all three did:                        each reads the two others; the union of three is served
 //! ```
 //!
-//! A node that syncs each write before it acknowledges it has lost nothing of what it acknowledged. But
-//! it sends what it mints before its own sync is done, so that others may have acknowledged a write of
-//! its own that it lacks; minting again, it would seem to have seen and replaced that write. Such a
-//! write is on W of the N - 1 others. So it *catches up*: N - W of the others are read before it mints,
-//! while it serves everything else; one more as well if it is up.
+//! A node that syncs each write before acknowledging it has lost no acknowledged writes. However, it replicates the
+//! writes that it coordinates before its own sync finishes, so others may have acknowledged a write that it lost. Its
+//! next write would wrongly appear to supersede that one. Such a write is on W of the N - 1 others. The node therefore
+//! *catches up*: it reads N - W other replicas, plus one more if it is up, before it assigns versions again. It serves
+//! all other requests in the meantime.
 //!
-//! A bucket whose digests are the same at another replica counts as read from it. Who is read may hold
-//! writes that nobody acknowledged: they are taken over, as any repair would.
+//! A replica with identical digests counts as read. Unacknowledged writes on other replicas are pulled too, as in any
+//! repair.
 
 use std::time::Duration;
 
@@ -36,38 +35,36 @@ use crate::replica::{Condition, ReplicaError};
 
 /// How many buckets are repaired at once.
 const BUCKETS_AT_ONCE: usize = 4;
-/// How often it is looked whether there is anything to repair.
+/// The interval between checks for buckets to recover.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// Pauses after a round in which some buckets could not be repaired: doubled up to the longest, and
-/// the shortest again once there was progress.
+/// The delay after a round with failures. It doubles up to the maximum, and resets after progress.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How often the progress is logged.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A bucket was not repaired. What was taken over stays; to be tried again.
+/// A bucket could not be recovered. The rows pulled so far are kept. Retryable.
 #[derive(Debug, Error)]
 pub(super) enum RecoverError {
-    /// Too few replicas could be read to the end.
+    /// Too few replicas could be read completely.
     #[error(
         "must read {needed} complete replicas, or all {others} others; read {whole} complete and {partial} \
          possibly incomplete ones; {}", failed.join(", ")
     )]
     TooFew { needed: usize, others: usize, whole: usize, partial: usize, failed: Vec<String> },
-    /// What was read could not be stored here.
+    /// The pulled rows could not be stored.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
 }
 
 impl Coordinator {
-    /// Repairs this node's replica whenever it is recovering, until the handle is dropped. A few
-    /// buckets at a time, each page by page; what can't be repaired now is tried
-    /// again after a pause.
+    /// Repairs the local replica whenever it is recovering, until the handle is dropped. Works on a few buckets at a
+    /// time, page by page, and retries failed ones after a delay.
     pub fn recovering(&self) -> Background {
         let this = self.clone();
         Background::run(async move {
             loop {
-                // A layout of before it was a member says nothing of what it has to hold.
+                // A layout from before this node joined doesn't say which buckets it must hold.
                 let is_member = this.layout().is_some_and(|it| it.member(this.id()).is_some());
                 if is_member && this.is_to_recover() {
                     this.recover().await;
@@ -77,13 +74,13 @@ impl Coordinator {
         })
     }
 
-    /// The buckets that this node holds and may lack something of; none of a layout that it isn't in.
+    /// Returns this node's buckets that may be missing writes. Empty if the node isn't in the layout.
     pub fn buckets_to_recover(&self) -> Vec<Bucket> {
         let Some(layout) = self.layout() else { return Vec::new() };
         layout
             .buckets()
             .filter(|bucket| layout.replicas(*bucket).contains(&self.id()))
-            // Those that are still on their way here are read in another way.
+            // Streaming handles incoming buckets.
             .filter(|it| !self.replica().may_mint(*it) && !self.replica().is_joining(*it))
             .collect()
     }
@@ -92,7 +89,7 @@ impl Coordinator {
         matches!(self.replica().condition(), Condition::Recovering | Condition::CatchingUp)
     }
 
-    /// Repairs everything, however long that takes.
+    /// Recovers all buckets, retrying indefinitely.
     async fn recover(&self) {
         let node = self.id();
         let mut left = self.buckets_to_recover();
@@ -150,10 +147,10 @@ impl Coordinator {
         }
     }
 
-    /// Takes over what enough other replicas hold of a bucket.
+    /// Pulls a bucket from enough other replicas.
     async fn recover_bucket(&self, bucket: Bucket) -> Result<(), RecoverError> {
         let Some(layout) = self.layout() else { return Ok(()) };
-        // More than there are, if this replica may have acknowledged alone.
+        // This exceeds the number of other replicas if this one may have acknowledged a write alone.
         let wanted = layout.needed_without_one(bucket);
         let needed = match self.replica().condition() {
             Condition::CatchingUp => wanted.saturating_sub(1),
@@ -162,8 +159,7 @@ impl Coordinator {
         self.copy_from_others(&layout, bucket, needed, wanted).await
     }
 
-    /// Takes over what as many other replicas hold of a bucket as are `needed`, without loss, or all of them; up to
-    /// `wanted` if more are up.
+    /// Pulls a bucket from `needed` complete replicas, or else from all others. Reads up to `wanted` if more are up.
     pub(super) async fn copy_from_others(
         &self,
         layout: &Layout,

@@ -1,4 +1,4 @@
-//! Bringing what was minted here to the other replicas.
+//! Replicating a newly versioned write to the other replicas.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,15 +17,16 @@ use crate::layout::Layout;
 use crate::replica::Item;
 use crate::transport::frame::FRAME_MAX;
 
-/// What a frame has room for beside a message of items.
+/// The part of a frame that is reserved for everything but the items.
 const FRAME_SLACK: usize = 64 << 10;
 
 impl Coordinator {
-    /// Returns when W replicas have `items`, or as soon as they can't. The others get them in the
-    /// background, or a hint. Gives what those W held more of the same keys, and the layout that they went by.
+    /// Returns once W replicas have `items`, or as soon as that becomes impossible. The other replicas get the items in
+    /// the background, or a hint. The result has the additional versions that those W replicas had, and the layout that
+    /// they used.
     ///
-    /// Should the bucket get other replicas meanwhile, it is begun anew: those that have answered are counted only with
-    /// others that answered under the same ones. So what is acknowledged is where the new replicas look for it.
+    /// If the bucket's replicas change, replication restarts, so a quorum never mixes responses from different layouts.
+    /// This ensures that new replicas find every acknowledged write.
     pub(super) async fn replicate(
         &self,
         layout: &Arc<Layout>,
@@ -42,18 +43,18 @@ impl Coordinator {
             self.fetch_layout(from).await;
             let Some(current) = self.reread(bucket, &items).await else { break };
             (layout, items) = current;
-            // Whoever saves the ring has not waited for the writes of a node that was away.
+            // A write-blocking backup didn't wait for the writes of a node that was absent.
             if layout.saver().is_some_and(|saver| saver.absent.contains(&self.id())) {
                 break;
             }
         }
-        // It is minted, whatever becomes of it here.
+        // The write already has a version, so the outcome is unknown.
         let needed = layout.needed_to_write(bucket).most();
         Err(Tally::default().error("write", needed, Outcome::Unknown))
     }
 
-    /// The layout of this moment, and what this replica holds under it of the keys of some items; `None` if it holds them
-    /// no more.
+    /// Rereads the keys of `items` under the current layout, and returns both. Returns `None` if this replica no longer
+    /// has the writes.
     async fn reread(&self, bucket: Bucket, items: &[Item]) -> Option<(Arc<Layout>, Vec<Item>)> {
         let _stay = self.replica().fence().stay().await;
         let layout = self.layout().filter(|it| it.replicas(bucket).contains(&self.id()))?;
@@ -68,7 +69,7 @@ impl Coordinator {
         Some((layout, current))
     }
 
-    /// Brings `node` what was minted here, as this replica holds it now that the bucket has changed.
+    /// Sends the current state of `items` to `node` after the bucket has changed.
     async fn resend(&self, node: NodeId, bucket: Bucket, items: &[Item]) -> Result<(), Failure> {
         let mut tries = 0;
         while let Some((layout, current)) = self.reread(bucket, items).await {
@@ -84,8 +85,8 @@ impl Coordinator {
         Err(Failure::NotSent("the bucket has moved to other nodes".to_owned()))
     }
 
-    /// `items` are in the store of this replica. It counts as one of the W once they are synced, which
-    /// goes on while the others are asked, and is not waited for if W others are faster.
+    /// Replicates `items`, which are already in the local store. The local sync runs concurrently and counts towards W
+    /// when it finishes. It isn't awaited if W other replicas are faster.
     async fn replicate_under(
         &self,
         layout: &Layout,
@@ -96,7 +97,7 @@ impl Coordinator {
         let (needed, since) = (layout.needed_to_write(bucket), layout.records_since(bucket));
         let others = layout.replicas(bucket).iter().filter(|node| **node != self.id());
         let mut tally = Tally { silent: others.copied().collect(), ..Tally::default() };
-        // Who is slow may have longer than the caller.
+        // Slow replicas may take longer than the caller's deadline.
         let until_stored = until.max(later(self.inner.gather_timeout));
         let items: Arc<[Item]> = items.into();
         let mut pending: Pending<Vec<Item>> = Pending::new();
@@ -109,7 +110,7 @@ impl Coordinator {
         for node in tally.silent.iter().copied() {
             let (this, items) = (self.clone(), items.clone());
             pending.push(Box::pin(async move {
-                // A batch is one message, if that is possible at all: it is stored as a whole.
+                // Send a batch as one message whenever possible, so that it is stored atomically.
                 let bytes_max = FRAME_MAX - FRAME_SLACK;
                 (node, this.store_at(node, bucket, since, &items, bytes_max, until_stored).await)
             }));
@@ -151,8 +152,8 @@ impl Coordinator {
         }
     }
 
-    /// Waits for the other replicas, and keeps hints for those that have `missed` it. If too much
-    /// waits already, those that are `silent` get hints at once.
+    /// Waits for the remaining replicas in the background, and stores hints for those that `missed` the write. If the
+    /// background limit is reached, the `silent` ones get hints immediately.
     fn finish_later(
         &self,
         bucket: Bucket,
@@ -175,11 +176,11 @@ impl Coordinator {
             while let Some((node, stored)) = pending.next().await {
                 silent.remove(&node);
                 let stored = match stored {
-                    // What was minted is to be stored wherever its bucket is now.
+                    // The write must reach the bucket's current replicas.
                     Err(Failure::Layout { .. }) => this.resend(node, bucket, &items).await,
                     stored => stored.map(drop),
                 };
-                // This node has it in its store; there is no hint for oneself.
+                // This node already has the write, so it needs no hint.
                 if let Err(failure) = stored
                     && node != this.id()
                 {

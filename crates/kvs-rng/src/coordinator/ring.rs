@@ -13,12 +13,10 @@ use super::{Coordinator, RingState};
 use crate::replica::Write;
 use crate::version::{CausalToken, Read, Resolver};
 
-/// The ring as a [`Dba`]: all replicas together, each key as its [`Resolver`] makes one answer of its
-/// siblings. Clones are handles of the same.
+/// The ring as a [`Dba`]. A [`Resolver`] reduces each key's siblings to one value. Clones share state.
 ///
-/// Beyond the contract a client can settle concurrent writes itself: it [gets all
-/// siblings](Self::get_siblings) and writes [with the token](Self::put_with_token) that came with
-/// them.
+/// A client can also reconcile concurrent writes itself: it [gets all siblings](Self::get_siblings), and writes [with
+/// their token](Self::put_with_token).
 #[derive(Clone)]
 pub struct Ring {
     coordinator: Coordinator,
@@ -26,23 +24,23 @@ pub struct Ring {
 }
 
 impl Ring {
-    /// The ring as `coordinator` sees it.
+    /// Creates a ring on top of `coordinator`.
     pub fn new(coordinator: Coordinator, resolver: Arc<dyn Resolver>) -> Self {
         Self { coordinator, resolver }
     }
 
-    /// The coordinator underneath.
+    /// Returns the underlying coordinator.
     pub fn coordinator(&self) -> &Coordinator {
         &self.coordinator
     }
 
-    /// All values of a row, and the token to write in place of them.
+    /// Returns all values of a row, and a token for superseding them.
     pub async fn get_siblings(&self, key: &Key, options: &CallOptions) -> Result<Read> {
         let versions = self.coordinator.read(key, options).await?;
         Ok(versions.into_read(key, self.now_ms()))
     }
 
-    /// Sets a row in place of what `token` covers; what was written meanwhile stays beside it.
+    /// Writes a value that supersedes the versions covered by `token`. Concurrent writes remain as siblings.
     pub async fn put_with_token(
         &self,
         key: &Key,
@@ -54,7 +52,7 @@ impl Ring {
         self.write_with_token(key, write, token, options).await
     }
 
-    /// Removes of a row what `token` covers; what was written meanwhile stays.
+    /// Deletes the versions covered by `token`. Concurrent writes remain.
     pub async fn delete_with_token(
         &self,
         key: &Key,
@@ -64,7 +62,7 @@ impl Ring {
         self.write_with_token(key, Write::delete(key.clustering()), token, options).await
     }
 
-    /// A page of all records from `place` on, in the order of buckets and of keys there.
+    /// Returns a page of all records starting at `place`, ordered by bucket, then key.
     pub async fn records(&self, place: RecordPlace, options: &CallOptions) -> Result<RecordPage> {
         Ok(self.coordinator.records(place, &*self.resolver, options).await?)
     }
@@ -81,7 +79,7 @@ impl Ring {
         Ok(self.coordinator.write(key.partition(), vec![write], options).await?)
     }
 
-    /// A put that ends when `options` say. All replicas get the same end, by the clock of this node.
+    /// Builds a put with the expiry from `options`. This node's clock sets the expiry time for all replicas.
     fn put_write(
         &self,
         clustering: impl Into<Vec<u8>>,

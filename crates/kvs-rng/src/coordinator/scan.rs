@@ -18,21 +18,20 @@ use crate::bytes::Bytes;
 use crate::layout::Layout;
 use crate::version::Resolver;
 
-/// What replicas are asked for at a time: a page, and what versions take beside their values.
+/// The byte limit per replica request: one page, plus version metadata.
 const SCAN_BYTES: u32 = (PAGE_BYTES_MAX + PAGE_BYTES_MAX / 4) as u32;
-/// The fewest rows that are asked for at first, twice as many each time after: so deleted rows don't
-/// cost a round each.
+/// The minimum number of rows in the first round. It doubles each round, so that runs of tombstones are skipped
+/// quickly.
 const SCAN_ROWS_MIN: usize = 64;
-/// How often replicas are asked for one page; all in all for 90,000 rows or so.
+/// The maximum number of rounds per page, which covers about 90,000 rows.
 const ROUNDS_MAX: usize = 16;
 
 impl Coordinator {
-    /// One page of a partition's rows: those of R replicas, merged in order, each key resolved by
-    /// `resolver`, without those that are deleted or expired.
+    /// Returns one page of a partition's rows, merged from R replicas and resolved by `resolver`. Deleted and expired
+    /// rows are skipped.
     ///
-    /// A page may be short, or even empty, and still name a next one, if there was very much between
-    /// its rows that is deleted. Each round of questions shows one state of each replica; a page
-    /// usually takes one round.
+    /// A page that skipped many tombstones may be short or empty and still have a next one. Each round sees one
+    /// consistent state of each replica, and a page usually takes one round.
     pub async fn scan(
         &self,
         partition: &[u8],
@@ -54,7 +53,7 @@ impl Coordinator {
         let mut page = PageBuilder { page: Page::default(), order, rows_max: scan.page_rows() };
         let mut resume = None;
         for round in 0..ROUNDS_MAX {
-            // Without a deadline each round has its own time: a page of many rounds makes progress.
+            // Without a deadline, each round gets its own timeout, so that a page with many rounds makes progress.
             let until =
                 if options.deadline.is_some() { until } else { self.until("scan", options)? };
             let rows = page.rows_max.saturating_sub(page.page.len());
@@ -82,7 +81,7 @@ impl Coordinator {
         Ok(page.page)
     }
 
-    /// What R replicas hold of a range, joined, as far as all of them have told.
+    /// Reads a range from R replicas, and merges the part that all responses cover.
     async fn round(
         &self,
         request: Request<'_>,
@@ -140,7 +139,7 @@ impl Coordinator {
     }
 }
 
-/// What a round asks for.
+/// The request of one round.
 #[derive(Clone, Copy)]
 struct Request<'a> {
     partition: &'a [u8],
@@ -149,7 +148,7 @@ struct Request<'a> {
     rows: usize,
 }
 
-/// A page on its way.
+/// A page under construction.
 struct PageBuilder {
     page: Page,
     order: Order,
@@ -161,7 +160,7 @@ impl PageBuilder {
         self.page.len() >= self.rows_max || self.page.bytes() >= PAGE_BYTES_MAX
     }
 
-    /// The page, of which there is a next one.
+    /// Returns the page with a resume token.
     fn with_next(mut self) -> Page {
         self.page.resume = self.page.last().map(|row| ResumeToken::new(self.order, row.clustering));
         self.page

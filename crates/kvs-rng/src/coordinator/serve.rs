@@ -1,4 +1,4 @@
-//! What this node does for other coordinators.
+//! Serving requests from other coordinators.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,31 +28,31 @@ use crate::replica::{
     Agreement, Condition, Found, Item, PAGE_BYTES_MAX, Part, ReplicaError, Stay, Write,
 };
 
-/// A request could not be understood, or its answer not be sent. Final.
+/// A request could not be decoded, or its response could not be encoded. Not retryable.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HandleError {
-    /// There is no such method. Nothing was done.
+    /// The method is unknown. Nothing was done.
     #[error("unknown ring method {method:#06x}; nothing was done")]
     Method {
-        /// What was asked for.
+        /// The method.
         method: u16,
     },
-    /// The body is no request. Nothing was done.
+    /// The body is malformed. Nothing was done.
     #[error("{0}; nothing was done")]
     Message(#[from] MessageError),
 }
 
-/// What other replicas ask to take over what they lack. An old copy of a data folder has what was deleted, and forgotten
-/// since: it tells nobody.
+/// The methods that other replicas use for repair. A stale data directory rejects them, because it may contain rows
+/// that have since been deleted and garbage-collected.
 const REPAIR_METHODS: [u16; 5] =
     [message::PAGE, message::DIGESTS, message::SUMS, message::ROWS_BUT, message::KEYS];
 
-/// A request that says since when its sender knows the bucket as it is.
+/// A request that carries the sender's bucket version.
 trait UnderLayout: DeserializeOwned {
     fn since(&self) -> u64;
 
-    /// The same, as `layout` has it.
+    /// Returns the version of the request's bucket in `layout`.
     fn since_in(&self, layout: &Layout) -> u64;
 }
 
@@ -84,9 +84,9 @@ under_layout! {
 }
 
 impl Coordinator {
-    /// Runs a request of another node's coordinator and gives the answer. Any bytes may come.
+    /// Serves a request from another node's coordinator and returns the response. Safe for arbitrary bytes.
     ///
-    /// A write or store that has begun runs to its end, also if the future is dropped.
+    /// Once started, a write or store completes even if the future is dropped.
     pub async fn handle(
         &self,
         from: NodeId,
@@ -108,7 +108,7 @@ impl Coordinator {
         }
     }
 
-    /// Runs a request that changes nothing.
+    /// Serves a read-only request.
     async fn handle_reading(
         &self,
         from: NodeId,
@@ -134,13 +134,13 @@ impl Coordinator {
         }
     }
 
-    /// The layout, if the bucket of the request is in it as its sender knows it; fetches a newer one if the sender has
-    /// that. Otherwise since when the bucket is as it is here.
+    /// Returns the layout if its bucket version matches the request's, after fetching the sender's layout if that is
+    /// newer. Otherwise fails with the local bucket version.
     async fn agree(&self, from: NodeId, request: &impl UnderLayout) -> Result<Arc<Layout>, u64> {
         Ok(self.agree_to_stay(from, request).await?.0)
     }
 
-    /// The same, and the layout stays as it is until what this gives is dropped.
+    /// Like [`agree`](Self::agree), and pins the layout until the returned guard is dropped.
     async fn agree_to_stay(
         &self,
         from: NodeId,
@@ -163,12 +163,12 @@ impl Coordinator {
         }
     }
 
-    /// Whether this node holds `bucket`.
+    /// Returns whether this node is a replica of `bucket`.
     fn holds(&self, layout: &Layout, bucket: Bucket) -> bool {
         layout.replicas(bucket).contains(&self.id())
     }
 
-    /// Whether this node has all that it ever acknowledged of a bucket, which it holds.
+    /// Returns whether this node is a replica of `bucket` and has every write that it acknowledged there.
     fn is_whole(&self, layout: &Layout, bucket: Bucket) -> bool {
         self.holds(layout, bucket) && self.replica().is_whole(bucket)
     }
@@ -178,7 +178,7 @@ impl Coordinator {
         from: NodeId,
         request: WriteRequest,
     ) -> Result<Vec<u8>, HandleError> {
-        // Minting agrees on it anew: others are waited for here.
+        // Don't pin the layout while waiting for other nodes. `mint` checks it again.
         let layout = match self.agree(from, &request).await {
             Ok(layout) => layout,
             Err(mine) => return answer(&Response::<()>::Layout { mine }),
@@ -288,7 +288,7 @@ impl Coordinator {
         let after = request.after.map(message::KeyMessage::read).transpose()?;
         let (rows, bytes) = bounded(request.rows, request.bytes);
         let bucket = Bucket(request.bucket);
-        // Before the rows are read: what is repaired meanwhile may have been missing.
+        // Check before reading, because a concurrent repair may add rows that the read misses.
         let is_whole = self.is_whole(&layout, bucket);
         match self.replica().page(bucket, after.as_ref(), rows, bytes).await {
             Ok(found) => {
@@ -372,7 +372,7 @@ impl Coordinator {
         let (after, upto) = (key(request.after)?, key(request.upto)?);
         let part = Part { leaves: request.leaves.0.into_iter().collect(), after, upto };
         let known = request.known.into_iter().collect();
-        // Before the rows are read: what is repaired meanwhile may have been missing.
+        // Check before reading, because a concurrent repair may add rows that the read misses.
         let is_whole = self.is_whole(&layout, bucket);
         match self.replica().rows_but(bucket, &part, &known, rows, bytes).await {
             Ok(Found { found, next }) => {
@@ -385,7 +385,7 @@ impl Coordinator {
     }
 }
 
-/// Refuses buckets that don't exist: each that is asked for takes room in memory.
+/// Rejects nonexistent buckets, because every requested bucket uses memory.
 fn check_bucket(layout: &Layout, bucket: Bucket) -> Result<(), MessageError> {
     if bucket.0 < layout.hashing().buckets() {
         return Ok(());
@@ -397,7 +397,7 @@ fn answer<T: Serialize>(answer: &Response<T>) -> Result<Vec<u8>, HandleError> {
     Ok(message::encode(answer)?)
 }
 
-/// Not here, but another node may do it.
+/// Builds a rejection that tells the sender to try another replica.
 fn elsewhere<T>(reason: &str) -> Response<T> {
     Response::Refused(Refusal {
         is_unknown: false,
@@ -412,7 +412,7 @@ fn items_response((items, more): &(Vec<Item>, bool)) -> ItemsResponse {
     ItemsResponse { items, more: *more }
 }
 
-/// As many items as one answer has room for. What is left out will stand beside the write.
+/// Builds a response from as many items as fit. Omitted versions remain as siblings of the write.
 fn store_response(more: &[Item]) -> Response<StoreResponse> {
     let mut capacity = MESSAGE_BYTES;
     let fits = more.iter().take_while(|item| {
@@ -423,7 +423,7 @@ fn store_response(more: &[Item]) -> Response<StoreResponse> {
     Response::Done(StoreResponse { more: fits.map(ItemMessage::from).collect() })
 }
 
-/// As much as one answer may hold.
+/// Clamps page limits to the size of one response.
 fn bounded(rows: u32, bytes: u32) -> (usize, usize) {
     ((rows as usize).clamp(1, PAGE_ROWS_MAX), (bytes as usize).clamp(1, PAGE_BYTES_MAX))
 }

@@ -1,22 +1,22 @@
-//! What the ring can serve.
+//! The ring's availability.
 
 use super::Coordinator;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// What can be served, as far as this node can tell by who seems to be up.
+/// The ring's availability, judged by which nodes appear to be up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RingState {
-    /// Nothing: fewer than R nodes are up, or there is no layout.
+    /// No quorum: fewer than R nodes are up, or there is no layout.
     Unsatisfied,
     /// Reads only: fewer than W nodes are up.
     ReadOnly,
-    /// Reads and writes.
+    /// Healthy: reads and writes are available.
     Effective,
 }
 
 impl Coordinator {
-    /// How many buckets can't be read and written at present: too few of their replicas seem to be up.
+    /// Returns the number of buckets with too few live replicas for reads or writes.
     pub fn buckets_out_of_reach(&self) -> usize {
         let Some(layout) = self.layout() else { return 0 };
         let down: Vec<_> =
@@ -32,8 +32,8 @@ impl Coordinator {
         layout.buckets().filter(is_out_of_reach).count()
     }
 
-    /// What the ring can serve. It counts nodes, not the replicas of each bucket: in a ring of more
-    /// than N nodes single buckets may be [worse off](Self::buckets_out_of_reach).
+    /// Returns the ring's availability. It counts nodes rather than each bucket's replicas, so in a ring of more than N
+    /// nodes individual buckets may be [unavailable](Self::buckets_out_of_reach).
     pub fn state(&self) -> RingState {
         let Some(layout) = self.layout() else { return RingState::Unsatisfied };
         let up = layout.members().keys().filter(|node| self.is_up(**node)).count();

@@ -1,12 +1,12 @@
-//! Reading what the old replicas of a bucket hold, before it moves here.
+//! Streaming incoming buckets from their old replicas during a rebalance.
 //!
-//! A bucket is read twice: while it is copied, all of it; and once its new replicas count beside the old ones, what has
-//! changed since. From then on each write is on both, and whatever was acknowledged before is on enough of the old ones
-//! that those who were read had it. They have left the layout before for good, so too few are left there to acknowledge
-//! or to answer anything.
+//! A bucket is pulled twice: in full during the copying stage, and incrementally during the joint stage. From the joint
+//! stage on, every write reaches both replica sets. Each earlier acknowledged write is on enough old replicas that the
+//! pull finds it. The replicas that were read have permanently left the previous layout, so that layout can no longer
+//! form a quorum.
 //!
-//! A joint bucket needs more replicas than others. So its last reading waits for no bucket that is copied, and few are
-//! joint at a time: what was copied goes on to that stage after some seconds.
+//! A joint bucket needs a larger quorum. Its final pull therefore never waits for buckets that are being copied, and
+//! few buckets are joint at a time: copied buckets advance in batches, every few seconds.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -23,18 +23,18 @@ use super::Coordinator;
 use crate::hash::Bucket;
 use crate::layout::{Layout, Stage};
 
-/// How many buckets of a stage are read at once.
+/// The number of buckets per stage that are pulled concurrently.
 const BUCKETS_AT_ONCE: usize = 4;
-/// So many may go on together, and no more than are read in this time: the sooner they do, the less has changed.
+/// The size and time limits of a batch. The sooner a batch advances, the less there is to catch up on.
 const BATCH_BUCKETS: usize = 64;
 const BATCH_TIME: Duration = Duration::from_secs(5);
-/// How long a new layout is waited for, if nothing is to be read.
+/// How long to wait for a new layout when there is nothing to pull.
 const IDLE_WAIT: Duration = Duration::from_secs(1);
-/// The pause after buckets could not be read.
+/// The delay after a failed pull.
 const PAUSE: Duration = Duration::from_millis(200);
 
 impl Coordinator {
-    /// Reads the buckets that move to this node, as long as the handle lives.
+    /// Streams incoming buckets until the handle is dropped.
     pub fn receiving(&self) -> Background {
         let this = self.clone();
         Background::run(async move {
@@ -42,7 +42,7 @@ impl Coordinator {
         })
     }
 
-    /// Reads those that are at a stage of their way, for ever.
+    /// Streams the incoming buckets of one stage, forever.
     async fn receive_all(&self, stage: Stage) {
         loop {
             let changed = self.inner.layout_changed.notified();
@@ -59,7 +59,7 @@ impl Coordinator {
         }
     }
 
-    /// The buckets that this node has read as the stage of their way wants it.
+    /// Returns the buckets that this node has pulled for their current stage.
     pub fn received(&self, layout: &Layout) -> Vec<Bucket> {
         let received = self.inner.received.lock().unwrap_or_else(PoisonError::into_inner);
         let is_new = |(bucket, since): &(&Bucket, &u64)| layout.records_since(**bucket) == **since;
@@ -73,7 +73,7 @@ impl Coordinator {
         ours.filter(|bucket| received.binary_search(bucket).is_err()).collect()
     }
 
-    /// Reads buckets until there is a newer layout; says whether any was read.
+    /// Pulls buckets until the layout changes, and returns whether any pull succeeded.
     async fn receive(&self, layout: &Layout, buckets: &[Bucket]) -> bool {
         let mut has_read = false;
         for buckets in buckets.chunks(BATCH_BUCKETS) {
@@ -88,11 +88,11 @@ impl Coordinator {
                 read.extend(is_read.then_some(bucket));
             }
             drop(reads);
-            // Of others behind them somebody may be there.
+            // The sources of later buckets may be reachable.
             if read.is_empty() {
                 continue;
             }
-            // What is lost of a bucket that is being copied comes once it is joint.
+            // Only joint buckets need a sync, because the joint pull restores anything lost while copying.
             let counts = read.iter().any(|bucket| layout.stage(*bucket) == Stage::Joint);
             if counts && let Err(error) = self.replica().sync_all().await {
                 tracing::warn!(node = %self.id(), %error, "failed to sync incoming buckets");
@@ -120,7 +120,7 @@ impl Coordinator {
         }
     }
 
-    /// What was read of buckets that are others by now is of no use.
+    /// Records pulled buckets, except those that have changed since.
     async fn note_received(&self, layout: &Layout, mut buckets: Vec<Bucket>) {
         let _stay = self.replica().fence().stay().await;
         buckets.retain(|bucket| self.since(*bucket) == layout.records_since(*bucket));
@@ -135,5 +135,5 @@ impl Coordinator {
     }
 }
 
-/// Since when the buckets were as they were when they were read.
+/// The version at which each bucket was pulled.
 pub(super) type Received = BTreeMap<Bucket, u64>;

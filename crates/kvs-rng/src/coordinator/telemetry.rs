@@ -1,23 +1,22 @@
-//! What is measured of coordinated calls, with the crate `metrics`: for a program that has installed a recorder,
-//! and at no cost for others.
+//! Coordinator metrics, using the `metrics` crate. They cost nothing unless a recorder is installed.
 
 use metrics::{Counter, Histogram, counter, histogram};
 use tokio::time::Instant;
 
 use crate::version::Versions;
 
-/// Handles, made once: to look one up costs more than to use it.
+/// Cached metric handles, because a lookup costs more than an update.
 pub(super) struct Meters {
     pub(super) read: Calls,
     pub(super) scan: Calls,
     pub(super) write: Calls,
     write_size: Histogram,
     reads_with_siblings: Counter,
-    /// Rows that were brought to replicas which a read found stale.
+    /// Rows sent by read repair.
     pub(super) repaired: Counter,
-    /// Rows that this replica fetched as it was compared with another one.
+    /// Rows fetched by anti-entropy.
     pub(super) fetched: Counter,
-    /// Rows that were brought to nodes which had been away.
+    /// Rows sent by hint replay.
     pub(super) replayed: Counter,
     received: [(Reason, Counter); 3],
     equal: Counter,
@@ -27,15 +26,15 @@ pub(super) struct Meters {
 /// Why rows are fetched from another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reason {
-    /// Their bucket moves.
+    /// A rebalance.
     Move,
-    /// This replica may have lost some.
+    /// Recovery after possible data loss.
     Recovery,
-    /// Both were compared.
+    /// Anti-entropy.
     Comparison,
 }
 
-/// Calls of one kind.
+/// The metrics of one operation.
 pub(super) struct Calls {
     duration: Histogram,
     errors: Counter,
@@ -69,27 +68,27 @@ impl Default for Meters {
 }
 
 impl Meters {
-    /// A read has found this.
+    /// Records the result of a read.
     pub(super) fn found(&self, versions: &Versions) {
         if versions.siblings().len() > 1 {
             self.reads_with_siblings.increment(1);
         }
     }
 
-    /// So many bytes of rows came from another replica.
+    /// Records bytes received from another replica.
     pub(super) fn receives(&self, reason: Reason, bytes: usize) {
         if let Some((_, counter)) = self.received.iter().find(|(other, _)| *other == reason) {
             counter.increment(bytes as u64);
         }
     }
 
-    /// So many buckets were compared with those of another node, and some of them differ.
+    /// Records how many buckets anti-entropy compared, and how many differed.
     pub(super) fn compared(&self, buckets: usize, differing: usize) {
         self.equal.increment(buckets.saturating_sub(differing) as u64);
         self.differing.increment(differing as u64);
     }
 
-    /// Somebody writes so many bytes at once.
+    /// Records the size of a write.
     pub(super) fn writes(&self, bytes: usize) {
         self.write_size.record(bytes as f64);
     }
@@ -103,7 +102,7 @@ impl Calls {
         }
     }
 
-    /// Waits for a call, and notes how long it took and whether it failed.
+    /// Awaits a call, and records its duration and whether it failed.
     pub(super) async fn measure<T, E>(
         &self,
         call: impl Future<Output = Result<T, E>>,

@@ -1,4 +1,4 @@
-//! Quorum writes: who mints.
+//! Quorum writes: choosing the coordinating replica and assigning versions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,15 +21,14 @@ use crate::layout::{Layout, Stage};
 use crate::replica::{Item, Write};
 use crate::version::Dot;
 
-/// How long a node that seems to be down is given to show that it is not.
+/// The timeout for probing a node that appears to be down.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
 impl Coordinator {
-    /// Writes rows of a partition, all or none, and returns when W replicas have them.
+    /// Writes rows of a partition atomically, and returns once W replicas have them.
     ///
-    /// Several writes of one row take effect in order. Dropping the future stops nothing. The error's
-    /// [`outcome`](RingError::outcome) says what it left behind: *not applied* means that nothing was
-    /// minted anywhere.
+    /// Several writes to one row apply in order. Dropping the future doesn't cancel the write. On failure, check the
+    /// [`outcome`](RingError::outcome): *not applied* means that no replica assigned a version.
     pub async fn write(
         &self,
         partition: &[u8],
@@ -85,15 +84,16 @@ impl Coordinator {
         self.check_quorum(&layout, bucket, until).await?;
         let mut nodes = self.preferred(layout.replicas(bucket));
         if layout.stage(bucket) == Stage::Joint {
-            // Of a minter that leaves the bucket meanwhile nobody learns what became of the write.
+            // Prefer replicas that keep the bucket. If the coordinating replica loses it mid-write, the outcome is
+            // unknown.
             let stays = layout.table().replicas(bucket);
             nodes.sort_by_key(|node| (!self.is_up(*node), !stays.contains(node)));
         }
         self.write_at(&layout, &nodes, partition, writes, until).await
     }
 
-    /// Refuses a write for which W replicas are not to be had, before anything is minted. Asks those
-    /// that seem to be down only if it depends on them.
+    /// Rejects a write before it gets a version if W replicas aren't available. Probes the nodes that appear to be down
+    /// only if the quorum depends on them.
     pub(super) async fn check_quorum(
         &self,
         layout: &Layout,
@@ -126,7 +126,7 @@ impl Coordinator {
         Err(tally.error("write", needed.most(), Outcome::NotApplied))
     }
 
-    /// Mints here and replicates.
+    /// Versions the writes locally and replicates them.
     pub(super) async fn mint(
         &self,
         layout: &Arc<Layout>,
@@ -147,21 +147,20 @@ impl Coordinator {
             let Ok(_stay) = self.stay(bucket, layout.records_since(bucket)).await else {
                 return Err(RingError::LayoutChanged { operation: "write", from: self.id() });
             };
-            // Later it would hide what others have written since.
+            // After the deadline, the write could shadow later writes by other clients.
             let minted = self.replica().mint_until(bucket, partition, writes, Some(until)).await?;
             minted.ok_or(RingError::Deadline { operation: "write" })?
         };
         let minted: Vec<(Key, Dot)> = items.iter().map(|item| self.newest(item)).collect();
         let (mut found, layout) = self.replicate(layout, bucket, items, until).await?;
-        // Any W replicas share one with those that have acknowledged an earlier write. So whatever was
-        // acknowledged before this write began, and its minter had missed, is among what was found,
-        // and must not stand beside this write: by its timestamp it might even win.
+        // Any two write quorums overlap. So `found` includes every write that was acknowledged before this one began
+        // and that this replica missed. Such a write must not remain a sibling, because it could win by timestamp.
         found.retain(|item| blind.contains(item.key.clustering()));
         if found.is_empty() {
             return Ok(());
         }
         if Instant::now() >= until {
-            // This node stood still meanwhile. The caller has gone, and others may have written since.
+            // This node stalled. The caller has given up, and other clients may have written since.
             let outcome = Outcome::Unknown;
             return Err(Tally::default().error(
                 "write",
@@ -171,10 +170,10 @@ impl Coordinator {
         }
         let settled = match self.stay(bucket, layout.records_since(bucket)).await {
             Ok(_stay) => self.replica().settle(bucket, minted, found).await.map_err(Failure::from),
-            // What was found is of no use any more.
+            // The versions that were found are outdated.
             Err(changed) => Err(changed),
         };
-        // The write is minted, whatever becomes of it here.
+        // The write already has a version, so the outcome is unknown.
         let settled = settled.map_err(|error| RingError::Refused {
             operation: "write",
             by: self.id(),
@@ -188,14 +187,14 @@ impl Coordinator {
         self.replicate(&layout, bucket, settled, until).await.map(drop)
     }
 
-    /// The newest write of this node to a key.
+    /// Returns the dot of this node's newest write to a key.
     fn newest(&self, item: &Item) -> (Key, Dot) {
         let counter = item.versions.context().counter(self.id());
         (item.key.clone(), Dot::new(self.id(), counter))
     }
 
-    /// Before it mints a write that builds on something it has not seen, the replica learns what the
-    /// others hold. If they can't be asked the write will stand beside what it was to replace.
+    /// Fetches the key from a quorum if the write's token covers versions that this replica hasn't seen. If that fails,
+    /// the write becomes a sibling of those versions.
     async fn catch_up(
         &self,
         bucket: Bucket,
@@ -217,7 +216,7 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Has the first of `nodes` mint it that can.
+    /// Coordinates the write on the first of `nodes` that can assign versions.
     async fn write_at(
         &self,
         layout: &Arc<Layout>,
@@ -241,7 +240,7 @@ impl Coordinator {
                 }
             }
             let left = until.saturating_duration_since(Instant::now());
-            // So that its answer, also that it knows no outcome, still comes in time.
+            // Leave time for the response to arrive, even if it only reports an unknown outcome.
             let deadline_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX) / 10 * 9;
             let body = message::encode(&WriteRequest {
                 layout: since,
@@ -278,7 +277,7 @@ impl Coordinator {
                 Failure::NotSent(_) | Failure::Layout { .. } | Failure::Refused(_) => {
                     tally.failed.push((*node, failure));
                 }
-                // It may have minted: to ask another one could write twice.
+                // The replica may have versioned the write, so trying another one could apply it twice.
                 Failure::Lost(_) | Failure::Message(_) => {
                     return Err(RingError::Quorum {
                         operation,
@@ -298,7 +297,7 @@ fn outcome(is_unknown: bool) -> Outcome {
     if is_unknown { Outcome::Unknown } else { Outcome::NotApplied }
 }
 
-/// Checks a batch against its limits, and gives its size in bytes.
+/// Checks a batch against its limits, and returns its size in bytes.
 pub(super) fn check(partition: &[u8], writes: &[Write]) -> Result<usize, RingError> {
     limits::check_partition(partition)?;
     limits::at_most("operations in a batch", writes.len(), BATCH_OPS_MAX)?;
@@ -309,7 +308,7 @@ pub(super) fn check(partition: &[u8], writes: &[Write]) -> Result<usize, RingErr
         limits::check_value(value)?;
         bytes += write.clustering.len() + value.len();
     }
-    // A single value may be as large as a batch, and has a key beside it.
+    // A single value may be as large as the batch limit, and its key comes on top.
     if writes.len() > 1 {
         limits::at_most("bytes in a batch", bytes, BATCH_BYTES_MAX)?;
     }

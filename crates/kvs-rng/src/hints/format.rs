@@ -1,4 +1,4 @@
-//! Hints as they are stored.
+//! The stored format of hints.
 
 use std::ops::Bound;
 
@@ -28,17 +28,17 @@ pub(super) fn value(mark: u64) -> [u8; 9] {
     value
 }
 
-/// All hints.
+/// Returns the range of all hints.
 pub(super) fn everything() -> Range {
     below(vec![KIND])
 }
 
-/// All hints for a node.
+/// Returns the range of a node's hints.
 pub(super) fn range(node: NodeId) -> Range {
     below(prefix(node))
 }
 
-/// All hints behind this one.
+/// Returns the range of all hints after this one.
 pub(super) fn behind(stored: &[u8]) -> Range {
     (Bound::Excluded(stored.to_vec()), everything().1)
 }
@@ -52,7 +52,7 @@ fn below(prefix: Vec<u8>) -> Range {
     (Bound::Included(prefix), end)
 }
 
-/// The node that a hint is for.
+/// Returns a hint's target node.
 pub(super) fn target(stored: &[u8]) -> Result<NodeId> {
     Ok(parts(stored)?.0)
 }

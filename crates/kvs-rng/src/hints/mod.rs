@@ -1,13 +1,12 @@
-//! Which keys a node that is away has missed.
+//! Hints: the keys that unreachable replicas have missed.
 //!
-//! A replica that mints a write, and can't bring it to another replica, keeps a *hint* for that one:
-//! the key, without the value, for the minter is a replica itself and can send what it then holds,
-//! however often the key is written meanwhile. When the other node is seen again, the hints are
-//! [replayed](crate::coordinator::Coordinator::replay_to) (hinted handoff, DeCandia et al., *Dynamo*,
-//! SOSP 2007).
+//! When a coordinating replica can't deliver a write to another replica, it stores a *hint*. A hint contains only the
+//! key, because this node is a replica itself and can send the key's current state, however often it is overwritten.
+//! When the other node is back, the hints are [replayed](crate::coordinator::Coordinator::replay_to) (hinted handoff,
+//! DeCandia et al., *Dynamo*, SOSP 2007).
 //!
-//! **No promise rests on hints.** There are at most [`HINTS_MAX`] for a node; more are dropped and
-//! counted, and reads and the comparison of replicas mend what they would have.
+//! **No guarantee relies on hints.** At most [`HINTS_MAX`] are kept per node. Further ones are dropped and counted, and
+//! read repair and anti-entropy cover those keys.
 //!
 //! ```text
 //!  key    ┌───────────┬──────────────┬─────────────┬─────────────────────────┐
@@ -16,8 +15,8 @@
 //!  value  version 0x01 │ mark: u64
 //! ```
 //!
-//! The mark is new each time a key is missed. A hint that was replayed is removed only if its mark is
-//! still the one that was read before: otherwise the key was missed again meanwhile.
+//! The mark changes each time the key is missed. A replayed hint is removed only if its mark is unchanged, because
+//! otherwise the key was missed again during the replay.
 
 mod format;
 #[cfg(test)]
@@ -34,14 +33,14 @@ use tokio::sync::Mutex;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// Most hints that are kept for one node.
+/// The maximum number of hints per node.
 pub const HINTS_MAX: u64 = 100_000;
-/// Keys that are read at a time when hints are counted.
+/// The page size for counting hints.
 const COUNTED: usize = 1_000;
-/// A page of hints ends once it holds this many bytes.
+/// The byte limit of a page of hints.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// The hints that this node keeps for others. Clones are handles of the same; a store has one.
+/// The hints that this node keeps for others. Clones share state. Open only one per store.
 #[derive(Clone)]
 pub struct Hints {
     raw: StoredRows,
@@ -51,7 +50,7 @@ pub struct Hints {
 
 #[derive(Default)]
 struct State {
-    /// How many are kept for each node; never 0.
+    /// The number of hints per node. Never 0.
     counts: BTreeMap<NodeId, u64>,
     mark: u64,
     dropped: u64,
@@ -64,12 +63,12 @@ pub struct Hint {
     pub bucket: Bucket,
     /// The key.
     pub key: Key,
-    /// Tells whether it was missed again.
+    /// Changes when the key is missed again.
     mark: u64,
 }
 
 impl Hints {
-    /// The hints in `store`. Reads all of their keys once, to count them.
+    /// Opens the hints in `store`, and scans them once to count them.
     pub async fn open(store: &Store) -> Result<Self> {
         let raw = store.raw();
         let mut state = State { mark: store.env().random.next_u64(), ..State::default() };
@@ -91,7 +90,7 @@ impl Hints {
         Self { max, ..self }
     }
 
-    /// Keeps hints that `node` has missed `keys` of `bucket`. What is too many is dropped.
+    /// Records that `node` has missed `keys` of `bucket`. Hints beyond the limit are dropped.
     pub async fn add(&self, node: NodeId, bucket: Bucket, keys: &[&Key]) -> Result<()> {
         let mut state = self.state.lock().await;
         let mut count = state.counts.get(&node).copied().unwrap_or(0);
@@ -108,7 +107,7 @@ impl Hints {
             state.mark = state.mark.wrapping_add(1);
             writes.stored(&stored, Some(&format::value(state.mark)));
         }
-        // Whoever else misses a key waits for this one, so not for a sync.
+        // Don't sync, because other writers are waiting for the lock.
         self.raw.write_unsynced(writes).await?;
         if count > 0 {
             state.counts.insert(node, count);
@@ -116,22 +115,23 @@ impl Hints {
         Ok(())
     }
 
-    /// The nodes that hints are kept for, and how many.
+    /// Returns the number of hints per node.
     pub async fn counts(&self) -> BTreeMap<NodeId, u64> {
         self.state.lock().await.counts.clone()
     }
 
-    /// How many hints have been dropped since the start because there were too many.
+    /// Returns the number of hints dropped at the limit since startup.
     pub async fn dropped(&self) -> u64 {
         self.state.lock().await.dropped
     }
 
-    /// The first `rows` hints for `node`, in the order of their keys.
+    /// Returns the first `rows` hints for `node`, in key order.
     pub async fn page(&self, node: NodeId, rows: usize) -> Result<Vec<Hint>> {
         self.page_after(node, None, rows).await
     }
 
-    /// The same after a hint, so that a replay doesn't step over the hints that it has removed.
+    /// Like [`page`](Self::page), but starts after a hint, so that a replay doesn't rescan the hints that it has
+    /// deleted.
     pub(crate) async fn page_after(
         &self,
         node: NodeId,
@@ -146,8 +146,8 @@ impl Hints {
         rows.iter().map(|row| format::read(&row.key, &row.value)).collect()
     }
 
-    /// Removes hints for `node` that have been replayed, those that have not been missed again since
-    /// they were read. Gives how many.
+    /// Removes replayed hints for `node`, except those whose keys were missed again after they were read. Returns the
+    /// number removed.
     pub async fn remove(&self, node: NodeId, hints: &[Hint]) -> Result<u64> {
         let mut state = self.state.lock().await;
         let mut writes = WriteSet::default();
@@ -169,7 +169,7 @@ impl Hints {
         Ok(removed)
     }
 
-    /// Removes all hints for `node`, which has left the ring. Gives how many.
+    /// Removes all hints for `node`, which has left the ring. Returns the number removed.
     pub async fn forget(&self, node: NodeId) -> Result<u64> {
         let mut state = self.state.lock().await;
         let removed = self.raw.delete_range(format::range(node)).await?;

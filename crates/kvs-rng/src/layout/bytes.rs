@@ -1,5 +1,4 @@
-//! The bytes of a layout: tag, version and postcard, as every stored value has them
-//! ([`kvs_core::codec`]).
+//! The encoding of a layout: tag, version and postcard, like every stored value ([`kvs_core::codec`]).
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,20 +15,20 @@ use super::{Collection, Layout, LayoutError, Level, Member, Quorum, Saver, Table
 use crate::hash::{Bucket, Hashing};
 use crate::identity::{ClusterId, NodeId};
 
-/// Beside the number of virtual nodes in the bytes of a layout whose data has moved. Releases that don't know how
-/// data moves refuse such a number.
+/// A flag in the virtual node count, set once data has been rebalanced. Releases without rebalancing reject such a
+/// count.
 const HAS_MOVED: u32 = 1 << 16;
-/// The same, if deleted records were ever collected.
+/// The flag for a layout that has had a garbage collection.
 const HAS_COLLECTED: u32 = 1 << 17;
-/// The same, if writing was ever stopped.
+/// The flag for a layout that has blocked writes.
 const HAS_STOPPED: u32 = 1 << 18;
-/// The same, if the feature level is above the base level.
+/// The flag for a feature level above the base level.
 const HAS_LEVEL: u32 = 1 << 19;
-/// The fields of a layout that has all of them, and those that are always there.
+/// The maximum and minimum number of encoded fields.
 const FIELDS: usize = 12;
 const FIELDS_MIN: usize = 8;
 
-/// The first version of the bytes, frozen: the last four fields are there only if the virtual nodes say so.
+/// Version 1 of the encoding, frozen. The last four fields are present only if flagged in the virtual node count.
 pub(super) struct LayoutV1 {
     cluster: ClusterId,
     name: String,
@@ -46,21 +45,21 @@ pub(super) struct LayoutV1 {
     level: Option<Level>,
 }
 
-/// When writing stopped, and for whom.
+/// The version in which writes were last blocked, and the backup that is blocking them.
 #[derive(Serialize, Deserialize)]
 struct StopsV1 {
     stopped: u64,
     saver: Option<Saver>,
 }
 
-/// When deleted records were collected, and which are now.
+/// Each bucket's last GC version, and the GC in progress.
 #[derive(Serialize, Deserialize)]
 struct CollectsV1 {
     collected: Vec<u64>,
     collection: Option<Collection>,
 }
 
-/// When buckets have moved, and what moves now.
+/// Each bucket's version, and the rebalance in progress.
 #[derive(Serialize, Deserialize)]
 struct MovesV1 {
     first_move: u64,
@@ -167,25 +166,26 @@ impl<'de> Visitor<'de> for Fields {
 }
 
 impl Layout {
-    /// Its bytes; the same for the same layout.
+    /// Encodes the layout deterministically.
     #[expect(clippy::expect_used, reason = "postcard only fails on sequences of unknown length")]
     pub fn encode(&self) -> Vec<u8> {
         LayoutV1::from(self.clone()).to_bytes().expect("a layout is always serializable")
     }
 
-    /// Reads the bytes of a layout. Anything else is refused: another tag, a newer version, missing
-    /// or left-over bytes, a table that doesn't go with the members.
+    /// Decodes a layout. Rejects other tags, newer versions, missing or trailing bytes, and a table that doesn't match
+    /// the members.
     pub fn decode(bytes: &[u8]) -> Result<Self, LayoutError> {
         let refused = |error: kvs_core::DbaError| LayoutError::Decode { detail: error.to_string() };
         LayoutV1::from_bytes(bytes).map_err(refused)?.try_into()
     }
 
-    /// A digest of its bytes, XXH3-64: tells whether two nodes mean the same by a version.
+    /// Returns the XXH3-64 digest of the encoding, which shows whether two nodes have the same layout for a version.
     pub fn digest(&self) -> u64 {
         xxh3_64(&self.encode())
     }
 
-    /// Whether data has ever moved, or was collected: releases that don't know how can't read such a layout.
+    /// Returns whether the ring has ever had a rebalance or GC. Releases without those features can't decode such a
+    /// layout.
     pub fn has_moved(&self) -> bool {
         !self.since.is_empty()
     }

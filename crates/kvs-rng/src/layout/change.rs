@@ -1,4 +1,4 @@
-//! One layout made of another.
+//! Layout changes.
 
 use std::collections::BTreeMap;
 
@@ -9,85 +9,83 @@ use super::{Collection, Layout, LayoutError, MEMBERS_MAX, Member, Quorum, Saver,
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// One step from a layout to the next.
+/// A transition from one layout to the next.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// A new node.
+    /// Adds a node.
     Join(Member),
-    /// What is new about a member: its name, address, zone or weight. A member that had the address
-    /// before has moved as well, and gets the one that has become free until it says where it is.
+    /// Updates a member's name, address, zone or weight. If another member had the new address, it must have moved too,
+    /// so it gets the freed address until it announces its own.
     Update(Member),
-    /// A member goes.
+    /// Removes a member gracefully.
     Leave(NodeId),
-    /// Another quorum. Whether a weak one is wanted is for the one to ask who proposes it
-    /// ([`Quorum::check`]); here its numbers only have to make sense.
+    /// Sets the quorum. Weak quorums are accepted here, so the proposer must call [`Quorum::check`] to reject them.
     SetQuorum(Quorum),
-    /// A new node takes the place of a member that has lost its disk, and so is gone for good: it holds
-    /// what that one held, at its address, in its zone and with its weight. No other copy moves.
+    /// Replaces a member that has lost its disk. The new node has the same buckets, address, zone and weight. No other
+    /// replicas move.
     Replace {
-        /// Who is gone.
+        /// The lost member.
         old: NodeId,
-        /// Who comes.
+        /// The new node.
         member: Member,
     },
-    /// Buckets are a [stage](Stage) further on their way, or back from joint to copying. The leader of the layout says
-    /// so.
+    /// Advances buckets by one [stage](Stage), or reverts them from joint to copying. Proposed by the layout's leader.
     MoveOn {
-        /// The version that it was found out for.
+        /// The layout version that the steps were computed for.
         of: u64,
         /// The buckets, and their next stages.
         steps: Vec<(Bucket, Stage)>,
     },
-    /// Buckets that are being copied stay where they are, and who was to leave stays, too. What has arrived stays
-    /// where it is, or goes back if it can't stay beside the rest. A node that has nothing yet is taken out.
+    /// Cancels a rebalance. Buckets that are being copied stay on their old replicas, and leaving members stay too.
+    /// Buckets that have moved remain, or move back if they are incompatible with the rest. A joining node without
+    /// buckets is removed.
     Cancel,
-    /// What was deleted counts as never written. The leader of the layout says so.
+    /// Starts a garbage collection, after which the covered tombstones count as never written. Proposed by the layout's
+    /// leader.
     Collect {
-        /// The version that it was found out for.
+        /// The layout version that the collection was computed for.
         of: u64,
-        /// What is collected.
+        /// The tombstones to purge.
         collection: Collection,
     },
-    /// All replicas have removed what was collected.
+    /// Ends a garbage collection, once all replicas have purged its rows.
     Removed {
-        /// The version with which that began.
+        /// The layout version in which the collection began.
         of: u64,
     },
-    /// A member is gone for good, with all that it held: it counts for nothing from now on, and what it had is copied
-    /// from the others.
+    /// Removes a permanently lost member. It stops counting towards quorums, and its buckets are rebuilt from the other
+    /// replicas.
     Remove {
-        /// Who is gone.
+        /// The lost member.
         node: NodeId,
-        /// Whether that may be, although others don't have all that it held.
+        /// Whether to proceed even if some of its data exists nowhere else.
         accepts_loss: bool,
     },
-    /// The ring takes no writes until it is saved.
+    /// Blocks writes for a backup.
     Stop(Saver),
-    /// The one who saves the ring is still at it. The leader takes note, and nothing changes.
+    /// A keep-alive from the backup. The leader records it, and the layout is unchanged.
     Keep {
-        /// Its id.
+        /// The backup's id.
         saver: u64,
     },
-    /// The ring takes writes again.
+    /// Resumes writes after a backup.
     Resume {
-        /// The id of the one who has stopped them.
+        /// The id of the backup that blocked them.
         saver: u64,
     },
-    /// Nothing but the version is new: what was made of the one before can't be agreed any more.
+    /// Only increments the version, so that proposals based on the previous one can no longer commit.
     Renew {
-        /// The version before.
+        /// The previous version.
         of: u64,
     },
 }
 
 impl Layout {
-    /// The next version of the layout, with `change` made at once: for a ring without data. Its table keeps every copy
-    /// where it is but those that must move; see the [module](super). Where there is data,
-    /// [`apply_in_stages`](Self::apply_in_stages).
+    /// Returns the next layout with `change` applied immediately, which suits a ring without data. As few replicas as
+    /// possible move; see the [module](super). For a ring with data, use [`apply_in_stages`](Self::apply_in_stages).
     ///
-    /// Deterministic: the same layout and change give the same bytes. Refused if the change makes no
-    /// sense on this layout. Computes for milliseconds with 100 nodes and 1024 buckets, and for seconds
-    /// when a cluster near its limits changes as a whole.
+    /// The result is deterministic. Fails if the change is invalid for this layout. Takes milliseconds for 100 nodes
+    /// and 1024 buckets, and seconds for a complete reshuffle of a cluster near its limits.
     pub fn apply(&self, change: &Change) -> Result<Self, LayoutError> {
         let mut next = self.clone();
         next.version += 1;
@@ -159,7 +157,7 @@ impl Layout {
                 return Err(if is_new { LayoutError::Moving } else { LayoutError::Unchanged });
             }
             next.table = plan(&next.members, next.copies(), next.virtual_nodes, &self.table);
-            // Of a change that was cancelled the members may be there, and the table not.
+            // After a cancelled rebalance, the members may already match while the table doesn't.
             if !is_new && next.table == self.table {
                 return Err(LayoutError::Unchanged);
             }
@@ -168,14 +166,14 @@ impl Layout {
         Ok(next)
     }
 
-    /// All that the table depends on: a new name or address must not move data.
+    /// Returns the planner's inputs. They exclude names and addresses, which must not move data.
     fn shape(&self) -> (usize, Vec<(NodeId, &str, u32)>) {
         let members = self.members.values();
         (self.copies(), members.map(|m| (m.id, m.zone.as_str(), m.weight)).collect())
     }
 }
 
-/// Whether `member` can be one of `members`.
+/// Checks that `member` is valid and that its address is free among `members`.
 pub(super) fn check_member(
     members: &BTreeMap<NodeId, Member>,
     member: &Member,
@@ -188,7 +186,7 @@ pub(super) fn check_member(
     }
 }
 
-/// Whether `member` can take the place of `old`: what decides where data is must be the same.
+/// Checks that `member` has the same address, zone and weight as `old`, which it replaces.
 fn check_replacement(old: &Member, member: &Member) -> Result<(), LayoutError> {
     let differs = |what, expected: &dyn ToString, given: &dyn ToString| {
         let (expected, given) = (expected.to_string(), given.to_string());

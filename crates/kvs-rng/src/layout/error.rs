@@ -1,4 +1,4 @@
-//! Why a layout is refused.
+//! Layout errors.
 
 use std::net::SocketAddr;
 
@@ -9,24 +9,24 @@ use super::{Level, MEMBERS_MAX, NAME_LEN_MAX, VIRTUAL_NODES_MAX};
 use crate::hash::{Bucket, HashingError};
 use crate::identity::NodeId;
 
-/// Why a layout, or a change of one, is refused. The layout is what it was; the same change on the
-/// same layout is always refused.
+/// A layout or a layout change is invalid. The layout is unchanged, and the same change on the same layout always
+/// fails.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum LayoutError {
-    /// The node is a member already; what is new about it is told by an update.
+    /// The node is already a member. Use an update to change its settings.
     #[error("node {id} is already a member, at {address}")]
     AlreadyMember {
         /// The node.
         id: NodeId,
-        /// The address it is known by.
+        /// Its current address.
         address: SocketAddr,
     },
 
     /// Another member has the address.
     #[error("node {id} can't have the address {address}: it is the address of node {holder}")]
     AddressTaken {
-        /// The node that wants it.
+        /// The node that requested the address.
         id: NodeId,
         /// The address.
         address: SocketAddr,
@@ -34,21 +34,21 @@ pub enum LayoutError {
         holder: NodeId,
     },
 
-    /// The node is to take the place of a member, but that place is another one.
+    /// A replacement node differs from the member that it replaces.
     #[error(
         "node {id} can't replace node {old}: its {what} is {given}, not {expected}; restart it with the old \
          node's {what}"
     )]
     OtherPlace {
-        /// The node that wants the place.
+        /// The replacement node.
         id: NodeId,
-        /// The member that has it.
+        /// The member to replace.
         old: NodeId,
-        /// What differs.
+        /// The setting that differs.
         what: &'static str,
-        /// What the member has.
+        /// The member's value.
         expected: String,
-        /// What the node has.
+        /// The replacement's value.
         given: String,
     },
 
@@ -59,14 +59,14 @@ pub enum LayoutError {
         id: NodeId,
     },
 
-    /// Without its last node there is no cluster.
+    /// The last member can't leave.
     #[error("node {id} is the last member and can't leave")]
     LastNode {
         /// The node.
         id: NodeId,
     },
 
-    /// The layout is already what the change makes it.
+    /// The change would have no effect.
     #[error("the layout already has these settings: nothing changed")]
     Unchanged,
 
@@ -74,67 +74,67 @@ pub enum LayoutError {
     #[error("no rebalance is in progress: nothing changed")]
     Resting,
 
-    /// Data is moving for another change.
+    /// Another rebalance is in progress.
     #[error(
         "another rebalance is in progress: try again when it has finished (`kvs ring status`), or try to \
          cancel it (`kvs ring cancel`)"
     )]
     Moving,
 
-    /// The change that is under way can't be stopped: the quorum wants more copies than there were, and some nodes have come
-    /// while others left.
+    /// The rebalance can't be cancelled, because the quorum needs more replicas than there were, and nodes have both
+    /// joined and left.
     #[error(
         "this rebalance can no longer be cancelled, because nodes have both joined and left: wait for it to \
          finish (`kvs ring status`)"
     )]
     Mixed,
 
-    /// A member that is to leave is on its way out already.
+    /// The member is already leaving.
     #[error("node {id} is already leaving: `kvs ring status` shows the progress")]
     Leaving {
         /// The member.
         id: NodeId,
     },
 
-    /// The same, for some seconds.
+    /// Another rebalance has joint buckets. Retryable within seconds.
     #[error(
         "another rebalance is switching some buckets to their new replicas: try again in a few seconds"
     )]
     Joint,
 
-    /// Copies that are gone are being made anew.
+    /// The replicas of a lost member are being rebuilt.
     #[error(
         "the replicas of a permanently removed member are being rebuilt, which can't be cancelled"
     )]
     Restoring,
 
-    /// Some nodes have yet to remove what was collected before.
+    /// The previous garbage collection hasn't finished.
     #[error("the previous garbage collection is still running: try again when it has finished")]
     Collecting,
 
-    /// Somebody saves the ring already.
+    /// Another backup is already blocking writes.
     #[error("{by} is already backing up the ring: try again when it has finished")]
     Saving {
-        /// Who.
+        /// The name of that backup.
         by: String,
     },
 
-    /// Whoever says so doesn't save the ring.
+    /// This backup is not the one blocking writes.
     #[error("the ring has resumed writes since this backup began")]
     NotSaving,
 
-    /// Who saves the ring has too long a name.
+    /// The backup's name is too long.
     #[error("a backup's name may have at most {NAME_LEN_MAX} bytes")]
     SaverName,
 
-    /// The layout is another one by now.
+    /// The change was computed for an older layout.
     #[error("the change was prepared for layout version {of}, which is outdated")]
     Outdated {
         /// The version.
         of: u64,
     },
 
-    /// A bucket can't go on like that.
+    /// The stage transition is invalid for this bucket.
     #[error("bucket {bucket} is in a different rebalance stage")]
     Stage {
         /// The bucket.
@@ -145,14 +145,14 @@ pub enum LayoutError {
     #[error("a cluster has at most {MEMBERS_MAX} nodes")]
     TooManyMembers,
 
-    /// A member can't be as described.
+    /// A member's settings are invalid.
     #[error("node {id} at {address}: {problem}")]
     Member {
         /// The node.
         id: NodeId,
         /// Its address.
         address: SocketAddr,
-        /// What is wrong.
+        /// The problem.
         problem: &'static str,
     },
 
@@ -163,7 +163,7 @@ pub enum LayoutError {
     /// Too few or too many virtual nodes.
     #[error("the number of virtual nodes must be 1 to {VIRTUAL_NODES_MAX}, not {virtual_nodes}")]
     VirtualNodes {
-        /// What was given.
+        /// The given number.
         virtual_nodes: u32,
     },
 
@@ -177,24 +177,24 @@ pub enum LayoutError {
         level: Level,
     },
 
-    /// The hashing can't be.
+    /// The hashing settings are invalid.
     #[error(transparent)]
     Hashing(#[from] HashingError),
 
-    /// The quorum can't be.
+    /// The quorum is invalid.
     #[error(transparent)]
     Quorum(#[from] QuorumError),
 
-    /// Bytes that are no layout.
+    /// The bytes are not a valid layout.
     #[error("invalid layout: {detail}")]
     Decode {
-        /// What was found.
+        /// The problem.
         detail: String,
     },
 }
 
 impl LayoutError {
-    /// Whether the same change may be made later, when data has moved.
+    /// Returns whether the same change may succeed once the current rebalance has progressed.
     pub fn is_passing(&self) -> bool {
         matches!(self, Self::Moving | Self::Joint)
     }

@@ -1,4 +1,4 @@
-//! How even a ring is, and how much moves when it changes.
+//! Placement quality: how balanced a ring is, and how much data moves when it changes.
 
 use std::collections::BTreeMap;
 
@@ -9,26 +9,25 @@ use super::{Change, Layout, LayoutError, Member, Quorum, Share, Table};
 use crate::hash::Hashing;
 use crate::identity::{ClusterId, NodeId};
 
-/// How good the placement of a ring of equal nodes is.
+/// The placement quality of a ring of equally weighted nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Figures {
-    /// How many nodes it has.
+    /// The number of nodes.
     pub nodes: u32,
-    /// The copies of buckets on the fullest node, relative to the mean.
+    /// The number of replicas on the fullest node, relative to the mean.
     pub load: f64,
-    /// The buckets that the busiest node is the primary of, relative to the mean.
+    /// The highest number of primaries on one node, relative to the mean.
     pub primaries: f64,
-    /// The copies that move when one more node joins, relative to its fair share, the least possible.
+    /// The replicas that move when a node joins, relative to its fair share, which is the minimum.
     pub join: f64,
-    /// The copies that move when a node leaves, relative to what it held, the least possible: for the
-    /// node where that is worst. 0 if nothing has to move, as there are no more nodes than copies.
+    /// The replicas that move when a node leaves, relative to the number it held, which is the minimum. This is the
+    /// worst case over all nodes, or 0 if there are at most N nodes.
     pub leave: f64,
 }
 
-/// Figures of rings of so many nodes (in ascending order; at least one each), joined one after the
-/// other.
+/// Measures rings of the given sizes, which must be ascending and at least 1. Nodes join one at a time.
 ///
-/// Costs about what one change costs, times the sum of the numbers and three times the greatest.
+/// Costs about as many layout changes as the sum of the sizes plus three times the largest.
 pub fn measure(
     counts: &[u32],
     hashing: Hashing,
@@ -74,14 +73,14 @@ fn moved(before: &Table, after: &Table) -> f64 {
     before.moved(after) as f64
 }
 
-/// The greatest relative to the mean.
+/// Returns the maximum relative to the mean.
 fn fullest(shares: &BTreeMap<NodeId, Share>, count: impl Fn(&Share) -> u32) -> f64 {
     let counts = shares.values().map(|share| f64::from(count(share)));
     let (sum, most) = counts.fold((0.0, 0.0_f64), |(sum, most), n| (sum + n, most.max(n)));
     most * shares.len() as f64 / sum
 }
 
-/// A node whose id is as random as any, and always the same.
+/// Returns a member with a deterministic pseudo-random id.
 fn node(number: usize) -> Member {
     let id = NodeId::from_bytes(xxh3_128(&number.to_le_bytes()).to_le_bytes());
     let [.., high, low] = number.to_be_bytes();

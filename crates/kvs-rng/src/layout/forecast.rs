@@ -1,4 +1,4 @@
-//! What a change would move, before anything does.
+//! Dry runs of layout changes.
 
 use std::collections::BTreeMap;
 
@@ -6,33 +6,33 @@ use super::rebalance::same;
 use super::{Change, Layout, LayoutError, Share};
 use crate::identity::NodeId;
 
-/// What a [`Change`] would move.
+/// The data movement that a [`Change`] would cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Forecast {
-    /// Buckets that would be on their way: to other replicas, or to another quorum.
+    /// The buckets whose replicas or quorum would change.
     pub buckets: u32,
-    /// Copies of buckets that nodes would get which don't have them.
+    /// The bucket replicas that would be copied to new nodes.
     pub copies: u32,
-    /// What becomes of each member.
+    /// The effect on each member.
     pub members: BTreeMap<NodeId, Prospect>,
 }
 
-/// What a change would mean for a member.
+/// The effect of a change on one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Prospect {
-    /// Buckets that it holds.
+    /// The buckets that it holds now.
     pub buckets: u32,
-    /// Buckets that it would hold.
+    /// The buckets that it would hold.
     pub then: u32,
-    /// Those of them that it would have to get.
+    /// The buckets that it would have to receive.
     pub gets: u32,
 }
 
 impl Layout {
-    /// What `change` would move. Data that moves already is taken to have arrived.
+    /// Computes what `change` would move, assuming that any current rebalance has finished.
     ///
     /// # Errors
-    /// The change makes no sense.
+    /// The change is invalid.
     pub fn forecast(&self, change: &Change) -> Result<Forecast, LayoutError> {
         let mut now = self.clone();
         if let Some(moving) = now.moving.take() {

@@ -1,18 +1,18 @@
-//! Collections: what was deleted or has expired is forgotten.
+//! Garbage collection (GC) of deleted and expired records.
 //!
-//! A tombstone is needed as long as an older value may turn up. Once each replica of a bucket has the tombstone, such a
-//! value can only have been read before that. So forgetting begins with a version of the layout: nothing that was read
-//! under an earlier one is stored any more.
+//! A tombstone is needed as long as an older value may still arrive. Once every replica of a bucket has the tombstone,
+//! such a value can only come from an earlier read. GC therefore starts with a new layout version, and replicas reject
+//! data that was read under an older one.
 //!
-//! | step | what it is for |
+//! | step | purpose |
 //! |---|---|
-//! | each member tells its *mark*, the count of its writes | what is written later is not collected |
-//! | then each replica compares its buckets with all others | whatever the marks cover is everywhere, or something newer |
-//! | a version names the marks, and the buckets that all replicas have compared | from it on what the marks cover, and is deleted, counts as never written |
-//! | each replica removes that | then the next collection may begin |
+//! | each member reports its *mark*, its write counter | later writes are not collected |
+//! | each replica runs anti-entropy against all others | every replica has each write below the marks, or a newer one |
+//! | a layout version records the marks and the fully repaired buckets | from then on, tombstones below the marks count as never written |
+//! | each replica purges those rows | the next GC may start |
 //!
-//! A bucket of which a replica is missing is left out, and none is collected while data moves. Clocks matter only for
-//! values that expire: what has expired counts as deleted once all clocks are well past that.
+//! Buckets with an unavailable replica are skipped, and GC doesn't run during a rebalance. Clocks matter only for
+//! expiry: an expired value counts as deleted once all clocks are well past its expiry time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,19 +24,19 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::version::{VersionVector, Versions};
 
-/// What counts as never written. See the module.
+/// The rows that one garbage collection purges. They count as never written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Collection {
-    /// Where.
+    /// The buckets to collect.
     pub buckets: BTreeSet<Bucket>,
-    /// Up to which write of each node. Of nodes that aren't here nothing is collected.
+    /// Each node's write counter. Later writes, and writes by unlisted nodes, are not collected.
     pub marks: VersionVector,
-    /// Values that expire count as deleted if they have by then, in milliseconds since 1970 UTC.
+    /// Values that expired by this time count as deleted. In milliseconds since 1970 UTC.
     pub expired_by_ms: u64,
 }
 
 impl Collection {
-    /// Whether a key with these versions counts as never written.
+    /// Returns whether a key with these versions counts as never written.
     pub fn covers(&self, bucket: Bucket, versions: &Versions) -> bool {
         versions.has_ended(self.expired_by_ms)
             && self.buckets.contains(&bucket)
@@ -45,8 +45,8 @@ impl Collection {
 }
 
 impl Layout {
-    /// What can be collected up to these `marks`, if after they were told each node has compared the buckets under its name
-    /// with all other replicas. `None` if that is nothing.
+    /// Returns the collection up to `marks`, or `None` if no bucket qualifies. `compared` lists the buckets that each
+    /// node repaired from all other replicas after the marks were taken.
     pub fn collectable(
         &self,
         marks: VersionVector,
@@ -61,28 +61,28 @@ impl Layout {
         (!buckets.is_empty()).then_some(Collection { buckets, marks, expired_by_ms })
     }
 
-    /// What counts as never written, while replicas may still hold some of it.
+    /// Returns the garbage collection in progress, whose rows replicas may still have.
     pub fn collection(&self) -> Option<&Arc<Collection>> {
         self.collection.as_ref()
     }
 
-    /// The version with which the last collection began in a bucket; 0 if there was none.
+    /// Returns the version in which a bucket's last garbage collection began, or 0 if it had none.
     pub fn collected(&self, bucket: Bucket) -> u64 {
         self.collected.get(bucket.0 as usize).copied().unwrap_or(0)
     }
 
-    /// Whether records were ever collected: releases that don't know how can't read such a layout.
+    /// Returns whether the ring has ever had a garbage collection. Releases without GC can't decode such a layout.
     pub fn has_collected(&self) -> bool {
         !self.collected.is_empty()
     }
 
-    /// The version in which a bucket [last changed](Self::since), its records were last collected, or [writing
-    /// stopped](super::Saver). Requests about records name it: whoever knows another one takes none.
+    /// Returns the latest version in which a bucket [changed](Self::since), was garbage-collected, or had [writes
+    /// blocked](super::Saver). Record requests carry this version, and replicas with a different one reject them.
     pub fn records_since(&self, bucket: Bucket) -> u64 {
         self.since(bucket).max(self.collected(bucket)).max(self.stopped)
     }
 
-    /// The next version, with which a collection begins that was found out for version `of`.
+    /// Returns the next layout, which starts a collection that was computed for version `of`.
     pub(super) fn collecting(&self, of: u64, collection: &Collection) -> Result<Self, LayoutError> {
         if of != self.version {
             return Err(LayoutError::Outdated { of });
@@ -109,7 +109,7 @@ impl Layout {
         Ok(next)
     }
 
-    /// The next version, with which the collection ends that began with version `of`.
+    /// Returns the next layout, which ends the collection that began in version `of`.
     pub(super) fn removed(&self, of: u64) -> Result<Self, LayoutError> {
         let mut buckets = self.collection.iter().flat_map(|it| &it.buckets);
         if buckets.next().is_none_or(|bucket| self.collected(*bucket) != of) {

@@ -1,4 +1,4 @@
-//! A node as the layout knows it.
+//! A member of the layout.
 
 use std::net::SocketAddr;
 
@@ -7,36 +7,36 @@ use serde::{Deserialize, Serialize};
 use super::LayoutError;
 use crate::identity::NodeId;
 
-/// Longest name of a cluster, a node or a zone, in bytes.
+/// The maximum length of a cluster, node or zone name, in bytes.
 pub const NAME_LEN_MAX: usize = 255;
-/// The weight of an ordinary node.
+/// The default weight of a node.
 pub const WEIGHT_DEFAULT: u32 = 100;
-/// The greatest weight.
+/// The maximum weight.
 pub const WEIGHT_MAX: u32 = 1000;
 
-/// A node as the layout knows it.
+/// A node's entry in the layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Who it is.
+    /// The node's id.
     pub id: NodeId,
-    /// For people; 1 to 255 bytes, not necessarily unique.
+    /// A display name of 1 to 255 bytes, not necessarily unique.
     pub name: String,
-    /// What its peers connect to.
+    /// The address that peers connect to.
     pub address: SocketAddr,
-    /// What it shares a fate with: a rack, a room, a region. The replicas of a bucket are spread over
-    /// as many zones as possible. At most 255 bytes; nodes with an empty one make one zone together.
+    /// The failure domain, such as a rack or region. A bucket's replicas are spread over as many zones as possible. At
+    /// most 255 bytes. Nodes with an empty zone form one zone together.
     pub zone: String,
-    /// How much it holds compared with others, 1 to 1000; 100 is ordinary.
+    /// The node's relative share of the data, from 1 to 1000. The default is 100.
     pub weight: u32,
 }
 
 impl Member {
-    /// A node of ordinary weight, in no zone.
+    /// Creates a member with the default weight and no zone.
     pub fn new(id: NodeId, name: impl Into<String>, address: SocketAddr) -> Self {
         Self { id, name: name.into(), address, zone: String::new(), weight: WEIGHT_DEFAULT }
     }
 
-    /// Whether it can be in a layout.
+    /// Validates the member's settings.
     pub(super) fn check(&self) -> Result<(), LayoutError> {
         let problem = if self.name.is_empty() || self.name.len() > NAME_LEN_MAX {
             "its name must have 1 to 255 bytes"

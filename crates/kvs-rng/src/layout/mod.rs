@@ -1,31 +1,29 @@
-//! The layout: members, quorum and the table of buckets.
+//! The layout: members, quorum and the placement table.
 //!
-//! A [`Layout`] is a value that all nodes agree on: who is in the ring, how many replicas a key has,
-//! and for each bucket its *preference list*, the nodes that hold it. It changes one [`Change`] at a
-//! time, each making the next version of it.
+//! A [`Layout`] is a value that all nodes agree on. It has the ring's members, the replication factor, and each
+//! bucket's *preference list*, the nodes that hold it. Each [`Change`] produces the next version.
 //!
 //! # How buckets are placed
-//! Consistent hashing (Karger et al., *Consistent Hashing and Random Trees*, STOC 1997) puts some
-//! tokens of every node on the circle of hashes; a node likes those buckets best that have one of its
-//! tokens close by. Tokens alone leave the fullest of many nodes far above the mean. So each node also
-//! has a quota, its fair share by weight as a whole number, in the spirit of consistent hashing with
-//! bounded loads (Mirrokni, Thorup and Zadimoghaddam, SODA 2018), and the planner works from the table
-//! as it is:
+//! Consistent hashing (Karger et al., *Consistent Hashing and Random Trees*, STOC 1997) places each node's tokens on
+//! the hash ring, and a node prefers the buckets near its tokens. With tokens alone, the fullest of many nodes is far
+//! above the mean. So each node also has a quota, its weighted fair share rounded to an integer, as in consistent
+//! hashing with bounded loads (Mirrokni, Thorup and Zadimoghaddam, SODA 2018). The planner starts from the current
+//! table:
 //!
-//! 1. copies on nodes that left, and copies that a smaller N makes superfluous, are taken away;
-//! 2. lists that are too short, or in fewer zones than they could be, are mended;
-//! 3. nodes above their quota hand copies to nodes below it, those that the receiver likes best;
-//! 4. each list is ordered so that every node is the *primary*, the first of the list, of its fair
-//!    share too; the others follow as one meets them on the circle. That moves no data.
+//! 1. It drops replicas on departed nodes, and those that a smaller N makes redundant.
+//! 2. It fixes lists that are too short or span fewer zones than possible.
+//! 3. It moves replicas from nodes above their quota to nodes below it, choosing the buckets that the receiver prefers.
+//! 4. It orders each list so that every node is the *primary*, the first entry, for its fair share of buckets. The
+//!    other replicas follow in ring order. This moves no data.
 //!
-//! Loads are then even to within one copy, and little more moves than must: a newcomer's share when
-//! a node joins, what it held when one leaves.
+//! Loads are then balanced to within one replica, and data movement is close to the minimum: a joining node's share, or
+//! a leaving node's replicas.
 //!
-//! Where data has to move for a new table, the buckets [go there in stages](Stage). What was deleted is forgotten by a new
-//! version, too: see [`Collection`]. So does a ring stop writing while it is saved: see [`Saver`].
+//! When a new table requires moving data, buckets [move in stages](Stage). Layout versions also drive garbage
+//! collection (see [`Collection`]) and write-blocking backups (see [`Saver`]).
 //!
-//! **The table is kept, not the recipe.** A layout made by one release is read by another whose
-//! planner may be better; so what nodes agree on has to be the resulting layout, not the change.
+//! **The table is stored, not recomputed.** Another release may have a better planner, so nodes must agree on the
+//! resulting layout rather than on the change.
 
 mod bytes;
 mod change;
@@ -67,14 +65,14 @@ pub use rebalance::{Progress, ReplicaSet, Stage};
 pub use rebalance_steps::Arrivals;
 pub use required_replies::Needed;
 
-/// Most nodes in a cluster.
+/// The maximum number of nodes in a cluster.
 pub const MEMBERS_MAX: usize = 1000;
-/// The virtual nodes of a node of ordinary weight, if nothing else is said.
+/// The default number of virtual nodes for a node of default weight.
 pub const VIRTUAL_NODES_DEFAULT: u32 = 128;
-/// Most virtual nodes of a node of ordinary weight.
+/// The maximum number of virtual nodes for a node of default weight.
 pub const VIRTUAL_NODES_MAX: u32 = 1024;
 
-/// What all nodes agree on. See the [module](self).
+/// The cluster configuration that all nodes agree on. See the [module](self).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "bytes::LayoutV1", into = "bytes::LayoutV1")]
 pub struct Layout {
@@ -85,36 +83,36 @@ pub struct Layout {
     virtual_nodes: u32,
     quorum: Quorum,
     members: BTreeMap<NodeId, Member>,
-    /// Where all buckets are, or are to go.
+    /// The placement table. During a rebalance, this is the target.
     table: Table,
     moving: Option<rebalance::Moving>,
-    /// See [`since`](Self::since), by bucket; empty as long as data has never moved and nothing was collected.
+    /// Each bucket's [`since`](Self::since) version. Empty until the first rebalance or GC.
     since: Vec<u64>,
-    /// The version before that happened for the first time.
+    /// The version before the first rebalance or GC.
     first_move: u64,
-    /// See [`collected`](Self::collected), by bucket; empty as long as nothing was collected.
+    /// Each bucket's [`collected`](Self::collected) version. Empty until the first GC.
     collected: Vec<u64>,
     collection: Option<Arc<Collection>>,
-    /// The version with which writing stopped last; 0 if it never did.
+    /// The version in which writes were last blocked, or 0.
     stopped: u64,
     saver: Option<Arc<Saver>>,
     level: Level,
 }
 
-/// What a node holds.
+/// A node's share of the buckets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
-    /// Buckets that it is the first of the preference list of.
+    /// The buckets for which it is the primary.
     pub primaries: u32,
-    /// Buckets that it holds, those included.
+    /// All buckets that it holds, including those.
     pub replicas: u32,
 }
 
 impl Layout {
-    /// The first layout of a new cluster, version 1, with one member and at the latest [`Level`].
+    /// Creates a new cluster's first layout: version 1, with one member, at the latest [`Level`].
     ///
-    /// `hashing` and `virtual_nodes` (1 to 1024) are fixed for the cluster's life. Whether a weak
-    /// quorum is wanted is for the caller to ask ([`Quorum::check`]).
+    /// `hashing` and `virtual_nodes` (1 to 1024) can never be changed. Weak quorums are accepted; use [`Quorum::check`]
+    /// to reject them.
     pub fn found(
         cluster: ClusterId,
         name: &str,
@@ -148,57 +146,57 @@ impl Layout {
         Ok(layout)
     }
 
-    /// The cluster that it is the layout of.
+    /// Returns the cluster's id.
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
-    /// The cluster's name, for people.
+    /// Returns the cluster's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Counts the changes, from 1.
+    /// Returns the version, which starts at 1 and increases with each change.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// How partitions map to buckets.
+    /// Returns the mapping from partitions to buckets.
     pub fn hashing(&self) -> Hashing {
         self.hashing
     }
 
-    /// How many tokens a node of ordinary weight has.
+    /// Returns the number of tokens of a node of default weight.
     pub fn virtual_nodes(&self) -> u32 {
         self.virtual_nodes
     }
 
-    /// How many replicas there are to be, and how many must answer.
+    /// Returns the replication factor and the read and write quorums.
     pub fn quorum(&self) -> Quorum {
         self.quorum
     }
 
-    /// The nodes in the ring; at least one.
+    /// Returns the members. There is at least one.
     pub fn members(&self) -> &BTreeMap<NodeId, Member> {
         &self.members
     }
 
-    /// The node with this id, if it is in the ring.
+    /// Returns the member with this id, if any.
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.get(&id)
     }
 
-    /// Which nodes hold which bucket, or are to once it has [settled](Stage).
+    /// Returns the placement table. During a rebalance, it applies to a bucket once that has [settled](Stage).
     pub fn table(&self) -> &Table {
         &self.table
     }
 
-    /// How many nodes hold each bucket, or are to: N, or all there are.
+    /// Returns the target number of replicas per bucket: N, or the number of remaining members if that is lower.
     pub fn copies(&self) -> usize {
         usize::from(self.quorum.n).min(self.members.len().saturating_sub(self.leaving().count()))
     }
 
-    /// How many replicas each key lacks because the ring has fewer members than N.
+    /// Returns how many replicas each key lacks because the ring has fewer members than N.
     pub fn replicas_missing(&self) -> usize {
         usize::from(self.quorum.n) - self.copies()
     }
@@ -218,12 +216,12 @@ impl Layout {
         )
     }
 
-    /// The bucket of a partition.
+    /// Returns the bucket of a partition.
     pub fn bucket_of(&self, partition: &[u8]) -> Bucket {
         self.hashing.bucket(partition)
     }
 
-    /// What each member holds.
+    /// Returns each member's share of the buckets.
     pub fn shares(&self) -> BTreeMap<NodeId, Share> {
         let mut shares: BTreeMap<_, _> =
             self.members.keys().map(|id| (*id, Share::default())).collect();
@@ -237,7 +235,7 @@ impl Layout {
         shares
     }
 
-    /// Whether it can be a layout.
+    /// Validates the layout's settings and members.
     fn check(&self) -> Result<(), LayoutError> {
         if self.name.is_empty() || self.name.len() > NAME_LEN_MAX {
             return Err(LayoutError::ClusterName);

@@ -1,4 +1,4 @@
-//! Which nodes hold a bucket.
+//! The placement table.
 
 use std::collections::BTreeSet;
 
@@ -8,37 +8,37 @@ use super::LayoutError;
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// For each bucket its *preference list*: the distinct nodes that hold it, the first being its
-/// primary. All lists have the same length, unless nodes are gone for good and others have yet to take their places.
+/// Each bucket's *preference list*: the distinct nodes that hold it, primary first. All lists have the same length,
+/// except while permanently lost nodes are being replaced.
 ///
-/// In bytes it is the sorted list of nodes and, for each bucket, positions in it.
+/// It is encoded as the sorted list of nodes, followed by each bucket's indices into that list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "TableV1", into = "TableV1")]
 pub struct Table {
     copies: usize,
-    /// The lists of all buckets, one after the other, each filled up with [`NOBODY`].
+    /// All lists concatenated, each padded with [`GAP`].
     nodes: Vec<NodeId>,
-    /// How long the lists are, if there are shorter ones.
+    /// The length of each list. Empty if all lists are full.
     lengths: Vec<u8>,
 }
 
-/// At the end of a list whose nodes are gone.
+/// The padding of a list that has lost nodes.
 const GAP: NodeId = NodeId::from_bytes([0; 16]);
-/// Its position in the list of nodes.
+/// The encoded index of [`GAP`].
 const GAP_INDEX: u16 = u16::MAX;
 
 impl Table {
-    /// Every bucket on one node.
+    /// Creates a table with every bucket on one node.
     pub(super) fn single(node: NodeId, buckets: u32) -> Self {
         Self::new(1, vec![node; buckets as usize])
     }
 
-    /// A table of lists of `copies` distinct nodes each, one after the other.
+    /// Creates a table from concatenated lists of `copies` distinct nodes each.
     pub(super) fn new(copies: usize, nodes: Vec<NodeId>) -> Self {
         Self { copies, nodes, lengths: Vec::new() }
     }
 
-    /// A table of lists of at most `copies` distinct nodes each.
+    /// Creates a table from lists of at most `copies` distinct nodes each.
     pub(super) fn of_lists<'a>(
         copies: usize,
         lists: impl Iterator<Item = impl IntoIterator<Item = &'a NodeId>>,
@@ -57,7 +57,7 @@ impl Table {
         Self { copies, nodes, lengths }
     }
 
-    /// The same without a node that is gone.
+    /// Returns the table without a lost node.
     pub(super) fn without(&self, gone: NodeId) -> Self {
         Self::of_lists(
             self.copies,
@@ -65,28 +65,28 @@ impl Table {
         )
     }
 
-    /// Whether nodes are gone whose places nobody has taken.
+    /// Returns whether any list is missing a lost node's replacement.
     pub(super) fn has_gaps(&self) -> bool {
         !self.lengths.is_empty()
     }
 
-    /// The same with `new`, which holds nothing yet, in all places of `old`.
+    /// Returns the table with `old` replaced by `new`, which must not hold any bucket yet.
     pub(super) fn replaced(&self, old: NodeId, new: NodeId) -> Self {
         let place = |node: &NodeId| if *node == old { new } else { *node };
         Self { nodes: self.nodes.iter().map(place).collect(), ..self.clone() }
     }
 
-    /// How many nodes hold a bucket; at least 1.
+    /// Returns the number of replicas per bucket, at least 1.
     pub fn copies(&self) -> usize {
         self.copies
     }
 
-    /// How many buckets there are.
+    /// Returns the number of buckets.
     pub fn buckets(&self) -> usize {
         self.nodes.len() / self.copies
     }
 
-    /// The preference list of a bucket; empty if there is no such bucket.
+    /// Returns a bucket's preference list, which is empty if the bucket doesn't exist.
     pub fn replicas(&self, bucket: Bucket) -> &[NodeId] {
         let bucket = bucket.0 as usize;
         let start = bucket.saturating_mul(self.copies);
@@ -94,31 +94,30 @@ impl Table {
         self.nodes.get(start..start.saturating_add(length)).unwrap_or_default()
     }
 
-    /// The preference lists of all buckets, in order.
+    /// Returns the preference lists of all buckets, in order.
     pub fn lists(&self) -> impl Iterator<Item = &[NodeId]> {
         (0..).map(Bucket).take(self.buckets()).map(|bucket| self.replicas(bucket))
     }
 
-    /// The nodes that hold anything.
+    /// Returns the nodes that hold at least one bucket.
     pub fn nodes(&self) -> BTreeSet<NodeId> {
         self.lists().flatten().copied().collect()
     }
 
-    /// How many copies of buckets have to move from node to node on the way from this table to
-    /// `next`: those that `next` places where this one has none.
+    /// Counts the replicas that must be copied to get from this table to `next`.
     pub fn moved(&self, next: &Self) -> usize {
         let lists = self.lists().zip(next.lists());
         lists.map(|(old, new)| new.iter().filter(|node| !old.contains(node)).count()).sum()
     }
 }
 
-/// The bytes of a table.
+/// The encoding of a table.
 #[derive(Serialize, Deserialize)]
 struct TableV1 {
     copies: u8,
     /// Sorted.
     nodes: Vec<NodeId>,
-    /// Positions in `nodes`, `copies` of them for each bucket; [`NOWHERE`] at the end of lists that are shorter.
+    /// `copies` indices into `nodes` per bucket. Shorter lists are padded with [`GAP_INDEX`].
     places: Vec<u16>,
 }
 

@@ -1,12 +1,11 @@
-//! The planner: from a table to the next.
+//! The planner, which computes the next placement table.
 //!
-//! Works on node numbers, the positions of the members sorted by id. Copies move only from nodes above
-//! their quota to nodes below it; see the [module above](super) for the steps.
+//! Nodes are identified by their index among the members sorted by id. Replicas move only from nodes above their quota
+//! to nodes below it. The [parent module](super) lists the steps.
 //!
-//! The last step deals with what a direct hand-over can't do because of zones, or because the bucket
-//! is there already: a chain of hand-overs from a node above its quota over others to one below it,
-//! found by breadth-first search, as augmenting paths are found for a maximal flow. Chains of copies
-//! that move anyway are tried first, for they cost nothing.
+//! The last step handles cases where a direct move is impossible, because of zones or because the receiver already has
+//! the bucket. It finds a chain of moves from a node above its quota to one below it by breadth-first search, like an
+//! augmenting path in a maximum flow. Replicas that are moving anyway are tried first, because rerouting them is free.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,8 +13,7 @@ use super::quotas::{self, Claim};
 use super::tokens::Tokens;
 use super::{Member, NodeId, Table, primaries};
 
-/// The table of these members with `copies` (at most as many as members) of each bucket, made from
-/// the table `before`.
+/// Computes the table for `members` from the table `before`. `copies` must not exceed the number of members.
 pub(super) fn plan(
     members: &BTreeMap<NodeId, Member>,
     copies: usize,
@@ -35,22 +33,22 @@ pub(super) fn plan(
     Table::new(copies, nodes)
 }
 
-/// What a node is to the planner.
+/// The planner's view of a node.
 pub(super) struct Node {
     pub(super) weight: u32,
     zone: usize,
     tokens: Tokens,
 }
 
-/// A table in the making.
+/// A table under construction.
 pub(super) struct Plan {
     pub(super) nodes: Vec<Node>,
     copies: usize,
-    /// In how many zones each bucket is to be.
+    /// The number of zones that each bucket must span.
     zones: usize,
-    /// Who of the members held each bucket before.
+    /// Each bucket's previous replicas that are still members.
     pub(super) before: Vec<Vec<usize>>,
-    /// Who holds it now.
+    /// Each bucket's replicas in the plan so far.
     pub(super) lists: Vec<Vec<usize>>,
     pub(super) loads: Vec<usize>,
     quotas: Vec<usize>,
@@ -90,32 +88,32 @@ impl Plan {
         }
     }
 
-    /// The way from a bucket to a node; the shorter, the better the node likes it.
+    /// Returns the ring distance from a bucket to a node. Nodes prefer closer buckets.
     pub(super) fn distance(&self, bucket: usize, node: usize) -> u64 {
         self.nodes[node].tokens.distance(bucket, self.lists.len())
     }
 
-    /// How far a node is above its quota.
+    /// Returns how far a node is above its quota.
     fn excess(&self, node: usize) -> isize {
         self.loads[node].cast_signed() - self.quotas[node].cast_signed()
     }
 
-    /// Whether one of these nodes is in the zone of `node`.
+    /// Returns whether any node in `list` is in the zone of `node`.
     fn near(&self, list: &[usize], node: usize) -> bool {
         list.iter().any(|other| self.nodes[*other].zone == self.nodes[node].zone)
     }
 
-    /// In how many zones a list is.
+    /// Counts the zones that a list spans.
     fn zones_of(&self, list: &[usize]) -> usize {
         (0..list.len()).filter(|at| !self.near(&list[..*at], list[*at])).count()
     }
 
-    /// Whether a list is in as many zones without one of its nodes.
+    /// Returns whether a list spans as many zones without `node`.
     fn spares(&self, list: &[usize], node: usize) -> bool {
         list.iter().any(|other| *other != node && self.nodes[*other].zone == self.nodes[node].zone)
     }
 
-    /// Takes away copies that a smaller N makes superfluous, from the fullest nodes.
+    /// Drops the replicas that a smaller N makes redundant, from the fullest nodes.
     fn keep(&mut self) {
         for list in &self.lists {
             for node in list {
@@ -153,7 +151,7 @@ impl Plan {
         self.quotas = quotas::copies(buckets, self.copies, &claims);
     }
 
-    /// Makes lists that are too short as long as they are to be, with those nodes that lack most.
+    /// Fills short lists with the nodes that are furthest below their quota.
     fn fill(&mut self) {
         for bucket in 0..self.lists.len() {
             while self.lists[bucket].len() < self.copies {
@@ -171,7 +169,7 @@ impl Plan {
         }
     }
 
-    /// Brings every bucket into as many zones as possible.
+    /// Spreads every bucket over as many zones as possible.
     fn spread(&mut self) {
         for bucket in 0..self.lists.len() {
             while self.zones_of(&self.lists[bucket]) < self.zones {
@@ -186,7 +184,7 @@ impl Plan {
         }
     }
 
-    /// Hands copies from nodes above their quota to nodes below it.
+    /// Moves replicas from nodes above their quota to nodes below it.
     fn level(&mut self) {
         for new in 0..self.nodes.len() {
             if self.excess(new) >= 0 {
@@ -211,18 +209,18 @@ impl Plan {
         }
     }
 
-    /// Does by chains what is left to do.
+    /// Fixes the remaining imbalance with chains of moves.
     fn chain(&mut self) {
         for only_moved in [true, false] {
             let above = (0..self.nodes.len()).map(|node| self.excess(node).max(0).unsigned_abs());
-            // Every chain brings one copy to its place; twice, for those that come to nothing.
+            // Each chain fixes one excess replica. The factor of two allows for failed chains.
             for _ in 0..2 * above.sum::<usize>() {
                 let chain = self.find_chain(only_moved);
                 if chain.is_empty() {
                     break;
                 }
                 for (bucket, out, new) in chain {
-                    // A step may have become impossible by another of the same bucket.
+                    // An earlier move of the same bucket may have made this one invalid.
                     if !self.may_replace(bucket, out, new) {
                         break;
                     }
@@ -232,8 +230,8 @@ impl Plan {
         }
     }
 
-    /// The shortest chain of hand-overs `(bucket, from, to)` from a node above its quota to one below
-    /// it, the last hand-over first; empty if there is none.
+    /// Finds the shortest chain of moves `(bucket, from, to)` from a node above its quota to one below it. The last
+    /// move comes first, and the result is empty if there is no chain.
     fn find_chain(&self, only_moved: bool) -> Vec<(usize, usize, usize)> {
         let all = 0..self.nodes.len();
         let mut seen: Vec<_> = all.clone().map(|node| self.excess(node) > 0).collect();
@@ -264,7 +262,7 @@ impl Plan {
         Vec::new()
     }
 
-    /// Whether a bucket may go from one node to another and be in as many zones as before.
+    /// Returns whether a bucket can move from `out` to `new` without spanning fewer zones.
     fn may_replace(&self, bucket: usize, out: usize, new: usize) -> bool {
         let list = &self.lists[bucket];
         list.contains(&out)

@@ -1,16 +1,16 @@
-//! The order of each preference list.
+//! Choosing primaries and ordering the preference lists.
 //!
-//! The first of a list, its primary, does more than the others, so primaries are divided by weight
-//! too. A bucket keeps its primary where that is possible. Where not, the primary's place goes to
-//! another of the same list, if need be over a chain of lists, found as the planner finds its own.
+//! A primary does more work than the other replicas, so primaries are also divided by weight. A bucket keeps its
+//! primary if possible. Otherwise another of its replicas takes over, if necessary through a chain of reassignments
+//! like the planner's.
 
 use std::collections::VecDeque;
 
 use super::plan::Plan;
 use super::quotas::{self, Claim};
 
-/// The lists of a plan in order: the primary, then the others as one meets them on the walk around
-/// the circle. So the buckets of a node that is down fall to many others.
+/// Orders each list of a plan: the primary, then the other replicas in ring order. This spreads a failed node's buckets
+/// over many nodes.
 pub(super) fn order(plan: &Plan) -> Vec<Vec<usize>> {
     let primaries = Primaries::new(plan).level();
     let lists = plan.lists.iter().zip(primaries).enumerate();
@@ -36,7 +36,7 @@ struct Primaries<'a> {
     reason = "node and bucket numbers are indices into these vectors"
 )]
 impl<'a> Primaries<'a> {
-    /// Buckets whose primary still holds them keep it; the others get the one that lacks most.
+    /// Keeps each primary that still holds its bucket. Other buckets get the replica that is furthest below its quota.
     fn new(plan: &'a Plan) -> Self {
         let lists = &plan.lists;
         let kept = |bucket: usize| {
@@ -85,8 +85,8 @@ impl<'a> Primaries<'a> {
         }
     }
 
-    /// The shortest chain of buckets and their new primaries that takes one from a node above its
-    /// quota and gives one to a node below it; empty if there is none.
+    /// Finds the shortest chain of `(bucket, new primary)` reassignments from a node above its quota to one below it.
+    /// The result is empty if there is no chain.
     fn find_chain(&self) -> Vec<(usize, usize)> {
         let nodes = 0..self.counts.len();
         let mut seen: Vec<_> = nodes.clone().map(|n| self.counts[n] > self.quotas[n]).collect();

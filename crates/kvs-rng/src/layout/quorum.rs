@@ -1,4 +1,4 @@
-//! How many replicas there are, and how many of them must answer.
+//! The replication factor and the read and write quorums.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,14 +6,14 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Most replicas a key may have.
+/// The maximum number of replicas per key.
 pub const REPLICAS_MAX: u8 = 9;
 
-/// Each key has N replicas; a write is acknowledged when W of them have it, a read asks R of them.
+/// Each key has N replicas. A write is acknowledged once W of them have it, and a read queries R of them.
 ///
-/// Written as `N,W,R`. Two rules make it a quorum in the proper sense: with **R + W > N** every read
-/// meets every acknowledged write in at least one replica, and with **W > N/2** so do any two
-/// writes. Suggestions: `1,1,1` for one node, `2,2,1` for two, `3,2,2` for three and more.
+/// Written as `N,W,R`. A strict quorum satisfies two rules. With **R + W > N**, every read overlaps every acknowledged
+/// write in at least one replica. With **W > N/2**, so do any two writes. Use `1,1,1` for one node, `2,2,1` for two,
+/// and `3,2,2` for three or more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
     /// Replicas of each key, 1 to 9.
@@ -25,7 +25,7 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// Whether the numbers make sense and, unless `allow_weak`, keep both rules of a quorum.
+    /// Checks that the numbers are in range and, unless `allow_weak` is set, satisfy both rules.
     pub fn check(&self, allow_weak: bool) -> Result<(), QuorumError> {
         let Self { n, w, r } = *self;
         if !(1..=REPLICAS_MAX).contains(&n) {
@@ -49,9 +49,9 @@ impl Quorum {
         Ok(())
     }
 
-    /// A quorum for buckets some of which were written by one quorum and some by the other: its reads and writes ask for at
-    /// least as many as either, and it takes as many replicas to be sure of all that was acknowledged. `None` if that is
-    /// more than there can be.
+    /// Returns a quorum that is safe for buckets written under either quorum. Its W and R are at least those of both,
+    /// and so is the number of replicas needed to find every acknowledged write. Returns `None` if N would exceed the
+    /// limit.
     pub(super) fn covering(self, other: Self) -> Option<Self> {
         let (w, r) = (self.w.max(other.w), self.r.max(other.r));
         let lacking = (self.n - self.w).max(other.n - other.w);
@@ -76,7 +76,7 @@ impl fmt::Display for Quorum {
 impl FromStr for Quorum {
     type Err = QuorumError;
 
-    /// Reads `N,W,R`. Doesn't check the rules; [`check`](Quorum::check) does.
+    /// Parses `N,W,R`. Use [`check`](Quorum::check) to validate the numbers.
     fn from_str(text: &str) -> Result<Self, QuorumError> {
         let syntax = || QuorumError::Syntax { text: text.chars().take(40).collect() };
         let numbers: Option<Vec<u8>> =
@@ -88,49 +88,49 @@ impl FromStr for Quorum {
     }
 }
 
-/// A quorum that can't be. Nothing changed; final.
+/// A quorum is invalid. Nothing changed; not retryable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum QuorumError {
     /// Not three numbers.
     #[error("{text:?} is not a valid quorum: it takes three numbers N,W,R, like 3,2,2")]
     Syntax {
-        /// The beginning of what was given.
+        /// The start of the input.
         text: String,
     },
 
     /// N out of range.
     #[error("quorum {quorum}: N must be 1 to {REPLICAS_MAX}")]
     Replicas {
-        /// What was given.
+        /// The given quorum.
         quorum: Quorum,
     },
 
     /// W out of range.
     #[error("quorum {quorum}: W must be 1 to N")]
     Writes {
-        /// What was given.
+        /// The given quorum.
         quorum: Quorum,
     },
 
     /// R out of range.
     #[error("quorum {quorum}: R must be 1 to N")]
     Reads {
-        /// What was given.
+        /// The given quorum.
         quorum: Quorum,
     },
 
     /// A read could miss an acknowledged write.
     #[error("quorum {quorum} is weak: without R + W > N a read may miss an acknowledged write")]
     ReadsMissWrites {
-        /// What was given.
+        /// The given quorum.
         quorum: Quorum,
     },
 
     /// Two writes could miss each other.
     #[error("quorum {quorum} is weak: without W > N/2 two writes may miss each other")]
     WritesMissWrites {
-        /// What was given.
+        /// The given quorum.
         quorum: Quorum,
     },
 }

@@ -1,29 +1,27 @@
-//! Fair shares as whole numbers.
+//! Integer fair shares.
 //!
-//! How many of a number of equal things does each of several nodes get? The method of Sainte-Laguë,
-//! known from dividing the seats of a parliament among parties, gives them out one by one, always to
-//! the one with the largest *weight / (2 × things it has + 1)*. Each gets its fair share rounded up
-//! or down, nearly always; and when a node comes nobody else gains, when one goes nobody else loses.
-//! So nothing has to move between the nodes that stay.
+//! Items are apportioned with the Sainte-Laguë method, which is also used for seats in parliaments. Each item goes to
+//! the node with the largest *weight / (2 × items so far + 1)*. Almost always, each node gets its fair share rounded up
+//! or down. When a node joins no other node gains, and when one leaves no other node loses, so nothing has to move
+//! between the remaining nodes.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// What a node brings to the division.
+/// A node's inputs to the apportionment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Claim {
     pub(super) weight: u32,
-    /// The number of its zone, counted from 0 without gaps.
+    /// The index of its zone. Indices start at 0 and have no gaps.
     pub(super) zone: usize,
-    /// What it has now. Decides ties, so that nothing moves for nothing.
+    /// Its current count, which breaks ties to avoid needless moves.
     pub(super) has: usize,
-    /// The most it can take.
+    /// Its maximum count.
     pub(super) most: usize,
 }
 
-/// Divides the copies of buckets: each bucket has `copies` of them on distinct nodes, in as many
-/// zones as possible, and a zone or node may have to take more or less than by weight because of
-/// that.
+/// Apportions bucket replicas. Each bucket has `copies` replicas on distinct nodes in as many zones as possible, which
+/// may force a zone or node above or below its weighted share.
 pub(super) fn copies(buckets: usize, copies: usize, claims: &[Claim]) -> Vec<usize> {
     let zones = claims.iter().map(|claim| claim.zone + 1).max().unwrap_or_default();
     let mut division = Division::new(claims);
@@ -39,7 +37,7 @@ pub(super) fn copies(buckets: usize, copies: usize, claims: &[Claim]) -> Vec<usi
     division.given
 }
 
-/// Divides `total` things by weight alone.
+/// Apportions `total` items by weight alone.
 pub(super) fn by_weight(total: usize, claims: &[Claim]) -> Vec<usize> {
     let mut division = Division::new(claims);
     division.give(total, usize::MAX, |_| true);
@@ -56,8 +54,7 @@ impl<'a> Division<'a> {
         Self { claims, given: vec![0; claims.len()] }
     }
 
-    /// Gives `total` things to the nodes that are `eligible`, at most `zone_most` in a zone; fewer if
-    /// nobody can take more.
+    /// Gives `total` items to the `eligible` nodes, at most `zone_most` per zone. Stops early if no node can take more.
     fn give(&mut self, total: usize, zone_most: usize, eligible: impl Fn(&Claim) -> bool) {
         let zones = self.claims.iter().map(|claim| claim.zone + 1).max().unwrap_or_default();
         let mut zone_given = vec![0; zones];
@@ -88,7 +85,7 @@ impl<'a> Division<'a> {
     }
 }
 
-/// A node that waits for its turn.
+/// A node in the priority queue for the next item.
 struct Candidate {
     claim: Claim,
     given: usize,
@@ -96,14 +93,14 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Whether what it would get is something it has already.
+    /// Returns whether the node already holds the item that it would get.
     fn has_it(&self) -> bool {
         self.claim.has > self.given
     }
 }
 
 impl Ord for Candidate {
-    /// The greatest is next.
+    /// The greatest candidate gets the next item.
     fn cmp(&self, other: &Self) -> Ordering {
         let scaled = |candidate: &Self, by: &Self| {
             u64::from(candidate.claim.weight) * (2 * by.given as u64 + 1)
@@ -141,7 +138,7 @@ mod tests {
     }
 
     proptest! {
-        /// What was divided once stays as it is, however ties were decided then.
+        /// Apportioning an existing result again changes nothing, however its ties were broken.
         #[test]
         fn a_division_is_its_own_division(
             nodes in prop::collection::vec((prop_oneof![Just(100_u32), 1..=300_u32], 0..64_usize), 1..6),

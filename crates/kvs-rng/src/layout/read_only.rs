@@ -1,8 +1,8 @@
-//! Writing stops while a ring is saved, so that all of it is saved as of one moment.
+//! Blocking writes during a backup, to make it point-in-time.
 //!
-//! A version of the layout names the [`Saver`]. Whoever goes by it refuses writes, and takes requests about records from
-//! nobody who goes by an earlier one. Logs know nothing of versions that leave their replicas alone; so nobody lets a
-//! member own a bucket that was away when writing stopped, and may know nothing of it.
+//! A layout version names the [`Saver`]. Nodes on that version reject writes, and reject record requests from nodes on
+//! older versions. Entity logs ignore versions that don't change their replicas. A member that was absent when writes
+//! were blocked may not know about the block, so it isn't allowed to own a bucket.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,18 +13,18 @@ use serde::{Deserialize, Serialize};
 use super::{Layout, LayoutError, NAME_LEN_MAX};
 use crate::identity::NodeId;
 
-/// Who has a ring refuse writes.
+/// A backup that blocks writes on the ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saver {
-    /// Another one each time.
+    /// Unique for each backup.
     pub id: u64,
-    /// Who it is, for people.
+    /// A display name.
     pub name: String,
-    /// Members that were away as writing stopped. They own no bucket until it goes on.
+    /// The members that were down when writes were blocked. They can't own a bucket until writes resume.
     pub absent: BTreeSet<NodeId>,
 }
 
-/// Why a write is refused.
+/// The error message for a blocked write.
 impl fmt::Display for Saver {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(to, "the ring is read-only while {} saves it", self.name)
@@ -32,17 +32,17 @@ impl fmt::Display for Saver {
 }
 
 impl Layout {
-    /// Who has the ring refuse writes, if somebody does.
+    /// Returns the backup that is blocking writes, if any.
     pub fn saver(&self) -> Option<&Arc<Saver>> {
         self.saver.as_ref()
     }
 
-    /// Whether writing was ever stopped: releases that don't know how can't read such a layout.
+    /// Returns whether writes were ever blocked. Releases without that feature can't decode such a layout.
     pub fn has_stopped(&self) -> bool {
         self.stopped > 0
     }
 
-    /// The next version, with which writing stops.
+    /// Returns the next layout, which blocks writes.
     pub(super) fn stopping(&self, saver: &Saver) -> Result<Self, LayoutError> {
         if let Some(other) = &self.saver {
             return Err(LayoutError::Saving { by: other.name.clone() });
@@ -57,7 +57,7 @@ impl Layout {
         Ok(next)
     }
 
-    /// The next version, with which writing goes on that this saver has stopped.
+    /// Returns the next layout, which resumes the writes that this backup blocked.
     pub(super) fn resuming(&self, saver: u64) -> Result<Self, LayoutError> {
         if self.saver.as_ref().is_none_or(|it| it.id != saver) {
             return Err(LayoutError::NotSaving);

@@ -1,17 +1,17 @@
-//! Buckets on their way from some replicas to others.
+//! Rebalancing: moving buckets from their old replicas to new ones.
 //!
-//! Data can't be everywhere at once. So when the table changes each bucket goes through stages, and at any moment
-//! the layout says whose answers count for it (joint consensus: Ongaro, *Consensus: Bridging Theory and Practice*,
-//! 2014, for records as well as for logs):
+//! Moving data takes time. When the table changes, each bucket therefore goes through stages, and the layout always
+//! defines which replicas form its quorums. This is joint consensus (Ongaro, *Consensus: Bridging Theory and Practice*,
+//! 2014), applied to both records and logs:
 //!
-//! | stage | whose answers count | it ends when |
+//! | stage | quorums | ends when |
 //! |---|---|---|
-//! | copying | those of the old replicas; the new ones copy what these hold | the new ones have nearly all |
-//! | joint | those of both: a write needs W of each, a read R of each | the new ones have read the rest, under this stage |
-//! | settled | those of the new ones | |
+//! | copying | the old replicas, while the new ones copy their data | the new replicas have almost everything |
+//! | joint | both sets: a write needs W of each, a read R of each | the new replicas have pulled the rest during this stage |
+//! | settled | the new replicas | |
 //!
-//! Two neighbouring stages have a set in common, and a replica serves one stage at a time. So whatever needs a quorum in
-//! one of them, and something else in the next, meets at a replica that refuses one of the two.
+//! Adjacent stages share a replica set, and a replica serves one stage at a time. Quorums in adjacent stages therefore
+//! overlap in a replica that rejects one of the two requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,63 +22,63 @@ use super::{Change, Layout, LayoutError, Quorum, Table};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// How far a bucket is on its way to its new replicas.
+/// A bucket's stage in a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Stage {
-    /// Its old replicas count, and the new ones copy what these hold.
+    /// The old replicas form the quorums, while the new ones copy their data.
     Copying,
-    /// Both count.
+    /// Requests need a quorum of both the old and the new replicas.
     Joint,
-    /// It has arrived, or never had to move.
+    /// The bucket has moved, or never had to.
     Settled,
 }
 
-/// Some replicas of a bucket, and how many of them have to answer.
+/// A set of replicas with its quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaSet<'a> {
     /// The replicas, the primary first.
     pub nodes: &'a [NodeId],
-    /// How many of them a write and a read need, or all if there are fewer because others are `gone`.
+    /// The quorum. If replicas are `gone`, W and R are capped at the number that remain.
     pub quorum: Quorum,
-    /// How many more there were, which are gone for good.
+    /// The number of permanently lost replicas.
     pub gone: usize,
 }
 
 impl ReplicaSet<'_> {
-    /// `count` of its nodes, if there are as many.
+    /// Returns `count`, capped at the number of remaining nodes if some are lost.
     ///
-    /// Each read still meets each write: with W of N nodes and R of N one had been in both, and now it is all, or as many
-    /// of fewer.
+    /// Reads still overlap writes, because each quorum is now either all remaining nodes, or the same number out of
+    /// fewer.
     pub(super) fn left(&self, count: u8) -> usize {
         let count = usize::from(count);
         if self.gone > 0 { count.min(self.nodes.len()) } else { count }
     }
 }
 
-/// How far a change of the table is.
+/// The progress of a rebalance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The version of the layout with which it began.
+    /// The layout version in which it began.
     pub began: u64,
-    /// Buckets that move, all in all.
+    /// The total number of buckets to move.
     pub moving: u32,
-    /// Those of them that have arrived.
+    /// The number of buckets that have moved.
     pub settled: u32,
 }
 
-/// A change of the table that is under way.
+/// A rebalance in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Moving {
-    /// The version with which it began.
+    /// The layout version in which it began.
     pub(super) began: u64,
-    /// What counts of buckets that have not settled.
+    /// The old quorum and table, which apply to buckets that haven't settled.
     pub(super) quorum: Quorum,
     pub(super) table: Table,
-    /// By bucket.
+    /// The stage of each bucket.
     pub(super) stages: Vec<Stage>,
-    /// Members that are gone once all buckets have settled.
+    /// The members to remove once all buckets have settled.
     pub(super) leaving: BTreeSet<NodeId>,
-    /// All replicas of each joint bucket; follows from the rest.
+    /// The union of old and new replicas for each joint bucket. Derived from the other fields.
     joint: BTreeMap<Bucket, Vec<NodeId>>,
 }
 
@@ -95,7 +95,7 @@ impl Moving {
         moving
     }
 
-    /// A new node is where another one was, also on its way out.
+    /// Replaces `old` with `new` in the old table and among the leaving members.
     pub(super) fn replace(&mut self, old: NodeId, new: NodeId, goal: &Table) {
         self.table = self.table.replaced(old, new);
         if self.leaving.remove(&old) {
@@ -104,7 +104,7 @@ impl Moving {
         self.join(goal);
     }
 
-    /// Lists the replicas of the joint buckets anew.
+    /// Recomputes the replicas of the joint buckets.
     fn join(&mut self, goal: &Table) {
         let joint = (0..).map(Bucket).zip(&self.stages).filter(|(_, it)| **it == Stage::Joint);
         let all = |bucket: Bucket| {
@@ -117,7 +117,7 @@ impl Moving {
         self.joint = joint.map(|(bucket, _)| (bucket, all(bucket))).collect();
     }
 
-    /// Whether something has arrived, or never had to move.
+    /// Returns whether any bucket is settled, including those that never had to move.
     fn is_begun(&self) -> bool {
         self.stages.contains(&Stage::Settled)
     }
@@ -128,23 +128,23 @@ impl Moving {
 }
 
 impl Layout {
-    /// How far a bucket is on its way.
+    /// Returns a bucket's rebalance stage.
     pub fn stage(&self, bucket: Bucket) -> Stage {
         self.moving.as_ref().map_or(Stage::Settled, |moving| moving.stage(bucket))
     }
 
-    /// The version in which it last changed who holds a bucket or is to, or how many of them have to answer.
+    /// Returns the version in which a bucket's current replicas, target replicas or quorum last changed.
     pub fn since(&self, bucket: Bucket) -> u64 {
         self.since.get(bucket.0 as usize).copied().unwrap_or(self.version)
     }
 
-    /// The same, if the bucket has moved since data can.
+    /// Like [`since`](Self::since), but returns `None` if the bucket has never been rebalanced.
     pub fn moved(&self, bucket: Bucket) -> Option<u64> {
         self.since.get(bucket.0 as usize).copied().filter(|since| *since > self.first_move)
     }
 
-    /// Whose answers count for a bucket: one set of replicas, or two while it is joint. The first one holds all that
-    /// was ever acknowledged.
+    /// Returns the replica sets that form a bucket's quorums: two while it is joint, otherwise one. The first set has
+    /// every acknowledged write.
     pub fn replica_sets(&self, bucket: Bucket) -> (ReplicaSet<'_>, Option<ReplicaSet<'_>>) {
         let new = ReplicaSet { nodes: self.table.replicas(bucket), quorum: self.quorum, gone: 0 };
         let Some(moving) = &self.moving else { return (new, None) };
@@ -158,13 +158,13 @@ impl Layout {
         }
     }
 
-    /// All whose answers count for a bucket; empty if there is no such bucket.
+    /// Returns all replicas that count towards a bucket's quorums. Empty if the bucket doesn't exist.
     pub fn replicas(&self, bucket: Bucket) -> &[NodeId] {
         let joint = self.moving.as_ref().and_then(|moving| moving.joint.get(&bucket));
         joint.map_or_else(|| self.replica_sets(bucket).0.nodes, Vec::as_slice)
     }
 
-    /// The nodes that are to hold a bucket and did not before; none once it has settled.
+    /// Returns a bucket's new replicas that aren't among its old ones. Empty once it has settled.
     pub fn joiners(&self, bucket: Bucket) -> impl Iterator<Item = NodeId> {
         let old = match self.stage(bucket) {
             Stage::Settled => None,
@@ -174,13 +174,13 @@ impl Layout {
         new.filter(move |node| old.is_some_and(|old| !old.contains(node)))
     }
 
-    /// Whether a node is to hold a bucket, and did not before.
+    /// Returns whether a node is one of a bucket's [joiners](Self::joiners).
     pub fn is_joiner(&self, bucket: Bucket, node: NodeId) -> bool {
         self.joiners(bucket).any(|joiner| joiner == node)
     }
 
-    /// Who has to read what the old replicas of a bucket hold before it may settle: its joiners. If fewer replicas
-    /// have to answer than before, or others, then all that are to hold it.
+    /// Returns the nodes that must pull a bucket from its old replicas before it can settle. These are its joiners, or
+    /// all target replicas if the quorum changes or the list shrinks.
     pub fn receivers(&self, bucket: Bucket) -> Vec<NodeId> {
         let (Some(moving), false) = (&self.moving, self.stage(bucket) == Stage::Settled) else {
             return Vec::new();
@@ -192,28 +192,28 @@ impl Layout {
         self.joiners(bucket).collect()
     }
 
-    /// Whether a bucket comes to a node that went by version `entered` before: what that once held of it is of no use, for
-    /// it may have been deleted since, and forgotten.
+    /// Returns whether a bucket has started moving to `node` since that node applied version `entered`. If so, the node
+    /// must discard its leftover data for the bucket, which may have been deleted and garbage-collected since.
     pub fn brings(&self, bucket: Bucket, node: NodeId, entered: u64) -> bool {
         self.is_joiner(bucket, node)
             && self.moving.as_ref().is_some_and(|moving| moving.began > entered)
             && self.since(bucket) > entered
     }
 
-    /// Whether a node has yet to read what the old replicas of a bucket hold. It has done so if that was under the layout
-    /// `read`, and the bucket is as it was there.
+    /// Returns whether a joiner must still pull a bucket. It is done if it pulled the bucket under the layout `read`,
+    /// and the bucket is joint and unchanged since then.
     pub fn has_to_read(&self, bucket: Bucket, node: NodeId, read: Option<&Self>) -> bool {
         let is_read = read.is_some_and(|read| read.since(bucket) == self.since(bucket))
             && self.stage(bucket) == Stage::Joint;
         self.is_joiner(bucket, node) && !is_read
     }
 
-    /// Whether a node holds a bucket, or is on its way to that.
+    /// Returns whether a node is a current or incoming replica of a bucket.
     pub fn is_holder(&self, bucket: Bucket, node: NodeId) -> bool {
         self.replicas(bucket).contains(&node) || self.is_joiner(bucket, node)
     }
 
-    /// How far the change of the table is that is under way, if there is one.
+    /// Returns the progress of the current rebalance, if any.
     pub fn progress(&self) -> Option<Progress> {
         let moving = self.moving.as_ref()?;
         let is_moved = |bucket: &Bucket| {
@@ -228,41 +228,41 @@ impl Layout {
         Some(progress)
     }
 
-    /// The members that are on their way out.
+    /// Returns the members that are leaving.
     pub fn leaving(&self) -> impl Iterator<Item = NodeId> {
         self.moving.iter().flat_map(|moving| moving.leaving.iter().copied())
     }
 
-    /// All buckets.
+    /// Returns all buckets.
     pub fn buckets(&self) -> impl Iterator<Item = Bucket> + use<> {
         (0..self.hashing.buckets()).map(Bucket)
     }
 
-    /// The next version, in which data has yet to move for `change`: each bucket whose replicas are others goes there in
-    /// [stages](Stage). Where nothing moves it is the same as [`apply`](Self::apply).
+    /// Returns the next layout, in which each bucket affected by `change` moves in [stages](Stage). If nothing has to
+    /// move, this is the same as [`apply`](Self::apply).
     ///
     /// # Errors
-    /// The change makes no sense. While another one is under way, [`LayoutError::Moving`], and [`LayoutError::Joint`] if it
-    /// is only a matter of some seconds: may be tried again.
+    /// The change is invalid. During another rebalance, the error is [`LayoutError::Moving`], or [`LayoutError::Joint`]
+    /// if the wait is only seconds. Both are retryable.
     pub fn apply_in_stages(&self, change: &Change) -> Result<Self, LayoutError> {
         let rest = match change {
             Change::Remove { node, .. } => self.without(*node)?,
             _ => self.at_rest(self.has_as_many_copies())?,
         };
-        // Where it was to go counts for what comes now, too.
+        // The current rebalance's target quorum still applies.
         let mut next = Self { quorum: self.quorum, ..rest.clone() }.apply(change)?;
         if self.moving.is_some() {
-            // Who leaves counts for nothing, also where the change itself moves no data.
+            // Exclude leaving members, even if the change itself moves no data.
             next.table = plan(&next.members, next.copies(), next.virtual_nodes, &rest.table);
         }
-        // What counts is how it was, not how it would be at rest.
+        // Keep the actual bucket versions, not those of the hypothetical layout.
         (next.since, next.first_move) = (self.since.clone(), self.first_move);
         let goes = |node: &NodeId| !next.members.contains_key(node);
         let leaving: BTreeSet<NodeId> = rest.table.nodes().into_iter().filter(goes).collect();
         let (is_same, old) = (next.quorum == rest.quorum, &rest.table);
         let stage = |bucket| {
             let (old, new) = (old.replicas(bucket), next.table.replicas(bucket));
-            // Of what is gone with all its replicas there is nothing to copy.
+            // A bucket that has lost all its replicas has nothing to copy.
             if old.is_empty() || is_same && same(old, new) {
                 Stage::Settled
             } else {
@@ -282,13 +282,13 @@ impl Layout {
         Ok(next)
     }
 
-    /// Whether buckets have as many replicas where they go as where they come from.
+    /// Returns whether the old and the new table have the same number of replicas.
     fn has_as_many_copies(&self) -> bool {
         self.moving.as_ref().is_none_or(|moving| moving.table.copies() == self.table.copies())
     }
 
-    /// The layout if nothing moved on: each bucket where its answers count now. Who is on the way out has left. What has
-    /// arrived and what has not can only be in one table if they `fit` there.
+    /// Returns the layout that results from halting the rebalance: each bucket stays on the replicas that now form its
+    /// quorums, and leaving members are removed. Moved and unmoved buckets can share a table only if `fit` is set.
     fn at_rest(&self, fit: bool) -> Result<Self, LayoutError> {
         let Some(moving) = &self.moving else { return Ok(self.clone()) };
         let mut rest = self.clone();
@@ -296,7 +296,7 @@ impl Layout {
         rest.members.retain(|node, _| !moving.leaving.contains(node));
         let is_alike = moving.quorum == self.quorum && fit;
         if moving.stages.contains(&Stage::Joint) {
-            // Once these have arrived, the rest has to follow unless all fit in one table.
+            // Unless both kinds of bucket fit in one table, the whole rebalance must finish first.
             return Err(if is_alike { LayoutError::Joint } else { LayoutError::Moving });
         }
         if !moving.is_begun() {
@@ -311,7 +311,7 @@ impl Layout {
         Ok(rest)
     }
 
-    /// The same with what was halfway back at its old replicas, which hold all that was acknowledged.
+    /// Returns the layout with joint buckets reverted to copying. Their old replicas have every acknowledged write.
     fn reverted(&self) -> Self {
         let mut reverted = self.clone();
         if let Some(moving) = &mut reverted.moving {
@@ -323,8 +323,9 @@ impl Layout {
         reverted
     }
 
-    /// The layout at rest, without a member that is gone for good: nobody must have to wait for who never comes back. So
-    /// shorter lists are as if others were gone, too, and of two quorums one is made that does for both.
+    /// Returns the halted layout without a permanently lost member. This avoids waiting for a rebalance that needs the
+    /// lost node. Shorter lists are treated as having lost nodes too, and the two quorums are merged into one that
+    /// covers both.
     fn without(&self, node: NodeId) -> Result<Self, LayoutError> {
         let mut reverted = self.reverted();
         if let Some(moving) = &mut reverted.moving
@@ -335,14 +336,14 @@ impl Layout {
         }
         let mut rest = reverted.at_rest(true)?;
         rest.table = rest.table.without(node);
-        // It may have been on its way out.
+        // The node may have been leaving already.
         rest.members.extend(self.members.get(&node).map(|member| (node, member.clone())));
         Ok(rest)
     }
 
-    /// The next version, in which nothing is on the way any more: what has arrived stays, and who was to leave doesn't. Who
-    /// was to join, and holds nothing yet, is no member. If what has arrived can't stay beside the rest, as for another
-    /// quorum, it goes back.
+    /// Returns the next layout, which cancels the rebalance. Moved buckets stay, leaving members stay, and joining
+    /// members without buckets are removed. If the moved buckets can't coexist with the rest, as after a quorum change,
+    /// they move back.
     pub(super) fn cancelled(&self) -> Result<Self, LayoutError> {
         let moving = self.moving.as_ref().ok_or(LayoutError::Resting)?;
         if moving.table.has_gaps() {
@@ -357,9 +358,9 @@ impl Layout {
         });
         let Some(mut next) = rest.ok().filter(|rest| rest.table.copies() == rest.copies()) else {
             let mut back = reverted.turned_back(moving);
-            // What was joint is other than it was, too.
+            // Reverting the joint buckets changed them too.
             back.stamp_changes(self);
-            // Of fewer than N nodes some have come while others left: all of that has to end first.
+            // In a ring of fewer than N nodes, some have joined while others left, so the rebalance must finish.
             let fits = back.table.copies() == back.copies();
             return if fits { Ok(back) } else { Err(LayoutError::Mixed) };
         };
@@ -368,7 +369,7 @@ impl Layout {
         Ok(next)
     }
 
-    /// The next version, in which buckets that have arrived are on their way to where they were before.
+    /// Returns the next layout, which moves the settled buckets back to their old replicas.
     fn turned_back(&self, moving: &Moving) -> Self {
         let mut next = self.clone();
         next.version += 1;
@@ -387,7 +388,7 @@ impl Layout {
         next
     }
 
-    /// The next version, with some buckets a stage further, or back from joint to copying.
+    /// Returns the next layout, with some buckets advanced by one stage or reverted from joint to copying.
     pub(super) fn moved_on(&self, of: u64, steps: &[(Bucket, Stage)]) -> Result<Self, LayoutError> {
         if of != self.version {
             return Err(LayoutError::Outdated { of });
@@ -414,7 +415,7 @@ impl Layout {
         Ok(next)
     }
 
-    /// Notes which buckets are others than `before`.
+    /// Sets the version of each bucket that differs from `before`.
     pub(super) fn stamp_changes(&mut self, before: &Self) {
         if self.moving.is_none() && self.since.is_empty() {
             return;
@@ -442,7 +443,7 @@ impl Layout {
         }
     }
 
-    /// Lets each bucket have a version of its own, if until now all went by that of the layout.
+    /// Initializes the per-bucket versions, if all buckets used the layout's version so far.
     pub(super) fn init_bucket_versions(&mut self, before: &Self) {
         if before.since.is_empty() {
             self.first_move = before.version;
@@ -451,7 +452,7 @@ impl Layout {
     }
 }
 
-/// Whether two lists have the same nodes, in whatever order.
+/// Returns whether two lists have the same nodes, in any order.
 pub(super) fn same(a: &[NodeId], b: &[NodeId]) -> bool {
     a.len() == b.len() && a.iter().all(|node| b.contains(node))
 }

@@ -1,4 +1,4 @@
-//! When the stages of a bucket's way end.
+//! Deciding when buckets advance to their next rebalance stage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,25 +8,26 @@ use super::{Layout, Stage};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// Most buckets that are joint at a time, of a hundred: for these one more replica has to answer.
+/// The maximum percentage of joint buckets, each of which needs a larger quorum.
 const JOINT_PERCENT: usize = 50;
 
-/// What one node says of the buckets that move: which of them may go on, as far as it can tell. Version 1.
+/// One node's report on which moving buckets are ready to advance. Format version 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrivals {
-    /// The version of the layout that it goes by; 0 if there is none.
+    /// The node's layout version, or 0 if it has none.
     pub layout: u64,
-    /// Buckets of which it has read what the old replicas hold.
+    /// The buckets that it has pulled from their old replicas.
     pub read: BTreeSet<Bucket>,
-    /// Buckets whose logs it owns, and the new replicas hold.
+    /// The buckets whose logs it owns and has copied to the new replicas.
     pub owned: BTreeSet<Bucket>,
-    /// Buckets that it was a replica of, and whose logs are empty.
+    /// The buckets of which it is an old replica, and whose logs are empty.
     pub unused: BTreeSet<Bucket>,
 }
 
 impl Layout {
-    /// Which buckets go on, as far as the members have said under this very version that they may. None becomes joint while
-    /// a change `waits`. One that is joint goes back if a node `is_silent` that it waits for.
+    /// Returns the stage transitions that the members' reports allow. The reports must be for this layout version. No
+    /// bucket becomes joint while another change `waits`. A joint bucket reverts to copying if one of its receivers
+    /// `is_silent`.
     pub fn next_steps(
         &self,
         arrivals: &BTreeMap<NodeId, Arrivals>,
@@ -59,7 +60,7 @@ impl Layout {
         steps
     }
 
-    /// Whether the new replicas of a bucket have its log, or there is none.
+    /// Returns whether a bucket's new replicas have its log, or the log is empty.
     pub fn has_log_arrived(&self, arrivals: &BTreeMap<NodeId, Arrivals>, bucket: Bucket) -> bool {
         if self.stage(bucket) == Stage::Copying && self.joiners(bucket).next().is_none() {
             return true;

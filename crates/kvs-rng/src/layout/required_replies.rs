@@ -1,10 +1,10 @@
-//! How many replicas have to answer.
+//! The number of replies that each kind of request needs.
 
 use super::{Layout, Quorum, ReplicaSet};
 use crate::hash::Bucket;
 use crate::identity::NodeId;
 
-/// So many replicas of one set, or of each of two while a bucket moves.
+/// A required number of replicas from one set, or from each of two sets while a bucket is joint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Needed<'a> {
     first: (&'a [NodeId], usize),
@@ -20,7 +20,7 @@ impl<'a> Needed<'a> {
         Self { first: each(first), second: second.map(each) }
     }
 
-    /// Whether those for whom `has` is true are enough.
+    /// Returns whether the nodes for which `has` is true satisfy the requirement.
     pub fn are_met(&self, has: impl Fn(NodeId) -> bool) -> bool {
         let is_met = |(nodes, count): (&[NodeId], usize)| {
             nodes.iter().filter(|node| has(**node)).count() >= count
@@ -28,43 +28,43 @@ impl<'a> Needed<'a> {
         is_met(self.first) && self.second.is_none_or(is_met)
     }
 
-    /// The most that are needed of one set.
+    /// Returns the largest number required from one set.
     pub fn most(&self) -> usize {
         self.first.1.max(self.second.map_or(0, |(_, count)| count))
     }
 }
 
 impl Layout {
-    /// Who has to have a write before it is acknowledged: W of the replicas.
+    /// Returns the write quorum: W replicas.
     pub fn needed_to_write(&self, bucket: Bucket) -> Needed<'_> {
         Needed::of(self.replica_sets(bucket), |set| set.left(set.quorum.w))
     }
 
-    /// Who has to answer a read: R of the replicas.
+    /// Returns the read quorum: R replicas.
     pub fn needed_to_read(&self, bucket: Bucket) -> Needed<'_> {
         Needed::of(self.replica_sets(bucket), |set| set.left(set.quorum.r))
     }
 
-    /// Who has to answer if any replica will do that has all that was acknowledged.
+    /// Requires any one replica from the set that has every acknowledged write.
     pub fn any_replica(&self, bucket: Bucket) -> Needed<'_> {
         Needed::of((self.replica_sets(bucket).0, None), |_| 1)
     }
 
-    /// All replicas.
+    /// Requires all replicas.
     pub fn all_replicas(&self, bucket: Bucket) -> Needed<'_> {
         Needed::of(self.replica_sets(bucket), |set| set.nodes.len())
     }
 
-    /// Of how many replicas without loss, of those that hold all that was acknowledged, each acknowledged write is on one
-    /// at least, if another one has lost it. That may be more than there are: others may be gone for good, with their part
-    /// of the W that had it.
+    /// Returns how many complete replicas of the first set are sure to include each acknowledged write, if one other
+    /// replica has lost it. This may exceed the number that remain after permanent losses.
     pub fn needed_without_one(&self, bucket: Bucket) -> usize {
         let Quorum { n, w, .. } = self.replica_sets(bucket).0.quorum;
         usize::from(n.saturating_sub(w)) + 1
     }
 
-    /// Whether a bucket may hold writes that are gone with `node`: too few others of those that hold all that was acknowledged
-    /// `are_whole`; or a majority of the rest might miss what a majority of all had, as commands of entities are with one.
+    /// Returns whether removing `node` may lose writes of a bucket. It may if too few other replicas of the first set
+    /// `are_whole`. It also may if a majority of the rest could miss a majority of the original set, which is what
+    /// commits entity commands.
     pub fn is_lost_with(
         &self,
         bucket: Bucket,
@@ -79,22 +79,22 @@ impl Layout {
             && (left < self.needed_without_one(bucket) || majority(all) + majority(rest) <= all)
     }
 
-    /// Of how many replicas without loss, of those that hold all that was acknowledged, each acknowledged write is on
-    /// one at least, and each quorum of readers has one.
+    /// Returns how many complete replicas of the first set are sure to overlap every write quorum and every read
+    /// quorum.
     pub fn needed_to_copy(&self, bucket: Bucket) -> usize {
         let quorum = self.replica_sets(bucket).0.quorum;
         usize::from(quorum.n - quorum.w.min(quorum.r).min(quorum.n)) + 1
     }
 
-    /// How many others a node has to [copy](Self::needed_to_copy) a bucket from that it is to hold. Who `is_whole`, one of
-    /// the old replicas that has all that it ever acknowledged, counts itself.
+    /// Returns how many other replicas a receiver must [copy](Self::needed_to_copy) a bucket from. An old replica that
+    /// `is_whole` counts itself.
     pub fn needed_to_receive(&self, bucket: Bucket, node: NodeId, is_whole: bool) -> usize {
         let is_old = self.replica_sets(bucket).0.nodes.contains(&node);
         self.needed_to_copy(bucket) - usize::from(is_old && is_whole)
     }
 
-    /// Whether a node has copied a bucket from enough others if so many are `needed` without loss, and it has read `whole`
-    /// ones and `partial` ones: what is on none of all others is nowhere.
+    /// Returns whether a node has read enough replicas: either `needed` complete (`whole`) ones, or all others,
+    /// including incomplete (`partial`) ones. A write that none of them has no longer exists.
     pub fn is_copied(
         &self,
         bucket: Bucket,

@@ -1,12 +1,11 @@
-//! Consistent hashing: how close a node is to a bucket.
+//! Consistent hashing: the distance from a bucket to a node.
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::member::WEIGHT_DEFAULT;
 use super::{Member, NodeId};
 
-/// A node's places on the circle of 64-bit hashes, sorted; they depend on its id alone, and their
-/// number on its weight.
+/// A node's sorted positions on the ring of 64-bit hashes. They depend only on its id, and their number on its weight.
 pub(super) struct Tokens(Vec<u64>);
 
 impl Tokens {
@@ -17,8 +16,8 @@ impl Tokens {
         Self(tokens)
     }
 
-    /// The way from the place of a bucket to the next token. The nodes of a ring in order of it are
-    /// what one meets on a walk from there.
+    /// Returns the distance from a bucket's position to the next token. Sorting nodes by it gives their order on the
+    /// ring.
     pub(super) fn distance(&self, bucket: usize, buckets: usize) -> u64 {
         let place = ((bucket as u128) << 64) / buckets.max(1) as u128;
         let place = place as u64;

@@ -1,4 +1,4 @@
-//! What members tell about themselves.
+//! Adverts: the layout version that each member gossips.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -11,19 +11,19 @@ use super::identity::Identity;
 use super::limits::MEMBERS_MAX;
 use crate::identity::{Incarnation, NodeId};
 
-/// Which layout a node has. It tells others that theirs is old, and carries no part of it.
+/// Identifies a node's layout, so that peers notice when theirs is outdated. It doesn't contain the layout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Advert {
     /// The version of the layout.
     pub layout_version: u64,
-    /// A digest of it: two layouts of one version that differ are a fault worth an alarm.
+    /// The layout's digest. Different digests for the same version indicate a serious fault.
     pub layout_digest: u64,
 }
 
 /// The first byte of an advert on the wire.
 const VERSION: u8 = 1;
 
-/// An advert on its way. The newest of a node is the one with the highest incarnation, then sequence.
+/// An advert in transit. A node's adverts are ordered by incarnation, then sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Item {
     pub(super) node: NodeId,
@@ -38,7 +38,7 @@ impl Item {
         postcard::to_extend(self, vec![VERSION])
     }
 
-    /// None for what is not exactly an advert of this version.
+    /// Returns `None` unless the bytes are exactly one advert of this version.
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (&VERSION, item) = bytes.split_first()? else { return None };
         let (item, rest) = postcard::take_from_bytes(item).ok()?;
@@ -50,20 +50,20 @@ impl Item {
     }
 }
 
-/// The newest advert of every node, at most [`MEMBERS_MAX`]. Clones share them: one is with foca,
-/// which spreads what is news here.
+/// The newest advert of each node, for at most [`MEMBERS_MAX`] nodes. Clones share state. foca holds one clone, and
+/// broadcasts new adverts.
 #[derive(Clone, Default)]
 pub(super) struct Adverts(Arc<Mutex<BTreeMap<NodeId, Item>>>);
 
 impl Adverts {
-    /// What the node said in this incarnation.
+    /// Returns the node's advert from this incarnation.
     pub(super) fn of(&self, identity: &Identity) -> Option<Advert> {
         let items = self.items();
         let item = items.get(&identity.node)?;
         (item.incarnation == identity.incarnation).then_some(item.advert)
     }
 
-    /// Forgets what the node said.
+    /// Removes the node's advert.
     pub(super) fn forget(&self, node: &NodeId) {
         self.items().remove(node);
     }
@@ -77,8 +77,8 @@ impl BroadcastHandler<Identity> for Adverts {
     type Key = Item;
     type Error = Infallible;
 
-    /// An advert that is not understood is passed over and not passed on: it may come from a later
-    /// release, and what came with it is still good.
+    /// Ignores an advert that it can't decode, and doesn't forward it. It may come from a later release, and the rest
+    /// of the packet is still valid.
     fn receive_item(
         &mut self,
         data: &[u8],

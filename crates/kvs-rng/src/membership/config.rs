@@ -1,4 +1,4 @@
-//! What membership has to know.
+//! Gossip configuration.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,32 +12,31 @@ use super::limits::{CLUSTER_NAME_MAX, KEYS_MAX, SEEDS_MAX};
 use super::message::PACKET_MAX;
 use crate::identity::{Incarnation, NodeId};
 
-/// Who this node is, where, and in which cluster.
+/// This node's identity, addresses and cluster.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node.
     pub node: NodeId,
-    /// Its incarnation: persisted, and higher at every start.
+    /// Its incarnation, which is persisted and increases with every start.
     pub incarnation: Incarnation,
-    /// The cluster's name, at most 255 bytes. Nodes of other clusters are not heard.
+    /// The cluster name, at most 255 bytes. Datagrams from other clusters are dropped.
     pub cluster: String,
-    /// The keys in use, at most 8: the first seals, any opens. None at all: datagrams are plain and
-    /// can be forged.
+    /// Up to 8 keys. The first encrypts, and any of them decrypts. Without keys, datagrams are plaintext and can be
+    /// forged.
     pub keys: Vec<GossipKey>,
-    /// Where to receive; port 0 means any free one.
+    /// The address to bind to. Port 0 picks a free port.
     pub bind: SocketAddr,
-    /// Where others send to, if that is not where this node receives; port 0 means the same port.
-    /// Needed if `bind` is an unspecified address such as 0.0.0.0. Scopes of IPv6 addresses are not
-    /// carried.
+    /// The address that peers send to, if it differs from `bind`. Port 0 means the bound port. Required if `bind` is
+    /// unspecified, such as 0.0.0.0. IPv6 scopes are dropped.
     pub advertise: Option<SocketAddr>,
-    /// Addresses at which other members might be, at most 64. A node's own address does no harm here.
+    /// Up to 64 addresses of possible members. They may include this node's own.
     pub seeds: Vec<SocketAddr>,
-    /// How fast everything goes.
+    /// The protocol's intervals and timeouts.
     pub timing: Timing,
 }
 
 impl Config {
-    /// A node in a cluster without a key and without seeds.
+    /// Creates a configuration without keys or seeds.
     pub fn new(node: NodeId, incarnation: Incarnation, cluster: &str, bind: SocketAddr) -> Self {
         Self {
             node,
@@ -79,33 +78,32 @@ impl Config {
     }
 }
 
-/// The pace of the failure detector.
+/// The failure detector's timing.
 ///
-/// The defaults suit 3 to 100 nodes in one data centre: a killed node is seen down within about three
-/// seconds in a small cluster, within five in one of a hundred, and every node sends and receives a few
-/// datagrams a second, however many there are. All durations are over zero and at most an hour.
+/// The defaults suit 3 to 100 nodes in one data centre. A killed node is detected within about three seconds in a small
+/// cluster, and five in one of 100 nodes. Each node sends and receives a few datagrams per second, regardless of the
+/// cluster size. All durations must be above zero and at most an hour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Timing {
     /// How often a member is probed. Default 500 ms.
     pub probe_period: Duration,
-    /// How long to wait for its answer before others are asked to probe it; below half the probe
-    /// period, above the slowest usual round trip. Default 200 ms.
+    /// The timeout before indirect probes are sent. It must be at most half the probe period, and should exceed the
+    /// slowest normal round trip. Default 200 ms.
     pub probe_timeout: Duration,
-    /// How long a suspect has in order to object, in clusters of up to ten; longer in larger ones,
-    /// with the logarithm of their size. Shorter than a pause of the process that should go unnoticed
-    /// is too short. Default 1.5 s.
+    /// How long a suspected node has to refute the suspicion, in clusters of up to ten nodes. It grows with the
+    /// logarithm of the cluster size. It should exceed any process pause that must be tolerated. Default 1.5 s.
     pub suspicion: Duration,
-    /// How often news is passed on to three members, if there is any. Default 200 ms.
+    /// How often pending updates are gossiped to three members. Default 200 ms.
     pub gossip_period: Duration,
-    /// How often a member is asked for all that it sees. Default 10 s.
+    /// How often a member is asked for its full member list. Default 10 s.
     pub announce_period: Duration,
-    /// How often two of the members that are down are tried. Default 3 s.
+    /// How often two down members are retried. Default 3 s.
     pub retry_period: Duration,
-    /// How often the seeds are tried while no member is up; ten times that while seeds are missing
-    /// among the members. Default 1 s.
+    /// How often the seeds are tried while no member is up. Otherwise, missing seeds are tried at ten times this
+    /// interval. Default 1 s.
     pub seed_period: Duration,
-    /// How often a node repeats what it advertised, in case it was lost. Default 10 s.
+    /// How often a node repeats its advert, in case it was lost. Default 10 s.
     pub advert_period: Duration,
 }
 
@@ -124,18 +122,17 @@ impl Default for Timing {
     }
 }
 
-/// How long a member that is down is remembered. While it is, this very identity of it can't come back,
-/// and it is tried again and again.
+/// How long a down member is remembered. During that time it is retried periodically, and can return only under a new
+/// identity.
 const REMEMBERED: Duration = Duration::from_hours(24);
 
-/// How many members are asked to probe another one, and are told of news at a time.
+/// The number of members used for an indirect probe or a gossip round.
 const FAN_OUT: NonZeroUsize = NonZeroUsize::MIN.saturating_add(2);
 
-/// How many members that are down are tried at a time.
+/// The number of down members retried at a time.
 const RETRIED: NonZeroUsize = NonZeroUsize::MIN.saturating_add(1);
 
-/// How often every node passes on a piece of news: 4 log n is the usual choice, here for a few
-/// hundred nodes and with something to spare.
+/// How often each node retransmits an update. The usual choice is 4 log n, here for a few hundred nodes plus a margin.
 const TRANSMISSIONS: NonZeroU8 = NonZeroU8::MIN.saturating_add(9);
 
 impl Timing {
@@ -167,11 +164,11 @@ impl Timing {
         Ok(())
     }
 
-    /// The configuration of a failure detector that sees `members` others.
+    /// Returns foca's configuration for a node that sees `members` others.
     pub(super) fn detector(&self, members: usize) -> foca::Config {
         let periodic =
             |frequency, num_members| Some(foca::PeriodicParams { frequency, num_members });
-        // Members are at most a thousand or so: exact.
+        // Exact, because there are at most about a thousand members.
         #[expect(clippy::cast_precision_loss, reason = "far below 2^52")]
         let scale = ((members + 1) as f64).log10().max(1.0);
         foca::Config {
@@ -190,23 +187,22 @@ impl Timing {
     }
 }
 
-/// Why membership could not start. Nothing was changed.
+/// Gossip could not start. Nothing changed.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum MembershipError {
-    /// The configuration can't be used. Final.
+    /// The configuration is invalid. Not retryable.
     #[error("gossip can't start: {problem}")]
     Config {
-        /// What is wrong with it.
+        /// The problem.
         problem: String,
     },
-    /// The address can't be used: it is not of this machine, somebody else uses it, or the system has
-    /// no sockets left. May be tried again.
+    /// The address isn't local or is in use, or the system is out of sockets. Retryable.
     #[error("gossip can't bind to {address}: {source}")]
     Bind {
-        /// Where it should have received.
+        /// The bind address.
         address: SocketAddr,
-        /// What the system said.
+        /// The I/O error.
         #[source]
         source: io::Error,
     },

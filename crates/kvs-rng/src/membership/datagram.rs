@@ -1,8 +1,7 @@
-//! Datagrams, sealed and opened.
+//! Datagram encryption and authentication.
 //!
-//! With a cluster key every datagram is encrypted and authenticated with XChaCha20-Poly1305
-//! (Bernstein's ChaCha20-Poly1305, RFC 8439, with a nonce that is long enough to be drawn at random:
-//! draft-irtf-cfrg-xchacha):
+//! With a cluster key, every datagram is encrypted and authenticated with XChaCha20-Poly1305 (Bernstein's
+//! ChaCha20-Poly1305, RFC 8439, with a nonce long enough to be random: draft-irtf-cfrg-xchacha):
 //!
 //! ```text
 //!  0      1                    25                              n-16        n
@@ -12,8 +11,8 @@
 //!    associated data: the byte 0x01, then the cluster's name
 //! ```
 //!
-//! The key is derived from the cluster key with BLAKE3, for this use alone. Without a key the message
-//! is readable, and can be forged by anybody who can send to the port:
+//! A dedicated key is derived from the cluster key with BLAKE3. Without a key the message is plaintext, and anyone who
+//! can reach the port can forge it:
 //!
 //! ```text
 //!  0      1                    9                                           n
@@ -22,14 +21,14 @@
 //! └──────┴────────────────────┴───────────────────────────────────────────┘
 //! ```
 //!
-//! where the check is the beginning of the message's BLAKE3 hash, keyed by the cluster's name: it
-//! tells clusters apart and finds damage, and protects from nothing else.
+//! The check is a prefix of the message's BLAKE3 hash, keyed by the cluster name. It only separates clusters and
+//! detects corruption.
 //!
-//! The first byte says the version. n is at most 1400.
+//! The first byte is the format version. n is at most 1400.
 //!
-//! Sealing does not stop an old datagram of the same cluster from being sent again. Verdicts carry the
-//! identity they are about, so an old one has no effect on a later incarnation; an old answer may make a dead
-//! node seem up for a while. Nothing is decided on that alone.
+//! Encryption doesn't prevent replay within a cluster. Failure reports name an identity, so an old one has no effect on
+//! a later incarnation. A replayed ack may make a dead node appear up for a while, but no decision depends on that
+//! alone.
 
 use std::fmt;
 
@@ -49,16 +48,16 @@ const CHECK_BYTES: usize = 8;
 const KEY_CONTEXT: &str = "kvs 2026 membership datagram key";
 const NAME_CONTEXT: &str = "kvs 2026 membership cluster name";
 
-/// The longest message that fits a datagram, sealed or plain.
+/// The maximum size of a message that fits in a datagram, encrypted or not.
 pub(super) const MESSAGE_MAX: usize = DATAGRAM_MAX - 1 - NONCE_BYTES - TAG_BYTES;
 
-/// What datagrams are sealed with; derived from the cluster key, which can't be had back from it.
+/// The datagram encryption key. It is derived from the cluster key by a one-way function.
 #[derive(Clone)]
 pub struct GossipKey([u8; 32]);
 
 impl GossipKey {
-    /// The key of those who know `cluster_key`, which is secret, of any length, and has at least 16
-    /// bytes of entropy: it must not be a password that could be guessed.
+    /// Derives the key from the secret `cluster_key`, which may have any length but needs at least 16 bytes of entropy.
+    /// It must not be a guessable password.
     pub fn derive(cluster_key: &[u8]) -> Self {
         Self(blake3::derive_key(KEY_CONTEXT, cluster_key))
     }
@@ -70,7 +69,7 @@ impl fmt::Debug for GossipKey {
     }
 }
 
-/// Why a datagram was not opened. Nothing changed; the sender is not told.
+/// The reason why a datagram could not be opened. The sender is not notified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub(crate) enum OpenError {
@@ -90,9 +89,9 @@ pub(crate) enum OpenError {
     Check,
 }
 
-/// Seals and opens the datagrams of one cluster.
+/// Encrypts and decrypts the datagrams of one cluster.
 pub(super) struct Envelope {
-    /// The first seals, any opens. None at all: datagrams are plain.
+    /// The first cipher encrypts, and any of them decrypts. If there are none, datagrams are plaintext.
     ciphers: Vec<XChaCha20Poly1305>,
     associated: Vec<u8>,
     name_key: [u8; 32],
@@ -107,7 +106,7 @@ impl Envelope {
         }
     }
 
-    /// The datagram that carries `message`; none if it is longer than [`MESSAGE_MAX`].
+    /// Wraps `message` in a datagram. Returns `None` if it is longer than [`MESSAGE_MAX`].
     pub(super) fn seal(&self, message: &[u8], random: &dyn Random) -> Option<Vec<u8>> {
         if message.len() > MESSAGE_MAX {
             return None;
@@ -122,7 +121,7 @@ impl Envelope {
         Some([&[SEALED], nonce.as_slice(), &sealed].concat())
     }
 
-    /// The message that `datagram` carries.
+    /// Verifies `datagram` and returns its message.
     pub(super) fn open(&self, datagram: &[u8]) -> Result<Vec<u8>, OpenError> {
         if datagram.len() > DATAGRAM_MAX {
             return Err(OpenError::Long);
@@ -214,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_key_is_changed_without_a_gap() {
-        // First everybody learns to open with the new key, then to seal with it, then drops the old.
+        // All nodes first accept the new key, then encrypt with it, then drop the old one.
         let steps = [&["old"] as &[_], &["old", "new"], &["new", "old"], &["new"]];
         for pair in steps.windows(2) {
             let (behind, ahead) = (envelope("c", pair[0]), envelope("c", pair[1]));
@@ -236,7 +235,7 @@ mod tests {
 
     #[test]
     fn the_format_stays() {
-        // Formats on the wire are promises: these bytes were sealed by the first release.
+        // The wire format must not change: the first release encrypted these bytes.
         let sealed = seal(&envelope("cluster", &["key"]), b"hello");
         let plain = seal(&envelope("cluster", &[]), b"hello");
         let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();

@@ -1,4 +1,4 @@
-//! The failure detector, and what can be asked of it.
+//! The failure detector, and queries on its state.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,10 +14,10 @@ use super::limits::MEMBERS_MAX;
 use super::view::{Members, Seen, State};
 use crate::identity::NodeId;
 
-/// SWIM. Its choices are random and no secret: a fast generator will do, the same on every machine.
+/// The SWIM implementation. Its random choices needn't be secret, so it uses a fast, portable generator.
 pub(super) type Detector = Foca<Identity, PostcardCodec, Xoshiro256PlusPlus, Adverts>;
 
-/// How many members that are down a lonely node tries at a time.
+/// The number of down members that an isolated node retries at a time.
 const ISOLATED_TRIES: usize = 8;
 
 pub(super) fn detector(
@@ -30,23 +30,22 @@ pub(super) fn detector(
     Foca::with_custom_broadcast(identity, config, choices, PostcardCodec, adverts)
 }
 
-/// Whether it remembers as many nodes as it may.
+/// Returns whether the member table is at its limit.
 pub(super) fn is_full(detector: &Detector) -> bool {
     detector.iter_membership_state().len() >= MEMBERS_MAX
 }
 
-/// Whether it remembers the node, up or down.
+/// Returns whether the node is in the member table, up or down.
 pub(super) fn knows(detector: &Detector, node: NodeId) -> bool {
     detector.iter_membership_state().any(|member| member.id().node == node)
 }
 
-/// Where members live that seem to be up.
+/// Returns the addresses of the members that appear to be up.
 pub(super) fn addresses(detector: &Detector) -> BTreeSet<SocketAddr> {
     detector.iter_members().map(|member| member.id().address).collect()
 }
 
-/// A few of the members that it remembers, for a node that sees none of them: chosen at random, so
-/// that all have their turn.
+/// Picks a few known members for an isolated node to retry. The choice is random, so that all are eventually tried.
 pub(super) fn some_lost(detector: &Detector, random: &dyn Random) -> Vec<Identity> {
     let us = detector.identity().node;
     let lost = detector.iter_membership_state().map(|member| *member.id());
@@ -56,7 +55,7 @@ pub(super) fn some_lost(detector: &Detector, random: &dyn Random) -> Vec<Identit
     lost.iter().cycle().skip(start).take(lost.len().min(ISOLATED_TRIES)).copied().collect()
 }
 
-/// Who seems to be up, this node among them.
+/// Returns the members that appear to be up, including this node.
 pub(super) fn members(detector: &Detector, adverts: &Adverts, own: Option<Advert>) -> Members {
     let seen = |identity: &Identity, state, advert| {
         let (address, incarnation) = (identity.address, identity.incarnation);

@@ -1,6 +1,5 @@
-//! The protocol as a state machine: datagrams, commands and the passing of time go in, datagrams and a
-//! view of the members come out. It knows neither sockets nor clocks, so that many of them can be run
-//! in one thread, and replayed.
+//! The gossip protocol as a state machine. Its inputs are datagrams, commands and time, and its outputs are datagrams
+//! and a member list. It uses no sockets or clocks, so many instances can run deterministically in one thread.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -24,16 +23,16 @@ use super::timers::{Due, Timers};
 use super::view::{Counters, Members};
 use crate::identity::NodeId;
 
-/// How long to wait for more newcomers before they are told what this node advertises.
+/// How long to wait for further new members before sending this node's advert.
 const JOIN_DEBOUNCE: Duration = Duration::from_millis(500);
 
-/// How many times longer than while alone to wait before missing seeds are tried again.
+/// The factor by which seeds are retried less often once this node has peers.
 const CONNECTED_SEED_FACTOR: u32 = 10;
 
-/// How often a node that leaves tells so, each time to three members: any one may be lost.
+/// The number of leave announcements, each to three members, since any one may be lost.
 const LEAVE_ROUNDS: usize = 3;
 
-/// One node's part in the protocol. All times are since one fixed moment, and never go back.
+/// One node's protocol state. All times are monotonic offsets from a fixed start.
 pub(crate) struct Gossip {
     detector: Detector,
     runtime: AccumulatingRuntime<Identity>,
@@ -42,23 +41,23 @@ pub(crate) struct Gossip {
     random: Arc<dyn Random>,
     seeds: BTreeSet<SocketAddr>,
     adverts: Adverts,
-    /// What this node advertises, and how often it said so.
+    /// This node's advert and its sequence number.
     advert: Option<Advert>,
     sequence: u64,
     timers: Timers,
     outgoing: VecDeque<(SocketAddr, Vec<u8>)>,
     rejoin_limit: RejoinLimit,
-    /// Others call this node down, and it has not come back yet.
+    /// Whether peers have declared this node down, and it hasn't rejoined yet.
     declared_down: bool,
     left: bool,
-    /// How many others the detector was last tuned for.
+    /// The number of peers that the detector is configured for.
     tuned_for: usize,
     members: Arc<Members>,
     counters: Counters,
 }
 
 impl Gossip {
-    /// A node that knows nobody. Its first [`elapse`](Self::elapse) is due at once.
+    /// Creates a node without peers. Its first [`elapse`](Self::elapse) is due immediately.
     pub(crate) fn new(
         identity: Identity,
         timing: Timing,
@@ -91,7 +90,7 @@ impl Gossip {
         gossip
     }
 
-    /// A datagram has come. An error says why it was dropped.
+    /// Handles a datagram, or returns why it was dropped.
     pub(crate) fn receive(
         &mut self,
         now: Duration,
@@ -110,7 +109,7 @@ impl Gossip {
         admitted
     }
 
-    /// Time has passed: does what is due.
+    /// Fires the timers that are due.
     pub(crate) fn elapse(&mut self, now: Duration) {
         while let Some(due) = self.timers.pop(now) {
             self.fire(due, now);
@@ -119,12 +118,12 @@ impl Gossip {
         self.refresh(now);
     }
 
-    /// When to call [`elapse`](Self::elapse) next; never, once the node has left.
+    /// Returns when to call [`elapse`](Self::elapse) next, or `None` once the node has left.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         self.timers.next()
     }
 
-    /// Tells all members, from now on.
+    /// Starts advertising `advert` to all members.
     pub(crate) fn advertise(&mut self, now: Duration, advert: Advert) {
         if !self.left && self.advert != Some(advert) {
             self.advert = Some(advert);
@@ -133,7 +132,7 @@ impl Gossip {
         }
     }
 
-    /// More addresses to look for members at; those over the limit are left out.
+    /// Adds seed addresses. Those beyond the limit are ignored.
     pub(crate) fn add_seeds(&mut self, now: Duration, seeds: impl IntoIterator<Item = SocketAddr>) {
         for seed in seeds {
             if self.seeds.len() < SEEDS_MAX {
@@ -145,7 +144,7 @@ impl Gossip {
         }
     }
 
-    /// Says good-bye, and falls silent for good.
+    /// Announces that this node is leaving, and stops permanently.
     pub(crate) fn leave(&mut self, now: Duration) {
         if self.left {
             return;
@@ -160,30 +159,30 @@ impl Gossip {
         self.timers.clear();
     }
 
-    /// The next datagram to send, and where to. To be called until there is none.
+    /// Returns the next datagram to send, with its destination. Call it until it returns `None`.
     pub(crate) fn outgoing(&mut self) -> Option<(SocketAddr, Vec<u8>)> {
         let next = self.outgoing.pop_front()?;
         self.counters.sent += 1;
         Some(next)
     }
 
-    /// The network refused a datagram that [`outgoing`](Self::outgoing) gave.
+    /// Records that a datagram from [`outgoing`](Self::outgoing) could not be sent.
     pub(crate) fn unsent(&mut self) {
         self.counters.sent = self.counters.sent.saturating_sub(1);
         self.counters.unsent += 1;
     }
 
-    /// Who seems to be up. The same allocation as long as nothing changes.
+    /// Returns the members that appear to be up. The `Arc` changes only when they do.
     pub(crate) fn members(&self) -> &Arc<Members> {
         &self.members
     }
 
-    /// What has happened so far.
+    /// Returns the counters.
     pub(crate) fn counters(&self) -> Counters {
         self.counters
     }
 
-    /// Who this node is, as of now.
+    /// Returns this node's current identity.
     #[cfg(test)]
     pub(super) fn identity(&self) -> Identity {
         *self.detector.identity()
@@ -204,7 +203,7 @@ impl Gossip {
 
     fn packet(&mut self, bytes: &[u8]) -> Result<(), Dropped> {
         let packet = Packet::decode(bytes).map_err(Dropped::packet)?;
-        // Two nodes that take each other for down would tell each other so without end.
+        // Otherwise two nodes that consider each other down would exchange notifications forever.
         if self.declared_down {
             return Ok(());
         }
@@ -222,7 +221,7 @@ impl Gossip {
         self.detector.handle_data(bytes, &mut self.runtime).map_err(Dropped::packet)
     }
 
-    /// A seed has told who it is: asks it to be let in.
+    /// Announces this node to a seed that has identified itself.
     fn found(&mut self, other: Identity) -> Result<(), Dropped> {
         if other.node == self.node() {
             return self.claims_to_be_us(other);
@@ -235,7 +234,7 @@ impl Gossip {
         Ok(())
     }
 
-    /// This node's own datagrams may come back to it: it may be among its seeds.
+    /// Reports an impostor, unless the datagram is this node's own, which happens if it is among its seeds.
     fn claims_to_be_us(&self, other: Identity) -> Result<(), Dropped> {
         let us = self.detector.identity();
         if (other.incarnation, other.address) == (us.incarnation, us.address) {
@@ -266,8 +265,8 @@ impl Gossip {
         }
     }
 
-    /// Knocks where a seed should be and no member is. A node that sees nobody also tries those that
-    /// it saw before: it may have been the network that was down.
+    /// Contacts the seeds at which no member is known. An isolated node also retries former members, in case the
+    /// network was down.
     fn look_for_members(&mut self, now: Duration) {
         let mut known = detector::addresses(&self.detector);
         let alone = known.is_empty();
@@ -285,8 +284,7 @@ impl Gossip {
         self.timers.arm(Due::Seeds, now.saturating_add(pause));
     }
 
-    /// Comes back after others have declared this node down: under a new identity, since a verdict is
-    /// final for an old one.
+    /// Rejoins after being declared down. This needs a new identity, because the old one stays down.
     fn renew(&mut self, now: Duration) {
         let Some(renewed) = self.detector.identity().renewed() else { return };
         self.counters.renewals += 1;
@@ -300,13 +298,13 @@ impl Gossip {
         }
         let result = self.detector.change_identity(renewed, &mut self.runtime);
         self.fault(result);
-        // Nothing new; it makes the detector probe again those whom it still knows.
+        // An empty update makes the detector resume probing its known members.
         let result = self.detector.apply_many(std::iter::empty(), false, &mut self.runtime);
         self.fault(result);
         self.timers.arm(Due::Seeds, now);
     }
 
-    /// Tells all members what this node advertises, as news.
+    /// Broadcasts this node's advert with a new sequence number.
     fn spread(&mut self, now: Duration) {
         let Some(advert) = self.advert else { return };
         self.sequence += 1;
@@ -338,7 +336,7 @@ impl Gossip {
         }
     }
 
-    /// Carries out what the detector asked for.
+    /// Executes the detector's pending sends, timers and notifications.
     fn drain(&mut self, now: Duration) {
         while let Some((to, packet)) = self.runtime.to_send() {
             self.send(to.address, &Message::Gossip(&packet));

@@ -1,4 +1,4 @@
-//! Who a member is to the failure detector.
+//! A member's identity in the failure detector.
 
 use std::net::SocketAddr;
 
@@ -8,36 +8,34 @@ use crate::identity::{Incarnation, NodeId};
 
 /// A running node, as the failure detector sees it.
 ///
-/// # The node's id names a member, not its address
-/// A node may come back at another address; it is the same member all the same, and the newer incarnation
-/// takes the older one's place at once. And an address may change hands: when a disk was wiped, a new
-/// node answers where an old one was. Were members named by their addresses, the two nodes would pass
-/// for two incarnations of one, and which of them won would mean nothing.
+/// # Members are keyed by node id, not by address
+/// A node may restart at another address and is still the same member, so its newer incarnation replaces the older one
+/// immediately. An address may also change owners, as when a new node starts on a wiped disk. If members were keyed by
+/// address, those two nodes would look like incarnations of one, with an arbitrary winner.
 ///
-/// The price: an address alone is not enough to join, since nobody knows yet which node lives there.
-/// [`Message::Knock`](super::message::Message::Knock) asks.
+/// As a result, an address alone isn't enough to join, because the node there is unknown.
+/// [`Message::Knock`](super::message::Message::Knock) asks for its identity.
 ///
 /// # Which identity wins
-/// The fields are declared in the order in which they decide. The incarnation counts the starts on
-/// the node's disk, so the process started last wins. Two processes with one incarnation only exist
-/// when a data folder was copied; the higher address wins, for no better reason than that everybody
-/// then picks the same, whatever the loser does. Renewals come last: they tell the identities of one
-/// process apart, and can't be used to outbid another one.
+/// The fields are compared in declaration order. The incarnation counts the node's starts, so the latest process wins.
+/// Two processes share an incarnation only if a data directory was copied. The higher address then wins, simply so that
+/// all nodes pick the same one. Renewals come last, so they only order the identities of one process and can't outbid
+/// another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Identity {
     /// The node.
     pub(crate) node: NodeId,
-    /// The start of its process.
+    /// The incarnation of its process.
     pub(crate) incarnation: Incarnation,
-    /// Where it receives.
+    /// Its gossip address.
     pub(crate) address: SocketAddr,
-    /// How often this process came back after it had been declared down: that verdict is final for
-    /// an identity, so a node that was wrongly declared down returns under the next one.
+    /// How often this process has rejoined after being declared down. A down identity stays down, so a falsely accused
+    /// node returns under the next one.
     pub(crate) renewals: u32,
 }
 
 impl Identity {
-    /// The identity after this one, in the same process. None after four thousand million.
+    /// Returns this process's next identity, or `None` if the counter overflows.
     pub(crate) fn renewed(self) -> Option<Self> {
         Some(Self { renewals: self.renewals.checked_add(1)?, ..self })
     }
@@ -46,8 +44,8 @@ impl Identity {
 impl foca::Identity for Identity {
     type Addr = NodeId;
 
-    /// Never by itself: two processes that claim one node would declare each other down as fast as
-    /// the network carries it. [`Gossip`](super::gossip::Gossip) renews, at a limited pace.
+    /// Disables automatic renewal, with which two processes claiming one node would declare each other down at network
+    /// speed. [`Gossip`](super::gossip::Gossip) renews with a rate limit instead.
     fn renew(&self) -> Option<Self> {
         None
     }

@@ -1,4 +1,4 @@
-//! What a datagram says, once it is opened.
+//! The payload of a datagram.
 
 use super::datagram::MESSAGE_MAX;
 use super::identity::Identity;
@@ -7,17 +7,17 @@ const GOSSIP: u8 = 1;
 const KNOCK: u8 = 2;
 const HERE: u8 = 3;
 
-/// The longest packet of the failure detector.
+/// The maximum size of a failure detector packet.
 pub(super) const PACKET_MAX: usize = MESSAGE_MAX - 1;
 
-/// A message: one byte says which, the rest is its content.
+/// A message, encoded as a type byte followed by its content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message<'a> {
     /// A packet of the failure detector.
     Gossip(&'a [u8]),
-    /// Asks who lives at the address it is sent to.
+    /// Asks the receiver for its identity.
     Knock,
-    /// Answers that.
+    /// The response to `Knock`.
     Here(Identity),
 }
 
@@ -30,7 +30,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// None for what is not exactly a message.
+    /// Returns `None` unless the bytes are exactly one message.
     pub(super) fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (&kind, content) = bytes.split_first()?;
         match kind {

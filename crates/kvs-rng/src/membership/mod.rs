@@ -1,46 +1,42 @@
-//! Who seems to be up.
+//! Gossip-based failure detection.
 //!
-//! Every node probes a random other one again and again; if that does not answer, it asks three others
-//! to try; if they get no answer either, the node is *suspected*, and declared down if it does not
-//! object in time. News travel on the probes themselves. So each node does the same small work however
-//! many there are, and all agree within seconds, with high probability (Das, Gupta, Motivala, *SWIM:
-//! Scalable Weakly-consistent Infection-style Process Group Membership Protocol*, DSN 2002). The
-//! protocol is the crate `foca`'s; here are its identities, its clocks, its network and the ways back
-//! in.
+//! Each node periodically probes a random peer. If the peer doesn't respond, the node asks three others to probe it. If
+//! they fail too, the peer is *suspected*, and is declared down unless it refutes that in time. Updates are piggybacked
+//! on the probes. Each node's load is therefore independent of the cluster size, and all nodes agree within seconds
+//! with high probability (Das, Gupta, Motivala, *SWIM: Scalable Weakly-consistent Infection-style Process Group
+//! Membership Protocol*, DSN 2002). The `foca` crate implements the protocol. This module adds identities, timers,
+//! networking and rejoining.
 //!
-//! **It never decides which nodes hold what.** A failure detector is wrong at times: a slow node, a
-//! lost cable and a dead node look alike. Replica sets come from the agreed [`layout`](crate::layout)
-//! alone; what is seen here only makes requests go first to those who seem to answer, and shows people
-//! what is going on. Nothing is ever moved or deleted since a node seemed down.
+//! **Gossip never decides data placement.** A failure detector can't distinguish a slow node or a broken link from a
+//! dead node. Replica sets come only from the agreed [`layout`](crate::layout). Gossip only determines which replicas
+//! are tried first, and what operators see. No data is moved or deleted because a node appeared to be down.
 //!
 //! # A worked example
-//! Node C of A, B and C is killed. Within half a second, or one or two probes later, A probes it,
-//! hears nothing in 200 ms, and asks B to probe it. Half a second after its probe A calls C suspect
-//! and tells B. Nobody objects for 1.5 s: A declares C down; 200 ms later at most B knows. Started
-//! again, C has a higher incarnation; it knocks at its seeds, and all take it in at once. Had C only
-//! been paused, it would hear on waking that it is down. That verdict is final for an identity, so it
-//! takes its next one (a *renewal*) and is up again, too.
+//! In a cluster of A, B and C, node C is killed. Within half a second, or a probe or two later, A probes C, gets no ack
+//! in 200 ms, and asks B to probe it. Half a second after its probe, A suspects C and tells B. After 1.5 s without a
+//! refutation, A declares C down, and B knows within 200 ms. When C restarts with a higher incarnation, it contacts its
+//! seeds and is accepted immediately. Had C only been paused, it would learn on waking that it is down. A down identity
+//! stays down, so C would rejoin under its next one (a *renewal*).
 //!
 //! # After a partition
-//! Each side takes the other for down. Both go on trying nodes that are down, and seeds at which no
-//! member lives, so the sides find each other within seconds once they can. A node that sees nobody
-//! tries its seeds every second. Down nodes are remembered for a day: after longer partitions the
-//! seeds are the only way back, hence [`Membership::add_seeds`].
+//! Each side considers the other down. Both keep retrying down nodes and seeds without a known member, so they
+//! reconnect within seconds once the partition heals. An isolated node tries its seeds every second. Down nodes are
+//! remembered for a day. After a longer partition only the seeds can reconnect the sides, hence
+//! [`Membership::add_seeds`].
 //!
 //! # What else it carries
-//! Each node's [`Advert`], the version and digest of its layout, so that a node with an old one learns
-//! that soon. No data.
+//! Gossip also spreads each node's [`Advert`], the version and digest of its layout, so that a node with an outdated
+//! layout soon notices. It carries no data.
 //!
 //! # What it does not handle
-//! - Without a cluster key anybody who can send to the port can say anything.
-//! - Someone who can record and resend datagrams may make a dead node seem up for a while.
-//! - A node that can send and not receive is declared down, comes back, is declared down again. It
-//!   does so at a limited pace; between two returns it hears nobody, and what it sees stands still.
+//! - Without a cluster key, anyone who can reach the port can forge messages.
+//! - An attacker who replays datagrams may make a dead node appear up for a while.
+//! - A node that can send but not receive is repeatedly declared down and rejoins, at a limited rate. Between rejoins
+//!   it hears nothing, so its view is frozen.
 //!
 //! # The parts
-//! `identity`: who a member is, and which of its identities wins. `datagram`: bytes on the wire. `message`:
-//! what they say. `detector`: foca's part. `gossip`: the protocol as a state machine. `service`: that
-//! machine on a network.
+//! `identity` defines member identities and their order, `datagram` the encryption, and `message` the payloads.
+//! `detector` wraps foca. `gossip` is the state machine, and `service` runs it on a network.
 
 mod advert;
 mod config;

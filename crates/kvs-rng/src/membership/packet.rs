@@ -1,12 +1,12 @@
-//! A look into the failure detector's packets before it gets them.
+//! Inspecting packets before they reach the failure detector.
 
 use foca::{Header, Member};
 
 use super::identity::Identity;
 use crate::identity::NodeId;
 
-/// A packet: a header, a count of members (two bytes, big-endian) and the members, then adverts. Only
-/// the header is decoded at first.
+/// A packet: a header, a member count (two bytes, big-endian), the members, then adverts. Only the header is decoded
+/// eagerly.
 pub(super) struct Packet<'a> {
     pub(super) header: Header<Identity>,
     rest: &'a [u8],
@@ -18,8 +18,8 @@ impl<'a> Packet<'a> {
         Ok(Self { header, rest })
     }
 
-    /// The nodes that the detector would learn of: the sender and the members, as far as they can be
-    /// decoded. It refuses a packet with members that can't.
+    /// Returns the nodes that the detector would learn about: the sender and the decodable members. The detector
+    /// rejects a packet with undecodable ones.
     pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         let (count, mut rest) = match self.rest.split_first_chunk() {
             Some((count, rest)) if self.header.message != foca::Message::Broadcast => {
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn the_format_stays() {
-        // The detector's own format, with our identities: a new version of it must not change this.
+        // This is foca's format with our identities. Upgrading foca must not change it.
         let hex: String = packet(Message::Ping(6)).iter().map(|b| format!("{b:02x}")).collect();
         let expected = [
             "1001010101010101010101010101010101ac02000a000001f72101", // sender

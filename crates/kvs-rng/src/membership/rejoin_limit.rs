@@ -1,15 +1,15 @@
-//! How fast a node may come back.
+//! Rate limiting for rejoins.
 
 use std::time::Duration;
 
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 
-/// After this long without a return all is well again.
+/// The backoff resets after this long without a rejoin.
 const CALM: Duration = Duration::from_secs(30);
 
-/// Limits how often a node that others call down comes back: at once the first time, then after pauses
-/// that double. Without that, two processes that claim one node would answer each other without end.
+/// Limits how often a node rejoins after being declared down: immediately at first, then with exponential backoff.
+/// Otherwise two processes that claim one node would displace each other forever.
 #[derive(Debug, Default)]
 pub(super) struct RejoinLimit {
     last: Option<Duration>,
@@ -17,12 +17,12 @@ pub(super) struct RejoinLimit {
 }
 
 impl RejoinLimit {
-    /// When it may come back if it is declared down now.
+    /// Returns when the node may rejoin if it is declared down now.
     pub(super) fn next(&self, now: Duration) -> Duration {
         self.last.map_or(now, |last| now.max(last.saturating_add(self.pause)))
     }
 
-    /// It came back. True if it did so too often for an accident.
+    /// Records a rejoin. Returns `true` if the backoff is at its maximum, which indicates a persistent problem.
     pub(super) fn renewed(&mut self, now: Duration) -> bool {
         let calm = self.last.is_none_or(|last| now.saturating_sub(last) > CALM);
         self.pause = if calm { PAUSE_MIN } else { (self.pause * 2).min(PAUSE_MAX) };

@@ -1,4 +1,4 @@
-//! The protocol on a network.
+//! Runs the gossip protocol on a network.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,27 +20,26 @@ use super::view::{Counters, Members};
 use super::warnings::DropWarnings;
 use crate::identity::NodeId;
 
-/// How long a datagram may wait for room in the network's buffers; then it is lost.
+/// How long a send may wait for buffer space before the datagram is dropped.
 const SEND_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// How long to wait after the network failed to receive.
+/// The delay after a receive error.
 const RECEIVE_PAUSE: Duration = Duration::from_millis(50);
 
-/// Who seems to be up, kept up to date in the background until it is dropped.
+/// The list of live members, maintained in the background until this handle is dropped.
 ///
-/// Dropping it says no good-bye: to others the node seems to be down once they have missed it.
-/// [`leave`](Self::leave) tells them.
+/// Dropping it doesn't notify peers, so they must detect the failure. Use [`leave`](Self::leave) to tell them.
 pub struct Membership {
     shared: Arc<Shared>,
     _driver: Background,
 }
 
-/// What the handle and the task behind it share.
+/// State shared by the handle and its background task.
 struct Shared {
     gossip: Mutex<Gossip>,
     socket: Arc<dyn Datagrams>,
     members: watch::Sender<Arc<Members>>,
-    /// Something may be due sooner than the driver thinks.
+    /// Wakes the driver when a timer may have moved earlier.
     changed: Notify,
     start: Instant,
     node: NodeId,
@@ -49,12 +48,12 @@ struct Shared {
 }
 
 impl Membership {
-    /// Takes part, from now on. Nobody has to be there yet: seeds are tried for as long as it takes.
+    /// Starts gossiping. No peer needs to be up yet, because seeds are retried indefinitely.
     ///
-    /// To be called on a runtime; the work is a task there. No failure of the network ends it.
+    /// Must be called on a runtime, where it spawns a task. Network errors never stop that task.
     ///
     /// # Errors
-    /// [`MembershipError`]: the configuration is no good, or the address is taken.
+    /// [`MembershipError`]: the configuration is invalid, or the address is taken.
     pub async fn start(
         config: Config,
         network: &dyn Network,
@@ -88,60 +87,57 @@ impl Membership {
         Ok(Self { shared, _driver: driver })
     }
 
-    /// The nodes that seem to be up, this one among them.
+    /// Returns the nodes that appear to be up, including this one.
     pub fn members(&self) -> Arc<Members> {
         self.shared.members.borrow().clone()
     }
 
-    /// Follows [`members`](Self::members): the receiver holds the present ones and wakes up when they
-    /// change. Changes in quick succession may be seen as one.
+    /// Subscribes to [`members`](Self::members). Changes in quick succession may be coalesced.
     pub fn subscribe(&self) -> watch::Receiver<Arc<Members>> {
         self.shared.members.subscribe()
     }
 
-    /// Whether the node seems to be up. This node always does.
+    /// Returns whether the node appears to be up. This node always does.
     pub fn is_up(&self, node: &NodeId) -> bool {
         self.shared.members.borrow().contains_key(node)
     }
 
-    /// Tells the members, now and whenever one joins, until something else is advertised. In a small
-    /// cluster all know within a second.
+    /// Advertises `advert` to current and future members, until it is replaced. In a small cluster, all members have it
+    /// within a second.
     pub fn advertise(&self, advert: Advert) {
         self.shared.command(|gossip, now| gossip.advertise(now, advert));
     }
 
-    /// Looks for members at these addresses too, from now on, and whenever none of the members lives
-    /// at one of them. Worth doing with the addresses of all nodes of the layout: that is how the
-    /// sides of a long partition find each other. At most 64 are kept; those beyond are left out.
+    /// Adds seed addresses, which are tried whenever no known member has them. Pass the addresses of all nodes in the
+    /// layout, so that the sides of a long partition can reconnect. Seeds beyond the first 64 are ignored.
     pub fn add_seeds(&self, seeds: Vec<SocketAddr>) {
         self.shared.command(|gossip, now| gossip.add_seeds(now, seeds));
     }
 
-    /// Says good-bye, so that the others see this node down at once, and takes part no more. What
-    /// [`members`](Self::members) says stays as it is. A later start on the same disk is welcome.
+    /// Announces that this node is leaving, so that peers mark it down immediately, and stops gossiping.
+    /// [`members`](Self::members) no longer changes. The node can be restarted on the same disk later.
     pub async fn leave(&self) {
         self.shared.command(Gossip::leave);
         self.shared.flush().await;
     }
 
-    /// Where others send to; with requests, too.
+    /// Returns the advertised address, which peers use for both gossip and requests.
     pub fn address(&self) -> SocketAddr {
         self.shared.advertised
     }
 
-    /// Where this node receives datagrams.
+    /// Returns the address that the socket is bound to.
     pub fn bound_address(&self) -> SocketAddr {
         self.shared.bound
     }
 
-    /// What has happened since the start.
+    /// Returns the counters since startup.
     pub fn counters(&self) -> Counters {
         self.shared.gossip().counters()
     }
 }
 
-/// Flow labels and scopes of IPv6 are left out: they are not carried, and an identity must come back
-/// from the wire as it went.
+/// Drops IPv6 flow labels and scopes. They aren't encoded, and an identity must round-trip unchanged.
 fn advertised(wanted: Option<SocketAddr>, bound: SocketAddr) -> SocketAddr {
     let address = wanted.unwrap_or(bound);
     let port = if address.port() == 0 { bound.port() } else { address.port() };
@@ -153,13 +149,13 @@ impl Shared {
         self.gossip.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A command from outside of the driver.
+    /// Runs a command from outside the driver, and wakes the driver.
     fn command(&self, command: impl FnOnce(&mut Gossip, Duration)) {
         self.act(command);
         self.changed.notify_one();
     }
 
-    /// Lets `action` happen now, and publishes what came of it.
+    /// Runs `action` at the current time, and publishes the resulting members.
     fn act<R>(&self, action: impl FnOnce(&mut Gossip, Duration) -> R) -> R {
         let mut gossip = self.gossip();
         let result = action(&mut gossip, self.start.elapsed());
@@ -197,8 +193,7 @@ impl Shared {
         }
     }
 
-    /// Sends what waits to be sent. A datagram that the network refuses is lost: the protocol expects
-    /// that of datagrams, and counts them.
+    /// Sends the queued datagrams. Those that fail are dropped and counted, which the protocol tolerates.
     async fn flush(&self) {
         loop {
             let next = self.gossip().outgoing();
@@ -206,7 +201,7 @@ impl Shared {
             match timeout(SEND_TIMEOUT, self.socket.send(&datagram, to)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => self.gossip().unsent(),
-                // No room: the rest may wait while the driver does other things.
+                // The send buffer is full, so leave the rest for later.
                 Err(_) => return self.gossip().unsent(),
             }
         }
@@ -217,9 +212,9 @@ impl Shared {
     }
 }
 
-/// Carries datagrams and time to the protocol, for ever.
+/// Feeds datagrams and time to the state machine, forever.
 async fn drive(shared: Arc<Shared>) {
-    // One byte more than is allowed, to notice what is too long.
+    // One extra byte, to detect oversized datagrams.
     let mut buffer = [0; DATAGRAM_MAX + 1];
     let mut warnings = DropWarnings::default();
     let mut burst = 0;
@@ -238,8 +233,7 @@ async fn drive(shared: Arc<Shared>) {
         };
         tokio::select! {
             biased;
-            // First: after a pause of this process, answers that wait in the buffer must not count
-            // as missing.
+            // Receive first, so that acks buffered during a process pause don't count as missing.
             received = shared.socket.receive(&mut buffer) => {
                 burst += 1;
                 match received {

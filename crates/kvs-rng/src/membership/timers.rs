@@ -1,4 +1,4 @@
-//! What has to happen later.
+//! The gossip timers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,23 +8,23 @@ use foca::Timer;
 use super::identity::Identity;
 use crate::identity::NodeId;
 
-/// Something that has to happen at some time.
+/// A scheduled event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Due {
     /// An event of the failure detector.
     Detector(Timer<Identity>),
-    /// Look for the seeds.
+    /// Contact the seeds.
     Seeds,
-    /// Come back under a new identity.
+    /// Rejoin under a new identity.
     Renew,
-    /// Say again what was advertised.
+    /// Repeat the advert.
     Readvertise,
 }
 
-/// Of each of these at most one is armed, so that timers are bounded by the number of members.
+/// Each slot has at most one timer, so the number of timers is bounded by the number of members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Slot {
-    // In the order in which the detector wants what is due at one time.
+    // Ordered as the detector expects simultaneous timers to fire.
     IndirectProbe,
     Probe,
     Down(NodeId),
@@ -58,16 +58,16 @@ impl Due {
 
 /// Armed timers.
 ///
-/// The detector's timers carry a token or an identity, and it ignores those that became stale. Hence
-/// a new timer may take the place of another one in its slot: the older could no longer matter.
+/// The detector's timers carry a token or an identity, and it ignores stale ones. A new timer can therefore safely
+/// replace the older one in its slot.
 #[derive(Default)]
 pub(super) struct Timers {
     armed: BTreeMap<Slot, (Duration, Due)>,
 }
 
 impl Timers {
-    /// Lets `due` happen at the time `at`. If the very same is armed already, the earlier time
-    /// counts: a suspect that fails another probe must not get more time.
+    /// Schedules `due` for the time `at`. If the same event is already scheduled, the earlier time wins, so that a
+    /// suspect doesn't gain time by failing another probe.
     pub(super) fn arm(&mut self, due: Due, at: Duration) {
         let slot = due.slot();
         match self.armed.get_mut(&slot) {
@@ -76,12 +76,12 @@ impl Timers {
         }
     }
 
-    /// When the next one is due.
+    /// Returns when the next timer is due.
     pub(super) fn next(&self) -> Option<Duration> {
         self.armed.values().map(|(at, _)| *at).min()
     }
 
-    /// Takes out what is due first, if it is due by `now`.
+    /// Removes and returns the earliest event, if it is due by `now`.
     pub(super) fn pop(&mut self, now: Duration) -> Option<Due> {
         let first = self.armed.iter().map(|(slot, (at, _))| (*at, *slot)).min();
         let (at, slot) = first?;
@@ -91,7 +91,7 @@ impl Timers {
         self.armed.remove(&slot).map(|(_, due)| due)
     }
 
-    /// Nothing is to happen any more.
+    /// Cancels all timers.
     pub(super) fn clear(&mut self) {
         self.armed.clear();
     }

@@ -1,4 +1,4 @@
-//! What a node sees of the others.
+//! A node's view of its peers.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,57 +6,55 @@ use std::net::SocketAddr;
 use super::advert::Advert;
 use crate::identity::{Incarnation, NodeId};
 
-/// The nodes that seem to be up, this one among them. A node that is missing seems to be down, or was
-/// never heard of.
+/// The nodes that appear to be up, including this one. A missing node is down or unknown.
 pub type Members = BTreeMap<NodeId, Seen>;
 
-/// A node that seems to be up.
+/// A node that appears to be up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// Where it receives; its requests come to the same port, over TCP.
+    /// Its gossip address. It serves requests on the same port over TCP.
     pub address: SocketAddr,
-    /// The start of its process. A higher one means that it has been restarted.
+    /// Its incarnation, which increases with each restart.
     pub incarnation: Incarnation,
-    /// How sure it is that the node is up.
+    /// Whether it is suspected.
     pub state: State,
-    /// What it said last about its layout, if that has come here yet. Up to ten seconds old on a bad
-    /// network, mostly below one.
+    /// Its latest advert, if one has arrived. Usually less than a second old, or up to ten seconds on a bad network.
     pub advert: Option<Advert>,
 }
 
-/// How sure it is that a node is up.
+/// The failure detector's state for a live node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// As far as known it answers.
+    /// The node responds, as far as is known.
     Up,
-    /// Somebody got no answer from it. It counts as up until it has had its time to object.
+    /// The node missed a probe. It counts as up until the suspicion times out.
     Suspect,
 }
 
-/// What has happened since the start.
+/// Gossip counters since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Counters {
-    /// Datagrams received, good and bad.
+    /// Datagrams received, including invalid ones.
     pub received: u64,
     /// Datagrams handed to the network.
     pub sent: u64,
-    /// Datagrams that were not sent: the network refused them or too many were waiting.
+    /// Datagrams that were not sent, because of a network error or a full queue.
     pub unsent: u64,
-    /// Received ones that were dropped since they did not open: another key, another cluster, damage.
+    /// Datagrams dropped because of a wrong key, another cluster, or corruption.
     pub foreign: u64,
-    /// Received ones that opened and were dropped since they made no sense.
+    /// Authentic datagrams dropped because they were malformed.
     pub malformed: u64,
-    /// Received ones that were dropped since they were meant for another node. A few are normal after
-    /// a node's disk was wiped; many mean that two nodes claim one address.
+    /// Datagrams dropped because they were meant for another node. A few are normal after a disk is wiped. Many mean
+    /// that two nodes claim one address.
     pub misaddressed: u64,
-    /// Received ones that were dropped since they came from another process that claims to be this
-    /// node. Any mean that a data folder was copied.
+    /// Datagrams dropped because another process claims to be this node. Any such datagram means that a data directory
+    /// was copied.
     pub impostors: u64,
-    /// Received ones that were dropped since they named more nodes than can be remembered.
+    /// Datagrams dropped because the member table is full.
     pub crowded: u64,
-    /// How often this node was wrongly declared down and came back.
+    /// How often this node was falsely declared down and rejoined.
     pub renewals: u64,
-    /// Errors inside the failure detector; it goes on after each.
+    /// Non-fatal errors inside the failure detector.
     pub faults: u64,
 }

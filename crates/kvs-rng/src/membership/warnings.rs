@@ -1,30 +1,30 @@
-//! Log lines about bad datagrams, few whatever comes in.
+//! Rate-limited warnings about dropped datagrams.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::drop_reason::Dropped;
 
-/// How long to hold back after a line.
+/// The minimum interval between warnings.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Writes at most one line in five seconds.
+/// Logs at most one warning every five seconds.
 #[derive(Debug, Default)]
 pub(super) struct DropWarnings {
-    /// When the next line may be written.
+    /// When the next warning may be logged.
     next: Duration,
     held_back: u64,
 }
 
 impl DropWarnings {
-    /// A datagram was dropped.
+    /// Reports a dropped datagram.
     pub(super) fn about(&mut self, now: Duration, from: SocketAddr, dropped: &Dropped) {
         if let Some(held_back) = self.due(now) {
             tracing::warn!(%from, held_back, "dropped a gossip datagram: {dropped}");
         }
     }
 
-    /// If a line may be written: how many were not since the last.
+    /// If a warning is due, returns how many were suppressed since the last one.
     fn due(&mut self, now: Duration) -> Option<u64> {
         if now < self.next {
             self.held_back += 1;
