@@ -1,4 +1,4 @@
-//! Locks of buckets, and their leaves in memory.
+//! Bucket locks and cached leaves.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,27 +11,27 @@ use super::leaves::{LEAVES, Leaves};
 use super::rows;
 use crate::hash::Bucket;
 
-/// How many locks the buckets share.
+/// The number of lock stripes.
 const STRIPES: usize = 256;
 
-/// The leaves of each bucket that was touched, behind the bucket's lock.
+/// Striped bucket locks, which also guard each bucket's cached leaves.
 pub(super) struct Buckets {
     stripes: Vec<Stripe>,
 }
 
 type Stripe = Arc<Mutex<BTreeMap<Bucket, Known>>>;
 
-/// What is in memory of the digests of a bucket.
+/// The cached digests of a bucket.
 #[derive(Default)]
 enum Known {
     #[default]
     Nothing,
-    /// Their sum: all that is asked of a bucket at rest.
+    /// Only the total, which is all that an idle bucket needs.
     Sum(u64),
     Leaves(Leaves),
 }
 
-/// A bucket that nobody else changes.
+/// An exclusive lock on a bucket.
 pub(super) struct Locked {
     bucket: Bucket,
     stripe: OwnedMutexGuard<BTreeMap<Bucket, Known>>,
@@ -42,14 +42,14 @@ impl Buckets {
         Self { stripes: (0..STRIPES).map(|_| Stripe::default()).collect() }
     }
 
-    /// Waits for the lock of a bucket; waiters are served in order.
+    /// Locks a bucket. Waiters are served in order.
     #[expect(clippy::indexing_slicing, reason = "the index is taken modulo the stripe count")]
     pub(super) async fn lock(&self, bucket: Bucket) -> Locked {
         let stripe = self.stripes[bucket.0 as usize % STRIPES].clone();
         Locked { bucket, stripe: stripe.lock_owned().await }
     }
 
-    /// Waits until whoever holds a lock now has given it back.
+    /// Waits until every lock that is currently held has been released.
     pub(super) async fn wait_for_all(&self) {
         for stripe in &self.stripes {
             drop(stripe.lock().await);
@@ -62,7 +62,7 @@ impl Locked {
         self.bucket
     }
 
-    /// The sum of the bucket's leaves, which don't stay in memory for that.
+    /// Returns the sum of the bucket's leaves, without caching the leaves.
     pub(super) async fn sum(&mut self, raw: &StoredRows) -> Result<u64> {
         match self.stripe.get(&self.bucket) {
             Some(Known::Sum(sum)) => Ok(*sum),
@@ -75,9 +75,8 @@ impl Locked {
         }
     }
 
-    /// The bucket's leaves, which are read if they aren't in memory. They are taken out: whoever
-    /// knows afterwards what they are puts them [back](Self::put_back), and nobody is left with
-    /// wrong ones.
+    /// Takes the bucket's leaves out of the cache, or reads them from the store. The caller [puts them
+    /// back](Self::put_back) only if it knows their new value, so a failed write never leaves a wrong cache.
     pub(super) async fn take_leaves(&mut self, raw: &StoredRows) -> Result<Leaves> {
         let known = self.stripe.entry(self.bucket).or_default();
         if let Known::Leaves(leaves) = std::mem::take(known) {
@@ -86,14 +85,14 @@ impl Locked {
         self.stored_leaves(raw).await
     }
 
-    /// The bucket's leaves as they are in the store.
+    /// Reads the bucket's leaves from the store.
     pub(super) async fn stored_leaves(&self, raw: &StoredRows) -> Result<Leaves> {
         let range = rows::leaves_range(self.bucket);
         let rows = raw.scan(range, Order::Ascending, LEAVES, usize::MAX).await?;
         rows::read_leaves(&rows)
     }
 
-    /// The bucket is empty from now on.
+    /// Drops the bucket's cached digests.
     pub(super) fn forget(&mut self) {
         self.stripe.remove(&self.bucket);
     }

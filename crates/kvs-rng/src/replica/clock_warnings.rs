@@ -1,4 +1,4 @@
-//! Log lines about clocks that are wrong, few whatever comes in.
+//! Rate-limited warnings about clock skew.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -8,15 +8,15 @@ use tokio::time::Instant;
 use crate::identity::NodeId;
 use crate::version::ClockAhead;
 
-/// How long to hold back after a line.
+/// The minimum interval between warnings.
 const PAUSE: Duration = Duration::from_secs(60);
 
-/// Writes at most one line a minute.
+/// Logs at most one warning per minute.
 #[derive(Default)]
 pub(super) struct ClockWarnings(Mutex<Option<Instant>>);
 
 impl ClockWarnings {
-    /// A write of `minter` came with a timestamp that is not followed.
+    /// Reports a write from node `minter` whose timestamp is too far in the future.
     pub(super) fn about(&self, us: NodeId, minter: NodeId, ahead: &ClockAhead) {
         if self.is_due() {
             tracing::warn!(node = %us, %minter, "stored a write with a timestamp from the future: {ahead}");

@@ -1,7 +1,7 @@
-//! Finding out which rows of a bucket differ from those of another replica, without sending them all.
+//! Finding the rows that differ between two replicas without transferring them all.
 //!
-//! Who wants to have what another replica holds names the leaves that differ, and the digests of its own rows there.
-//! The other one gives the rows with other digests.
+//! The requester sends the leaves that differ, and the digests of its own rows in them. The other replica returns the
+//! rows whose digests aren't listed.
 
 use std::collections::{BTreeSet, HashSet};
 use std::ops::Bound;
@@ -16,9 +16,9 @@ use super::scan::PAGE_BYTES_MAX;
 use crate::hash::Bucket;
 use crate::version::Versions;
 
-/// Most digests that are named at a time.
+/// The maximum number of digests per request.
 const DIGESTS_MAX: usize = 16_384;
-/// Rows that are looked at for one answer, and bytes of them, in pages.
+/// The row and byte limits for one response's scan, and for each page of it.
 const LOOKED_AT_MAX: usize = 65_536;
 const LOOKED_AT_BYTES: usize = 64 << 20;
 const PAGE_ROWS: usize = 1_024;
@@ -27,34 +27,34 @@ const PAGE_BYTES: usize = 1 << 20;
 /// A part of a bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Part {
-    /// Only rows of these leaves.
+    /// Only rows in these leaves.
     pub leaves: BTreeSet<u8>,
-    /// Only rows behind this key.
+    /// Only rows after this key.
     pub after: Option<Key>,
     /// Only rows up to this key.
     pub upto: Option<Key>,
 }
 
-/// What was found of a part.
+/// The result of scanning a part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found<T> {
-    /// What was looked for.
+    /// The matches.
     pub found: Vec<T>,
-    /// Where to go on: behind this key nothing was looked at.
+    /// The key to resume after, if the scan stopped early.
     pub next: Option<Key>,
 }
 
-/// Whether to look at further rows.
+/// Whether to continue the scan.
 struct Continue(bool);
 
 impl Replica {
-    /// The sum of all digests of a bucket: replicas that hold the same have the same, and others don't but for one
-    /// chance in 2^64.
+    /// Returns the sum of a bucket's digests. Equal replicas have equal sums, and different ones collide with a
+    /// probability of 2^-64.
     pub async fn sum(&self, bucket: Bucket) -> Result<u64, ReplicaError> {
         Ok(self.inner().buckets.lock(bucket).await.sum(&self.inner().raw).await?)
     }
 
-    /// The digests of the rows of a part, at most 16,384.
+    /// Returns up to 16,384 digests of the rows in `part`.
     pub async fn row_digests(
         &self,
         bucket: Bucket,
@@ -69,8 +69,7 @@ impl Replica {
         Ok(Found { found, next })
     }
 
-    /// The rows of a part whose digests aren't `known`: at most so many `rows`, and no more once they hold so many
-    /// `bytes`.
+    /// Returns the rows in `part` whose digests aren't `known`. Stops after `rows` rows or `bytes` bytes.
     pub async fn rows_but(
         &self,
         bucket: Bucket,
@@ -81,7 +80,7 @@ impl Replica {
     ) -> Result<Found<EncodedItem>, ReplicaError> {
         let (mut found, mut size) = (Vec::new(), 0);
         let bytes = bytes.min(PAGE_BYTES_MAX);
-        // Who has nothing gets the rows as they are.
+        // If the requester has no rows, skip decoding and hashing.
         let are_all_wanted = known.is_empty() && !self.inner().collected.is_any();
         let next = self.look_at(bucket, part, (rows, bytes), |row| {
             let is_wanted = are_all_wanted
@@ -97,8 +96,8 @@ impl Replica {
         Ok(Found { found, next })
     }
 
-    /// Gives each row of a part, until it is told to stop or has looked at many rows: then it says where to go on. `wanted`
-    /// are the rows and the bytes that are enough if all of them differ.
+    /// Calls `each` for the rows in `part`. If `each` stops the scan or the scan limit is reached, returns the key to
+    /// resume after. `wanted` has the row and byte limits that suffice if every row differs.
     async fn look_at(
         &self,
         bucket: Bucket,
@@ -115,7 +114,7 @@ impl Replica {
         loop {
             let range = (start, end.clone());
             let found = self.inner().raw.scan_once(range, Order::Ascending, page.0, page.1).await?;
-            // There is more to look at than to give.
+            // The first page wasn't enough, so continue with full pages.
             page = (PAGE_ROWS, PAGE_BYTES);
             let Some(last) = found.last().map(|row| row.key.clone()) else { return Ok(None) };
             looked_at += found.len();
@@ -139,7 +138,7 @@ impl Replica {
 }
 
 impl Inner {
-    /// The digest of a row; `None` if it counts as never written.
+    /// Returns a row's digest, or `None` if the row is garbage-collected.
     fn row_digest(&self, bucket: Bucket, row: &StoredRow) -> Result<Option<u64>, ReplicaError> {
         let versions = Versions::decode(&row.value)?;
         let is_there = !self.collected.covers(bucket, &versions);

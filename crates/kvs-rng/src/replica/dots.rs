@@ -1,4 +1,4 @@
-//! Dots that are never given twice.
+//! Allocation of unique dots.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,26 +11,27 @@ use super::rows;
 use crate::identity::NodeId;
 use crate::version::Dot;
 
-/// How many dots are reserved at a time, with one sync.
+/// The number of dots reserved by one synced write.
 pub const DOTS_RESERVED: u64 = 1 << 16;
 
 const WHAT: &str = "write counter";
 const NAME: &[u8] = b"replica/counter";
 
-/// The counter of a node's writes.
+/// This node's write counter.
 pub(super) struct Dots {
     node: NodeId,
     /// Its writes are synced.
     raw: StoredRows,
     last: Mutex<u64>,
-    /// The same, for those who don't give any; changes under its lock.
+    /// A copy of `last` for lock-free reads. Updated under its lock.
     given: AtomicU64,
-    /// Dots up to here may be given; changes under the lock of `last`.
+    /// The end of the reserved block. Updated under the lock of `last`.
     reserved: AtomicU64,
 }
 
 impl Dots {
-    /// Goes on behind the last block; adds the next one to `writes`, after which dots may be given.
+    /// Resumes after the last reserved block, and adds the next reservation to `writes`. The caller must commit
+    /// `writes` before taking dots.
     pub(super) async fn open(node: NodeId, raw: StoredRows, writes: &mut WriteSet) -> Result<Self> {
         let last = match raw.get(key()).await? {
             Some(value) => rows::read_number(WHAT, &value)?,
@@ -46,7 +47,7 @@ impl Dots {
         })
     }
 
-    /// Gives the next `count` dots, in ascending order; waits for the disk if they pass the block.
+    /// Allocates the next `count` dots in ascending order. Syncs a new reservation if they exceed the block.
     pub(super) async fn take(&self, count: usize) -> Result<impl Iterator<Item = Dot> + use<>> {
         let mut last = self.last.lock().await;
         let before = *last;
@@ -63,8 +64,8 @@ impl Dots {
         Ok((before..after).map(move |counter| Dot::new(node, counter + 1)))
     }
 
-    /// No dot behind this one has ever been given from this data folder. (Of those before it, up to a
-    /// block may not have been given either.)
+    /// Returns an upper bound for the dots ever allocated from this data directory. Up to a block below it may be
+    /// unused.
     pub(super) fn given(&self) -> u64 {
         self.given.load(Ordering::Acquire)
     }
@@ -74,7 +75,7 @@ impl Dots {
     }
 }
 
-/// Adds to `writes` the block behind `reserved`; gives its end.
+/// Adds a reservation of the block after `reserved` to `writes`, and returns its end.
 fn reserve(reserved: u64, writes: &mut WriteSet) -> Result<u64> {
     let end = reserved.checked_add(DOTS_RESERVED);
     let end = end.ok_or_else(|| DbaError::decode(WHAT, "the counter is exhausted"))?;

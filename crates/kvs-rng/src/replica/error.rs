@@ -1,4 +1,4 @@
-//! What a replica refuses, and why.
+//! Replica errors.
 
 use kvs_core::limits::LimitError;
 use kvs_core::{DbaError, Outcome};
@@ -8,23 +8,22 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::version::ClockAhead;
 
-/// Why a replica did not do what it was asked. [`outcome`](Self::outcome) says whether anything may
-/// have changed, [`is_retryable`](Self::is_retryable) whether the same call may succeed later.
+/// A replica operation failed. [`outcome`](Self::outcome) says whether anything may have changed, and
+/// [`is_retryable`](Self::is_retryable) whether the same call may succeed later.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ReplicaError {
-    /// A key, a value, a batch or the siblings of a key passed a limit. Not applied; final.
+    /// A key, value, batch or a key's siblings exceeded a limit. Not applied; not retryable.
     #[error("{0}; nothing was written")]
     Limit(#[from] LimitError),
 
-    /// This node's own clock is too far ahead of its system clock. Not applied; may be retried
-    /// once the system clock is set right or has caught up.
+    /// This node's hybrid clock is too far ahead of its system clock. Not applied; retryable once the system clock is
+    /// corrected or has caught up.
     #[error("{0}; nothing was written")]
     ClockAhead(#[from] ClockAhead),
 
-    /// Others know writes of this node that it has never made, as far as its own data goes: the
-    /// data folder is an old copy. It must not mint, or two writes would have one name, and its
-    /// answers may lack what was acknowledged. Not applied; final for this data folder: remove it
+    /// The data directory is a stale copy: peers have later writes by this node. The node would reuse dots if it
+    /// assigned versions, and its reads may miss acknowledged writes. Not applied; not retryable. Delete the directory
     /// and join as a new node.
     #[error(
         "node {node}'s data directory is a stale copy: peers have later writes by this node; nothing was \
@@ -35,8 +34,8 @@ pub enum ReplicaError {
         node: NodeId,
     },
 
-    /// The node started uncleanly or with a new disk, and the bucket has not been repaired since. Not applied; may be
-    /// retried, and other replicas may answer at once.
+    /// The node started uncleanly or on a new disk, and hasn't recovered the bucket yet. Not applied; retryable, and
+    /// other replicas may succeed immediately.
     #[error(
         "bucket {bucket} is still recovering from a power loss or a lost disk on this node; nothing was done"
     )]
@@ -45,24 +44,24 @@ pub enum ReplicaError {
         bucket: Bucket,
     },
 
-    /// The bucket has come to this node, which has yet to read what the others hold of it. Not applied; may be retried,
-    /// and other replicas mint at once.
+    /// The bucket is moving to this node, which hasn't pulled it yet. Not applied; retryable, and other replicas can
+    /// coordinate the write immediately.
     #[error("bucket {bucket} is still being streamed to this node; nothing was done")]
     Joining {
         /// The bucket.
         bucket: Bucket,
     },
 
-    /// Writes are held back while the layout changes. Not applied; may be retried in a moment.
+    /// Writes are paused during a layout change. Not applied; retryable shortly.
     #[error("writes are briefly paused while a node joins; nothing was done")]
     Held,
 
-    /// The replica has been closed. Not applied; final for this handle.
+    /// The replica is closed. Not applied; not retryable on this handle.
     #[error("the replica is closed; nothing was done")]
     Closed,
 
-    /// The store failed to note what must be on disk before a write may begin. Not applied; may be
-    /// retried if the store's error says so.
+    /// The store failed to persist the metadata that must precede a write. Not applied; retryable if the store's error
+    /// is.
     #[error("the write was not started: {0}")]
     NotBegun(#[source] DbaError),
 
@@ -72,7 +71,7 @@ pub enum ReplicaError {
 }
 
 impl ReplicaError {
-    /// Whether anything may have changed.
+    /// Returns whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Store(error) => error.outcome(),
@@ -80,8 +79,8 @@ impl ReplicaError {
         }
     }
 
-    /// Whether nothing was done for a reason that another replica of the bucket need not share: its
-    /// disk, its clock, its past.
+    /// Returns whether the call was not applied for a reason local to this node, such as its disk, clock or recovery
+    /// state.
     pub fn is_of_this_node(&self) -> bool {
         match self {
             Self::Limit(_) | Self::Held => false,
@@ -90,7 +89,7 @@ impl ReplicaError {
         }
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns whether the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::ClockAhead(_) | Self::Recovering { .. } | Self::Joining { .. } | Self::Held => {

@@ -1,7 +1,7 @@
-//! Keeping the layout as it is while a request touches the replica.
+//! The fence that pins the layout while a request accesses the replica.
 //!
-//! A bucket's new replicas read what the old ones hold, and count on it that nothing comes there any more under the
-//! layout before. So that one has to be left by everybody, for good, before the first of them is answered.
+//! A bucket's new replicas pull from the old ones, and rely on no further writes arriving there under the previous
+//! layout. All requests under that layout must therefore finish before a replica serves the first pull.
 
 use std::cmp;
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
-/// What a replica does with a request, by the version since which the bucket is as its sender knows it.
+/// The result of comparing a request's bucket version with the local one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Agreement {
-    /// Both know the bucket as it is: the request is served.
+    /// The versions match, so the request is served.
     Same,
-    /// The sender has missed something: it is told so, and nothing is done.
+    /// The sender's layout is older, so the request is rejected.
     Outdated,
-    /// This node has: it takes the newer layout first.
+    /// This node's layout is older, so it fetches the newer one first.
     Behind,
 }
 
 impl Agreement {
-    /// Of a replica that knows the bucket as it has been since version `mine`, and a sender that does since `theirs`.
+    /// Compares the local bucket version `mine` with the sender's, `theirs`.
     pub fn of(mine: u64, theirs: u64) -> Self {
         match theirs.cmp(&mine) {
             cmp::Ordering::Equal => Self::Same,
@@ -31,37 +31,37 @@ impl Agreement {
     }
 }
 
-/// Lets requests in while the layout stays, and the layout change while there are none.
+/// A read-write lock that is shared by requests and exclusive for layout changes.
 #[derive(Clone, Default)]
 pub struct Fence {
     lock: Arc<RwLock<()>>,
-    /// How many changes have begun.
+    /// The number of layout changes started so far.
     changes: Arc<AtomicU64>,
 }
 
-/// As long as it lives, the layout of the node stays as it is.
+/// A guard that keeps the node's layout from changing.
 pub struct Stay(#[expect(dead_code, reason = "only held for its lock")] OwnedRwLockReadGuard<()>);
 
-/// As long as it lives, nobody touches the replica.
+/// A guard that keeps requests away from the replica.
 pub struct Change(
     #[expect(dead_code, reason = "only held for its lock")] OwnedRwLockWriteGuard<()>,
 );
 
 impl Fence {
-    /// For a request: not for longer than it takes here, and never while another one is waited for.
+    /// Pins the layout for a request. Hold the guard only for local work, and never while waiting for another one.
     pub async fn stay(&self) -> Stay {
         Stay(self.lock.clone().read_owned().await)
     }
 
-    /// For a change of the layout: waits for the requests that have begun; those that come wait for it.
+    /// Locks the fence for a layout change. Waits for running requests, and blocks new ones.
     pub async fn change(&self) -> Change {
         let change = Change(self.lock.clone().write_owned().await);
         self.changes.fetch_add(1, Ordering::SeqCst);
         change
     }
 
-    /// Runs what only reads, which may take long: no change of the layout waits for it. If one has come meanwhile it is run
-    /// anew, and given up after `tries`.
+    /// Runs a possibly long read without blocking layout changes. The read is repeated if the layout changed during it.
+    /// Returns `None` after `tries` attempts.
     pub async fn unchanged<T, F: Future<Output = T>>(
         &self,
         tries: usize,

@@ -1,4 +1,4 @@
-//! Holding writes back for a moment, at a replica that is empty.
+//! Briefly pausing writes on an empty replica.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use super::error::ReplicaError;
 use super::handle::Replica;
 
 impl Replica {
-    /// Whether nothing is held here at all; if so, nothing is minted for `time`, or until
-    /// [`release`](Self::release). For changes of the layout that data must not slip into.
+    /// Returns whether the replica is empty. If so, it assigns no versions for `time` or until
+    /// [`release`](Self::release), so that no write slips into a layout change.
     pub async fn hold_if_empty(&self, time: Duration) -> Result<bool, ReplicaError> {
         let is_empty = async {
             self.inner().buckets.wait_for_all().await;
@@ -16,7 +16,7 @@ impl Replica {
         self.inner().freeze.begin_if(time, is_empty).await
     }
 
-    /// Lets writes go on.
+    /// Resumes writes.
     pub fn release(&self) {
         self.inner().freeze.end();
     }

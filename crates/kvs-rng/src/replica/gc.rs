@@ -1,7 +1,7 @@
-//! What was deleted: finding out how much of it there is, and forgetting it.
+//! Garbage collection on a replica: estimating and purging deleted and expired rows.
 //!
-//! What a [collection](Collection) covers counts as never written from the moment at which this node goes by it. Its rows
-//! are removed after that, a page at a time.
+//! Rows covered by a [collection](Collection) count as never written as soon as this node applies it. They are then
+//! purged page by page.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -24,18 +24,18 @@ use crate::version::{VersionVector, Versions};
 
 const WHAT: &str = "layout version of the last anti-entropy pass";
 const NAME: &[u8] = b"replica/compared";
-/// Rows that are looked at in one step, and bytes of them.
+/// The row and byte limits of one page.
 const PAGE_ROWS: usize = 1_024;
 const PAGE_BYTES: usize = 1 << 20;
-/// Most bytes of rows that are looked at to estimate how many have ended.
+/// The maximum number of bytes scanned for one estimate.
 const LOOKED_AT_BYTES: usize = 64 << 20;
-/// Most nodes whose writes are remembered.
+/// The maximum number of nodes tracked for an estimate.
 const MINTERS_MAX: usize = 1_024;
 
-/// What counts as never written here, and what of it may still be in the store.
+/// The current collection and the progress of its purge.
 pub(super) struct Collected {
     removal: RwLock<Removal>,
-    /// How many rows were removed.
+    /// The number of purged rows.
     removed: Counter,
 }
 
@@ -49,9 +49,9 @@ impl Default for Collected {
 #[derive(Default)]
 struct Removal {
     collection: Option<Arc<Collection>>,
-    /// Buckets in which some of it may be left.
+    /// The buckets that are not yet fully purged.
     left: BTreeSet<Bucket>,
-    /// In the first of them nothing is left up to this key.
+    /// The purge cursor within the first of those buckets.
     after: Option<Key>,
 }
 
@@ -64,25 +64,25 @@ impl Collected {
         self.removal.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether there are versions that count as never written.
+    /// Returns whether a collection is in progress.
     pub(super) fn is_any(&self) -> bool {
         self.read().collection.is_some()
     }
 
-    /// Whether a key with these versions counts as never written.
+    /// Returns whether a key with these versions counts as never written.
     pub(super) fn covers(&self, bucket: Bucket, versions: &Versions) -> bool {
         self.read().collection.as_ref().is_some_and(|it| it.covers(bucket, versions))
     }
 
-    /// Where to go on with the removal: in this bucket, behind this key.
+    /// Returns the bucket to purge next, and the key to resume after.
     fn next(&self) -> Option<(Arc<Collection>, Bucket, Option<Key>)> {
         let removal = self.read();
         let bucket = removal.left.first().copied()?;
         Some((removal.collection.clone()?, bucket, removal.after.clone()))
     }
 
-    /// Takes note that in this bucket nothing is left between two keys, or up to its end. Somebody else may have been
-    /// there before.
+    /// Advances the cursor from `from` to `to`, or past the bucket if `to` is `None`. Does nothing if another task has
+    /// already moved it.
     fn advance(&self, of: &Arc<Collection>, bucket: Bucket, from: Option<&Key>, to: Option<Key>) {
         let mut removal = self.write();
         let is_same = removal.collection.as_ref().is_some_and(|it| Arc::ptr_eq(it, of));
@@ -95,15 +95,15 @@ impl Collected {
     }
 }
 
-/// What is known of rows that have ended: they are deleted, or have expired.
+/// Sampling state for dead rows, which are deleted or expired.
 #[derive(Default)]
 pub(super) struct Ended(Mutex<Seen>);
 
 #[derive(Default)]
 struct Seen {
-    /// Where to look next.
+    /// The bucket at which the next sample starts.
     next: Bucket,
-    /// Up to which write of each node they were seen.
+    /// Each node's highest counter among the dead rows seen.
     minters: VersionVector,
 }
 
@@ -123,27 +123,27 @@ impl Ended {
     }
 }
 
-/// An estimate of how much of what a replica holds is of no use any more.
+/// An estimate of a replica's garbage.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Estimate {
-    /// How many rows were looked at.
+    /// The number of rows sampled.
     pub rows: u64,
-    /// How many of them are deleted, or have expired.
+    /// The number of sampled rows that are deleted or expired.
     pub ended: u64,
-    /// Up to which write of each node such rows were ever seen here.
+    /// Each node's highest counter among all such rows seen so far.
     pub minters: VersionVector,
 }
 
 impl Replica {
-    /// The *mark* of this node: how many writes it has minted. All of them are in its store when this returns.
+    /// Returns this node's *mark*, its write counter. All writes up to it are in the store when this returns.
     pub async fn mark(&self) -> u64 {
         let given = self.inner().dots.given();
         self.inner().buckets.wait_for_all().await;
         given
     }
 
-    /// Counts rows that had ended by a time, in milliseconds since 1970 UTC. Looks at 64 MiB of these `buckets` at most, and
-    /// goes on behind them the next time.
+    /// Counts the rows that are deleted or expired at `by_ms` (milliseconds since 1970 UTC). Scans at most 64 MiB of
+    /// `buckets`, and the next call resumes after them.
     pub async fn estimate_ended(
         &self,
         buckets: &BTreeSet<Bucket>,
@@ -177,28 +177,27 @@ impl Replica {
         Ok(estimate)
     }
 
-    /// Syncs all that was written here before, and takes note of the version of the layout under which this replica has
-    /// compared itself with the others.
+    /// Syncs all earlier writes, and records the layout version under which this replica completed anti-entropy.
     pub async fn note_compared(&self, version: u64) -> Result<(), ReplicaError> {
         let mut writes = WriteSet::default();
         writes.stored(&key(), Some(&rows::number(version)));
         Ok(self.inner().joining.raw.write(writes).await?)
     }
 
-    /// The version under which it last did; 0 if it never has.
+    /// Returns the version that [`note_compared`](Self::note_compared) last recorded, or 0.
     pub async fn compared(&self) -> Result<u64, ReplicaError> {
         let found = self.inner().joining.raw.get(key()).await?;
         Ok(found.map_or(Ok(0), |value| rows::read_number(WHAT, &value))?)
     }
 
-    /// Goes by a collection from here on, or by none. Nobody must touch the replica meanwhile.
+    /// Sets or clears the current collection. There must be no concurrent access to the replica.
     pub async fn collect(&self, collection: Option<&Arc<Collection>>) -> Result<(), ReplicaError> {
         let inner = self.inner();
         if inner.collected.read().collection.as_ref() == collection {
             return Ok(());
         }
         if let Some(collection) = collection {
-            // It is no wonder then that this node lacks writes of its own that others still know.
+            // Purged writes that peers still know must not be mistaken for data loss.
             inner.joining.forget(collection.marks.counter(inner.node)).await?;
         }
         let left = collection.map_or_else(BTreeSet::new, |it| it.buckets.clone());
@@ -207,7 +206,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Removes rows that count as never written, for about `time`. Says whether none is left, and has synced that then.
+    /// Purges collected rows for about `time`. Returns `true` once all are purged and synced.
     pub async fn remove_collected(&self, time: Duration) -> Result<bool, ReplicaError> {
         let inner = self.inner();
         let until = Instant::now() + time;
@@ -232,7 +231,7 @@ impl Replica {
             let is_empty = last.is_none();
             inner.collected.advance(&collection, bucket, after.as_ref(), last);
             if !is_empty {
-                // Half of the time is for others.
+                // Leave half of the time to other work.
                 sleep(began.elapsed()).await;
             }
         }
@@ -242,7 +241,7 @@ impl Replica {
 }
 
 impl Inner {
-    /// Removes those of some rows that count as never written.
+    /// Purges those of `keys` that count as never written.
     async fn remove(self: Arc<Self>, bucket: Bucket, keys: Vec<Key>) -> Result<(), ReplicaError> {
         if keys.is_empty() {
             return Ok(());
@@ -255,7 +254,7 @@ impl Inner {
                 changes.read(&self, bucket, key).await?;
             }
             for change in &mut changes.changes {
-                // Others may have been written since.
+                // Skip keys that have been rewritten since the scan.
                 change.is_changed = change.item.versions.is_empty();
             }
             let removed = changes.changes.iter().filter(|change| change.is_changed).count();

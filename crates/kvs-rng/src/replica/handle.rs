@@ -1,4 +1,4 @@
-//! The handle of a replica.
+//! The replica handle.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,16 +23,16 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::version::{HybridClock, Versions};
 
-/// What this node holds. Clones are handles of the same; a store has one replica at a time.
+/// This node's copy of the records. Clones share state. Open only one replica per store.
 ///
-/// A write runs to its end once it has begun, also if its future is dropped. Writes of one bucket
-/// run one after another, and share the syncs that they wait for; reads wait for nobody.
+/// Once started, a write completes even if its future is dropped. Writes to one bucket are serialized and share syncs.
+/// Reads never block.
 #[derive(Clone)]
 pub struct Replica {
     inner: Arc<Inner>,
 }
 
-/// What the handles share.
+/// The shared state.
 pub(super) struct Inner {
     pub(super) node: NodeId,
     pub(super) clock: Arc<HybridClock>,
@@ -53,15 +53,15 @@ pub(super) struct Inner {
 }
 
 impl Replica {
-    /// The replica of `node` in `store`.
+    /// Opens the replica of `node` in `store`.
     ///
-    /// `boot_id` is the present run of the operating system, see [`boot_id`](super::boot_id);
-    /// `durable` says that `store` syncs each write before it acknowledges it. If an earlier run did
-    /// not, didn't [end cleanly](Self::close) and was in another run of the system, the replica is
-    /// [recovering](Condition::Recovering); if it did, [catching up](Condition::CatchingUp). It is recovering
-    /// as well if `store` [has lost writes](Store::has_lost_writes).
+    /// `boot_id` identifies the current boot of the operating system; see [`boot_id`](super::boot_id). `durable` says
+    /// whether `store` syncs each write before acknowledging it. If the previous run wasn't [closed](Self::close) and
+    /// the system has rebooted since, the replica is [catching up](Condition::CatchingUp) if that run was durable, and
+    /// [recovering](Condition::Recovering) otherwise. It is also recovering if `store` [has lost
+    /// writes](Store::has_lost_writes).
     ///
-    /// Costs one synced write. If it fails the replica can be opened again.
+    /// Costs one synced write. After a failure, the replica can be opened again.
     pub async fn open(
         store: &Store,
         node: NodeId,
@@ -77,7 +77,7 @@ impl Replica {
             Start::open(node, vital.clone(), boot_id, durable, has_lost, &mut writes).await?;
         vital.write(writes).await?;
         let joining = Joining::open(vital).await?;
-        // The mark tells of it from now on.
+        // The running marker now records the loss.
         store.forget_loss()?;
         let (raw, buckets) = (store.raw(), Buckets::new());
         let (freeze, last_writes) = (WriteFreeze::default(), LastWrites::default());
@@ -102,73 +102,69 @@ impl Replica {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// The node whose replica it is.
+    /// Returns this node's id.
     pub fn node(&self) -> NodeId {
         self.inner.node
     }
 
-    /// The clock that its timestamps come from.
+    /// Returns the clock that timestamps its writes.
     pub fn clock(&self) -> &Arc<HybridClock> {
         &self.inner.clock
     }
 
-    /// What keeps the layout of the node as it is while somebody touches the replica.
+    /// Returns the fence that pins the layout during requests.
     pub fn fence(&self) -> &Fence {
         &self.inner.fence
     }
 
-    /// What it may be asked.
+    /// Returns the recovery state, which determines what the replica serves.
     pub fn condition(&self) -> Condition {
         self.inner.start.condition()
     }
 
-    /// Whether others turned out, in this run, to have writes that this node once made and lacks: its
-    /// data folder lost something without a trace.
+    /// Returns whether, since startup, peers revealed writes by this node that its data directory silently lost.
     pub fn has_found_loss(&self) -> bool {
         self.inner.start.has_found_loss()
     }
 
-    /// Whether it holds all of a bucket that it ever acknowledged, and so may be asked for it.
+    /// Returns whether the replica has every write that it acknowledged in a bucket, and so may serve reads.
     pub fn is_whole(&self, bucket: Bucket) -> bool {
         self.inner.start.check(bucket).is_ok() && !self.inner.joining.is_on(bucket)
     }
 
-    /// Whether it also holds all that it ever minted in a bucket and others have acknowledged, and so
-    /// may mint there.
+    /// Returns whether the replica may assign versions in a bucket. It must also have all of its own writes that others
+    /// have acknowledged.
     pub fn may_mint(&self, bucket: Bucket) -> bool {
         self.inner.check_mint(bucket).is_ok()
     }
 
-    /// Waits until what was stored here before is as safe as the store's durability says. Costs a sync
-    /// with `Always`, which all share that wait for one; otherwise nothing.
+    /// Waits until earlier writes are as durable as the store is configured to make them. With `Always` this costs one
+    /// sync, shared by all waiters. Otherwise it is free.
     ///
     /// # Errors
-    /// The store could not sync. Nobody may rely on what was stored; the store takes no writes any
-    /// more.
+    /// The sync failed. Earlier writes may be lost, and the store rejects further ones.
     pub async fn synced(&self) -> Result<(), ReplicaError> {
         self.inner.synced().await
     }
 
-    /// Whether the last write to the store failed, as on a full disk.
+    /// Returns whether the last write to the store failed, for example on a full disk.
     pub fn is_failing(&self) -> bool {
         self.inner.failing.load(Ordering::Relaxed)
     }
 
-    /// Looks whether the store takes writes: after one that [failed](Self::is_failing) nobody may come with
-    /// another.
+    /// Probes whether the store accepts writes, since no other write may follow a [failed](Self::is_failing) one.
     pub async fn try_writing(&self) -> Result<(), DbaError> {
         self.inner.try_writing().await
     }
 
-    /// The versions of a key; empty ones if it was never written.
+    /// Returns the versions of a key, which are empty if it was never written.
     pub async fn get(&self, bucket: Bucket, key: &Key) -> Result<Versions, ReplicaError> {
         key.check()?;
         self.inner.start.check(bucket)?;
         self.inner.held(bucket, rows::key(bucket, key)).await
     }
 
-    /// The leaves of a bucket. From memory once the bucket has been written or asked for; also
-    /// while it is recovering.
+    /// Returns a bucket's leaves, even during recovery. They are cached after the first write or request.
     pub async fn digests(&self, bucket: Bucket) -> Result<Leaves, ReplicaError> {
         let mut locked = self.inner.buckets.lock(bucket).await;
         let leaves = locked.take_leaves(&self.inner.raw).await?;
@@ -176,39 +172,36 @@ impl Replica {
         Ok(leaves)
     }
 
-    /// The leaf of a key, in any bucket.
+    /// Returns the leaf of a key, which doesn't depend on the bucket.
     pub fn leaf(key: &Key) -> u8 {
         rows::leaf(rows::inner(&rows::key(Bucket::default(), key)))
     }
 
-    /// Whether it holds nothing at all in any bucket, not even a tombstone.
+    /// Returns whether the replica has no rows at all, not even tombstones.
     pub async fn is_empty(&self) -> Result<bool, ReplicaError> {
         let rows = self.inner.raw.scan(rows::everything(), Order::Ascending, 1, 1).await?;
         Ok(rows.is_empty())
     }
 
-    /// Says that this node takes the place of one whose disk is lost, and has nothing of what that one
-    /// acknowledged: it is [recovering](Condition::Recovering) from then on, until
-    /// [all of it](Self::recovered_all) is there. Written and synced; to be said before anybody counts
-    /// on this node.
+    /// Marks this node as the replacement of one that lost its disk. It is [recovering](Condition::Recovering) until
+    /// [all buckets are repaired](Self::recovered_all). The marker is synced. Call this before the node counts towards
+    /// any quorum.
     pub async fn begin_with_nothing(&self) -> Result<(), DbaError> {
         self.inner.start.begin_with_nothing().await
     }
 
-    /// Says that a bucket now holds what the other replicas have of it: from here on it mints and
-    /// reads. Lasts until the node ends.
+    /// Marks a bucket as repaired, so that it serves reads and writes again. This is not persisted.
     pub fn recovered(&self, bucket: Bucket) {
         self.inner.start.repaired(bucket);
     }
 
-    /// Says that all buckets do. Written and synced, so that the next start is as good as after a
-    /// clean end.
+    /// Marks all buckets as repaired. This is synced, so the next start needs no recovery.
     pub async fn recovered_all(&self) -> Result<(), ReplicaError> {
         Ok(self.inner.start.all_repaired().await?)
     }
 
-    /// Ends cleanly: refuses writes from here on, waits for those that have begun, and then says so
-    /// on disk with a synced write, unless the replica still has something to recover from.
+    /// Closes the replica: rejects new writes, waits for running ones, and syncs a clean shutdown to disk unless
+    /// recovery is still pending.
     pub async fn close(&self) -> Result<(), ReplicaError> {
         self.inner.start.close();
         self.inner.buckets.wait_for_all().await;
@@ -224,13 +217,13 @@ impl Replica {
 }
 
 impl Inner {
-    /// Refuses what rests on having all that was minted here, and all that others have acknowledged.
+    /// Fails unless the replica has all of its own writes and all acknowledged ones, as assigning versions requires.
     pub(super) fn check_mint(&self, bucket: Bucket) -> Result<(), ReplicaError> {
         self.start.check_mint(bucket)?;
         if self.joining.is_on(bucket) { Err(ReplicaError::Joining { bucket }) } else { Ok(()) }
     }
 
-    /// The versions of a key that is stored there; empty ones if it counts as never written.
+    /// Reads the versions at a stored key. They are empty if the row is garbage-collected.
     pub(super) async fn held(
         &self,
         bucket: Bucket,
@@ -240,7 +233,7 @@ impl Inner {
         Ok(if self.collected.covers(bucket, &versions) { Versions::default() } else { versions })
     }
 
-    /// The versions at a stored key, whatever they count for.
+    /// Reads the versions at a stored key, ignoring garbage collection.
     pub(super) async fn stored(&self, stored: Vec<u8>) -> Result<Versions, ReplicaError> {
         Ok(match self.raw.get(stored).await? {
             Some(value) => Versions::decode(&value)?,

@@ -1,42 +1,42 @@
-//! What goes in and out of a replica.
+//! The inputs and outputs of a replica.
 
 use kvs_core::Key;
 
 use crate::version::{VersionVector, Versions};
 
-/// All that a replica holds of one key.
+/// A replica's full state for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
     /// The key.
     pub key: Key,
-    /// Its versions, whole.
+    /// All its versions.
     pub versions: Versions,
 }
 
-/// The same with its versions encoded, as they are on disk and between nodes.
+/// An [`Item`] with its versions in their disk and wire encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedItem {
     /// The key.
     pub key: Key,
-    /// The bytes of its versions.
+    /// The encoded versions.
     pub versions: Vec<u8>,
 }
 
-/// A client's write of one row, before a replica has minted it.
+/// A client's write of one row, before it has a version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Write {
-    /// Which row of the partition.
+    /// The clustering key.
     pub clustering: Vec<u8>,
     /// The value; `None` deletes.
     pub value: Option<Vec<u8>>,
-    /// From when on it reads as absent, in milliseconds since 1970 UTC.
+    /// The expiry time, in milliseconds since 1970 UTC.
     pub expires_at_ms: Option<u64>,
-    /// What its client had read, and it replaces; `None` replaces all that the replica holds.
+    /// The versions that the client read, which this write supersedes. `None` supersedes all of the replica's versions.
     pub seen: Option<VersionVector>,
 }
 
 impl Write {
-    /// Sets a row to a value that doesn't expire, in place of all that the replica holds.
+    /// Creates a put without expiry that supersedes all of the replica's versions.
     pub fn put(clustering: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) -> Self {
         Self {
             clustering: clustering.into(),
@@ -46,7 +46,7 @@ impl Write {
         }
     }
 
-    /// Deletes a row, all that the replica holds of it.
+    /// Creates a delete that supersedes all of the replica's versions.
     pub fn delete(clustering: impl Into<Vec<u8>>) -> Self {
         Self { clustering: clustering.into(), ..Self::default() }
     }

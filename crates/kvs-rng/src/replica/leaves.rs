@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How many leaves a bucket has: one for each value of a byte.
+/// The number of leaves per bucket, one for each byte value.
 pub const LEAVES: usize = 256;
 
-/// The digests of a bucket: for each leaf the wrapping sum of its keys' digests.
+/// The digests of a bucket. Each leaf is the wrapping sum of its keys' digests.
 ///
-/// Replicas that hold the same have the same leaves, whatever the order in which they came to it;
-/// replicas that don't differ in a leaf but for one chance in 2^64. Takes 2 KiB.
+/// Replicas with the same rows have the same leaves, regardless of write order. Different rows collide with a
+/// probability of 2^-64. Takes 2 KiB.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Vec<u64>", into = "Vec<u64>")]
 pub struct Leaves {
@@ -16,23 +16,23 @@ pub struct Leaves {
 }
 
 impl Leaves {
-    /// The sum of `leaf`.
+    /// Returns the sum of `leaf`.
     #[expect(clippy::indexing_slicing, reason = "every byte value is a valid leaf index")]
     pub fn sum(&self, leaf: u8) -> u64 {
         self.sums[usize::from(leaf)]
     }
 
-    /// All sums, by leaf.
+    /// Returns all sums, indexed by leaf.
     pub fn sums(&self) -> &[u64; LEAVES] {
         &self.sums
     }
 
-    /// The wrapping sum of all leaves.
+    /// Returns the wrapping sum of all leaves.
     pub fn total(&self) -> u64 {
         self.sums.iter().fold(0, |sum, leaf| sum.wrapping_add(*leaf))
     }
 
-    /// The leaves in which the two differ, in ascending order.
+    /// Returns the leaves that differ from `other`, in ascending order.
     pub fn differing<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = u8> + 'a {
         (0..=u8::MAX).filter(|leaf| self.sum(*leaf) != other.sum(*leaf))
     }

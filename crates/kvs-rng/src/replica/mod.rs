@@ -1,26 +1,22 @@
-//! Replicas: what one node holds.
+//! One node's copy of the records.
 //!
-//! A [`Replica`] keeps the [`Versions`](crate::version::Versions) of every key that the layout gives
-//! to this node, bucket by bucket. It answers for itself alone: how many replicas a write needs, and
-//! whom a read asks, is for those above.
+//! A [`Replica`] stores the [`Versions`](crate::version::Versions) of every key that the layout assigns to this node,
+//! bucket by bucket. It knows nothing about quorums, which are the coordinator's job.
 //!
-//! # Minting
-//! A client's write becomes a version here: the replica reads what it holds of the key, gives the
-//! write a [`Dot`](crate::version::Dot), and stores the result before anybody is told. It is visible
-//! then; whether it survives the loss of power is [another question](Replica::synced), whose answer a
-//! minter need not await before it tells the other replicas. No dot may
-//! ever be given twice, also not after a crash, so the node's counter is *reserved* in blocks: the
-//! end of a block is synced to disk before its first dot is given, and a node that starts goes on
-//! behind the end of its last block. A block costs one sync and lasts for 65,536 writes; what was
-//! left of it at a crash stays a gap, which harms nobody.
+//! # Assigning versions
+//! [`Replica::mint`] turns a client's write into a version. It reads the key's state, gives the write a
+//! [`Dot`](crate::version::Dot), and stores the result before anything is sent. The write is then visible, but not yet
+//! [durable](Replica::synced), and may be replicated during the sync. A dot must never be reused, even after a crash,
+//! so the node's counter is *reserved* in blocks. The end of a block is synced before its first dot is used, and a
+//! restarted node resumes after its last block. A block costs one sync and covers 65,536 writes. A crash leaves a
+//! harmless gap.
 //!
 //! # Digests
-//! To find out whether two replicas of a bucket hold the same, they compare 256 numbers instead of
-//! all keys: the [`Leaves`] of the bucket. A key belongs to the leaf that a byte of its hash names,
-//! and a leaf is the wrapping sum of the digests of its keys' versions, so a write takes one digest
-//! out and puts one in, whatever else the bucket holds. (The idea of hash trees, Merkle 1987, with
-//! one level and sums, which need no order: *incremental hashing*, Bellare and Micciancio 1997.) A
-//! sum finds differences by accident, not by malice: nodes trust each other.
+//! To compare a bucket, two replicas exchange its 256 [`Leaves`] instead of all keys. One byte of a key's hash selects
+//! its leaf. A leaf is the wrapping sum of the digests of its keys' versions, so a write just subtracts one digest and
+//! adds another. This is a one-level hash tree (Merkle 1987) with order-independent sums (*incremental hashing*,
+//! Bellare and Micciancio 1997). Sums detect accidental differences but not malicious ones, because nodes trust each
+//! other.
 //!
 //! ```text
 //! put "cart"             bucket 835                        one atomic write
@@ -35,27 +31,26 @@
 //! | `Replica`, bucket (`u32`, big-endian), stored key of the row | versions |
 //! | `Digest`, bucket, leaf (one byte) | version `0x01`, sum (`u64`, big-endian) |
 //! | `Meta` `replica/counter` | version `0x01`, end of the last reserved block (`u64`) |
-//! | `Meta` `replica/running` | version `0x01`, flags, boot id; there while the node runs |
+//! | `Meta` `replica/running` | version `0x01`, flags, boot id; present while the node runs |
 //!
-//! A row and its leaf change in one atomic write and so never disagree, unless the disk damages one of them unnoticed:
-//! [`Replica::rehash`] finds that.
+//! A row and its leaf change in one atomic write, so they disagree only after silent disk corruption.
+//! [`Replica::rehash`] detects that.
 //!
 //! # After an unclean start
-//! With a durability other than `Always` a node that lost power may have forgotten writes that it had
-//! acknowledged. Then it must not answer for them: "not found" would be a lie, and a write minted over
-//! the gap would replace what it can't see. Such a replica is *recovering*
-//! ([`Condition::Recovering`]): it stores what others send, and neither mints nor reads in a bucket
-//! until somebody has repaired that bucket from the others and said so. A process that was killed
-//! loses nothing, for the operating system has its writes; the boot id tells the two apart. Nor does one
-//! that had [synced everything](ended_synced) before.
+//! With a durability other than `Always`, a node that lost power may have lost acknowledged writes. It would then
+//! wrongly report keys as missing, and its new writes would supersede versions that it can't see. Such a replica is
+//! *recovering* ([`Condition::Recovering`]). It stores what peers send, but serves no reads and assigns no versions in
+//! a bucket until that is marked as repaired. A killed process loses nothing, because the operating system has its
+//! writes, and the boot id distinguishes the two cases. A node that had [synced everything](ended_synced) loses nothing
+//! either.
 //!
-//! A node that takes the place of another, whose disk is lost, has forgotten everything that this one
-//! acknowledged. It is recovering in the same way, from [`Replica::begin_with_nothing`] on.
+//! A node that replaces one with a lost disk lacks all of that node's writes. It recovers in the same way, starting
+//! with [`Replica::begin_with_nothing`].
 //!
-//! With `Always` it has what it acknowledged. But others may have acknowledged what it minted and lost
-//! before its own sync was done, and its next write would seem to replace that too, for a context says
-//! only up to which count it has seen a node's writes. Such a replica is *catching up*
-//! ([`Condition::CatchingUp`]): it mints in a bucket only when that is repaired, and does all else.
+//! With `Always`, the node has every write that it acknowledged. However, peers may have acknowledged a write that it
+//! versioned but lost before its own sync. Its next write would appear to supersede that one, because a context records
+//! only each node's highest counter. Such a replica is *catching up* ([`Condition::CatchingUp`]). It assigns versions
+//! only in repaired buckets, and serves all other requests.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -86,8 +81,8 @@
 //! ```
 //!
 //! # What is not handled here
-//! That a key belongs to the bucket it is given with, and the bucket to this node, is for the caller
-//! to check. Tombstones and expired values are kept until all replicas agree that they [go](Replica::collect).
+//! The caller must check that a key belongs to the given bucket, and the bucket to this node. Tombstones and expired
+//! values are kept until all replicas agree to [collect](Replica::collect) them.
 
 mod buckets;
 mod bulk_load;

@@ -1,11 +1,11 @@
-//! Buckets that come to this node, and that leave it.
+//! Incoming and outgoing buckets.
 //!
-//! Whoever comes to hold a bucket begins with nothing of it: what the node held before may have been deleted since, and
-//! the others may have forgotten the delete. Until it has read enough of the other replicas it doesn't mint there, or it
-//! would seem to replace what it can't see.
+//! An incoming bucket starts empty, because leftover rows may since have been deleted and garbage-collected elsewhere.
+//! The node assigns no versions in it until it has pulled from enough replicas. Otherwise its writes would appear to
+//! supersede versions that it can't see.
 //!
-//! A node that held a bucket before finds writes of its own there again, which it lacks. To say that it has lost them
-//! would be wrong; so it remembers up to which of its writes that is no wonder.
+//! When a bucket returns to a node, it contains that node's own earlier writes, which the node has dropped. To avoid
+//! mistaking that for data loss, the node records the counter up to which it has dropped writes.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -24,12 +24,12 @@ use crate::hash::Bucket;
 const WHAT: &str = "counter of dropped writes";
 const NAME: &[u8] = b"replica/forgotten";
 
-/// Which buckets come to this node, and what it has forgotten.
+/// The incoming buckets, and the counter up to which writes were dropped.
 pub(super) struct Joining {
     /// Its writes are synced.
     pub(super) raw: StoredRows,
     buckets: Mutex<BTreeSet<Bucket>>,
-    /// Of its own writes up to this one some are gone, with buckets that have left or because they were collected.
+    /// Some of this node's writes up to this counter were dropped by a rebalance or GC.
     forgotten: AtomicU64,
 }
 
@@ -46,17 +46,17 @@ impl Joining {
         self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether this node has yet to read what the others hold of a bucket.
+    /// Returns whether this node must still pull a bucket.
     pub(super) fn is_on(&self, bucket: Bucket) -> bool {
         self.buckets().contains(&bucket)
     }
 
-    /// Whether it is no wonder that this node lacks its own write `counter`.
+    /// Returns whether this node may have deliberately dropped its own write `counter`.
     pub(super) fn may_lack(&self, counter: u64) -> bool {
         counter <= self.forgotten.load(Ordering::Acquire)
     }
 
-    /// Up to `counter` it is.
+    /// Records that writes up to `counter` may have been dropped.
     pub(super) async fn forget(&self, counter: u64) -> Result<()> {
         if !self.may_lack(counter) {
             let mut writes = WriteSet::default();
@@ -69,17 +69,17 @@ impl Joining {
 }
 
 impl Replica {
-    /// Says which buckets come to this node. Of those that are new it has to [read](Self::joined) what others hold.
+    /// Sets the incoming buckets that this node must still [pull](Self::joined).
     pub fn set_joining(&self, buckets: BTreeSet<Bucket>) {
         *self.inner().joining.buckets() = buckets;
     }
 
-    /// Says that this node holds all that the others have acknowledged in a bucket: from here on it mints there.
+    /// Marks an incoming bucket as having every acknowledged write, so that this node may assign versions in it.
     pub fn joined(&self, bucket: Bucket) {
         self.inner().joining.buckets().remove(&bucket);
     }
 
-    /// The buckets of which anything is held, also tombstones.
+    /// Returns the buckets that have any rows, including tombstones.
     pub async fn buckets_held(&self) -> Result<BTreeSet<Bucket>, ReplicaError> {
         let mut held = BTreeSet::new();
         let (mut start, end) = rows::everything();
@@ -97,14 +97,14 @@ impl Replica {
         }
     }
 
-    /// Removes some of what is held of a bucket, which nobody must ask for meanwhile. Says whether nothing is left, and
-    /// has synced that then.
+    /// Deletes part of a bucket, which must not be accessed concurrently. Returns `true` once all of it is deleted and
+    /// synced.
     pub async fn forget(&self, bucket: Bucket) -> Result<bool, ReplicaError> {
         let inner = self.inner();
         inner.joining.forget(inner.dots.given()).await?;
         let mut locked = inner.buckets.lock(bucket).await;
         locked.forget();
-        // The leaves first: while there are rows, the bucket is known to be held.
+        // Delete the leaves first, because the remaining rows are what marks the bucket for cleanup.
         inner.raw.delete_range(rows::leaves_range(bucket)).await?;
         if inner.removal.step(&inner.raw, rows::bucket_range(bucket, None)).await? {
             return Ok(false);
@@ -114,12 +114,12 @@ impl Replica {
         Ok(true)
     }
 
-    /// Returns once all that was written here before would survive a loss of power.
+    /// Syncs all earlier writes, regardless of the configured durability.
     pub async fn sync_all(&self) -> Result<(), ReplicaError> {
         Ok(self.inner().joining.raw.synced().await?)
     }
 
-    /// Whether this node has yet to read what the others hold of a bucket.
+    /// Returns whether this node must still pull a bucket.
     pub fn is_joining(&self, bucket: Bucket) -> bool {
         self.inner().joining.is_on(bucket)
     }

@@ -1,4 +1,4 @@
-//! Minting once more what turned out to stand beside older writes.
+//! Re-versions a write so that it supersedes the siblings it missed.
 
 use std::sync::Arc;
 
@@ -14,14 +14,13 @@ use crate::hash::Bucket;
 use crate::version::{Dot, Sibling, WriteError};
 
 impl Replica {
-    /// Mints writes once more, on top of what others held beside them.
+    /// Re-versions writes so that they supersede the siblings found on other replicas.
     ///
-    /// `minted` are writes that were just minted here without a token, and `found` is what other
-    /// replicas turned out to hold of their keys. All of it is joined; a write that then stands beside
-    /// siblings gets a new dot that replaces them, under the timestamp that it had: whoever has built
-    /// on it meanwhile is later still. One that was replaced meanwhile stays replaced. Gives what is
-    /// then held of the keys that were minted again. Waits for no sync, as
-    /// [`mint_unsynced`](Self::mint_unsynced).
+    /// `minted` lists writes without a token that this replica just versioned, and `found` has the other replicas'
+    /// versions of their keys. After merging those, each write that has siblings gets a new dot that supersedes them.
+    /// It keeps its timestamp, so any write that has built on it since is still later. A write that has already been
+    /// superseded stays so. Returns the new state of the re-versioned keys. Like
+    /// [`mint_unsynced`](Self::mint_unsynced), it doesn't wait for a sync.
     ///
     /// Costs a read for each key and one write.
     pub async fn settle(

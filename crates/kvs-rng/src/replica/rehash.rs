@@ -1,4 +1,4 @@
-//! Finding out whether the digests of a bucket are still those of its rows.
+//! Verifying a bucket's digests against its rows.
 
 use std::ops::Bound::{Excluded, Included};
 
@@ -14,19 +14,17 @@ use super::leaves::Leaves;
 use super::rows;
 use crate::hash::Bucket;
 
-/// Rows that are read at a time, and bytes of them.
+/// The row and byte limits of one page.
 const PAGE_ROWS: usize = 1_024;
 const PAGE_BYTES: usize = 1 << 20;
 
 impl Replica {
-    /// Reads all rows of a bucket, and mends its digests if they are others than those of the rows. Says whether they
-    /// were. That happens in a crash while the bucket comes here; or by damage that the disk doesn't notice, and then
-    /// replicas that differ may pass for equal.
+    /// Rehashes all rows of a bucket, and rewrites its digests if they are wrong. Returns whether they were. The causes
+    /// are a crash during a bulk load, and silent disk corruption, which can make different replicas look equal.
     ///
-    /// A bucket that is written to meanwhile is left as it is, and so is one without any digests: it is
-    /// [forgotten](Self::forget) just now.
+    /// Skips a bucket that is written during the scan, and one without digests, which is being [deleted](Self::forget).
     pub async fn rehash(&self, bucket: Bucket) -> Result<bool, ReplicaError> {
-        // Whatever changes a row from here on changes its leaf.
+        // Any later change to a row also changes its leaf.
         let raw = &self.inner().raw;
         let before = self.inner().buckets.lock(bucket).await.stored_leaves(raw).await?;
         if before == Leaves::default() {
@@ -85,7 +83,7 @@ impl Replica {
             if page.is_empty() {
                 return Ok(leaves);
             }
-            // What is in memory is read without a pause.
+            // Cached reads never yield, so yield explicitly.
             yield_now().await;
         }
     }

@@ -1,4 +1,4 @@
-//! The stored keys and values of a replica; the front page draws them.
+//! A replica's stored keys and values. The parent module documents the format.
 
 use std::ops::Bound;
 
@@ -11,7 +11,7 @@ use super::leaves::Leaves;
 use crate::hash::Bucket;
 use crate::version::Versions;
 
-/// Bytes before the stored key of the row: kind and bucket.
+/// The length of the prefix before a row's own stored key: kind and bucket.
 const PREFIX: usize = 5;
 const DIGEST_VERSION: u8 = 1;
 
@@ -20,7 +20,7 @@ fn prefix(kind: RowKind, bucket: Bucket) -> [u8; PREFIX] {
     [kind as u8, a, b, c, d]
 }
 
-/// Where the versions of a key are.
+/// Returns the stored key of a key's versions.
 pub(super) fn key(bucket: Bucket, key: &Key) -> Vec<u8> {
     let (partition, clustering) = (key.partition(), key.clustering());
     let mut stored = Vec::with_capacity(PREFIX + 3 + partition.len() + clustering.len());
@@ -29,30 +29,30 @@ pub(super) fn key(bucket: Bucket, key: &Key) -> Vec<u8> {
     stored
 }
 
-/// The row's own stored key, which is the same in every bucket: what is hashed.
+/// Strips the bucket prefix from a stored key. The rest is what gets hashed.
 pub(super) fn inner(stored: &[u8]) -> &[u8] {
     stored.get(PREFIX..).unwrap_or_default()
 }
 
-/// The leaf of a row, by its own stored key.
+/// Returns a row's leaf, given its stored key without the bucket prefix.
 pub(super) fn leaf(inner: &[u8]) -> u8 {
     let [high, ..] = xxh3_64(inner).to_be_bytes();
     high
 }
 
-/// All rows of all buckets.
+/// Returns the range of all rows in all buckets.
 pub(super) fn everything() -> Range {
     let start = [RowKind::Replica as u8];
     (Bound::Included(start.to_vec()), above(&start))
 }
 
-/// The bucket that a stored key is in.
+/// Returns the bucket of a stored key.
 pub(super) fn bucket_of(stored: &[u8]) -> Option<Bucket> {
     let bucket = stored.get(1..PREFIX)?.try_into().ok()?;
     Some(Bucket(u32::from_be_bytes(bucket)))
 }
 
-/// The rows of a bucket behind a key.
+/// Returns the range of a bucket's rows after a key.
 pub(super) fn bucket_range(bucket: Bucket, after: Option<&Key>) -> Range {
     let prefix = prefix(RowKind::Replica, bucket);
     let start = match after {
@@ -62,7 +62,7 @@ pub(super) fn bucket_range(bucket: Bucket, after: Option<&Key>) -> Range {
     (start, above(&prefix))
 }
 
-/// The rows of a bucket whose partitions begin with `prefix`, behind a key.
+/// Returns the range of a bucket's rows after a key whose partitions start with `partitions`.
 pub(super) fn prefix_range(bucket: Bucket, partitions: &[u8], after: Option<&Key>) -> Range {
     let prefix = prefix(RowKind::Replica, bucket);
     let stored = |bound: Bound<Vec<u8>>| bound.map(|inner| [&prefix[..], &inner].concat());
@@ -70,7 +70,7 @@ pub(super) fn prefix_range(bucket: Bucket, partitions: &[u8], after: Option<&Key
     (after.map_or_else(|| stored(start), |after| Bound::Excluded(key(bucket, after))), stored(end))
 }
 
-/// The rows of a range of a partition.
+/// Maps a range within a partition to stored keys.
 pub(super) fn partition_range(bucket: Bucket, partition: &[u8], range: &Range) -> Range {
     let prefix = prefix(RowKind::Replica, bucket);
     let (start, end) = stored_key::partition_range(RowKind::Plain, partition, range);
@@ -78,30 +78,30 @@ pub(super) fn partition_range(bucket: Bucket, partition: &[u8], range: &Range) -
     (stored(start), stored(end))
 }
 
-/// Reads the key of a row back from its stored key.
+/// Decodes a row's key.
 pub(super) fn read_key(stored: &[u8]) -> Result<Key> {
     let (_, key) = stored_key::decode(inner(stored))?;
     Ok(key)
 }
 
-/// Reads a row back.
+/// Decodes a row.
 pub(super) fn read(row: &StoredRow) -> Result<Item> {
     Ok(Item { key: read_key(&row.key)?, versions: Versions::decode(&row.value)? })
 }
 
-/// Where the leaves of a bucket are.
+/// Returns the range of a bucket's leaves.
 pub(super) fn leaves_range(bucket: Bucket) -> Range {
     let prefix = prefix(RowKind::Digest, bucket);
     (Bound::Included(prefix.to_vec()), above(&prefix))
 }
 
-/// Where a leaf is.
+/// Returns the stored key of a leaf.
 pub(super) fn leaf_key(bucket: Bucket, leaf: u8) -> [u8; PREFIX + 1] {
     let [kind, a, b, c, d] = prefix(RowKind::Digest, bucket);
     [kind, a, b, c, d, leaf]
 }
 
-/// A sum, and the end of a block of dots: a version and a number.
+/// Encodes a leaf sum or a counter, as a version byte and a number.
 pub(super) fn number(number: u64) -> [u8; 9] {
     let mut value = [DIGEST_VERSION; 9];
     let [_, bytes @ ..] = &mut value;
@@ -109,7 +109,7 @@ pub(super) fn number(number: u64) -> [u8; 9] {
     value
 }
 
-/// Reads a number back.
+/// Decodes a value written by [`number`].
 pub(super) fn read_number(what: &'static str, value: &[u8]) -> Result<u64> {
     let problem = match value {
         [DIGEST_VERSION, rest @ ..] => match rest.try_into() {
@@ -124,7 +124,7 @@ pub(super) fn read_number(what: &'static str, value: &[u8]) -> Result<u64> {
     Err(DbaError::decode(what, problem))
 }
 
-/// Reads the leaves of a bucket back.
+/// Decodes a bucket's leaves.
 pub(super) fn read_leaves(rows: &[StoredRow]) -> Result<Leaves> {
     let mut leaves = Leaves::default();
     for row in rows {

@@ -1,4 +1,4 @@
-//! Reading many rows.
+//! Range scans on a replica.
 
 use std::ops::Bound;
 
@@ -11,15 +11,14 @@ use super::item::Item;
 use super::rows;
 use crate::hash::Bucket;
 
-/// A page ends once it holds this many bytes, whatever is asked for; one row may pass it.
+/// The upper limit for a page's size in bytes. One row may exceed it.
 pub const PAGE_BYTES_MAX: usize = 8 << 20;
 
 impl Replica {
-    /// Rows of a range of a partition in `order`, tombstones and expired values among them: at most
-    /// `rows` (1 to 10,000; more or less is taken for these), and no more once they hold `bytes`
-    /// bytes; one row may pass that.
+    /// Scans a range of a partition in `order`, including tombstones and expired values. Stops after `rows` rows
+    /// (clamped to 1 to 10,000) or `bytes` bytes, which one row may exceed.
     ///
-    /// With `true` there may be more: go on behind the last row. With `false` there is none.
+    /// If the returned flag is `true`, there may be more rows after the last one.
     pub async fn scan(
         &self,
         bucket: Bucket,
@@ -35,9 +34,8 @@ impl Replica {
         self.read(bucket, range, order, rows, bytes).await
     }
 
-    /// Rows of a bucket behind the key `after`, or from the first on, by partition and clustering
-    /// key; limits and the flag are those of [`scan`](Self::scan). For repair and transfer: answers
-    /// also while the bucket is recovering.
+    /// Scans a bucket's rows after `after`, ordered by partition and clustering key. The limits and the flag are those
+    /// of [`scan`](Self::scan). Repair and streaming use this, so it also works during recovery.
     pub async fn page(
         &self,
         bucket: Bucket,
@@ -49,8 +47,7 @@ impl Replica {
         self.read(bucket, range, Order::Ascending, rows, bytes).await
     }
 
-    /// Rows of a bucket whose partitions begin with `prefix`, behind the key `after`, with empty values; otherwise as
-    /// [`page`](Self::page).
+    /// Like [`page`](Self::page), but only for partitions that start with `prefix`, and with empty values.
     pub async fn keys(
         &self,
         bucket: Bucket,
@@ -87,7 +84,7 @@ impl Replica {
         let bytes = bytes.min(PAGE_BYTES_MAX);
         let inner = self.inner();
         loop {
-            // One more, to know whether there is one.
+            // Read one extra row to learn whether there are more.
             let mut found = inner.raw.scan(range.clone(), order, rows + 1, bytes).await?;
             let size: usize = found.iter().map(|row| row.key.len() + row.value.len()).sum();
             let is_more = found.len() > rows || (size >= bytes && !found.is_empty());
@@ -96,7 +93,7 @@ impl Replica {
             items.retain(|item| !inner.collected.covers(bucket, &item.versions));
             let last = found.pop().map(|row| Bound::Excluded(row.key));
             match last {
-                // Who has more gives some of it.
+                // Never return an empty page if there are more rows.
                 Some(last) if items.is_empty() && is_more => match order {
                     Order::Ascending => range.0 = last,
                     Order::Descending => range.1 = last,

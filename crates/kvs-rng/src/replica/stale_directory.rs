@@ -1,4 +1,4 @@
-//! What others have seen of a node, so that it learns when its data folder is an old copy.
+//! Tracks each peer's latest write, so that a peer can detect that its data directory is a stale copy.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -12,26 +12,26 @@ use crate::hash::Bucket;
 use crate::identity::NodeId;
 use crate::version::Versions;
 
-/// Most nodes that are remembered; those beyond are not.
+/// The maximum number of tracked nodes. Further ones are ignored.
 const NODES_MAX: usize = 1024;
 
-/// The last write of a node that another one knows.
+/// A node's latest write, as known to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LastWrite {
-    /// Its count: the node has made no later one, as far as is known.
+    /// The write's counter.
     pub counter: u64,
-    /// The bucket it was in.
+    /// The write's bucket.
     pub bucket: Bucket,
-    /// What was written.
+    /// The written key.
     pub key: Key,
 }
 
-/// The last write of each other node that was stored here since the start.
+/// Each peer's latest write that this replica has stored since startup.
 #[derive(Default)]
 pub(super) struct LastWrites(Mutex<BTreeMap<NodeId, LastWrite>>);
 
 impl LastWrites {
-    /// Remembers what `versions` say of the nodes that wrote them, other than `this` one.
+    /// Records the counters in `versions` for all nodes except `this` one.
     pub(super) fn note(&self, this: NodeId, bucket: Bucket, key: &Key, versions: &Versions) {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for dot in versions.context().iter().filter(|dot| dot.node != this) {
@@ -48,21 +48,21 @@ impl LastWrites {
 }
 
 impl Replica {
-    /// The last write of another node that was stored here since the start; `None` if there was none.
+    /// Returns the latest write by `node` that this replica has stored since startup, if any.
     pub fn last_write_of(&self, node: NodeId) -> Option<LastWrite> {
         let seen = self.inner().last_writes.0.lock().unwrap_or_else(PoisonError::into_inner);
         seen.get(&node).cloned()
     }
 
-    /// Says that others know of later runs of this node: its data folder is an
-    /// [old copy](super::Condition::OldFolder), now and after each further start.
+    /// Permanently marks the data directory as a [stale copy](super::Condition::OldFolder), because peers know later
+    /// incarnations of this node.
     pub async fn found_old_folder(&self, reason: &str) -> Result<(), ReplicaError> {
         Ok(self.inner().start.found_old_folder(reason).await?)
     }
 
-    /// Looks whether this node still has a write of its own that another node knows. One that it can't
-    /// have made means that its data folder is an [old copy](ReplicaError::OldFolder); one that it
-    /// lacks, that it has lost writes: it is [recovering](super::Condition::Recovering) from then on.
+    /// Checks that this node still has one of its own writes that a peer knows. If the write is beyond its counter, the
+    /// data directory is a [stale copy](ReplicaError::OldFolder). If the write is merely missing, the node has lost
+    /// data and starts [recovering](super::Condition::Recovering).
     ///
     /// # Errors
     /// [`ReplicaError::OldFolder`], or the store failed.

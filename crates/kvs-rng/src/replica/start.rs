@@ -1,4 +1,4 @@
-//! How the node last ended, and what that means for what it holds.
+//! Determines how the previous run ended, and whether the replica needs recovery.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,24 +20,23 @@ const FLAG_RECOVERING: u8 = 0x02;
 const FLAG_STALE_DIRECTORY: u8 = 0x04;
 const FLAG_CATCHING_UP: u8 = 0x08;
 
-/// What a replica may be asked.
+/// A replica's recovery state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// It holds all that it ever acknowledged.
+    /// It has every write that it acknowledged.
     Clean,
-    /// It may lack what it, or the node whose place it took, has acknowledged: the last writes before
-    /// a loss of power, what a damaged disk has lost, or all of a disk that is lost. Buckets that are not
-    /// repaired yet take what others send, and nothing else.
+    /// It may lack writes that it or its predecessor acknowledged, after a power loss or a damaged or lost disk.
+    /// Unrepaired buckets only accept versions from other replicas.
     Recovering,
-    /// It holds all that it ever acknowledged, but lost power before the last writes that it had
-    /// minted were synced. Others may have acknowledged these: where that is not repaired yet it does
-    /// everything but mint, or its next write would seem to replace what it lost.
+    /// It has every write that it acknowledged, but lost power before syncing the last writes that it versioned. Peers
+    /// may have acknowledged those. It assigns no versions in unrepaired buckets, because they would appear to
+    /// supersede the lost writes.
     CatchingUp,
-    /// Its data folder is an old copy. It takes what others send, and nothing else.
+    /// Its data directory is a stale copy. It only accepts versions from other replicas.
     OldFolder,
 }
 
-/// The mark that is on disk while a node runs, and stays if it doesn't end cleanly.
+/// The marker that is on disk while a node runs. It remains after an unclean stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RunningMarker {
     pub(super) boot_id: Option<String>,
@@ -83,30 +82,29 @@ impl RunningMarker {
         Err(DbaError::decode(WHAT, problem))
     }
 
-    /// Whether the next start has to know of it.
+    /// Returns whether the marker must survive a clean stop.
     fn needs_repair(&self) -> bool {
         self.recovering || self.catching_up || self.stale_directory
     }
 
-    /// Whether the system has gone down since, as far as can be told, if its run is now `boot_id`.
+    /// Returns whether the system may have rebooted, given its current `boot_id`.
     fn has_rebooted(&self, boot_id: Option<&str>) -> bool {
         boot_id.is_none() || self.boot_id.as_deref() != boot_id
     }
 
-    /// Whether a node that is started in the run `boot_id` of its system, and finds this mark, may
-    /// have lost what it had acknowledged.
+    /// Returns whether a node that finds this marker may have lost acknowledged writes, given the current `boot_id`.
     fn may_have_lost(&self, boot_id: Option<&str>) -> bool {
         self.recovering || (!self.durable && self.has_rebooted(boot_id))
     }
 
-    /// Whether it may have lost what it had minted.
+    /// Returns whether the node may have lost writes that it versioned.
     fn may_have_lost_mints(&self, boot_id: Option<&str>) -> bool {
         self.catching_up || self.has_rebooted(boot_id)
     }
 }
 
-/// Takes note that all that the replica in `store` had written was on the disk when its node ended, however
-/// that was: it has lost nothing then. To be said before the replica is opened.
+/// Records that the replica in `store` had synced everything when its node stopped, cleanly or not, and so has lost
+/// nothing. Call this before opening the replica.
 pub async fn ended_synced(store: &Store) -> Result<()> {
     let raw = store.vital().raw();
     let found = raw.get(key()).await?.map(|bytes| RunningMarker::decode(&bytes)).transpose()?;
@@ -122,28 +120,28 @@ async fn remove_marker(raw: &StoredRows) -> Result<()> {
     raw.write(writes).await
 }
 
-/// How a node started, and what has been repaired since.
+/// The recovery state since startup.
 pub(super) struct Start {
     node: NodeId,
     /// Its writes are synced.
     raw: StoredRows,
-    /// As it is on disk.
+    /// A copy of the marker on disk.
     mark: tokio::sync::Mutex<RunningMarker>,
     recovering: AtomicBool,
     catching_up: AtomicBool,
-    /// It was one of these in this run, and is no more.
+    /// Whether recovery or catching up has finished in this run.
     recovered: AtomicBool,
-    /// It turned out in this run that it has lost writes without noticing.
+    /// Whether silent data loss was detected in this run.
     found_loss: AtomicBool,
-    /// Buckets that are as good as if nothing had happened.
+    /// The buckets that have been repaired.
     repaired: Mutex<BTreeSet<Bucket>>,
     stale_directory: AtomicBool,
     closed: AtomicBool,
 }
 
 impl Start {
-    /// Reads how the node ended; adds to `writes` that it runs again. `has_lost` says that its store lacks
-    /// writes that were synced.
+    /// Reads the previous run's marker, and adds the new one to `writes`. `has_lost` says whether the store has lost
+    /// synced writes.
     pub(super) async fn open(
         node: NodeId,
         raw: StoredRows,
@@ -158,8 +156,8 @@ impl Start {
             has_lost || found.is_some_and(|found| found.may_have_lost(boot_id.as_deref()));
         let catching_up =
             !recovering && found.is_some_and(|found| found.may_have_lost_mints(boot_id.as_deref()));
-        // A run after one that was killed is as durable as both: what the first one wrote may still
-        // be on its way to the disk.
+        // After a kill, this run is durable only if the previous one was, because its writes may still be in the page
+        // cache.
         let durable = durable && found.is_none_or(|found| found.durable);
         let stale_directory = found.is_some_and(|found| found.stale_directory);
         let mark = RunningMarker { boot_id, durable, recovering, catching_up, stale_directory };
@@ -190,7 +188,7 @@ impl Start {
         }
     }
 
-    /// Refuses what rests on having all that was acknowledged.
+    /// Fails unless the bucket has every acknowledged write.
     pub(super) fn check(&self, bucket: Bucket) -> Result<(), ReplicaError> {
         self.check_open()?;
         match self.condition() {
@@ -201,7 +199,7 @@ impl Start {
         }
     }
 
-    /// Refuses what rests on having also all that was minted here.
+    /// Fails unless the bucket also has every write that this node versioned.
     pub(super) fn check_mint(&self, bucket: Bucket) -> Result<(), ReplicaError> {
         self.check(bucket)?;
         if self.condition() == Condition::CatchingUp && !self.is_repaired(bucket) {
@@ -224,7 +222,7 @@ impl Start {
 
     pub(super) async fn all_repaired(&self) -> Result<()> {
         let mut mark = self.mark.lock().await;
-        // The logs don't know of a loss that was found since they were opened: at the next start they will.
+        // Keep the flag if the loss was detected after the entity logs opened, so that they see it at the next start.
         let is_found = self.has_found_loss();
         self.write(&mut mark, |mark| {
             mark.recovering = is_found;
@@ -237,7 +235,7 @@ impl Start {
         Ok(())
     }
 
-    /// This node is to hold what it has nothing of.
+    /// Marks all buckets as needing recovery.
     pub(super) async fn begin_with_nothing(&self) -> Result<()> {
         let mut mark = self.mark.lock().await;
         self.write(&mut mark, |mark| mark.recovering = true).await?;
@@ -247,7 +245,7 @@ impl Start {
         Ok(())
     }
 
-    /// Others know a write `counter` of this node that it can't have made.
+    /// Marks the directory as stale, because peers know a write `counter` beyond this node's counter.
     pub(super) async fn found_stray(&self, counter: u64) -> Result<()> {
         if !self.stale_directory.swap(true, Ordering::AcqRel) {
             let node = self.node;
@@ -258,7 +256,7 @@ impl Start {
         self.write(&mut mark, |mark| mark.stale_directory = true).await
     }
 
-    /// Others know of later runs of this node than those that this data folder has seen.
+    /// Marks the directory as stale, because peers know later incarnations of this node.
     pub(super) async fn found_old_folder(&self, reason: &str) -> Result<()> {
         if !self.stale_directory.swap(true, Ordering::AcqRel) {
             let node = self.node;
@@ -269,10 +267,9 @@ impl Start {
         self.write(&mut mark, |mark| mark.stale_directory = true).await
     }
 
-    /// Others have a write that this node once made, and it has it no more: it has lost writes without
-    /// noticing, as when its data folder was put back from a copy. It recovers, once in a run: what is
-    /// found after that was never acknowledged. What a node lacks that is catching up it had minted, and
-    /// not acknowledged.
+    /// Starts recovery because peers have a write by this node that it silently lost, as after restoring a copy of its
+    /// directory. This happens once per run, because writes found after that were never acknowledged. Neither were
+    /// those that a node lacks while catching up.
     pub(super) async fn found_loss(&self, bucket: Bucket) -> Result<()> {
         if self.recovered.load(Ordering::Acquire)
             || self.catching_up.load(Ordering::Acquire)
@@ -295,12 +292,12 @@ impl Start {
         self.found_loss.load(Ordering::Acquire)
     }
 
-    /// Lets nothing in any more.
+    /// Rejects all further requests.
     pub(super) fn close(&self) {
         self.closed.store(true, Ordering::Release);
     }
 
-    /// Takes the mark away, if nothing is left to be mended.
+    /// Removes the marker, unless recovery is pending.
     pub(super) async fn ended(&self) -> Result<()> {
         let mark = self.mark.lock().await;
         if mark.needs_repair() {

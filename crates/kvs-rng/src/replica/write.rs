@@ -1,4 +1,4 @@
-//! Minting, and storing what others minted.
+//! Versioning client writes, and storing versions from other replicas.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,20 +19,18 @@ use super::rows;
 use crate::hash::Bucket;
 use crate::version::{NODES_MAX, SIBLINGS_READ_MAX, Sibling, Versions, WriteError};
 
-/// The name of a row that is never there.
+/// The name of a row that never exists.
 const NOTHING: &[u8] = b"replica/nothing";
 
 impl Replica {
-    /// Mints writes of rows of one partition: each gets a dot, builds on what is held, and all are
-    /// stored in one atomic write before this returns. Gives what is then held of each key written,
-    /// in the order of their first writes; this is what the other replicas are to
-    /// [store](Self::store). They may be sent it before it is synced here, see
-    /// [`mint_unsynced`](Self::mint_unsynced).
+    /// Versions writes to one partition and stores them atomically. Each write gets a dot and builds on the key's
+    /// current state. Returns the new state of each key, in order of first write, for the other replicas to
+    /// [store](Self::store). To send it before the local sync, use [`mint_unsynced`](Self::mint_unsynced).
     ///
-    /// Several writes of one row take effect in their order. All writes have one timestamp, so that
-    /// of two concurrent batches the same one wins everywhere. If one write is refused all are.
+    /// Several writes to one row apply in order. All writes share a timestamp, so the same one of two concurrent
+    /// batches wins for every key. If one write is rejected, all are.
     ///
-    /// Costs a read for each key and one write, whatever the bucket holds.
+    /// Costs one read per key and one write, regardless of the bucket's size.
     pub async fn mint(
         &self,
         bucket: Bucket,
@@ -44,10 +42,10 @@ impl Replica {
         Ok(items)
     }
 
-    /// [`mint`](Self::mint), without waiting for a sync: the write is in the store, and this replica
-    /// doesn't count among those that have it until [`synced`](Self::synced) says so. The others may be
-    /// sent it meanwhile. Should this node lose it, its dot is not given again all the same, and it
-    /// [catches up](super::Condition::CatchingUp) with the others before it mints again.
+    /// Like [`mint`](Self::mint), but doesn't wait for a sync. This replica counts towards the quorum only after
+    /// [`synced`](Self::synced) returns, but the write may be replicated before that. If this node loses the write, its
+    /// dot is still never reused, and the node [catches up](super::Condition::CatchingUp) before it assigns versions
+    /// again.
     pub async fn mint_unsynced(
         &self,
         bucket: Bucket,
@@ -58,7 +56,8 @@ impl Replica {
         Ok(minted.unwrap_or_default())
     }
 
-    /// The same, but nothing is minted if it could begin only after `until`; then it gives `None`.
+    /// Like [`mint_unsynced`](Self::mint_unsynced), but returns `None` without writing if it can't start before
+    /// `until`.
     pub(crate) async fn mint_until(
         &self,
         bucket: Bucket,
@@ -83,19 +82,18 @@ impl Replica {
         uncancelled(async move { inner.mint(locked, &partition, writes).await.map(Some) }).await
     }
 
-    /// Joins what another replica holds to what is held here, in one atomic write; says whether
-    /// that changed anything. Refuses no versions but what could not be read back, which no honest
-    /// history leads to: replicas must converge.
+    /// Atomically merges another replica's versions into the local ones, and returns whether anything changed. Replicas
+    /// must converge, so it rejects only states that couldn't be decoded again, which no correct history produces.
     ///
     /// Costs a read for each key, and one write if anything changed.
     pub async fn store(&self, bucket: Bucket, items: Vec<Item>) -> Result<bool, ReplicaError> {
         Ok(self.store_and_tell(bucket, items).await?.is_changed)
     }
 
-    /// [`store`](Self::store), and what more was held here of those keys.
+    /// Like [`store`](Self::store), but also returns the keys for which this replica had additional versions.
     ///
-    /// What came is as safe as the durability says when this returns, also if it was held before: it
-    /// may not have been synced yet.
+    /// On return, the items have the configured durability. That includes items that were already present but not yet
+    /// synced.
     pub async fn store_and_tell(
         &self,
         bucket: Bucket,
@@ -104,7 +102,8 @@ impl Replica {
         self.store_under((), bucket, items).await
     }
 
-    /// The same, and `held` is kept until that is done, also if nobody waits any more.
+    /// Like [`store_and_tell`](Self::store_and_tell), and keeps the guard `held` until the write completes, even if the
+    /// future is dropped.
     pub(crate) async fn store_under(
         &self,
         held: impl Send + 'static,
@@ -126,50 +125,50 @@ impl Replica {
     }
 }
 
-/// What [`Replica::store_and_tell`] did.
+/// The result of [`Replica::store_and_tell`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
     /// Whether anything changed.
     pub is_changed: bool,
-    /// Of keys of which more was held than came: all that is held now.
+    /// The full state of each key for which this replica had additional versions.
     pub more: Vec<Item>,
 }
 
-/// What is held of some keys, and is about to change.
+/// The pending changes of one write batch.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) changes: Vec<Change>,
-    /// Where the change of each stored key is; empty as long as each key is greater than the one before.
+    /// The index of each stored key's change. Empty as long as keys arrive in ascending order.
     indices: BTreeMap<Vec<u8>, usize>,
-    /// Nothing is held of any of them.
+    /// Whether none of the keys exists yet.
     are_new: bool,
 }
 
-/// What is held of a key, and is about to change.
+/// The pending change of one key.
 pub(super) struct Change {
     stored: Vec<u8>,
-    /// The digest of what is stored.
+    /// The digest of the stored row.
     before: u64,
     pub(super) item: Item,
     pub(super) is_changed: bool,
-    /// Whether more was held than came.
+    /// Whether this replica had versions that the sender lacked.
     has_more: bool,
 }
 
 impl Change {
-    /// Bytes of the row that it comes to.
+    /// Returns the size of the resulting row, in bytes.
     pub(super) fn stored_len(&self) -> usize {
         self.stored.len() + self.item.versions.encoded_len()
     }
 }
 
 impl Changes {
-    /// Whether nothing is held of any key, and each is greater than the one before.
+    /// Returns whether all keys are new and in ascending order.
     pub(super) fn are_new_in_order(&self) -> bool {
         self.are_new && self.indices.is_empty()
     }
 
-    /// Reads what is held of `key`, unless that has been done; gives its place.
+    /// Reads the state of `key` unless it is already loaded, and returns the index of its change.
     pub(super) async fn read(
         &mut self,
         inner: &Inner,
@@ -258,7 +257,7 @@ impl Inner {
             let known = versions.context().counter(self.node);
             let is_stray = known > self.dots.given();
             if is_stray {
-                // What others hold is stored all the same.
+                // The peer's versions are stored regardless.
                 self.start.found_stray(known).await.map_err(ReplicaError::NotBegun)?;
             }
             self.last_writes.note(self.node, bucket, &key, &versions);
@@ -283,8 +282,8 @@ impl Inner {
         Ok(Stored { is_changed, more: more.map(|change| change.item).collect() })
     }
 
-    /// Whether nothing is held from the first to the last of some keys. Only a bucket that comes here is likely to be so
-    /// empty: one look then spares one for each key.
+    /// Returns whether the range spanned by the items' keys is empty. Only an incoming bucket is checked, where one
+    /// scan is likely to save a read per key.
     async fn are_new(&self, bucket: Bucket, items: &[Item]) -> Result<bool, ReplicaError> {
         let keys = || items.iter().map(|item| &item.key);
         let (Some(first), Some(last)) = (keys().min(), keys().max()) else { return Ok(false) };
@@ -295,7 +294,7 @@ impl Inner {
         Ok(self.raw.scan(range.into(), Order::Ascending, 1, 1).await?.is_empty())
     }
 
-    /// From here on this node's timestamps are later than those of `versions`.
+    /// Advances the clock past the timestamps in `versions`.
     pub(super) fn observe(&self, versions: &Versions) {
         for sibling in versions.siblings() {
             if let Err(ahead) = self.clock.observe(sibling.timestamp) {
@@ -304,7 +303,7 @@ impl Inner {
         }
     }
 
-    /// Tells the log when the store begins to fail, as on a full disk, and when that is over.
+    /// Logs when writes start failing, for example on a full disk, and when they succeed again.
     pub(super) fn log_write_result(&self, written: &Result<(), DbaError>) {
         let failed_before = self.failing.swap(written.is_err(), Ordering::Relaxed);
         match written {
@@ -318,7 +317,7 @@ impl Inner {
         }
     }
 
-    /// Writes something of no consequence, to see whether that works.
+    /// Makes a no-op write to probe the store.
     pub(super) async fn try_writing(&self) -> Result<(), DbaError> {
         let mut writes = WriteSet::default();
         writes.stored(&[&[RowKind::Meta as u8], NOTHING].concat(), None);
@@ -327,7 +326,7 @@ impl Inner {
         written
     }
 
-    /// Waits until all that was written before is as safe as it is to be.
+    /// Waits until earlier writes have the configured durability.
     pub(super) async fn synced(&self) -> Result<(), ReplicaError> {
         let synced = self.raw.synced().await;
         if synced.is_err() {
@@ -336,8 +335,8 @@ impl Inner {
         Ok(synced?)
     }
 
-    /// Writes what has changed together with its leaves. It is visible then, and not synced: the lock
-    /// of the bucket is not for waiting for the disk.
+    /// Writes the changed rows and their leaves. It doesn't sync, so that the bucket's lock isn't held while waiting
+    /// for the disk.
     pub(super) async fn commit(
         &self,
         mut locked: Locked,
@@ -355,7 +354,7 @@ impl Inner {
         match &written {
             Ok(()) => sums.iter().for_each(|(leaf, sum)| leaves.set(*leaf, *sum)),
             Err(error) if error.outcome() == Outcome::NotApplied => {}
-            // Only the disk knows what the leaves are now.
+            // The outcome is unknown, so the leaves must be reread from the store.
             Err(_) => return Ok(written?),
         }
         locked.put_back(leaves);
@@ -363,14 +362,14 @@ impl Inner {
     }
 }
 
-/// Refuses what could be written and not read.
+/// Rejects versions that could be written but not decoded.
 pub(super) fn check_readable(versions: &Versions) -> Result<(), LimitError> {
     let (nodes, siblings) = (versions.context().len(), versions.siblings().len());
     limits::at_most("number of nodes that have written one key", nodes, NODES_MAX)?;
     limits::at_most("number of siblings of one key", siblings, SIBLINGS_READ_MAX)
 }
 
-/// The leaves that change, and what they change to.
+/// Returns the new sums of the leaves that change.
 pub(super) fn new_sums<'a>(
     old: impl Fn(u8) -> u64,
     changes: impl Iterator<Item = &'a Change>,
@@ -386,7 +385,7 @@ pub(super) fn new_sums<'a>(
     sums
 }
 
-/// The rows that change, and those of leaves.
+/// Builds the writes for the changed rows and leaves.
 pub(super) fn write_set<'a>(
     bucket: Bucket,
     changes: impl Iterator<Item = &'a Change> + Clone,

@@ -1,4 +1,4 @@
-//! Who is let in, beyond what a hello alone can tell.
+//! Admission checks beyond those of the handshake itself.
 
 use std::fmt::Debug;
 
@@ -6,13 +6,13 @@ use async_trait::async_trait;
 
 use super::handshake::{Peer, Refusal};
 
-/// Asked at the end of each handshake that would succeed, whichever side began it.
+/// A hook that runs at the end of every otherwise successful handshake, in either direction.
 #[async_trait]
 pub trait Door: Debug + Send + Sync + 'static {
-    /// Whether this node wants to talk to `peer`; if not, why: the peer is told. What takes longer than
-    /// a handshake may ends it.
+    /// Decides whether to accept `peer`, which receives the reason for a rejection. This counts towards the handshake
+    /// timeout.
     async fn let_in(&self, peer: &Peer) -> Result<(), Refusal>;
 
-    /// A peer did not let this node in.
+    /// Called when a peer has rejected this node.
     async fn turned_away(&self, refusal: &Refusal);
 }

@@ -1,4 +1,4 @@
-//! The asking side of a connection: calls in flight and their ends.
+//! The client side of a connection, which tracks calls in flight.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,12 +16,12 @@ use super::frame::{FRAME_MAX, Frame, FrameError, Kind};
 use super::handshake::{Channel, Peer, text};
 use super::service::Fault;
 
-/// Most calls in flight on one connection; more are refused as busy.
+/// The maximum number of calls in flight per connection. Further calls fail as busy.
 pub const CALLS_IN_FLIGHT_MAX: usize = 4096;
-/// Most bytes of requests that wait to be written to one connection; more are refused as busy.
+/// The maximum number of unsent request bytes per connection. Further calls fail as busy.
 pub const UNSENT_BYTES_MAX: usize = 4 * FRAME_MAX;
 
-/// How a call on a connection failed; the address is added above.
+/// A failed call. The caller adds the address.
 #[derive(Debug)]
 pub(super) enum Failure {
     NotSent(Reason),
@@ -29,19 +29,19 @@ pub(super) enum Failure {
     Fault(Fault),
 }
 
-/// A connection that was opened from here.
+/// An outbound connection.
 #[derive(Debug)]
 pub(super) struct Client {
     peer: Peer,
     calls: Arc<Calls>,
     queue: mpsc::Sender<Request>,
-    /// How long the peer takes to answer.
+    /// The peer's response time.
     duration: Histogram,
     _connection: Background,
 }
 
 impl Client {
-    /// Takes over a connection whose handshake is done.
+    /// Takes over a connection after its handshake.
     pub(super) fn start(
         peer: Peer,
         connection: Established,
@@ -64,12 +64,12 @@ impl Client {
         &self.peer
     }
 
-    /// Why it takes no more calls, if it doesn't.
+    /// Returns why the connection no longer accepts calls, if so.
     pub(super) fn end(&self) -> Option<End> {
         self.calls.table().end.clone()
     }
 
-    /// One call. `timeout` is the whole of the caller's time, of which `deadline` is the end.
+    /// Makes a call that must finish by `deadline`. `timeout` is the caller's total time limit.
     pub(super) async fn call(
         &self,
         method: u16,
@@ -89,7 +89,7 @@ impl Client {
                 self.duration.record(timeout.saturating_sub(left));
                 answer
             }
-            // The table was dropped with the call in it; it can't be said how far it came.
+            // The table was dropped with the call in it, so the request may have been sent.
             Ok(Err(_)) => {
                 Err(Failure::Lost(Reason::Ended("the connection was dropped".to_owned())))
             }
@@ -102,17 +102,17 @@ impl Client {
         }
     }
 
-    /// Ends the connection now.
+    /// Closes the connection immediately.
     pub(super) fn close(&self) {
         self.calls.finish(End { broken: false, reason: "this node is shutting down".to_owned() });
         self.calls.idle.notify_one();
     }
 }
 
-/// Why a connection takes no more calls.
+/// The reason why a connection no longer accepts calls.
 #[derive(Clone, Debug)]
 pub(super) struct End {
-    /// It did not end in good order.
+    /// Whether the connection failed rather than closed gracefully.
     pub(super) broken: bool,
     pub(super) reason: String,
 }
@@ -121,14 +121,14 @@ pub(super) struct End {
 #[derive(Debug, Default)]
 struct Calls {
     table: Mutex<Table>,
-    /// Told when the connection takes no more calls and none is left.
+    /// Notified when the connection is draining and its last call has finished.
     idle: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Table {
     waiting: BTreeMap<u64, Waiting>,
-    /// Bytes of the requests that were not written yet.
+    /// The total size of the unwritten requests.
     unsent: usize,
     last: u64,
     end: Option<End>,
@@ -137,8 +137,8 @@ struct Table {
 #[derive(Debug)]
 struct Waiting {
     answer: oneshot::Sender<Result<Vec<u8>, Failure>>,
-    /// The request, until it is taken to be written. It is kept here, and not in the queue, so that
-    /// it goes with a caller that gives up.
+    /// The request, until the writer takes it. It is kept here rather than in the queue, so that cancelling the call
+    /// frees it.
     unsent: Option<Unsent>,
 }
 
@@ -177,7 +177,7 @@ impl Calls {
         Ok(id)
     }
 
-    /// The request of a call that still wants it written; the call counts as sent from now on.
+    /// Takes a call's request for writing, unless the call was cancelled. The call then counts as sent.
     fn take(&self, id: u64) -> Option<Frame> {
         let mut table = self.table();
         let Unsent { method, body } = table.waiting.get_mut(&id)?.unsent.take()?;
@@ -197,7 +197,7 @@ impl Calls {
         waiting
     }
 
-    /// Takes no more calls; those that are there go on.
+    /// Rejects new calls, and lets running ones finish.
     fn drain(&self, reason: &str) {
         let mut table = self.table();
         table.end.get_or_insert(End { broken: false, reason: reason.to_owned() });
@@ -206,7 +206,7 @@ impl Calls {
         }
     }
 
-    /// Takes no more calls, and ends those that are there.
+    /// Rejects new calls, and fails running ones.
     fn finish(&self, end: End) {
         let mut table = self.table();
         let waiting = std::mem::take(&mut table.waiting);
@@ -227,7 +227,7 @@ fn busy() -> Reason {
     Reason::Busy { what: "calls in flight on the connection", limit: CALLS_IN_FLIGHT_MAX }
 }
 
-/// A call in the table; it leaves with its caller.
+/// A guard that removes a call from the table on drop.
 struct Call<'a> {
     calls: &'a Calls,
     id: u64,
@@ -239,7 +239,7 @@ impl Drop for Call<'_> {
     }
 }
 
-/// A place in the queue.
+/// An entry in the write queue.
 struct Request {
     calls: Arc<Calls>,
     id: u64,
@@ -307,7 +307,7 @@ async fn read<R: tokio::io::AsyncRead + Unpin>(calls: &Calls, listening: &mut Li
                 return End { broken: true, reason: FrameError::Unexpected(kind).to_string() };
             }
         };
-        // Nobody waits for an answer that comes after its deadline.
+        // Late responses are discarded.
         if let Some(waiting) = calls.forget(frame.id) {
             waiting.answer.send(answer).ok();
         }
@@ -327,13 +327,13 @@ mod tests {
         let calls = Calls::default();
         let ids: Vec<_> = (0..4).map(|_| begin(&calls, FRAME_MAX).unwrap()).collect();
         assert!(matches!(begin(&calls, 1), Err(Reason::Busy { limit: UNSENT_BYTES_MAX, .. })));
-        // One is written, and one given up.
+        // One request is written and one is cancelled.
         assert_eq!(calls.take(ids[0]).unwrap().body.len(), FRAME_MAX);
         assert!(calls.take(ids[0]).is_none());
         calls.forget(ids[1]);
         assert!(calls.take(ids[1]).is_none());
         assert_eq!(calls.table().unsent, 2 * FRAME_MAX);
-        // An answered call leaves nothing either.
+        // A completed call leaves nothing behind either.
         calls.forget(ids[0]);
         calls.finish(End { broken: true, reason: String::new() });
         assert_eq!(calls.table().unsent, 0);

@@ -1,4 +1,4 @@
-//! What a transport is told at its start.
+//! Transport configuration.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -19,13 +19,13 @@ pub const PROTOCOL: u16 = 6;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Config {
-    /// Where to listen; port 0 means any free one.
+    /// The listen address. Port 0 picks a free port.
     pub listen: SocketAddr,
-    /// Where others reach this node, if not at `listen`.
+    /// The address that peers connect to, if it differs from `listen`.
     pub advertise: Option<SocketAddr>,
-    /// Who this node is.
+    /// This node's id.
     pub node: NodeId,
-    /// How often it was started.
+    /// This node's incarnation, which counts its starts.
     pub incarnation: Incarnation,
     /// The cluster's name, at most 128 bytes; the same on all nodes.
     pub cluster_name: String,
@@ -33,32 +33,32 @@ pub struct Config {
     pub cluster: Option<ClusterId>,
     /// The protocol versions this node speaks; the highest that both sides speak is used.
     pub protocols: RangeInclusive<u16>,
-    /// What this node can do, a bit each; what both sides can do is in [`Peer`](super::Peer).
+    /// This node's feature bits. [`Peer`](super::Peer) has those that both sides support.
     pub features: u64,
-    /// How connections are protected; the same on all nodes.
+    /// How connections are secured. Must be the same on all nodes.
     pub security: Security,
-    /// Most inbound connections. At least two for each other node are needed. Default 2048.
+    /// The maximum number of inbound connections. Each peer needs at least two. Default 2048.
     pub connections_max: usize,
-    /// Most requests of one connection that are run at a time. Default 256.
+    /// The maximum number of concurrent requests per connection. Default 256.
     pub requests_in_flight_max: usize,
-    /// How long connecting may take. Default 1 s.
+    /// The connect timeout. Default 1 s.
     pub connect_timeout: Duration,
-    /// How long the handshake on a new connection may take. Default 5 s.
+    /// The handshake timeout. Default 5 s.
     pub handshake_timeout: Duration,
-    /// How long a peer may be silent before its connection is given up; must be about the same on
-    /// all nodes, since pings are sent at a quarter of it. At least 4 ms. Default 2 s.
+    /// How long a peer may be silent before its connection is closed. Pings are sent at a quarter of this interval, so
+    /// it must be about the same on all nodes. At least 4 ms. Default 2 s.
     pub keep_alive: Duration,
-    /// The pause after the first failed attempt to connect; it doubles with each further one. A
-    /// random half of it is cut off. Default 100 ms.
+    /// The delay after the first failed connection attempt. It doubles with each failure, and jitter removes up to half
+    /// of it. Default 100 ms.
     pub back_off_min: Duration,
-    /// The longest pause between attempts to connect. Default 2 s.
+    /// The maximum delay between connection attempts. Default 2 s.
     pub back_off_max: Duration,
-    /// Asked who is let in. Default nobody: all are who can work with this node.
+    /// An optional admission hook. By default, every compatible peer is accepted.
     pub door: Option<Arc<dyn Door>>,
 }
 
 impl Config {
-    /// The defaults, for this node.
+    /// Creates the default configuration for a node.
     pub fn new(
         node: NodeId,
         incarnation: Incarnation,
@@ -107,7 +107,7 @@ impl Config {
     }
 }
 
-/// A configuration makes no sense; final.
+/// The configuration is invalid. Not retryable.
 #[derive(Clone, Copy, Debug, Error)]
 #[error("transport: {0}")]
 pub struct ConfigError(pub(super) &'static str);

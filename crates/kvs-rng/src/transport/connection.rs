@@ -1,4 +1,4 @@
-//! One connection: reading and writing frames, and noticing that the peer is gone.
+//! Reading and writing frames on one connection, and detecting dead peers.
 
 use std::io;
 use std::sync::Arc;
@@ -13,17 +13,17 @@ use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 use super::counters::Traffic;
 use super::frame::{Decoder, FRAME_MAX, Frame, FrameError, HANDSHAKE_FRAME_MAX, Kind};
 
-/// Bytes that are read at a time.
+/// The size of the read buffer.
 const READ_BYTES: usize = 32 << 10;
-/// Bytes of small frames that are written at a time, about.
+/// The approximate size of one batched write.
 const WRITE_BYTES: usize = 64 << 10;
-/// Bodies beyond this are written from where they are.
+/// Larger bodies are written without being copied.
 const COPIED_BODY_MAX: usize = 16 << 10;
-/// Frames that are taken out of the queue at a time.
+/// The maximum number of frames dequeued at once.
 const BATCH_FRAMES: usize = 128;
-/// Parts of the keep-alive time: a ping is due after one, the peer is gone after all.
+/// Ticks per keep-alive period. A ping is due after one idle tick, and a peer is dead after a silent period.
 const TICKS: u32 = 4;
-/// The longest that one write may take; a peer that takes nothing for so long is given up.
+/// The timeout for one write, after which the connection is closed.
 const WRITE_STALL_MAX: Duration = Duration::from_secs(60);
 
 /// Reads frames from a stream.
@@ -35,13 +35,13 @@ pub(super) struct FrameReader<R> {
     /// The part of `buffer` that is not decoded yet.
     start: usize,
     end: usize,
-    /// Whether anything came since the flag was last taken.
+    /// Whether any bytes have arrived since the flag was last cleared.
     heard: bool,
     traffic: Option<Arc<Traffic>>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// A reader for a handshake: it takes small frames only.
+    /// Creates a reader for the handshake, which accepts only small frames.
     pub(super) fn new(stream: R) -> Self {
         Self {
             stream,
@@ -54,13 +54,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// The handshake is done: frames of any allowed size, counted.
+    /// Raises the frame size limit and starts counting traffic, once the handshake is done.
     pub(super) fn established(&mut self, traffic: Arc<Traffic>) {
         self.decoder.set_limit(FRAME_MAX);
         self.traffic = Some(traffic);
     }
 
-    /// The next frame, or `None` at the end of the stream. Dropping the future loses nothing.
+    /// Returns the next frame, or `None` at the end of the stream. Cancel-safe.
     pub(super) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         loop {
             let mut rest = self.buffer.get(self.start..self.end).unwrap_or_default();
@@ -83,7 +83,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// Reads frames and notices silence.
+/// A frame reader with a keep-alive timeout.
 #[derive(Debug)]
 pub(super) struct Listening<R> {
     reader: FrameReader<R>,
@@ -97,8 +97,8 @@ impl<R: AsyncRead + Unpin> Listening<R> {
         Self { reader, tick: ticks(keep_alive), silent: 0, keep_alive }
     }
 
-    /// As [`FrameReader::next`], with an error after a silence of the keep-alive time. Only the time
-    /// spent in here counts. Pings are taken out.
+    /// Like [`FrameReader::next`], but skips pings and fails if the peer is silent for the keep-alive time. Only time
+    /// spent in this call counts.
     pub(super) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         loop {
             tokio::select! {
@@ -125,13 +125,13 @@ impl<R: AsyncRead + Unpin> Listening<R> {
     }
 }
 
-/// What can be put into the queue of a connection.
+/// An entry in a connection's write queue.
 pub(super) trait Outgoing: Send {
-    /// The frame to write; `None` if it is not wanted any more.
+    /// Returns the frame to write, or `None` if it was cancelled.
     fn frame(&mut self) -> Option<Frame>;
 }
 
-/// Writes frames to a stream: as many at once as are waiting, and pings when none are.
+/// Writes frames to a stream in batches, and pings while idle.
 #[derive(Debug)]
 pub(super) struct FrameWriter<W> {
     stream: W,
@@ -144,7 +144,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
         Self { stream, buffer: Vec::new(), traffic }
     }
 
-    /// Writes what comes through `queue` until all its senders are gone, then closes the stream.
+    /// Writes the frames from `queue` until all its senders are dropped, then closes the stream.
     pub(super) async fn run<T: Outgoing>(
         &mut self,
         queue: &mut mpsc::Receiver<T>,
@@ -161,7 +161,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
                         return self.stream.shutdown().await;
                     }
                     wrote = true;
-                    // Whoever else is ready to send adds to the same write.
+                    // Let other ready tasks add their frames to this write.
                     yield_now().await;
                     while batch.len() < BATCH_FRAMES
                         && let Ok(item) = queue.try_recv()
@@ -197,7 +197,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
             };
         }
         self.write_buffer().await?;
-        // In pieces, so that a slow but living peer isn't taken for one that stalls.
+        // Write in chunks, so that a slow peer isn't mistaken for a stalled one.
         for piece in frame.body.chunks(WRITE_BYTES) {
             unstalled(self.stream.write_all(piece)).await?;
         }
@@ -228,7 +228,7 @@ async fn unstalled(write: impl Future<Output = io::Result<()>>) -> io::Result<()
 
 fn ticks(keep_alive: Duration) -> Interval {
     let mut tick = interval(keep_alive / TICKS);
-    // A process that was stopped must not count the time that it did not run.
+    // A paused process must not count the pause as the peer's silence.
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     tick
 }

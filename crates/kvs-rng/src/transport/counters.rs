@@ -1,4 +1,4 @@
-//! What went over the wire, peer by peer.
+//! Per-peer traffic counters.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::identity::NodeId;
 
-/// Most peers that are counted; traffic with further ones is not.
+/// The maximum number of tracked peers. Traffic with further ones isn't counted.
 const PEERS_MAX: usize = 4096;
 
 /// Traffic with one peer since this node started, over all its connections.
@@ -16,11 +16,11 @@ pub struct PeerCounters {
     pub frames_in: u64,
     /// Frames sent.
     pub frames_out: u64,
-    /// Bytes of frames received, before decryption adds or takes any.
+    /// Bytes of frames received, excluding encryption overhead.
     pub bytes_in: u64,
     /// Bytes of frames sent.
     pub bytes_out: u64,
-    /// Connections that broke or could not be made.
+    /// Connections that failed or could not be established.
     pub errors: u64,
 }
 
@@ -74,7 +74,7 @@ pub(super) struct Counters {
 }
 
 impl Counters {
-    /// Those of `node`.
+    /// Returns the counters of `node`.
     pub(super) fn of(&self, node: NodeId) -> Arc<Traffic> {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         match peers.get(&node) {

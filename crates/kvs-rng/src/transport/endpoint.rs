@@ -1,4 +1,4 @@
-//! Making connections: outbound ones when they are needed, inbound ones as they come.
+//! Opening outbound connections and accepting inbound ones.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,22 +23,22 @@ use super::pool::Dial;
 use super::server::{HANDSHAKES_MAX, Server};
 use crate::identity::ClusterId;
 
-/// The pause after the network failed to give the next inbound connection.
+/// The delay after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// What all connections of a node share.
+/// The state shared by all connections of a node.
 pub(super) struct Node {
     config: Config,
     network: Arc<dyn Network>,
-    /// As it is said to others, but for the channel.
+    /// This node's hello. The channel is set per connection.
     hello: RwLock<Hello>,
-    /// Told when the hello has changed.
+    /// Notified when the hello changes.
     changed: Notify,
     pub(super) counters: Counters,
 }
 
 impl Node {
-    /// A node that says that it is reached at `address`.
+    /// Creates a node that advertises `address`.
     pub(super) fn new(config: Config, network: Arc<dyn Network>, address: SocketAddr) -> Self {
         let hello = Hello {
             protocol_min: *config.protocols.start(),
@@ -68,8 +68,8 @@ impl Node {
         self.changed.notify_waiters();
     }
 
-    /// Waits until this node turns out to be of another cluster than a peer that connected before it
-    /// was of any, or speaks the peer's protocol no more; and says which.
+    /// Waits until a connected peer becomes incompatible, and returns the reason. That happens if this node joins a
+    /// different cluster or stops accepting the peer's protocol version.
     async fn incompatible(&self, theirs: Option<ClusterId>, protocol: u16) -> &'static str {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());
@@ -167,9 +167,8 @@ impl Dial for Node {
     }
 }
 
-/// Takes inbound connections until the transport drains. Peers beyond the limit are closed at once: those
-/// who are there already are not disturbed. Of those who have not said yet who they are the first to come
-/// has to go.
+/// Accepts connections until the transport drains. New connections beyond the limit are closed immediately, so
+/// established ones are unaffected. If too many handshakes are pending, the oldest is closed.
 pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, server: Arc<Server>) {
     let connections = Arc::new(Semaphore::new(node.config.connections_max));
     let mut handshakes = WaitingRoom::new(HANDSHAKES_MAX);
@@ -220,7 +219,7 @@ pub(super) async fn accept(node: Arc<Node>, mut listener: Box<dyn Listener>, ser
             tracing::info!(%from, peer = %id, ?channel, protocol, "a peer connected");
             let served = tokio::select! {
                 biased;
-                // It says why when the peer connects again.
+                // The peer learns the reason when it reconnects.
                 why = node.incompatible(cluster, protocol) => Err(why.to_owned()),
                 served = server.serve(peer, established, traffic.clone()) => served,
             };

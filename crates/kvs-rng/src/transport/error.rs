@@ -1,4 +1,4 @@
-//! What can go wrong, and whether the request may have been executed.
+//! Transport errors, which say whether the request may have been executed.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,35 +16,34 @@ use crate::identity::NodeId;
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The request was surely not executed; it is safe to send it again, also to another node.
+    /// The request was definitely not executed. It is safe to retry, also on another node.
     #[error("the request to {to} was not sent: {reason}")]
     NotSent {
-        /// Whom it was for.
+        /// The target address.
         to: SocketAddr,
-        /// Why.
+        /// The reason.
         reason: Reason,
     },
-    /// The request was sent, or may have been, and no answer came: it may have been executed, or may
-    /// still be.
+    /// The request may have been sent, but no response arrived. It may have been executed, or may still be.
     #[error("the response from {to} was lost: {reason}")]
     Lost {
-        /// Whom it was for.
+        /// The target address.
         to: SocketAddr,
-        /// Why.
+        /// The reason.
         reason: Reason,
     },
-    /// The request was executed, and its answer is a failure.
+    /// The request was executed and returned an error.
     #[error("{to} returned an error: {fault}")]
     Fault {
-        /// Who answered.
+        /// The target address.
         to: SocketAddr,
-        /// What it answered.
+        /// The peer's error.
         fault: Fault,
     },
 }
 
 impl CallError {
-    /// Whether the request may have been executed.
+    /// Returns whether the request may have been executed.
     pub fn was_sent(&self) -> bool {
         !matches!(self, Self::NotSent { .. })
     }
@@ -54,66 +53,66 @@ impl CallError {
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum Reason {
-    /// There is no connection, and could not be one. May be tried again after `retry`.
+    /// No connection could be established. Retryable after `retry`.
     #[error("unreachable: {error}")]
     Unreachable {
-        /// What the last attempt ended with.
+        /// The error of the last attempt.
         error: ConnectError,
-        /// When the next attempt is due; calls before that fail at once.
+        /// The time until the next attempt. Earlier calls fail immediately.
         retry: Duration,
     },
-    /// Another node than the one asked for is there. Final until one of the two moves.
+    /// A different node is at the address. Not retryable until one of the two moves.
     #[error("found node {found} at this address, expected {expected}")]
     WrongNode {
-        /// Who was asked for.
+        /// The expected node.
         expected: NodeId,
-        /// Who is there.
+        /// The node at the address.
         found: NodeId,
     },
-    /// Too many calls are in flight. May be tried again once some have ended.
+    /// Too many calls are in flight. Retryable once some have finished.
     #[error("{what} at the limit of {limit}")]
     Busy {
-        /// What there are too many of.
+        /// The exhausted resource.
         what: &'static str,
-        /// How many are allowed.
+        /// Its limit.
         limit: usize,
     },
-    /// The request is larger than a frame. Final.
+    /// The request is larger than a frame. Not retryable.
     #[error(transparent)]
     TooLarge(#[from] LimitError),
-    /// The call's time was up.
+    /// The deadline passed.
     #[error("the deadline of {0:?} passed")]
     Deadline(Duration),
-    /// The connection ended. May be tried again.
+    /// The connection closed. Retryable.
     #[error("the connection closed: {0}")]
     Ended(String),
-    /// The peer did not run the request. May be tried again, or elsewhere.
+    /// The peer did not run the request. Retryable, also on another node.
     #[error("declined: {0}")]
     Declined(String),
-    /// This node is shutting down. Final.
+    /// This node is shutting down. Not retryable.
     #[error("this node is shutting down")]
     ShuttingDown,
 }
 
-/// No connection could be made.
+/// A connection could not be established.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// Nobody answered in time.
+    /// The attempt timed out.
     #[error("no connection within {0:?}")]
     Timeout(Duration),
-    /// The network said no.
+    /// A network error.
     #[error("{message}")]
     Io {
         /// The kind of error.
         kind: io::ErrorKind,
-        /// What the network said.
+        /// The error message.
         message: String,
     },
-    /// The two nodes don't agree.
+    /// The handshake failed.
     #[error(transparent)]
     Handshake(#[from] HandshakeError),
-    /// The connection that was there broke.
+    /// The previous connection failed.
     #[error("the connection failed: {0}")]
     Broken(String),
 }
@@ -124,19 +123,19 @@ impl From<io::Error> for ConnectError {
     }
 }
 
-/// A transport could not be started. Nothing was left behind.
+/// A transport could not start. There is nothing to clean up.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The configuration makes no sense.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The address can't be listened at.
+    /// The address can't be bound.
     #[error("can't listen on {address}: {source}")]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// What the network said.
+        /// The I/O error.
         source: io::Error,
     },
 }

@@ -1,4 +1,4 @@
-//! Frames: what is written to a connection.
+//! The frame format.
 //!
 //! ```text
 //!  0        4      5        13     15
@@ -7,44 +7,44 @@
 //! │ u32    │ u8   │ u64    │ u16  │ length − 11 bytes │
 //! └────────┴──────┴────────┴──────┴───────────────────┘
 //! ```
-//! Numbers are big-endian. `length` counts what follows it. What `id`, `code` and `body` mean depends
-//! on the [`Kind`]; what a kind doesn't use is zero. This layout is the same in every version of the
-//! protocol: the handshake, which agrees on the version, is made of frames itself.
+//! Numbers are big-endian. `length` counts the bytes after it. The meaning of `id`, `code` and `body` depends on the
+//! [`Kind`], and unused fields are zero. This format is the same in every protocol version, because the handshake that
+//! negotiates the version uses frames itself.
 
 use std::io;
 
 use thiserror::Error;
 
-/// Bytes of a frame before its body.
+/// The size of a frame header, in bytes.
 pub const HEADER: usize = 15;
-/// Largest body of a frame, in bytes.
+/// The maximum size of a frame body, in bytes.
 pub const FRAME_MAX: usize = 32 << 20;
-/// Largest body of a frame before the handshake is done, in bytes.
+/// The maximum size of a frame body during the handshake, in bytes.
 pub const HANDSHAKE_FRAME_MAX: usize = 4 << 10;
-/// What `length` says of a frame with an empty body.
+/// The `length` of a frame with an empty body.
 const LENGTH_MIN: usize = HEADER - 4;
 
-/// What a frame is.
+/// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// Who the sender is. The body is a [`Hello`](super::handshake::Hello).
+    /// Introduces the sender. The body is a [`Hello`](super::handshake::Hello).
     Hello = 1,
-    /// The sender of the first hello is content with the second.
+    /// The connecting side accepts the listener's hello.
     Accept = 2,
-    /// The handshake failed. `code` says why, the body is text for people. The last frame.
+    /// The handshake failed. `code` is the cause and the body is a message. No frames follow.
     Refuse = 3,
-    /// A request. `id` is chosen by the asking side, `code` is the method.
+    /// A request. The client chooses `id`, and `code` is the method.
     Request = 4,
-    /// The answer to the request `id`.
+    /// The response to the request `id`.
     Answer = 5,
     /// The request `id` was run and failed. `code` is the fault's, the body is text.
     Fault = 6,
     /// The request `id` was not run. The body is text.
     Decline = 7,
-    /// The sender is there.
+    /// A keep-alive.
     Ping = 8,
-    /// The sender is shutting down: it runs what it has and declines what is new.
+    /// The sender is shutting down. It finishes running requests and declines new ones.
     GoAway = 9,
 }
 
@@ -68,28 +68,28 @@ impl Kind {
 /// One frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// What it is.
+    /// The frame's type.
     pub kind: Kind,
     /// The request it belongs to.
     pub id: u64,
     /// The method of a request, the code of a fault or refusal.
     pub code: u16,
-    /// The rest.
+    /// The payload.
     pub body: Vec<u8>,
 }
 
 impl Frame {
-    /// A frame that is only its kind.
+    /// Creates a frame with no id, code or body.
     pub fn bare(kind: Kind) -> Self {
         Self { kind, id: 0, code: 0, body: Vec::new() }
     }
 
-    /// Its length on the wire, in bytes.
+    /// Returns the frame's size on the wire, in bytes.
     pub fn wire_len(&self) -> usize {
         HEADER + self.body.len()
     }
 
-    /// Appends all but the body to `out`.
+    /// Appends the header to `out`.
     pub fn encode_header(&self, out: &mut Vec<u8>) {
         let length = u32::try_from(LENGTH_MIN + self.body.len()).unwrap_or(u32::MAX);
         out.extend_from_slice(&length.to_be_bytes());
@@ -98,35 +98,35 @@ impl Frame {
         out.extend_from_slice(&self.code.to_be_bytes());
     }
 
-    /// Appends the frame to `out`. Its body must be within [`FRAME_MAX`]: no decoder takes more.
+    /// Appends the frame to `out`. The body must not exceed [`FRAME_MAX`], or decoders reject it.
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.encode_header(out);
         out.extend_from_slice(&self.body);
     }
 }
 
-/// What came in is not a frame, or not one that is allowed here. The connection is of no more use.
+/// The peer sent an invalid or unexpected frame. The connection is unusable.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum FrameError {
-    /// The length is impossible.
+    /// The length is out of range.
     #[error("invalid frame length {length}: expected {LENGTH_MIN} to {limit} bytes")]
     Length {
-        /// What was announced.
+        /// The announced length.
         length: usize,
-        /// The most that is allowed.
+        /// The limit.
         limit: usize,
     },
-    /// There is no such kind.
+    /// The kind is unknown.
     #[error("unknown frame kind {0}")]
     Kind(u8),
-    /// The kind has no place here.
+    /// The kind is not allowed at this point.
     #[error("unexpected frame of kind {0:?}")]
     Unexpected(Kind),
-    /// The stream ended inside of a frame.
+    /// The stream ended in the middle of a frame.
     #[error("the connection was closed in the middle of a frame")]
     Truncated,
-    /// Nothing came for the whole keep-alive time.
+    /// Nothing arrived for the keep-alive time.
     #[error("the peer was silent for {0} ms")]
     Silent(u128),
     /// The stream failed.
@@ -134,9 +134,9 @@ pub enum FrameError {
     Io(#[from] io::Error),
 }
 
-/// Turns bytes into frames, whatever the pieces the bytes come in.
+/// An incremental frame decoder.
 ///
-/// Memory is taken for bytes that are there, not for those that are announced.
+/// It allocates memory as bytes arrive, not for the announced length.
 #[derive(Debug)]
 pub struct Decoder {
     limit: usize,
@@ -147,23 +147,23 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// A decoder that takes bodies of up to `limit` bytes.
+    /// Creates a decoder that accepts bodies of up to `limit` bytes.
     pub fn new(limit: usize) -> Self {
         Self { limit, header: [0; HEADER], filled: 0, body: Vec::new() }
     }
 
-    /// From now on takes bodies of up to `limit` bytes.
+    /// Sets the body size limit.
     pub fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
     }
 
-    /// Whether it stands between two frames.
+    /// Returns whether no partial frame is buffered.
     pub fn is_between_frames(&self) -> bool {
         self.filled == 0
     }
 
-    /// Takes from the front of `bytes` what it needs for one frame. `None`: all was taken, and more
-    /// is needed. After an error the decoder is of no more use.
+    /// Consumes up to one frame from the front of `bytes`. Returns `None` if it consumed everything and needs more.
+    /// After an error, the decoder is unusable.
     pub fn take(&mut self, bytes: &mut &[u8]) -> Result<Option<Frame>, FrameError> {
         self.take_header(bytes);
         if self.filled >= 4 {

@@ -1,34 +1,31 @@
-//! Requests and answers between nodes.
+//! RPC between nodes.
 //!
-//! A [`Transport`] listens for other nodes, hands their requests to a [`Service`] and calls theirs.
-//! Between two nodes there is one long-lived connection for each direction of asking and each
-//! [`Channel`]: control and bulk apart, so that a large transfer never stands before a small question.
-//! Many calls share a connection: each has an id, and answers come in any order.
+//! A [`Transport`] accepts requests from other nodes, passes them to a [`Service`], and makes calls to them. Two nodes
+//! have one long-lived connection per direction and
+//! [`Channel`], so that a bulk transfer never delays a small request.
+//! Calls are multiplexed: each has an id, and responses may arrive in any order.
 //!
 //! # The life of a call
-//! 1. [`Transport::call`] finds the connection to the target (`pool`), or opens it: connect, secure
-//!    ([`Security`]), say who is who (`handshake`).
-//! 2. The call gets an id and waits, with its request, in the connection's table and queue (`client`);
-//!    the connection writes many frames ([`frame`]) at once (`connection`).
-//! 3. The other side (`server`) runs one task for each request and queues the answer.
-//! 4. The answer, the deadline or the end of the connection ends the call, whichever is first.
+//! 1. [`Transport::call`] finds the connection to the target (`pool`), or connects, secures the stream ([`Security`])
+//!    and runs the `handshake`.
+//! 2. The call gets an id, and its request enters the connection's table and queue (`client`). The connection writes
+//!    [`frame`]s in batches (`connection`).
+//! 3. The peer (`server`) runs requests concurrently and queues the responses.
+//! 4. The call ends with the response, the deadline or the connection's failure, whichever comes first.
 //!
-//! # What a failed call says
-//! [`CallError`] tells apart what surely was not executed ([`CallError::NotSent`]) from what may have
-//! been ([`CallError::Lost`]). A call counts as sent from the moment its request is taken to be written.
+//! # Failed calls
+//! [`CallError`] distinguishes requests that were definitely not executed ([`CallError::NotSent`]) from those that may
+//! have been ([`CallError::Lost`]). A call counts as sent once the writer takes its request.
 //!
 //! # Dead peers
-//! Each side of a connection writes a ping when it had nothing else to say for a while, and gives the
-//! connection up when it hears nothing for [`Config::keep_alive`]. After that, and after a failed
-//! attempt to connect, calls to that address fail at once while the pause before the next attempt
-//! lasts (exponential, with jitter); nobody waits for a node that is known to be dead.
+//! Each side pings an idle connection, and closes it if nothing arrives for [`Config::keep_alive`]. After that, or
+//! after a failed connection attempt, calls to the address fail immediately during an exponential backoff with jitter.
+//! Callers therefore don't wait for a node that is known to be dead.
 //!
 //! # Limits
-//! Everything has one: frames ([`frame::FRAME_MAX`]), calls in flight on a connection
-//! ([`CALLS_IN_FLIGHT_MAX`], [`UNSENT_BYTES_MAX`]), requests that a connection may have running
-//! ([`Config::requests_in_flight_max`]; beyond it nothing more is read from that connection),
-//! connections ([`Config::connections_max`]) and connections that have not said who they are
-//! ([`HANDSHAKES_MAX`]).
+//! There are limits on frames ([`frame::FRAME_MAX`]), calls in flight per connection ([`CALLS_IN_FLIGHT_MAX`],
+//! [`UNSENT_BYTES_MAX`]), running requests per connection ([`Config::requests_in_flight_max`], beyond which the
+//! connection isn't read), connections ([`Config::connections_max`]) and pending handshakes ([`HANDSHAKES_MAX`]).
 
 mod admission;
 mod client;

@@ -1,4 +1,4 @@
-//! The transport itself: starting, calling, ending.
+//! The transport handle: startup, calls and shutdown.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -24,19 +24,19 @@ use super::server::Server;
 use super::service::Service;
 use crate::identity::{ClusterId, NodeId};
 
-/// Whom a call is for.
+/// The destination of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Who must be there; `None`: whoever is.
+    /// The expected node, or `None` to accept any node.
     pub id: Option<NodeId>,
-    /// Where.
+    /// Its address.
     pub address: SocketAddr,
 }
 
-/// Requests and answers between this node and others. Cloning it is cheap, and gives the same one.
+/// This node's RPC client and server. Clones are cheap and share state.
 ///
-/// Dropping the last clone closes everything; as long as the service holds one itself, only
-/// [`shutdown`](Self::shutdown) does.
+/// Dropping the last clone closes all connections. If the service holds a clone itself, call
+/// [`shutdown`](Self::shutdown) instead.
 #[derive(Clone)]
 pub struct Transport {
     node: Arc<Node>,
@@ -73,9 +73,9 @@ impl Transport {
         Ok(Self { node, pool, ending: Arc::new(Ending(phases)), address, relays: Arc::default() })
     }
 
-    /// Asks `to` and waits for the answer, all in all no longer than `deadline`.
+    /// Sends a request to `to` and waits for the response, for at most `deadline` in total.
     ///
-    /// Dropping the future gives the call up: whether it is executed is unknown then.
+    /// Dropping the future cancels the call, but the request may still be executed.
     pub async fn call(
         &self,
         to: Target,
@@ -110,7 +110,7 @@ impl Transport {
         })
     }
 
-    /// Who is at `address`, connected to if need be.
+    /// Returns the peer at `address`, and connects if necessary.
     pub async fn peer(
         &self,
         address: SocketAddr,
@@ -124,7 +124,7 @@ impl Transport {
         }
     }
 
-    /// Whether the last attempt to connect to `address` has failed. It may be there again by now.
+    /// Returns whether the last attempt to connect to `address` failed. The peer may have returned since.
     pub fn has_failed(&self, address: SocketAddr) -> bool {
         self.pool.has_failed(address, Channel::Control)
     }
@@ -140,28 +140,28 @@ impl Transport {
         *self.relays.write().unwrap_or_else(PoisonError::into_inner) = relays;
     }
 
-    /// Who is at `address` now: on a connection that is made for this, and closed again. Takes no
-    /// longer than connecting may, whatever there was at the address before.
+    /// Identifies the node that is at `address` now, using a temporary connection. This bypasses the pool, so it takes
+    /// no longer than connecting does.
     pub async fn look(&self, address: SocketAddr) -> Result<Peer, ConnectError> {
         Ok(self.node.open(address, Channel::Control).await?.0)
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub fn local_address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Says from now on, on new connections, that this node is a member of `cluster`.
+    /// Announces `cluster` as this node's cluster in future handshakes.
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.node.set_cluster(cluster);
     }
 
-    /// Speaks no protocol version below `version` from now on: peers that speak no higher one are told so.
+    /// Stops accepting protocol versions below `version`. Older peers are rejected with that reason.
     pub fn set_protocol_min(&self, version: u16) {
         self.node.set_protocol_min(version);
     }
 
-    /// Traffic with each peer since the start, in the order of their ids.
+    /// Returns the traffic with each peer since startup, ordered by id.
     pub fn counters(&self) -> Vec<(NodeId, PeerCounters)> {
         self.node.counters.snapshot()
     }
@@ -172,16 +172,15 @@ impl Transport {
             .filter(|version| *version > 0)
     }
 
-    /// Ends the transport at once, as if its process had been killed: requests that run are cut off.
+    /// Closes the transport immediately, as if the process had been killed. Running requests are aborted.
     pub fn close(&self) {
         let Ending(phases) = &*self.ending;
         phases.advance(Phase::Closed);
         self.pool.close();
     }
 
-    /// Ends the transport. It takes no more connections and requests; requests that run have up to
-    /// `deadline` to finish, and may make calls meanwhile; then everything is closed. Returns whether
-    /// all of them finished.
+    /// Shuts down gracefully. New connections and requests are rejected. Running requests have until `deadline` to
+    /// finish, and may still make calls. Returns whether they all finished.
     pub async fn shutdown(&self, deadline: Duration) -> bool {
         let Ending(phases) = &*self.ending;
         phases.advance(Phase::Draining);

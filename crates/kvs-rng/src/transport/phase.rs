@@ -1,4 +1,4 @@
-//! How far a transport is on its way to its end, and what still holds it up.
+//! A transport's shutdown phases, and the tasks that shutdown waits for.
 
 use std::sync::Arc;
 
@@ -7,19 +7,19 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::watch_cell::WatchCell;
 
-/// How far a transport is.
+/// A transport's lifecycle phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
-    /// Everything is taken.
+    /// New connections and requests are accepted.
     #[default]
     Open,
-    /// What was taken is finished; nothing new is taken.
+    /// Running requests finish, and new ones are rejected.
     Draining,
     /// All connections are closed.
     Closed,
 }
 
-/// The phase, as its tasks see it.
+/// A shared handle to the current phase.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Phases {
     shared: Arc<Shared>,
@@ -36,7 +36,7 @@ impl Phases {
         self.shared.phase.get()
     }
 
-    /// Goes on to `phase`; never back.
+    /// Advances to `phase`, unless that has already been reached.
     pub(super) fn advance(&self, phase: Phase) {
         self.shared.phase.update(|now| *now = phase.max(*now));
     }
@@ -46,7 +46,7 @@ impl Phases {
         self.shared.phase.until(|now| now >= least).await;
     }
 
-    /// To be held by a task that the transport's end waits for.
+    /// Returns a token that delays shutdown while a task holds it.
     pub(super) fn task(&self) -> TaskTrackerToken {
         self.shared.tasks.token()
     }
@@ -58,7 +58,7 @@ impl Phases {
     }
 }
 
-/// Ends the transport when it is dropped.
+/// Closes the transport on drop.
 #[derive(Debug)]
 pub(super) struct Ending(pub(super) Phases);
 

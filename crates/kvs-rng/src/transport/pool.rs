@@ -1,5 +1,4 @@
-//! Connections to other nodes: opened on demand, one for each address and channel, and a pause after
-//! each failure.
+//! The connection pool: one lazily opened connection per address and channel, with backoff after failures.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,9 +14,9 @@ use super::client::{Client, End};
 use super::error::{ConnectError, Reason};
 use super::handshake::Channel;
 
-/// Most addresses that are remembered.
+/// The maximum number of pool entries.
 const SLOTS_MAX: usize = 4096;
-/// The longest that a call waits for a connection to an address where the last one failed.
+/// How long a call waits for a connection to an address that failed last time.
 const PROBE_WAIT: Duration = Duration::from_millis(200);
 
 /// Opens connections.
@@ -26,7 +25,7 @@ pub(super) trait Dial: Send + Sync + 'static {
     async fn dial(&self, address: SocketAddr, channel: Channel) -> Result<Client, ConnectError>;
 }
 
-/// Pauses after failures: exponential, with jitter.
+/// Exponential backoff with jitter.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BackOff {
     pub(super) min: Duration,
@@ -34,7 +33,7 @@ pub(super) struct BackOff {
 }
 
 impl BackOff {
-    /// The pause after so many failures in a row: between half of the full pause and all of it.
+    /// Returns the delay after `failures` consecutive failures, between half and all of the nominal delay.
     fn pause(&self, failures: u32, random: u64) -> Duration {
         let doubled = self.min.saturating_mul(1 << failures.saturating_sub(1).min(20));
         let full = doubled.min(self.max);
@@ -56,8 +55,7 @@ struct Slots {
     closed: bool,
 }
 
-/// Not a `watch` channel of tokio: that wakes its waiters in random order, and a simulation could not
-/// be replayed.
+/// Avoids tokio's `watch` channel, which wakes waiters in random order and would make simulations nondeterministic.
 #[derive(Default)]
 struct Slot {
     state: Mutex<State>,
@@ -72,10 +70,10 @@ impl Slot {
 
 #[derive(Clone, Default)]
 enum State {
-    /// Nothing was tried yet, or the last connection ended in good order.
+    /// No attempt was made yet, or the last connection closed gracefully.
     #[default]
     Idle,
-    /// A task is opening a connection. `failures` in a row came before.
+    /// A task is connecting, after `failures` consecutive failures.
     Connecting {
         failures: u32,
     },
@@ -88,14 +86,13 @@ enum State {
 }
 
 impl State {
-    /// The same, after a look at the connection and the time.
+    /// Updates the state if the connection has closed.
     fn refresh(&mut self) {
         if let Self::Ready(client) = self
             && let Some(End { broken, reason }) = client.end()
         {
             *self = if broken {
-                // The next attempt may be made now, but calls don't wait for it as long as for the
-                // first: the peer may be dead.
+                // Reconnect immediately, but let calls wait only briefly, because the peer may be dead.
                 let error = ConnectError::Broken(reason);
                 Self::Failed { failures: 0, until: Instant::now(), error }
             } else {
@@ -110,7 +107,7 @@ impl Pool {
         Self { dial, env, back_off, slots: Mutex::default() }
     }
 
-    /// The connection to `address`, opened if need be. `deadline` is the end of the caller's time.
+    /// Returns the connection to `address`, and opens it if necessary. Gives up at `deadline`.
     pub(super) async fn connection(
         self: &Arc<Self>,
         address: SocketAddr,
@@ -152,7 +149,7 @@ impl Pool {
         }
     }
 
-    /// Whether the last attempt to connect to `address` has failed.
+    /// Returns whether the last attempt to connect to `address` failed.
     pub(super) fn has_failed(&self, address: SocketAddr, channel: Channel) -> bool {
         let slot = self.slots().table.get(&(address, channel)).cloned();
         slot.is_some_and(|slot| {
@@ -165,8 +162,8 @@ impl Pool {
         })
     }
 
-    /// Begins to connect if there is no connection and no pause lasts; a task of its own does it, so
-    /// that it goes on if the caller goes away.
+    /// Starts connecting unless there is a connection or a backoff. A separate task connects, so that it continues if
+    /// the caller is cancelled.
     fn connect_if_due(self: &Arc<Self>, slot: &Arc<Slot>, address: SocketAddr, channel: Channel) {
         {
             let mut state = slot.state();
@@ -198,7 +195,7 @@ impl Pool {
                     State::Ready(Arc::new(client))
                 }
                 Err(error) => {
-                    // A broken connection counted as one failure already, but cost no pause.
+                    // A broken connection has already counted as one failure, without a delay.
                     let failures = before.max(1);
                     let pause = self.back_off.pause(failures, self.env.random.next_u64());
                     State::Failed { failures, until: Instant::now() + pause, error }
@@ -231,7 +228,7 @@ impl Pool {
         Ok(slot)
     }
 
-    /// Closes all connections; calls on them fail, and there are no new ones.
+    /// Closes all connections, fails their calls, and rejects new ones.
     pub(super) fn close(&self) {
         let table = {
             let mut slots = self.slots();

@@ -1,4 +1,4 @@
-//! The answering side of a connection.
+//! The server side of a connection.
 
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
@@ -18,14 +18,14 @@ use super::handshake::Peer;
 use super::phase::{Phase, Phases};
 use super::service::{Fault, Service};
 
-/// Most inbound connections that have not said yet who they are: for one more the oldest is closed.
+/// The maximum number of pending inbound handshakes. Beyond it, the oldest is closed.
 pub const HANDSHAKES_MAX: usize = 256;
-/// Most bytes of request bodies that one connection may have running.
+/// The maximum total size of one connection's running requests, in bytes.
 pub const REQUEST_BYTES_IN_FLIGHT_MAX: usize = 2 * FRAME_MAX;
-/// Requests that are declined at a time, while shutting down.
+/// The queue capacity for declining requests during shutdown.
 const DECLINES_MAX: usize = 64;
 
-/// What the connections of a node share.
+/// The state shared by all inbound connections.
 pub(super) struct Server {
     pub(super) service: Arc<dyn Service>,
     pub(super) requests_max: usize,
@@ -34,8 +34,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Answers the requests of one connection until it ends; says why it ended. The requests that
-    /// still run then are dropped.
+    /// Serves one connection until it closes or fails. Requests that are still running are then dropped.
     pub(super) async fn serve(
         &self,
         peer: Peer,
@@ -69,9 +68,9 @@ impl Server {
 struct Requests {
     peer: Arc<Peer>,
     service: Arc<dyn Service>,
-    /// As many as requests may run.
+    /// One permit per running request.
     slots: Arc<Semaphore>,
-    /// As many as bytes of requests may be held.
+    /// One permit per byte of running requests.
     bytes: Arc<Semaphore>,
     answers: mpsc::Sender<Answer>,
 }
@@ -101,19 +100,19 @@ impl Requests {
                     self.send(Frame { kind: Kind::Decline, body, ..frame }, None).await;
                 }
                 Some(frame) => return Err(FrameError::Unexpected(frame.kind)),
-                // The asking side closes once it has all its answers.
+                // The client closes the connection once it has all its responses.
                 None => return Ok(()),
             }
         }
     }
 
-    /// Begins a request. Waits while too many run: meanwhile nothing is read from the connection,
-    /// and the asking side notices that its writes don't proceed.
+    /// Starts a request. While too many are running, this waits and the connection isn't read, which applies
+    /// backpressure to the client.
     async fn run(&self, frame: Frame) {
         let bytes = u32::try_from(frame.body.len()).unwrap_or(u32::MAX);
         let slot = self.slots.clone().acquire_owned().await;
         let bytes = self.bytes.clone().acquire_many_owned(bytes).await;
-        // Nobody closes the semaphores.
+        // The semaphores are never closed.
         let (Ok(slot), Ok(bytes)) = (slot, bytes) else { return };
         let (peer, service, answers) =
             (self.peer.clone(), self.service.clone(), self.answers.clone());
@@ -133,7 +132,7 @@ impl Requests {
             let answer = Answer { frame: Some(answer_frame(id, answer)), _slot: Some(slot) };
             answers.send(answer).await.ok();
         });
-        // Most requests need nothing but memory, and cost no task.
+        // Most requests complete without waiting, so they need no task.
         if poll_fn(|cx| Poll::Ready(running.as_mut().poll(cx))).await.is_pending() {
             spawn(running);
         }
@@ -161,7 +160,7 @@ fn answer_frame(id: u64, answer: Result<Vec<u8>, Fault>) -> Frame {
     Frame { kind: Kind::Fault, id, code: fault.code, body }
 }
 
-/// An answer on its way out. It counts as a request in flight until it is about to be written.
+/// A queued response. Its request counts as in flight until the writer takes it.
 struct Answer {
     frame: Option<Frame>,
     _slot: Option<OwnedSemaphorePermit>,

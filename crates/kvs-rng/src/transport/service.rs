@@ -1,39 +1,39 @@
-//! What a node does for others.
+//! The request handler trait.
 
 use async_trait::async_trait;
 use thiserror::Error;
 
 use super::handshake::Peer;
 
-/// Answers requests.
+/// Handles requests from other nodes.
 #[async_trait]
 pub trait Service: Send + Sync + 'static {
-    /// Runs one request of `from`. Calls run concurrently, each in a task of its own once it has to
-    /// wait; one whose connection ends is dropped where it waits.
+    /// Handles one request from `from`. Calls run concurrently, and each moves to its own task when it first waits. The
+    /// future is dropped if the connection closes.
     async fn call(&self, from: &Peer, method: u16, body: Vec<u8>) -> Result<Vec<u8>, Fault>;
 }
 
-/// A request was run and failed.
+/// An error returned by a request's handler.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{message} (fault {code})")]
 pub struct Fault {
-    /// What failed, for programs. Codes from [`Fault::RESERVED`] on belong to the transport.
+    /// The error code. Codes from [`Fault::RESERVED`] upwards belong to the transport.
     pub code: u16,
-    /// What failed, for people. Cut off at [`Fault::MESSAGE_MAX`] bytes on the wire.
+    /// The error message. It is truncated to [`Fault::MESSAGE_MAX`] bytes on the wire.
     pub message: String,
 }
 
 impl Fault {
-    /// Codes from here on are the transport's own.
+    /// The first code that is reserved for the transport.
     pub const RESERVED: u16 = 0xFFF0;
-    /// The answer was larger than a frame.
+    /// The response was larger than a frame.
     pub const ANSWER_TOO_LARGE: u16 = 0xFFF0;
     /// The service panicked.
     pub const PANICKED: u16 = 0xFFF1;
-    /// Longest message, in bytes.
+    /// The maximum message length, in bytes.
     pub const MESSAGE_MAX: usize = 4 << 10;
 
-    /// A fault.
+    /// Creates a fault.
     pub fn new(code: u16, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }

@@ -1,7 +1,6 @@
-//! Reading and writing the formats of this module.
+//! Encoding helpers for this module's formats.
 //!
-//! Numbers are fixed and big-endian, or LEB128 in its shortest form, so that a thing has exactly one
-//! encoding.
+//! Numbers are fixed-width big-endian, or LEB128 in its shortest form, so that each value has exactly one encoding.
 
 use kvs_core::{DbaError, Result};
 
@@ -14,21 +13,21 @@ pub(super) fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-/// How many bytes `number` takes in LEB128.
+/// Returns the size of `number` in LEB128.
 pub(super) fn varint_len(number: u64) -> usize {
     let bits = u64::BITS - (number | 1).leading_zeros();
     bits.div_ceil(7) as usize
 }
 
-/// Reads from bytes that may be anything.
+/// A reader for untrusted bytes.
 pub(super) struct Reader<'a> {
-    /// What is being read, for errors.
+    /// The name of the value, for errors.
     what: &'static str,
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// Reads `what` from `bytes`, which begin with `tag` and `version`.
+    /// Starts reading `bytes`, which must begin with `tag` and `version`.
     pub(super) fn open(what: &'static str, bytes: &'a [u8], tag: u8, version: u8) -> Result<Self> {
         let problem = match bytes {
             [first, second, rest @ ..] if (*first, *second) == (tag, version) => {
@@ -45,7 +44,7 @@ impl<'a> Reader<'a> {
         Err(DbaError::decode(what, problem))
     }
 
-    /// The next `length` bytes.
+    /// Reads `length` bytes.
     pub(super) fn take(&mut self, length: usize) -> Result<&'a [u8]> {
         let Some((taken, rest)) = self.rest.split_at_checked(length) else {
             return Err(self.cut_off());
@@ -54,7 +53,7 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// The next `N` bytes.
+    /// Reads `N` bytes.
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
         let Some((taken, rest)) = self.rest.split_first_chunk() else {
             return Err(self.cut_off());
@@ -63,29 +62,29 @@ impl<'a> Reader<'a> {
         Ok(*taken)
     }
 
-    /// The next byte.
+    /// Reads one byte.
     pub(super) fn byte(&mut self) -> Result<u8> {
         self.array().map(|[byte]| byte)
     }
 
-    /// The next eight bytes as a number.
+    /// Reads a big-endian `u64`.
     pub(super) fn fixed(&mut self) -> Result<u64> {
         self.array().map(u64::from_be_bytes)
     }
 
-    /// The next number in LEB128.
+    /// Reads a LEB128 number.
     pub(super) fn varint(&mut self) -> Result<u64> {
         let mut number = 0;
         for shift in (0..u64::BITS).step_by(7) {
             let byte = self.byte()?;
             let bits = u64::from(byte & 0x7F);
-            // The tenth byte has room for one bit.
+            // The tenth byte may only carry one bit.
             if (bits << shift) >> shift != bits {
                 return Err(self.wrong("a number has more than 64 bits"));
             }
             number |= bits << shift;
             if byte < 0x80 {
-                // A zero at the end says nothing: the number has a shorter form.
+                // A trailing zero byte means that the number has a shorter form.
                 return if byte == 0 && shift > 0 {
                     Err(self.wrong("a number is not in its shortest form"))
                 } else {
@@ -96,8 +95,8 @@ impl<'a> Reader<'a> {
         Err(self.wrong("a number has more than 64 bits"))
     }
 
-    /// The next number, as a count of `things` of which there are `most` and each takes `bytes_min`
-    /// bytes at least; so a count that passes can be reserved for.
+    /// Reads a count of at most `most` items of at least `bytes_min` bytes each. The count is checked against the
+    /// remaining input, so it is safe to preallocate.
     pub(super) fn count(&mut self, things: &str, most: usize, bytes_min: usize) -> Result<usize> {
         let count = self.varint()?;
         match usize::try_from(count) {
@@ -109,7 +108,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Nothing may be left.
+    /// Fails if there are trailing bytes.
     pub(super) fn end(self) -> Result<()> {
         match self.rest.len() {
             0 => Ok(()),
@@ -117,7 +116,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// An error about what is being read.
+    /// Builds a decoding error.
     pub(super) fn wrong(&self, problem: impl ToString) -> DbaError {
         DbaError::decode(self.what, problem)
     }

@@ -12,28 +12,27 @@ use super::timestamp::Timestamp;
 /// How far ahead of the system clock a timestamp may be by default.
 pub const AHEAD_MAX: Duration = Duration::from_secs(60);
 
-/// Gives out timestamps that follow the system clock and never go back (Kulkarni et al., *Logical
-/// Physical Clocks*, OPODIS 2014).
+/// Issues monotonic timestamps that follow the system clock (Kulkarni et al., *Logical Physical Clocks*, OPODIS 2014).
 ///
-/// # A clock that is wrong
-/// A node whose system clock is far ahead gives its writes timestamps from the future. Replicas keep
-/// such a write like any other, or they would not converge. What it can do is bounded:
-/// - It does not drag other clocks along: [`observe`](Self::observe) ignores what
-///   [`check`](Self::check) refuses, so a node can always go on minting near its own system clock.
-/// - A write that builds on it replaces it, by causality, whatever their timestamps.
-/// - Between *concurrent* writes it wins as the latest, until something that has seen it is written.
+/// # Clock skew
+/// A node whose system clock is far ahead gives its writes future timestamps. Replicas must store those writes anyway,
+/// in order to converge. The damage is limited:
+/// - Other clocks don't follow. [`observe`](Self::observe) ignores timestamps that [`check`](Self::check) rejects, so a
+///   node can always issue timestamps near its own system clock.
+/// - A causally later write supersedes such a write, regardless of timestamps.
+/// - Such a write wins against *concurrent* writes, until a write that has seen it supersedes it.
 ///
-/// A system clock that was far ahead and is set back leaves this clock ahead of it until time has
-/// caught up or the process is started again; `check` tells.
+/// If a system clock is set back from far in the future, this clock stays ahead until time catches up or the process
+/// restarts. `check` detects that.
 pub struct HybridClock {
     clock: Arc<dyn Clock>,
     ahead_max: Duration,
-    /// The bits of the latest timestamp given out or observed.
+    /// The bits of the latest timestamp issued or observed.
     latest: AtomicU64,
 }
 
-/// A timestamp is too far in the future. Nothing changed; it may be tried again when that time has
-/// come, or once the clock that is wrong is set right.
+/// A timestamp is too far in the future. Nothing changed; retryable once time has caught up or the wrong clock is
+/// corrected.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[error(
     "the timestamp {stamp} is {ahead_ms} ms ahead of this node's system clock (the limit is {limit_ms} \
@@ -49,14 +48,14 @@ pub struct ClockAhead {
 }
 
 impl HybridClock {
-    /// A clock over the system clock of `env` that takes timestamps up to `ahead_max` ahead of it;
-    /// [`AHEAD_MAX`] suits machines whose clocks are kept by NTP.
+    /// Creates a clock that accepts timestamps up to `ahead_max` ahead of the system clock of `env`. [`AHEAD_MAX`]
+    /// suits machines that use NTP.
     pub fn new(env: &Env, ahead_max: Duration) -> Self {
         Self { clock: env.clock.clone(), ahead_max, latest: AtomicU64::new(0) }
     }
 
-    /// A timestamp that is later than each one before it, and not before the system clock. (From the
-    /// year 10889 on they stand still.)
+    /// Returns a timestamp that is later than all previous ones, and not before the system clock. Timestamps saturate
+    /// in the year 10889.
     pub fn now(&self) -> Timestamp {
         let system = Timestamp::from_ms(self.clock.now_ms());
         let following = |latest| Timestamp::from_bits(latest).next().max(system);
@@ -76,20 +75,19 @@ impl HybridClock {
         }
     }
 
-    /// Takes note of a timestamp of another node, so that [`now`](Self::now) is later from here on.
+    /// Records another node's timestamp, so that [`now`](Self::now) returns later ones.
     ///
     /// # Errors
-    /// It is too far ahead, and ignored.
+    /// The timestamp is too far ahead, and is ignored.
     pub fn observe(&self, stamp: Timestamp) -> Result<(), ClockAhead> {
         self.check(stamp)?;
         self.latest.fetch_max(stamp.to_bits(), Ordering::Relaxed);
         Ok(())
     }
 
-    /// Refuses a timestamp that is too far ahead of the system clock.
+    /// Rejects a timestamp that is too far ahead of the system clock.
     ///
-    /// For minting only: a write that has been minted is stored by every replica, or they would not
-    /// converge.
+    /// Use this only when assigning versions. Every replica must store a versioned write, or they would not converge.
     pub fn check(&self, stamp: Timestamp) -> Result<(), ClockAhead> {
         let ahead_ms = stamp.ms().saturating_sub(Timestamp::from_ms(self.clock.now_ms()).ms());
         let limit_ms = u64::try_from(self.ahead_max.as_millis()).unwrap_or(u64::MAX);
@@ -104,7 +102,7 @@ impl HybridClock {
 mod tests {
     use super::*;
 
-    /// A system clock that can be set, also back.
+    /// A system clock that can be set forwards and backwards.
     struct Settable(AtomicU64);
 
     impl Clock for Settable {

@@ -1,16 +1,15 @@
-//! A key's versions in 64 bits.
+//! The 64-bit digest of a key's versions.
 
 use xxhash_rust::xxh3::Xxh3;
 
 use super::versions::Versions;
 
 impl Versions {
-    /// A digest of `key`'s bytes and the versions: XXH3-64 over both, with lengths, as big-endian
-    /// numbers. Equal versions have equal digests in every release, whatever the format they are
-    /// stored in; a key that was never written has the digest 0.
+    /// Returns the XXH3-64 digest of `key` and the versions, with big-endian numbers and length prefixes. It is stable
+    /// across releases and storage formats. A key that was never written has the digest 0.
     ///
-    /// Made to be added up (wrapping): a change of a key takes its old digest from a sum and adds
-    /// the new one. Costs a pass over the values. It finds differences, not forgeries.
+    /// Digests are meant to be summed with wrapping: an update subtracts the key's old digest and adds the new one.
+    /// Costs one pass over the values. It detects accidental differences, not forgeries.
     pub fn digest(&self, key: &[u8]) -> u64 {
         if self.is_empty() {
             return 0;

@@ -1,4 +1,4 @@
-//! The name of one write.
+//! The unique id of a write.
 
 use std::fmt;
 
@@ -6,21 +6,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::NodeId;
 
-/// Names one write: the node that minted it, and that node's count of writes.
+/// Identifies a write by the node that versioned it and that node's write counter.
 ///
-/// A node counts its writes from 1, over all keys. So the dots of one key have gaps, and no two writes
-/// ever have the same dot. Dots are ordered by node, then
-/// counter; the order says nothing about time.
+/// A node counts its writes from 1 across all keys. One key's dots therefore have gaps, and no two writes share a dot.
+/// Dots are ordered by node, then counter, which says nothing about time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot {
-    /// The node that minted the write.
+    /// The node that versioned the write.
     pub node: NodeId,
-    /// Which of the node's writes it is, from 1.
+    /// The node's write counter, starting at 1.
     pub counter: u64,
 }
 
 impl Dot {
-    /// The write `counter` of `node`.
+    /// Creates the dot for write `counter` of `node`.
     pub fn new(node: NodeId, counter: u64) -> Self {
         Self { node, counter }
     }

@@ -1,4 +1,4 @@
-//! The bytes of a key's versions, on disk and between nodes.
+//! The disk and wire encoding of a key's versions.
 //!
 //! ```text
 //! ┌──────────┬──────────────┬───────────────┬────────┐
@@ -9,11 +9,10 @@
 //!          length: varint │ value; both unless flag 0x02
 //! ```
 //!
-//! Nodes come in the order of their ids, and each brings its siblings, the oldest first: their dots
-//! have the counters `counter − behind`. So the context covers every sibling by construction, and the
-//! usual single sibling costs one byte for its dot. Flag 0x02 is a tombstone. Fixed numbers are
-//! big-endian, varints LEB128 in the shortest form; each state has exactly one encoding. Unknown tags,
-//! versions and flags, and bytes left over, are errors.
+//! Nodes are sorted by id, and each is followed by its siblings, oldest first. A sibling's counter is `counter −
+//! behind`, so the context covers every sibling by construction, and the typical single sibling needs one byte for its
+//! dot. Flag 0x02 marks a tombstone. Fixed-width numbers are big-endian, and varints are LEB128 in the shortest form,
+//! so each state has exactly one encoding. Unknown tags, versions and flags are errors, as are trailing bytes.
 
 use kvs_core::Result;
 use kvs_core::limits::VALUE_BYTES_MAX;
@@ -30,17 +29,17 @@ const VERSION: u8 = 1;
 const FLAG_EXPIRY: u8 = 0x01;
 const FLAG_TOMBSTONE: u8 = 0x02;
 
-/// Most siblings that are read from bytes. Far more than joins bring together; see
+/// The maximum number of siblings that are decoded. This is far more than joins produce; see
 /// [`SIBLINGS_MAX`](super::SIBLINGS_MAX).
 pub const SIBLINGS_READ_MAX: usize = 16_384;
 
-/// Bytes that a node takes at least: id, counter, number of siblings.
+/// The minimum size of a node entry: id, counter and sibling count.
 const NODE_BYTES_MIN: usize = 16 + 1 + 1;
-/// Bytes that a sibling takes at least: a tombstone.
+/// The minimum size of a sibling, which is that of a tombstone.
 const SIBLING_BYTES_MIN: usize = 1 + 8 + 1;
 
 impl Versions {
-    /// How many bytes [`encode_into`](Self::encode_into) appends. Doesn't look at the values.
+    /// Returns the number of bytes that [`encode_into`](Self::encode_into) appends, without reading the values.
     pub fn encoded_len(&self) -> usize {
         let nodes: usize = self
             .by_node()
@@ -54,7 +53,7 @@ impl Versions {
         2 + varint_len(self.context().len() as u64) + nodes
     }
 
-    /// Appends the versions' bytes. Reserves once.
+    /// Appends the encoding to `out`, with at most one allocation.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         out.reserve(self.encoded_len());
         out.extend_from_slice(&[TAG, VERSION]);
@@ -69,15 +68,15 @@ impl Versions {
         }
     }
 
-    /// The versions' bytes.
+    /// Encodes the versions.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.encode_into(&mut out);
         out
     }
 
-    /// Reads versions from bytes that may be anything. Copies each value once, and holds no more
-    /// memory than a small multiple of the bytes.
+    /// Decodes versions from untrusted bytes. Copies each value once, and allocates at most a small multiple of the
+    /// input size.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         let mut reader = Reader::open("versions of a key", bytes, TAG, VERSION)?;
         let mut context = VersionVector::default();
@@ -102,7 +101,7 @@ impl Versions {
         Ok(Self::from_parts(context, siblings))
     }
 
-    /// The newest dot of each node, with the siblings that it minted.
+    /// Returns each node's newest dot, with that node's siblings.
     fn by_node(&self) -> impl Iterator<Item = (Dot, &[Sibling])> {
         let mut rest = self.siblings();
         self.context().iter().map(move |newest| {
@@ -121,7 +120,8 @@ fn sibling_len(newest: Dot, sibling: &Sibling) -> usize {
     varint_len(behind(newest, sibling)) + 8 + 1 + expiry_len + value_len
 }
 
-/// How many writes of its node came after it. The context covers siblings, so this is exact.
+/// Returns the distance from a sibling's counter to its node's newest. It can't underflow, because the context covers
+/// all siblings.
 fn behind(newest: Dot, sibling: &Sibling) -> u64 {
     newest.counter.saturating_sub(sibling.dot.counter)
 }
@@ -172,7 +172,7 @@ mod tests {
     use super::super::samples::{dot, value, versions};
     use super::*;
 
-    /// A state with every kind of sibling, and its bytes.
+    /// A state with every kind of sibling, and its encoding.
     fn fixture() -> (Versions, Vec<u8>) {
         let context = [dot(1, 300), dot(2, 1), dot(3, 9)].into_iter().collect();
         let stamp = Timestamp::from_bits(0x0102_0304_0506_0708);
@@ -213,7 +213,7 @@ mod tests {
         assert_eq!(versions.encoded_len(), 34 + "value".len());
     }
 
-    /// Anything that decodes is what was encoded.
+    /// Any input that decodes must encode to the same bytes.
     fn check_exact(bytes: &[u8]) {
         if let Ok(versions) = Versions::decode(bytes) {
             assert_eq!(versions.encode(), bytes);

@@ -1,5 +1,5 @@
-//! Random histories of several replicas that exchange states partly, late and repeatedly, against a
-//! model that remembers every single write.
+//! Random histories in which replicas exchange states partially, late and repeatedly, checked against a model that
+//! tracks every write.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +11,14 @@ use super::samples::{dot, versions};
 use super::{CausalToken, Dot, Sibling, Timestamp, VersionVector, Versions};
 
 const REPLICAS: u8 = 3;
-/// Keys of one bucket: they share their counters.
+/// The number of keys, which share their counters.
 const KEYS: usize = 2;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A replica mints, for a client that may have read a snapshot.
+    /// A replica versions a write, for a client that may have read a snapshot.
     Write { at: u8, key: usize, read: Option<Index>, is_delete: bool },
-    /// What a client reads, and what a message carries that is long under way.
+    /// Captures a state, for a client's read or a delayed message.
     Snapshot { at: u8, key: usize },
     /// One replica gets the state of another.
     Send { from: u8, to: u8, key: usize },
@@ -39,7 +39,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..60)
 }
 
-/// A key at a replica, and the truth about it.
+/// A key's state on one replica, with the model's view of it.
 #[derive(Clone, Debug, Default)]
 struct State {
     versions: Versions,
@@ -52,7 +52,7 @@ impl State {
         &self.seen - &self.replaced
     }
 
-    /// Takes another replica's state, as bytes.
+    /// Merges another replica's state after encoding and decoding it.
     fn receive(&mut self, other: &Self) {
         let before = self.versions.clone();
         let descends = before.descends(&other.versions);
@@ -64,7 +64,7 @@ impl State {
         self.check();
     }
 
-    /// The versions say what is true.
+    /// Checks the versions against the model.
     fn check(&self) {
         let siblings = self.versions.siblings().iter().map(|sibling| sibling.dot);
         assert!(siblings.eq(self.live()), "{self:#?}");
@@ -135,7 +135,7 @@ impl History {
         self.writes[key].push((dot, replaced));
     }
 
-    /// Everybody gets everything, in orders that differ.
+    /// Sends every state to every replica, in varying orders.
     fn exchange_all(&mut self) {
         for to in 0..REPLICAS {
             for offset in 0..2 * REPLICAS {
@@ -145,7 +145,7 @@ impl History {
         }
     }
 
-    /// All states of a key that ever were looked at.
+    /// Returns all snapshots and current states of a key.
     fn states(&self, key: usize) -> Vec<&Versions> {
         let snapshots = self.snapshots.iter().filter(|(of, _)| *of == key);
         let held = self.replicas.iter().map(|replica| &replica[key]);

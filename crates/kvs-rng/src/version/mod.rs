@@ -1,21 +1,19 @@
 //! Versions: causality of writes, siblings, and how they are resolved.
 //!
 //! # The problem
-//! Any replica takes writes at any time, also while it hears nothing of the others. Later they
-//! compare what they hold of a key. If one write was made in sight of the other it *descends* from
-//! it and replaces it. If neither was, the two are *concurrent*, and to drop one of them would lose a
-//! write that was acknowledged. Clocks can't tell the two cases apart: they differ from node to node,
-//! and the one with the fastest clock would always win. Causality can.
+//! Any replica accepts writes at any time, even while isolated, and replicas later compare their states. If one write
+//! has seen another, it *descends* from it and replaces it. If neither has seen the other, they are *concurrent*, and
+//! dropping one would lose an acknowledged write. Clocks can't distinguish the two cases, because they differ between
+//! nodes and the fastest would always win. Tracking causality can.
 //!
 //! # Dots and contexts
-//! A replica that takes a write gives it a [`Dot`], its own id and its next count: a name that no
-//! other write ever gets. What a replica has seen of a key is a [`VersionVector`], the highest count
-//! of each node. A key's [`Versions`] are both together: the *siblings*, which are the writes that
-//! nothing has replaced, each under its dot, and the *context*, the vector of everything seen. The
-//! context also remembers what is gone: a dot that it covers and that is no sibling was replaced.
+//! A replica gives each write that it accepts a unique [`Dot`], made of its node id and next counter. A
+//! [`VersionVector`] holds the highest counter seen from each node. A key's [`Versions`] consist of the *siblings*, the
+//! writes that haven't been superseded, and the *context*, the vector of all writes seen. The context also records
+//! removals: a dot that it covers but that isn't a sibling was superseded.
 //!
-//! So two states join without asking anybody. A sibling stays if both hold it, or if the one that
-//! doesn't has never seen it:
+//! Two states can therefore be joined without coordination. A sibling is kept if both states have it, or if the other
+//! state has never seen it:
 //!
 //! ```text
 //!  replica A                               replica B
@@ -25,9 +23,8 @@
 //!            {A/2 = eggs, B/1 = salt}  seen A≤2, B≤1
 //! ```
 //!
-//! Both wrote in sight of `A/1`, so `milk` is gone; neither saw the other, so both are kept. A delete
-//! is a write too, of a *tombstone*: an old copy that turns up later is covered by the context and
-//! changes nothing.
+//! Both writes had seen `A/1`, so `milk` is gone. Neither saw the other, so both are kept. A delete writes a
+//! *tombstone*, whose context covers any stale copy that arrives later.
 //!
 //! ```
 //! use std::time::Duration;
@@ -72,16 +69,14 @@
 //! ```
 //!
 //! # Resolving
-//! A read joins the states of several replicas and lets a [`Resolver`] give one answer:
-//! [`LastWriteWins`] by the [`Timestamp`]s of a [`HybridClock`], or [`Merge`] with a function of the
-//! user's. Or the client gets a [`Read`]: all values, and a [`CausalToken`] that says, with its next
-//! write, what that replaces. A write without a token builds on all that the replica that mints it
-//! holds.
+//! A read joins the states of several replicas, and a [`Resolver`] reduces them to one value. [`LastWriteWins`] uses
+//! the [`Timestamp`]s of a [`HybridClock`], and [`Merge`] calls a user's function. Alternatively, the client gets a
+//! [`Read`] with all values and a [`CausalToken`], which tells its next write what to supersede. A write without a
+//! token supersedes all versions on its coordinating replica.
 //!
 //! # What is not handled here
-//! Minting dots that are never used twice, storing before sending, and forgetting tombstones belong
-//! to whoever stores versions; [`Versions`] says what must be kept. A causal token is trusted no
-//! further than its client.
+//! The storage layer must allocate unique dots, store before sending, and collect tombstones. [`Versions`] lists its
+//! obligations. A causal token is only as trustworthy as its client.
 
 mod bytes;
 mod clock;

@@ -1,23 +1,22 @@
-//! All siblings to the caller.
+//! Reads that return all siblings.
 
 use kvs_core::Key;
 
 use super::token::CausalToken;
 use super::versions::Versions;
 
-/// What a client reads that settles concurrent writes itself: all values, and the token to write its
-/// own in place of them.
+/// All values of a key and a token to supersede them, for clients that reconcile concurrent writes themselves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Read {
     /// The values, in the same order on every node; none if the key is absent.
     pub values: Vec<Vec<u8>>,
-    /// What was seen, tombstones too. A write with it replaces all of that; one that was concurrent
-    /// with the read stays beside it.
+    /// Covers all versions read, including tombstones. A write with this token supersedes them, and concurrent writes
+    /// remain as siblings.
     pub token: CausalToken,
 }
 
 impl Versions {
-    /// The values of `key` at `now_ms`, with a token. Copies no value.
+    /// Returns the live values of `key` at `now_ms` with a token, without copying them.
     pub fn into_read(self, key: &Key, now_ms: u64) -> Read {
         let (context, siblings) = self.into_parts();
         let live = siblings.into_iter().filter(|sibling| sibling.live_value(now_ms).is_some());

@@ -1,33 +1,33 @@
-//! One answer out of several siblings.
+//! Resolving siblings to one value.
 
 use kvs_core::Key;
 
 use super::sibling::Sibling;
 
-/// Settles concurrent writes when a key is read.
+/// Reconciles concurrent writes when a key is read.
 ///
-/// It must depend on its arguments alone, so that every node that holds the same gives the same
-/// answer. Nothing is written: the siblings stay until a write replaces them. A client that wants to
-/// settle them itself needs no resolver; see [`Read`](super::Read).
+/// It must be a pure function, so that nodes with the same state return the same value. Nothing is written, so the
+/// siblings remain until a write supersedes them. A client that reconciles them itself needs no resolver; see
+/// [`Read`](super::Read).
 pub trait Resolver: Send + Sync + 'static {
-    /// What `key` reads as at `now_ms`. The siblings are sorted by dot; tombstones and expired ones
-    /// are among them. There may be none, for a key that was never written.
+    /// Returns the value of `key` at `now_ms`. The siblings are sorted by dot, and include tombstones and expired
+    /// values. There are none if the key was never written.
     fn resolve<'a>(&self, key: &Key, siblings: &'a [Sibling], now_ms: u64) -> Resolved<'a>;
 }
 
-/// What a key reads as.
+/// The resolved value of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Resolved<'a> {
     /// There is no value.
     Absent,
     /// The value of one of the siblings, which is neither a tombstone nor expired.
     Sibling(&'a Sibling),
-    /// A value made out of several.
+    /// A value merged from several siblings.
     Merged(Vec<u8>),
 }
 
 impl<'a> Resolved<'a> {
-    /// The sibling, if it has a value at `now_ms`.
+    /// Returns the sibling if it has a live value at `now_ms`, and `Absent` otherwise.
     pub fn live(sibling: &'a Sibling, now_ms: u64) -> Self {
         match sibling.live_value(now_ms) {
             Some(_) => Self::Sibling(sibling),
@@ -35,7 +35,7 @@ impl<'a> Resolved<'a> {
         }
     }
 
-    /// The value.
+    /// Returns the value, if any.
     pub fn value(&self) -> Option<&[u8]> {
         match self {
             Self::Absent => None,
@@ -44,7 +44,7 @@ impl<'a> Resolved<'a> {
         }
     }
 
-    /// The value, copied if it is a sibling's.
+    /// Returns the value, and copies it if it is a sibling's.
     pub fn into_value(self) -> Option<Vec<u8>> {
         match self {
             Self::Absent => None,
@@ -54,11 +54,11 @@ impl<'a> Resolved<'a> {
     }
 }
 
-/// The sibling with the latest timestamp wins; of equal ones the one with the greatest dot.
+/// The sibling with the latest timestamp wins, and the greatest dot breaks ties.
 ///
-/// Tombstones and expired values take part: if one is the latest, the key is absent, and no older
-/// value shows through. Of two concurrent writes one is silently dropped, and if a node's clock is
-/// wrong it may be the one that people would call the later; see [`HybridClock`](super::HybridClock).
+/// Tombstones and expired values compete too. If one of them wins, the key is absent and older values stay hidden. One
+/// of two concurrent writes is silently dropped, and with clock skew it may be the one that really came later; see
+/// [`HybridClock`](super::HybridClock).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LastWriteWins;
 
@@ -71,16 +71,16 @@ impl Resolver for LastWriteWins {
     }
 }
 
-/// A function of the user's merges the values.
+/// Merges the values with a user-defined function.
 ///
-/// It is called with two or more values, those that are neither deleted nor expired, in the same
-/// order on every node. A value that was written while another client deleted the key stays.
+/// The function gets two or more live values, in the same order on every node. A value that was written concurrently
+/// with a delete survives.
 #[derive(Clone, Copy, Debug)]
 pub struct Merge<F>(F);
 
 impl<F: Fn(&Key, &[&[u8]]) -> Vec<u8> + Send + Sync + 'static> Merge<F> {
-    /// Merges with `merge`, which gets the key and the values. It must not panic, and should give
-    /// the same whatever the order of the values.
+    /// Creates a resolver from `merge`, which gets the key and the values. It must not panic, and should not depend on
+    /// the order of the values.
     pub fn new(merge: F) -> Self {
         Self(merge)
     }

@@ -25,7 +25,7 @@ pub(super) fn vector() -> impl Strategy<Value = VersionVector> {
         .prop_map(|dots| dots.into_iter().map(|(name, counter)| dot(name, counter)).collect())
 }
 
-/// Any states, also such as no history leads to.
+/// Arbitrary states, including unreachable ones.
 pub(super) fn versions() -> impl Strategy<Value = Versions> {
     let counter = prop_oneof![1..5_u64, 1..=u64::MAX];
     let content = (any::<u64>(), any::<Option<u64>>(), any::<Option<Vec<u8>>>());

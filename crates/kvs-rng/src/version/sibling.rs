@@ -3,46 +3,45 @@
 use super::dot::Dot;
 use super::timestamp::Timestamp;
 
-/// One write of a key that nothing has replaced yet.
+/// A write of a key that hasn't been superseded.
 ///
-/// Siblings are ordered by dot. The further fields of the order matter only if two different writes
-/// were given one dot, which must not happen; a join then keeps the greater one, so that replicas
-/// converge all the same.
+/// Siblings are ordered by dot. The other fields affect the order only if two writes share a dot, which must not
+/// happen. A join then keeps the greater one, so that replicas still converge.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sibling {
-    /// The write's name.
+    /// The write's unique id.
     pub dot: Dot,
-    /// When it was minted.
+    /// When the write was versioned.
     pub timestamp: Timestamp,
-    /// From when on it reads as absent, in milliseconds since 1970 UTC.
+    /// The expiry time, in milliseconds since 1970 UTC.
     pub expires_at_ms: Option<u64>,
-    /// The value; `None` is a tombstone, the trace of a delete.
+    /// The value, or `None` for a tombstone.
     pub value: Option<Vec<u8>>,
 }
 
 impl Sibling {
-    /// A value that doesn't expire.
+    /// Creates a value without expiry.
     pub fn new(dot: Dot, timestamp: Timestamp, value: impl Into<Vec<u8>>) -> Self {
         Self { dot, timestamp, expires_at_ms: None, value: Some(value.into()) }
     }
 
-    /// A delete.
+    /// Creates a tombstone.
     pub fn tombstone(dot: Dot, timestamp: Timestamp) -> Self {
         Self { dot, timestamp, expires_at_ms: None, value: None }
     }
 
-    /// Whether it is a delete.
+    /// Returns whether this is a tombstone.
     pub fn is_tombstone(&self) -> bool {
         self.value.is_none()
     }
 
-    /// The value as it reads at `now_ms`: none if it is a tombstone or has expired.
+    /// Returns the value, unless it is a tombstone or has expired by `now_ms`.
     pub fn live_value(&self, now_ms: u64) -> Option<&[u8]> {
         let is_expired = self.expires_at_ms.is_some_and(|at| at <= now_ms);
         self.value.as_deref().filter(|_| !is_expired)
     }
 
-    /// Bytes of the value; 0 for a tombstone.
+    /// Returns the value's length in bytes, or 0 for a tombstone.
     pub fn value_len(&self) -> usize {
         self.value.as_ref().map_or(0, Vec::len)
     }

@@ -1,4 +1,4 @@
-//! Points in time.
+//! Hybrid logical timestamps.
 
 use std::fmt;
 
@@ -9,11 +9,10 @@ const LOGICAL_BITS: u32 = 16;
 /// The last millisecond that fits, in the year 10889.
 const MS_MAX: u64 = u64::MAX >> LOGICAL_BITS;
 
-/// A point in hybrid logical time: 48 bits of milliseconds since 1970 UTC, then 16 bits that tell
-/// apart what happened within one.
+/// A hybrid logical timestamp: 48 bits of milliseconds since 1970 UTC, followed by a 16-bit logical counter.
 ///
-/// It decides between *concurrent* writes, and only if the resolver asks for it; which write
-/// descends from which is told by dots alone. [`HybridClock`](super::HybridClock) gives them out.
+/// Timestamps only order *concurrent* writes, and only if the resolver uses them. Causality depends on dots alone.
+/// [`HybridClock`](super::HybridClock) issues them.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -21,18 +20,18 @@ const MS_MAX: u64 = u64::MAX >> LOGICAL_BITS;
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// The first moment of the millisecond `ms` since 1970 UTC; the last one that fits if `ms` is
-    /// later than that.
+    /// Returns the first timestamp of the millisecond `ms` since 1970 UTC, saturating at the last millisecond that
+    /// fits.
     pub fn from_ms(ms: u64) -> Self {
         Self(ms.min(MS_MAX) << LOGICAL_BITS)
     }
 
-    /// The timestamp with these bits; any bits are one.
+    /// Creates a timestamp from its bits. All values are valid.
     pub fn from_bits(bits: u64) -> Self {
         Self(bits)
     }
 
-    /// All 64 bits. They are ordered as the timestamps are.
+    /// Returns the bits, which sort like the timestamps.
     pub fn to_bits(self) -> u64 {
         self.0
     }
@@ -47,8 +46,7 @@ impl Timestamp {
         self.0 as u16
     }
 
-    /// The next one: the counter goes up, and over into the next millisecond. The last of all is its
-    /// own next.
+    /// Returns the next timestamp. The counter carries into the milliseconds, and the result saturates.
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }

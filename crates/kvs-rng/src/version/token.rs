@@ -1,4 +1,4 @@
-//! What a client has seen of a key.
+//! Causal tokens.
 
 use kvs_core::{DbaError, Key, Result};
 use xxhash_rust::xxh3::Xxh3;
@@ -10,8 +10,7 @@ const WHAT: &str = "causal token";
 const TAG: u8 = 0x43;
 const VERSION: u8 = 1;
 
-/// What a client had seen of a key when it read it: given back with a write, it says what that write
-/// replaces.
+/// The versions of a key that a client has read. A write with this token supersedes them.
 ///
 /// ```text
 /// ┌──────────┬──────────────┬─────────────────────────────────┬───────────────┐
@@ -20,15 +19,14 @@ const VERSION: u8 = 1;
 /// node: id: 16 bytes │ counter: varint
 /// ```
 ///
-/// The checksum is XXH3-64 over the key and all bytes before it: a token of another key, or one that
-/// was damaged on the way, is refused. It is no protection from a client that makes up a token; such a
-/// token can replace what the key's writers could replace anyway, and nothing that is written later
-/// (see [`Versions::write`](super::Versions::write)).
+/// The checksum is XXH3-64 over the key and the preceding bytes, so corrupt tokens and tokens of other keys are
+/// rejected. It doesn't prevent forgery. However, a forged token can only supersede what any writer could, and never a
+/// later write (see [`Versions::write`](super::Versions::write)).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CausalToken(Vec<u8>);
 
 impl CausalToken {
-    /// The token of a client that has seen these writes of `key`.
+    /// Creates the token for a client that has seen these writes of `key`.
     pub fn new(key: &Key, seen: &VersionVector) -> Self {
         let mut bytes = Vec::with_capacity(2 + seen.put_len() + 8);
         bytes.extend_from_slice(&[TAG, VERSION]);
@@ -38,20 +36,20 @@ impl CausalToken {
         Self(bytes)
     }
 
-    /// A token that a client gave back. It is looked at when it is used.
+    /// Wraps a token from a client. It is validated when it is used.
     pub fn from_bytes(bytes: impl Into<Vec<u8>>) -> Self {
         Self(bytes.into())
     }
 
-    /// Its bytes, for the client.
+    /// Returns the bytes to send to the client.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The writes of `key` that were seen. Bytes that are no token, or one of another key, are an
-    /// error; so are more than [`NODES_MAX`](super::NODES_MAX) nodes.
+    /// Decodes the writes of `key` that the client has seen. Fails if the token is malformed, belongs to another key,
+    /// or has more than [`NODES_MAX`](super::NODES_MAX) nodes.
     pub fn seen(&self, key: &Key) -> Result<VersionVector> {
-        // First the tag, so that a token of another format is called that.
+        // Check the tag first, so that another format isn't reported as corruption.
         Reader::open(WHAT, &self.0, TAG, VERSION)?;
         let Some((body, checksum_found)) = self.0.split_last_chunk() else {
             return Err(DbaError::decode(WHAT, "truncated"));
@@ -84,7 +82,7 @@ mod tests {
     use super::super::samples::{dot, vector};
     use super::*;
 
-    /// Bytes with a checksum that is right.
+    /// Appends a valid checksum.
     fn sealed(key: &Key, body: &[u8]) -> CausalToken {
         CausalToken([body, &checksum(key, body).to_be_bytes()].concat())
     }

@@ -1,4 +1,4 @@
-//! Which writes have been seen.
+//! Version vectors.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -11,21 +11,19 @@ use super::bytes::{self, Reader};
 use super::dot::Dot;
 use crate::identity::NodeId;
 
-/// Most nodes in a vector that is read from bytes.
+/// The maximum number of nodes in a decoded vector.
 pub const NODES_MAX: usize = 4096;
 
-/// Bytes that one node takes at least.
+/// The minimum size of a node entry.
 const NODE_BYTES_MIN: usize = 16 + 1;
 
 /// A set of writes: for each node, all of its writes up to a counter.
 ///
-/// One number a node is enough because a key's state always travels whole: who has seen a node's
-/// write of that key has seen the node's earlier writes of it too. What the counters cover of other
-/// keys of the bucket is without meaning (Parker et al., *Detection of Mutual Inconsistency in
-/// Distributed Systems*, 1983).
+/// One counter per node suffices because a key's state is always sent in full. A replica that has seen a node's write
+/// of a key has also seen that node's earlier writes of it. Dots of other keys below the counter are irrelevant (Parker
+/// et al., *Detection of Mutual Inconsistency in Distributed Systems*, 1983).
 ///
-/// Vectors are partially ordered: one is less than another if it is part of it, and two that each
-/// cover what the other doesn't are not comparable.
+/// Vectors are partially ordered by inclusion. Concurrent vectors are not comparable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Vec<(NodeId, u64)>", into = "Vec<(NodeId, u64)>")]
 pub struct VersionVector {
@@ -34,57 +32,57 @@ pub struct VersionVector {
 }
 
 impl VersionVector {
-    /// Whether it covers nothing.
+    /// Returns whether the vector covers no writes.
     pub fn is_empty(&self) -> bool {
         self.counters.is_empty()
     }
 
-    /// How many nodes have writes in it.
+    /// Returns the number of nodes.
     pub fn len(&self) -> usize {
         self.counters.len()
     }
 
-    /// The highest counter of `node`; 0 if there is none.
+    /// Returns the highest counter of `node`, or 0.
     pub fn counter(&self, node: NodeId) -> u64 {
         self.counters.get(&node).copied().unwrap_or(0)
     }
 
-    /// Whether `dot` is in it. A counter of 0 names no write and counts as covered.
+    /// Returns whether the vector covers `dot`. A counter of 0 is always covered.
     pub fn covers(&self, dot: Dot) -> bool {
         dot.counter <= self.counter(dot.node)
     }
 
-    /// Adds `dot` and all writes of its node before it.
+    /// Adds `dot` and all earlier writes of its node.
     pub fn add(&mut self, dot: Dot) {
         if !self.covers(dot) {
             self.counters.insert(dot.node, dot.counter);
         }
     }
 
-    /// Adds what `other` covers: the union.
+    /// Merges `other` into this vector.
     pub fn join(&mut self, other: &Self) {
         for dot in other.iter() {
             self.add(dot);
         }
     }
 
-    /// Whether it covers all that `other` does.
+    /// Returns whether this vector covers all of `other`.
     pub fn descends(&self, other: &Self) -> bool {
         other.iter().all(|dot| self.covers(dot))
     }
 
-    /// The newest write of each node, in the order of the nodes.
+    /// Returns each node's newest dot, ordered by node.
     pub fn iter(&self) -> impl Iterator<Item = Dot> + '_ {
         self.counters.iter().map(|(&node, &counter)| Dot { node, counter })
     }
 
-    /// How many bytes [`put`](Self::put) appends.
+    /// Returns the number of bytes that [`put`](Self::put) appends.
     pub(super) fn put_len(&self) -> usize {
         let dots: usize = self.iter().map(|dot| 16 + bytes::varint_len(dot.counter)).sum();
         bytes::varint_len(self.len() as u64) + dots
     }
 
-    /// Appends count, and node and counter of each entry.
+    /// Appends the entry count, then each node and counter.
     pub(super) fn put(&self, out: &mut Vec<u8>) {
         bytes::put_varint(self.len() as u64, out);
         for dot in self.iter() {
@@ -105,7 +103,7 @@ impl VersionVector {
     }
 }
 
-/// Reads a node and its counter, which come in the order of the nodes.
+/// Reads a node and its counter, and checks that nodes are in ascending order.
 pub(super) fn read_newest(
     reader: &mut Reader<'_>,
     before: &VersionVector,
@@ -126,7 +124,7 @@ impl PartialOrd for VersionVector {
     }
 }
 
-/// The order of two things of which each may descend from the other.
+/// Derives a partial order from whether each of two values descends from the other.
 pub(super) fn from_descent(descends: bool, is_descended: bool) -> Option<Ordering> {
     match (descends, is_descended) {
         (true, true) => Some(Ordering::Equal),
@@ -146,7 +144,7 @@ impl FromIterator<Dot> for VersionVector {
     }
 }
 
-/// A list of counters is no version vector.
+/// A list of counters is not a valid version vector.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum VectorError {
@@ -154,7 +152,7 @@ pub enum VectorError {
     #[error(transparent)]
     Limit(#[from] LimitError),
 
-    /// Nodes are out of order or doubled, or a counter is 0.
+    /// Nodes are out of order or duplicated, or a counter is 0.
     #[error("the version vector entry of node {0} is out of order, duplicated or 0")]
     Entry(NodeId),
 }

@@ -1,4 +1,4 @@
-//! All that a replica holds of one key.
+//! A replica's full state for one key.
 
 use std::cmp::Ordering;
 
@@ -9,134 +9,124 @@ use super::dot::Dot;
 use super::sibling::Sibling;
 use super::vector::{VersionVector, from_descent};
 
-/// Most siblings of a key that a write may leave behind. A join may bring together more: this many
-/// of each node that minted while it saw nothing of the others.
+/// The maximum number of siblings after a write. A join may produce more: this many per node that wrote in isolation.
 pub const SIBLINGS_MAX: usize = 100;
-/// Most bytes that the values of a key may have together after a write that leaves siblings behind,
-/// so that what was minted fits into one message. A join may bring together more of these too.
+/// The maximum total size of a key's values after a write, so that the state fits in one message. A join may exceed it.
 pub const SIBLINGS_BYTES_MAX: usize = 24 << 20;
-/// Most nodes in the context of a key that is written: half of what can be read, so that joins of
-/// concurrent writes don't pass that.
+/// The maximum number of nodes in a key's context after a write. It is half the decoding limit, so that joins of
+/// concurrent writes stay below that.
 pub const MINTERS_MAX: usize = super::vector::NODES_MAX / 2;
 
-/// All that a replica holds of one key: the siblings, and the context, which is every write that has
-/// ever been seen here, also those that have been replaced. [`Default`] is a key that was never
-/// written.
+/// A replica's full state for one key: the siblings, and the context, which covers every write seen, including
+/// superseded ones. [`Default`] is a key that was never written.
 ///
-/// # What its user must keep
-/// - **It travels whole.** A context stands for every write under its counters; one that is sent with
-///   only some of the siblings would delete the others. For the same reason it is stored with its
-///   siblings in one batch.
-/// - **Who mints a write has seen its own earlier writes.** A node that may have lost some of what it
-///   minted (no sync before a loss of power) must join the state of the other replicas before it
-///   mints again, or its next write would seem to replace what it lost.
-/// - **No dot is used twice**, not even for another key of the bucket.
+/// # Invariants for callers
+/// - **Send and store the state in full.** A context covers every write below its counters, so sending it with only
+///   some siblings would delete the others. For the same reason, store both in one batch.
+/// - **A node that assigns a version must have seen its own earlier writes.** If it may have lost some in a power loss,
+///   it must first join the other replicas' states. Otherwise its next write would appear to supersede the lost ones.
+/// - **Never reuse a dot**, not even for another key of the bucket.
 ///
-/// The sets of siblings with one context are those of Preguiça et al., *Dotted Version Vectors*
-/// (2010), and Almeida et al., *Scalable and Accurate Causality Tracking for Eventually Consistent
-/// Stores* (DAIS 2014).
+/// The design follows Preguiça et al., *Dotted Version Vectors* (2010), and Almeida et al., *Scalable and Accurate
+/// Causality Tracking for Eventually Consistent Stores* (DAIS 2014).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Versions {
     /// Covers each sibling.
     context: VersionVector,
-    /// Sorted by dot, no dot twice.
+    /// Sorted by dot, without duplicates.
     siblings: Vec<Sibling>,
 }
 
-/// A write was refused. Nothing changed.
+/// A write was rejected. Nothing changed.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// The value is too large, the key has been written by too many nodes, or too many siblings (or
-    /// bytes of siblings) would stay. The last is settled by a write with a newer causal token, or
-    /// with none.
+    /// The value is too large, too many nodes have written the key, or the remaining siblings would be too many or too
+    /// large. To reduce the siblings, write with a newer causal token or without one.
     #[error("{0}; nothing was written")]
     Limit(#[from] LimitError),
 
-    /// The replica has seen this dot already, so the write would be taken for an old one: the node
-    /// that mints has an old data folder, or the key comes from another cluster. Final.
+    /// The replica has already seen this dot, so the write would be mistaken for an old one. The node's data directory
+    /// is stale, or the key comes from another cluster. Not retryable.
     #[error(
         "this key has already seen the write {dot}, so the counter went backwards; nothing was written"
     )]
     DotUsed {
-        /// The dot that was to be minted.
+        /// The reused dot.
         dot: Dot,
     },
 }
 
 impl Versions {
-    /// Siblings that are sorted and covered by `context`.
+    /// Builds a state from siblings that are sorted and covered by `context`.
     pub(super) fn from_parts(context: VersionVector, siblings: Vec<Sibling>) -> Self {
         debug_assert!(siblings.is_sorted_by(|a, b| a.dot < b.dot));
         debug_assert!(siblings.iter().all(|sibling| context.covers(sibling.dot)));
         Self { context, siblings }
     }
 
-    /// Every write of the key that has been seen.
+    /// Returns the context, which covers every write of the key seen so far.
     pub fn context(&self) -> &VersionVector {
         &self.context
     }
 
-    /// The writes that nothing has replaced, sorted by dot.
+    /// Returns the writes that haven't been superseded, sorted by dot.
     pub fn siblings(&self) -> &[Sibling] {
         &self.siblings
     }
 
-    /// Leaves of each value that there is one.
+    /// Replaces each value with an empty one.
     pub(crate) fn drop_values(&mut self) {
         for value in self.siblings.iter_mut().filter_map(|sibling| sibling.value.as_mut()) {
             *value = Vec::new();
         }
     }
 
-    /// The parts.
+    /// Returns the context and the siblings.
     pub fn into_parts(self) -> (VersionVector, Vec<Sibling>) {
         (self.context, self.siblings)
     }
 
-    /// Whether the key was never written, as far as this replica knows.
+    /// Returns whether the key was never written, as far as this replica knows.
     pub fn is_empty(&self) -> bool {
         self.context.is_empty()
     }
 
-    /// Whether the key was written, and all that is left are tombstones.
+    /// Returns whether the key was written and has only tombstones left.
     pub fn is_deleted(&self) -> bool {
         !self.is_empty() && self.siblings.iter().all(Sibling::is_tombstone)
     }
 
-    /// Whether the key was written, and has no value at `now_ms`: all that is left is deleted or expired.
+    /// Returns whether the key was written, but all its siblings are deleted or expired at `now_ms`.
     pub fn has_ended(&self, now_ms: u64) -> bool {
         !self.is_empty() && self.live(now_ms).next().is_none()
     }
 
-    /// The siblings that have a value at `now_ms`, neither deleted nor expired.
+    /// Returns the siblings that are neither deleted nor expired at `now_ms`.
     pub fn live(&self, now_ms: u64) -> impl Iterator<Item = &Sibling> {
         self.siblings.iter().filter(move |sibling| sibling.live_value(now_ms).is_some())
     }
 
-    /// Whether there are as many siblings as a write may leave behind; one that replaces none of
-    /// them is refused.
+    /// Returns whether the sibling limit is reached, so that a write must supersede at least one.
     pub fn is_full(&self) -> bool {
         self.siblings.len() >= SIBLINGS_MAX
     }
 
-    /// Whether this replica has seen all that `seen` covers.
+    /// Returns whether this replica has seen everything that `seen` covers.
     ///
-    /// A write that builds on something its minter has not seen stays concurrent with it. So before
-    /// minting with a causal token for which this is false, the minter should join the state of other
-    /// replicas.
+    /// A write stays concurrent with versions that its coordinating replica hasn't seen. If this returns `false` for a
+    /// causal token, the replica should first join the other replicas' states.
     pub fn has_seen(&self, seen: &VersionVector) -> bool {
         self.context.descends(seen)
     }
 
-    /// Mints a write.
+    /// Applies a new write.
     ///
-    /// With `seen`, what its client had read, it replaces the siblings that `seen` covers and stands
-    /// beside the others. Without, it replaces everything that is held here.
+    /// With `seen`, the versions that the client read, the write supersedes the siblings that `seen` covers and keeps
+    /// the others. Without it, the write supersedes all siblings.
     ///
-    /// `seen` comes from outside and so only selects: the context grows by the write's own dot and
-    /// nothing else. A context that took over counters nobody has minted yet would swallow the writes
-    /// that get them later.
+    /// `seen` is untrusted, so it only selects siblings, and the context grows only by the write's own dot. If the
+    /// context adopted counters that haven't been used yet, it would swallow the future writes that get them.
     pub fn write(
         &mut self,
         write: Sibling,
@@ -155,7 +145,7 @@ impl Versions {
         Ok(())
     }
 
-    /// Checks the limits of `write` beside the siblings that stay.
+    /// Checks the limits for `write` together with the remaining siblings.
     fn check<'a>(
         &self,
         write: &Sibling,
@@ -172,12 +162,11 @@ impl Versions {
         limits::at_most("number of nodes that have written one key", nodes, MINTERS_MAX)
     }
 
-    /// Adds all that `other` has seen; says whether that changed anything here.
+    /// Merges `other` into this state, and returns whether anything changed.
     ///
-    /// A sibling stays if both have it, or if one has it and the other has never seen it; what one
-    /// has seen and no longer holds was replaced. Commutative, associative and idempotent: replicas
-    /// that have seen the same writes hold the same, whatever the order. Moves values, copies none;
-    /// the cost is linear in the number of siblings.
+    /// A sibling is kept if both states have it, or if the other state has never seen it. The join is commutative,
+    /// associative and idempotent, so replicas that have seen the same writes converge. It moves values instead of
+    /// copying them, and is linear in the number of siblings.
     pub fn join(&mut self, other: Self) -> bool {
         if self.descends(&other) {
             return false;
@@ -204,8 +193,8 @@ impl Versions {
         true
     }
 
-    /// Whether a join with `other` would change nothing: everything there is here, or was replaced
-    /// by something that is. Values are compared where both have a sibling.
+    /// Returns whether joining `other` would change nothing, because each of its writes is present here or superseded.
+    /// Siblings with the same dot are compared by value.
     pub fn descends(&self, other: &Self) -> bool {
         self.context.descends(&other.context)
             && self.siblings.iter().all(|mine| match other.sibling(mine.dot) {
@@ -220,7 +209,7 @@ impl Versions {
     }
 }
 
-/// Less is staler: a replica whose state is less than the join of all answers needs a repair.
+/// Less means staler. A replica whose state is less than the join of all responses needs repair.
 impl PartialOrd for Versions {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         from_descent(self.descends(other), other.descends(self))

@@ -1,4 +1,4 @@
-//! How nodes introduce themselves, and whether two of them can work together.
+//! The hello message, and the compatibility check between two nodes.
 
 use std::net::SocketAddr;
 
@@ -8,60 +8,60 @@ use super::{Cause, HandshakeError, Refusal};
 use crate::identity::{ClusterId, Incarnation, NodeId};
 use crate::transport::frame::{Frame, Kind};
 
-/// Longest cluster name, in bytes.
+/// The maximum length of a cluster name, in bytes.
 pub const CLUSTER_NAME_MAX: usize = 128;
 const MAGIC: &[u8; 4] = b"kvsR";
 const LAYOUT: u8 = 1;
 
-/// What a connection is for.
+/// The purpose of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Channel {
-    /// Small requests that somebody waits for.
+    /// Small, latency-sensitive requests.
     Control,
-    /// Transfers of data.
+    /// Bulk data transfers.
     Bulk,
 }
 
-/// How a node introduces itself.
+/// A node's introduction in the handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// The lowest protocol version it speaks.
     pub protocol_min: u16,
     /// The highest protocol version it speaks.
     pub protocol_max: u16,
-    /// What it can do, a bit each.
+    /// Its feature bits.
     pub features: u64,
     /// Its cluster's name.
     pub cluster_name: String,
     /// Its cluster, if it is a member of one already.
     pub cluster: Option<ClusterId>,
-    /// Who it is.
+    /// Its id.
     pub node: NodeId,
-    /// How often it was started.
+    /// Its incarnation, which counts its starts.
     pub incarnation: Incarnation,
-    /// Where it can be reached.
+    /// Its advertised address.
     pub address: SocketAddr,
-    /// What the connection is for; the connecting side says so, the other repeats it.
+    /// The connection's purpose. The connecting side chooses it, and the listener echoes it.
     pub channel: Channel,
 }
 
-/// Who is at the other end of a connection, and what was agreed with it.
+/// The other end of a connection, and the negotiated settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Peer {
-    /// Who it is.
+    /// The peer's id.
     pub node: NodeId,
-    /// How often it was started.
+    /// Its incarnation, which counts its starts.
     pub incarnation: Incarnation,
-    /// Where it says that it can be reached.
+    /// Its advertised address.
     pub address: SocketAddr,
     /// Its cluster, as it was when the connection was made; `None` if it was not a member yet.
     pub cluster: Option<ClusterId>,
     /// The protocol version of the connection.
     pub protocol: u16,
-    /// What both sides can do.
+    /// The feature bits that both sides support.
     pub features: u64,
-    /// What the connection is for.
+    /// The connection's purpose.
     pub channel: Channel,
 }
 
@@ -75,7 +75,7 @@ impl Hello {
         Ok(Frame { body, ..Frame::bare(Kind::Hello) })
     }
 
-    /// Reads the body of a hello frame, exactly.
+    /// Decodes the body of a hello frame, and rejects trailing bytes.
     pub fn decode(body: &[u8]) -> Result<Self, HandshakeError> {
         let error = |what: String| Err(HandshakeError::NotANode(what));
         let Some((layout, rest)) = body.strip_prefix(MAGIC).and_then(|rest| rest.split_first())
@@ -95,7 +95,7 @@ impl Hello {
         }
     }
 
-    /// Whether this node can work with `other`, and on what terms.
+    /// Checks that `other` is compatible with this node, and negotiates the connection's settings.
     pub(super) fn judge(&self, other: &Self) -> Result<Peer, Refusal> {
         let (us, them) = (self.node, other.node);
         let refusal = |cause, reason| Err(Refusal { cause, reason });

@@ -1,4 +1,4 @@
-//! The handshake: who is who, and whether the two can work together.
+//! The handshake, in which two nodes identify themselves and check compatibility.
 //!
 //! ```text
 //! connecting side                      listening side
@@ -6,11 +6,11 @@
 //!       │ ◀───────────────── Hello or Refuse ─│
 //! judges│ ── Accept or Refuse ──────────────▶ │
 //! ```
-//! A side that refuses says why before it closes, so that the reason is in both logs. The body of a
-//! hello is `"kvsR"`, the version of its layout (1), and [`Hello`] in postcard. That layout stays as it
-//! is: what is new is told by `features` and by protocol versions.
+//! A side that rejects the other sends the reason before closing, so that it appears in both logs. The body of a hello
+//! is `"kvsR"`, a format version (1), and [`Hello`] in postcard. That format is frozen, and extensions use `features`
+//! and protocol versions instead.
 //!
-//! The protocol version agreed on is the highest that both speak; the features are those of both.
+//! The connection uses the highest common protocol version, and the features that both sides support.
 
 mod hello;
 #[cfg(test)]
@@ -28,10 +28,10 @@ use super::connection::FrameReader;
 use super::frame::{Frame, FrameError, Kind};
 use super::secure::{SecureError, other_port};
 
-/// Longest text of a refusal, in bytes.
+/// The maximum length of a rejection message, in bytes.
 pub const REFUSAL_MAX: usize = 1024;
 
-/// Why two nodes can't work together.
+/// The cause of a rejected handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
@@ -41,13 +41,13 @@ pub enum Cause {
     Cluster,
     /// They have no protocol version in common.
     Protocol,
-    /// A node met itself.
+    /// A node connected to itself.
     Itself,
-    /// Another process has the same id: one of the two has a copy of the other's data folder.
+    /// Another process has the same id, so one data directory is a copy of the other.
     Copy,
-    /// The node has been started more often before: its data folder is an old copy.
+    /// Peers know a later incarnation of the node, so its data directory is a stale copy.
     OldFolder,
-    /// Something that this release doesn't know.
+    /// A cause that this release doesn't know.
     Other(u16),
 }
 
@@ -77,12 +77,12 @@ impl Cause {
     }
 }
 
-/// The end of a handshake without a connection.
+/// A rejected handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// Why, for programs.
+    /// The machine-readable cause.
     pub cause: Cause,
-    /// Why, for people; names both sides.
+    /// A message that names both sides.
     pub reason: String,
 }
 
@@ -92,26 +92,26 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// A handshake failed; the connection was closed and nothing else happened.
+/// A handshake failed, and the connection was closed.
 #[derive(Clone, Debug, Error)]
 #[non_exhaustive]
 pub enum HandshakeError {
-    /// This node refused the other, and told it so.
+    /// This node rejected the peer, and sent it the reason.
     #[error("refused the peer: {0}")]
     Refused(Refusal),
-    /// The other node refused this one.
+    /// The peer rejected this node.
     #[error("refused by the peer: {0}")]
     RefusedByPeer(Refusal),
     /// The connection could not be secured.
     #[error(transparent)]
     Secure(#[from] SecureError),
-    /// What came is nothing that a node says.
+    /// The peer doesn't speak the node protocol.
     #[error("the peer is not a kvs node: {0}")]
     NotANode(String),
-    /// The connection ended.
+    /// The connection closed.
     #[error("the connection closed during the handshake: {0}")]
     Ended(String),
-    /// It took too long.
+    /// The handshake timed out.
     #[error("the handshake took longer than {0:?}")]
     Timeout(Duration),
 }
@@ -130,7 +130,7 @@ impl From<FrameError> for HandshakeError {
     }
 }
 
-/// The connecting side.
+/// Runs the connecting side of the handshake.
 pub(super) async fn connecting<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     reader: &mut FrameReader<R>,
     writer: &mut W,
@@ -138,7 +138,7 @@ pub(super) async fn connecting<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     door: Option<&dyn Door>,
 ) -> Result<Peer, HandshakeError> {
     let sent = send(writer, &us.frame()?).await;
-    // If sending failed, what can still be read says better why.
+    // If sending failed, a pending response usually explains why.
     let answer = expect(reader, Kind::Hello).await?;
     sent?;
     let them = Hello::decode(&answer.body)?;
@@ -151,7 +151,7 @@ pub(super) async fn connecting<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     }
 }
 
-/// The listening side.
+/// Runs the listening side of the handshake.
 pub(super) async fn listening<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     reader: &mut FrameReader<R>,
     writer: &mut W,
@@ -159,7 +159,7 @@ pub(super) async fn listening<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     door: Option<&dyn Door>,
 ) -> Result<Peer, HandshakeError> {
     let hello = match expect(reader, Kind::Hello).await {
-        // Other programs, as Redis clients, notice by this answer that the port is not for them.
+        // The response tells other programs, such as Redis clients, that they have the wrong port.
         Err(HandshakeError::NotANode(problem)) => {
             let reason = format!("this port is for nodes: {problem}");
             return refuse(writer, Refusal { cause: Cause::Protocol, reason }).await;
@@ -178,7 +178,7 @@ pub(super) async fn listening<R: AsyncRead + Unpin, W: AsyncWrite + Unpin>(
     }
 }
 
-/// Whether this node can work with the one that said `them`, and wants to.
+/// Checks the peer's hello for compatibility, then consults the admission hook.
 async fn judged(us: &Hello, them: &Hello, door: Option<&dyn Door>) -> Result<Peer, Refusal> {
     let peer = us.judge(them)?;
     if let Some(door) = door {
@@ -187,7 +187,7 @@ async fn judged(us: &Hello, them: &Hello, door: Option<&dyn Door>) -> Result<Pee
     Ok(peer)
 }
 
-/// Says why before the connection is closed.
+/// Sends a rejection and closes the connection.
 pub(super) async fn refuse<T, W: AsyncWrite + Unpin>(
     writer: &mut W,
     refusal: Refusal,
@@ -195,7 +195,7 @@ pub(super) async fn refuse<T, W: AsyncWrite + Unpin>(
     let mut body = refusal.reason.clone().into_bytes();
     body.truncate(REFUSAL_MAX);
     let frame = Frame { code: refusal.cause.code(), body, ..Frame::bare(Kind::Refuse) };
-    // If it can't be told it is refused all the same.
+    // The peer is rejected even if sending fails.
     if send(writer, &frame).await.is_ok() {
         writer.shutdown().await.ok();
     }
@@ -228,7 +228,7 @@ async fn expect<R: AsyncRead + Unpin>(
     }
 }
 
-/// Text from outside, fit for a log: at most `max` bytes, one line.
+/// Sanitizes a peer's text for logging: one line of at most `max` bytes.
 pub(super) fn text(bytes: &[u8], max: usize) -> String {
     let bytes = bytes.get(..max).unwrap_or(bytes);
     String::from_utf8_lossy(bytes).replace(char::is_control, " ")

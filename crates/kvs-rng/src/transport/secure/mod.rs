@@ -1,7 +1,7 @@
-//! Protection of connections: nobody else reads them, changes them, or poses as a node.
+//! Encryption and authentication of connections.
 //!
-//! With a cluster key ([`noise`]) a node is whoever holds the key; with certificates ([`tls`]) it is
-//! whoever holds one of the cluster's authority. Which node it is, the handshake above says.
+//! With a cluster key ([`noise`]), any holder of the key counts as a node. With certificates ([`tls`]), any holder of a
+//! certificate from the cluster's CA does. The subsequent handshake identifies the node.
 
 pub mod noise;
 pub mod tls;
@@ -12,21 +12,21 @@ use thiserror::Error;
 use noise::ClusterKeys;
 use tls::Certificates;
 
-/// How connections are protected; the same on all nodes of a cluster.
+/// How connections are secured. Must be the same on all nodes of a cluster.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub enum Security {
-    /// Not at all: for loopback and for simulations.
+    /// No security, for loopback and simulations.
     #[default]
     Plain,
-    /// By a key that all nodes share.
+    /// A key that all nodes share.
     Noise(ClusterKeys),
-    /// By a certificate for each node.
+    /// A certificate for each node.
     Tls(Certificates),
 }
 
 impl Security {
-    /// Secures a stream that was opened from here. May take as long as the peer likes.
+    /// Secures an outbound stream. The caller must apply a timeout.
     pub async fn connecting(&self, stream: BoxByteStream) -> Result<BoxByteStream, SecureError> {
         match self {
             Self::Plain => Ok(stream),
@@ -35,7 +35,7 @@ impl Security {
         }
     }
 
-    /// Secures a stream that was opened from elsewhere. May take as long as the peer likes.
+    /// Secures an inbound stream. The caller must apply a timeout.
     pub async fn listening(&self, stream: BoxByteStream) -> Result<BoxByteStream, SecureError> {
         match self {
             Self::Plain => Ok(stream),
@@ -45,7 +45,7 @@ impl Security {
     }
 }
 
-/// Whose port it is, if an answer that is none of a node begins with these bytes.
+/// Returns an error message if `answer` looks like the start of an HTTP or Redis response.
 pub(super) fn other_port(answer: &[u8]) -> Option<&'static str> {
     match answer {
         [b'H', b'T', ..] => {
@@ -58,23 +58,23 @@ pub(super) fn other_port(answer: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// A connection could not be secured; it is of no more use.
+/// A connection could not be secured, and is unusable.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SecureError {
     /// The two sides hold different keys.
     #[error("the cluster key differs (or the peer is not a node)")]
     KeyDiffers,
-    /// The peer does not begin as one with a cluster key does.
+    /// The peer didn't send the Noise preamble.
     #[error("the peer uses no cluster key (or is not a node)")]
     NoKey,
-    /// Something else than a node answers: whose port that is.
+    /// The address is an HTTP or Redis port, as the message says.
     #[error("{0}")]
     OtherPort(&'static str),
-    /// The certificate of one side was not taken, or the peer speaks no TLS.
+    /// One side's certificate was rejected, or the peer doesn't speak TLS.
     #[error("TLS: {0}")]
     Tls(String),
-    /// The connection ended.
+    /// The connection closed.
     #[error("the connection closed during the security handshake (the peer may use no key): {0}")]
     Ended(String),
 }

@@ -1,8 +1,7 @@
-//! Mutual TLS: each node has a certificate of the cluster's authority.
+//! Mutual TLS with certificates from the cluster's CA.
 //!
-//! Whoever has a certificate of that authority is a node. The certificates must be valid for the DNS
-//! name [`SERVER_NAME`] (nodes come and go with their addresses, so that addresses in certificates
-//! would say little), and for authenticating both servers and clients.
+//! Any holder of such a certificate counts as a node. Certificates must be valid for both server and client
+//! authentication, and for the DNS name [`SERVER_NAME`]. They don't name addresses, because those change.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -27,9 +26,9 @@ use super::SecureError;
 /// The DNS name in the certificate of every node.
 pub const SERVER_NAME: &str = "kvs";
 
-/// How long a refused peer has to take the reason.
+/// How long a rejected peer has to read the alert.
 const LINGER: Duration = Duration::from_millis(500);
-/// How much more of what a refused peer says is thrown away, in bytes.
+/// The maximum number of bytes discarded from a rejected peer.
 const LINGER_BYTES: u64 = 64 << 10;
 
 /// The certificates of a node. Clones share them, so that [`reload`](Self::reload) reaches a running node.
@@ -91,8 +90,8 @@ impl Configs {
 }
 
 impl Certificates {
-    /// From PEM: the certificates of the authority (one or more, for rotation), this node's own with
-    /// those between it and the authority, and its private key.
+    /// Parses PEM: one or more CA certificates (several allow rotation), this node's certificate chain, and its private
+    /// key.
     pub fn from_pem(authority: &[u8], chain: &[u8], key: &[u8]) -> Result<Self, CertificateError> {
         Ok(Self(Arc::new(RwLock::new(Configs::new(authority, chain, key)?))))
     }
@@ -161,8 +160,7 @@ impl fmt::Debug for Certificates {
     }
 }
 
-/// Lets the peer read why it is refused. Closing with bytes unread would reset the connection and
-/// take the reason, which is on its way, back.
+/// Lets the peer read the TLS alert. Closing with unread bytes would reset the connection and discard the alert.
 async fn linger(mut stream: BoxByteStream) {
     let drain = async {
         stream.shutdown().await?;
@@ -171,13 +169,13 @@ async fn linger(mut stream: BoxByteStream) {
     timeout(LINGER, drain).await.ok();
 }
 
-/// Certificates can't be used; final.
+/// The certificates are invalid. Not retryable.
 #[derive(Clone, Debug, Error)]
 #[error("TLS {what}: {problem}")]
 pub struct CertificateError {
     /// Which part: `authority`, `certificate` or `key`.
     pub what: &'static str,
-    /// What is wrong with it.
+    /// The problem.
     pub problem: String,
 }
 

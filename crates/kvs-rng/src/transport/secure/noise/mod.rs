@@ -6,13 +6,12 @@
 //!    │ ── "kvsN", version (1), message: psk, e ──────▶ │  finds the key
 //!    │ ◀──────────────── message: e, ee, or empty ──── │  empty: no key fits
 //! ```
-//! A message is its length (u16, big-endian) and so many bytes. Later messages carry the stream, each
-//! up to 65,519 bytes of it and a tag. Each connection has fresh ephemeral keys: who learns the
-//! cluster key later can't read what was recorded.
+//! Each message has a length prefix (u16, big-endian). Later messages carry up to 65,519 bytes of the stream each, plus
+//! a tag. Every connection uses fresh ephemeral keys, so a leaked cluster key can't decrypt recorded traffic.
 //!
-//! The pre-shared key of Noise is derived from the cluster key by BLAKE3. For rotation a node holds
-//! several keys: it connects with the first and accepts any. Give the new key to all nodes as the
-//! second, then make it the first everywhere, then drop the old one.
+//! The Noise pre-shared key is derived from the cluster key with BLAKE3. For rotation, a node can have several keys: it
+//! connects with the first and accepts any. Add the new key as the second on all nodes, then make it the first
+//! everywhere, then drop the old one.
 
 mod stream;
 
@@ -27,15 +26,15 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use self::stream::NoiseStream;
 use super::{SecureError, other_port};
 
-/// Most keys that are accepted at a time.
+/// The maximum number of accepted keys.
 pub const KEYS_MAX: usize = 8;
-/// Shortest key, in bytes.
+/// The minimum key length, in bytes.
 pub const KEY_MIN: usize = 16;
 
 const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 const PREAMBLE: &[u8; 5] = b"kvsN\x01";
 const KEY_CONTEXT: &str = "kvs 2026 transport: pre-shared key of Noise, 1";
-/// Longest message of the handshake, in bytes: a public key and a tag, and room.
+/// The maximum size of a handshake message: a public key, a tag and some slack.
 const HANDSHAKE_MESSAGE_MAX: usize = 128;
 
 /// The keys of a cluster.
@@ -45,8 +44,8 @@ pub struct ClusterKeys {
 }
 
 impl ClusterKeys {
-    /// The first key is used to connect, any is accepted: 1 to [`KEYS_MAX`] keys of at least
-    /// [`KEY_MIN`] bytes, which should be random.
+    /// Takes 1 to [`KEYS_MAX`] random keys of at least [`KEY_MIN`] bytes each. The first is used to connect, and all
+    /// are accepted.
     pub fn new<K: AsRef<[u8]>>(keys: impl IntoIterator<Item = K>) -> Result<Self, KeyError> {
         let keys: Vec<_> = keys.into_iter().take(KEYS_MAX + 1).collect();
         if keys.is_empty() || keys.len() > KEYS_MAX {
@@ -68,7 +67,7 @@ impl ClusterKeys {
         stream.write_all(PREAMBLE).await.map_err(ended)?;
         send(&mut stream, &mut noise).await?;
         let answer = receive(&mut stream).await?;
-        // An empty answer says that the other side has no such key.
+        // An empty response means that the peer doesn't have the key.
         noise.read_message(&answer, &mut []).map_err(differs)?;
         secured(stream, noise)
     }
@@ -102,14 +101,14 @@ impl fmt::Debug for ClusterKeys {
     }
 }
 
-/// A list of keys can't be used; final.
+/// A list of keys is invalid. Not retryable.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyError {
-    /// There are none, or too many.
+    /// There are no keys, or too many.
     #[error("1 to {KEYS_MAX} cluster keys are needed")]
     Count,
-    /// One is too short.
+    /// A key is too short.
     #[error("a cluster key has {0} bytes, at least {KEY_MIN} are needed")]
     Short(usize),
 }
@@ -135,7 +134,7 @@ async fn send(stream: &mut BoxByteStream, noise: &mut HandshakeState) -> Result<
     sent.await.map_err(ended)
 }
 
-/// Sends an empty answer. A peer that can't be told is refused all the same.
+/// Sends an empty response. The peer is rejected even if sending fails.
 async fn refuse(stream: &mut BoxByteStream) {
     if stream.write_all(&[0, 0]).await.is_ok() {
         stream.shutdown().await.ok();
@@ -218,7 +217,7 @@ mod tests {
 
     #[tokio::test]
     async fn keys_can_be_rotated() {
-        // The steps of a rotation from A to B: at each, nodes of this and the next step can meet.
+        // The steps of a rotation from A to B. Nodes in adjacent steps must be able to connect.
         let steps: [&[&[u8]]; 4] = [&[A], &[A, B], &[B, A], &[B]];
         for pair in steps.windows(2) {
             for (from, to) in [(pair[0], pair[1]), (pair[1], pair[0])] {
@@ -256,7 +255,7 @@ mod tests {
         let (one, mut wire) = duplex(100_000);
         let (mut far_wire, other) = duplex(100_000);
         let (a, b) = (ClusterKeys::new([A]).unwrap(), ClusterKeys::new([A]).unwrap());
-        // Whoever stands between lets the handshake pass: 5 + 50 bytes there, 50 back.
+        // The man in the middle lets the handshake pass: 5 + 50 bytes one way, and 50 back.
         let pass = async {
             let (mut there, mut back) = ([0; 55], [0; 50]);
             wire.read_exact(&mut there).await.unwrap();

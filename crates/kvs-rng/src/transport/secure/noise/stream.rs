@@ -1,4 +1,4 @@
-//! A stream inside of Noise messages.
+//! A byte stream over Noise messages.
 
 use std::io;
 use std::pin::Pin;
@@ -8,20 +8,20 @@ use kvs_core::env::net::BoxByteStream;
 use snow::TransportState;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Largest message, in bytes.
+/// The maximum message size, in bytes.
 const MESSAGE_MAX: usize = 65_535;
-/// Bytes that a message adds to what it carries.
+/// The size of the authentication tag.
 const TAG: usize = 16;
-/// Most bytes of the stream in one message.
+/// The maximum payload per message.
 const PAYLOAD_MAX: usize = MESSAGE_MAX - TAG;
-/// Bytes of the length before a message.
+/// The size of the length prefix.
 const LENGTH: usize = 2;
 
-/// Reads and writes the stream inside. Holds one message in each direction.
+/// An encrypted stream that buffers one message in each direction.
 pub(super) struct NoiseStream {
     inner: BoxByteStream,
     noise: TransportState,
-    /// What came in; the part `start..end` is not decrypted yet.
+    /// Received ciphertext. The part `start..end` is not decrypted yet.
     sealed: Box<[u8]>,
     start: usize,
     end: usize,
@@ -29,7 +29,7 @@ pub(super) struct NoiseStream {
     opened: Box<[u8]>,
     opened_start: usize,
     opened_end: usize,
-    /// A message to be written, from `written` on.
+    /// The outgoing message, of which `written` bytes have been sent.
     out: Vec<u8>,
     written: usize,
 }
@@ -50,7 +50,7 @@ impl NoiseStream {
         }
     }
 
-    /// Decrypts the next message if all of it is there.
+    /// Decrypts the next message if it has arrived completely.
     fn open(&mut self) -> io::Result<bool> {
         let there = self.sealed.get(self.start..self.end).unwrap_or_default();
         let Some((length, rest)) = there.split_first_chunk::<LENGTH>() else { return Ok(false) };
@@ -62,11 +62,11 @@ impl NoiseStream {
         Ok(true)
     }
 
-    /// Reads more of what is sealed; false at the end of the stream.
+    /// Reads more ciphertext. Returns `false` at the end of the stream.
     fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         self.sealed.copy_within(self.start..self.end, 0);
         (self.start, self.end) = (0, self.end - self.start);
-        // There is room: a whole message would have been opened.
+        // The buffer can't be full, because a complete message would have been decrypted.
         let mut free = ReadBuf::new(self.sealed.get_mut(self.end..).unwrap_or_default());
         ready!(Pin::new(&mut self.inner).poll_read(cx, &mut free))?;
         let read = free.filled().len();
@@ -137,7 +137,7 @@ impl AsyncWrite for NoiseStream {
         ready!(this.poll_out(cx))?;
         let payload = bytes.get(..PAYLOAD_MAX).unwrap_or(bytes);
         this.seal(payload)?;
-        // What can't be written now goes with the next write or flush.
+        // Any remainder is sent by the next write or flush.
         if let Poll::Ready(Err(error)) = this.poll_out(cx) {
             return Poll::Ready(Err(error));
         }
