@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_that_make_no_sense_are_refused() {
+    fn invalid_timing_is_rejected() {
         let good = ConsensusConfig::default();
         assert!(good.raft().is_ok());
         for bad in [

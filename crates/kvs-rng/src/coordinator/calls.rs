@@ -218,7 +218,7 @@ impl Coordinator {
         Ok(Flagged { held: Found { found: read_items(items)?, next }, is_whole })
     }
 
-    /// Sends `items` of one bucket to `node`, in messages of at most 16 MiB. A key that is larger is sent by itself.
+    /// Sends `items` of one bucket to `node`, in messages of at most 16 MiB. A larger key gets its own message.
     ///
     /// The items must have been read under the current layout: older ones could bring back garbage-collected records.
     ///

@@ -55,7 +55,7 @@ async fn too_many_are_dropped_and_counted() {
 }
 
 #[test]
-fn the_format_is_held_still_and_read_exactly() {
+fn the_format_is_stable_and_strict() {
     let key = Key::new("p", "c");
     let stored = format::key(node(3), Bucket(0x0102_0304), &key);
     let expected = [&[8][..], &[3; 16], &[1, 2, 3, 4], &[1, b'p', 0, 1, b'c']].concat();

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_newer_is_news() {
+    fn only_newer_adverts_are_broadcast() {
         let mut adverts = Adverts::default();
         assert!(is_news(&mut adverts, item(1, 5)));
         assert!(!is_news(&mut adverts, item(1, 5)));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_exactly_an_advert_is_no_news() {
+    fn malformed_adverts_are_ignored() {
         let mut adverts = Adverts::default();
         let good = item(1, 1).encode().unwrap();
         let longer = [good.as_slice(), &[0]].concat();

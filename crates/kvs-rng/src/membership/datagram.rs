@@ -181,7 +181,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_sealed_opens_and_what_was_altered_does_not(
+        fn datagrams_round_trip_and_tampering_is_detected(
             message in prop::collection::vec(any::<u8>(), 0..MESSAGE_MAX),
             sealed in any::<bool>(),
             at in any::<prop::sample::Index>(),

@@ -77,7 +77,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn of_two_lives_exactly_one_wins(a in identity(), b in identity()) {
+        fn exactly_one_of_two_identities_wins(a in identity(), b in identity()) {
             prop_assume!(a != b);
             prop_assert_ne!(a.win_addr_conflict(&b), b.win_addr_conflict(&a));
             if a.incarnation > b.incarnation {

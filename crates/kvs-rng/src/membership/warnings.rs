@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_few_and_tell_how_many_there_could_have_been() {
+    fn warnings_are_rate_limited_and_counted() {
         let mut warnings = DropWarnings::default();
         let at = Duration::from_secs;
         assert_eq!(warnings.due(at(1)), Some(0));

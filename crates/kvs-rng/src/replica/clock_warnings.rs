@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn lines_are_few() {
+    async fn warnings_are_rate_limited() {
         let clocks = ClockWarnings::default();
         assert!(clocks.is_due() && !clocks.is_due());
         tokio::time::advance(PAUSE).await;

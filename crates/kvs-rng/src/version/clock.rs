@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_observed_is_before_what_comes() {
+    fn new_timestamps_follow_observed_ones() {
         let (clock, _) = clock(1000);
         let other = Timestamp::from_ms(3000);
         clock.observe(other).unwrap();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_far_future_is_refused_and_drags_nobody_along() {
+    fn far_future_timestamps_are_rejected_and_ignored() {
         let (clock, system) = clock(1000);
         assert_eq!(clock.check(Timestamp::from_ms(61_000)), Ok(()));
         let far = Timestamp::from_ms(61_001);

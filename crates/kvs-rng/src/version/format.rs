@@ -229,7 +229,7 @@ mod tests {
         }
 
         #[test]
-        fn a_part_is_never_a_whole(versions in versions(), cut: prop::sample::Index, more: u8) {
+        fn truncated_encodings_are_rejected(versions in versions(), cut: prop::sample::Index, more: u8) {
             let mut bytes = versions.encode();
             prop_assert!(Versions::decode(&bytes[..cut.index(bytes.len())]).is_err());
             bytes.push(more);

@@ -181,7 +181,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_replaced_never_returns(steps in steps()) {
+    fn superseded_writes_never_return(steps in steps()) {
         let mut history = History::run(steps);
         let old: Vec<Vec<Versions>> =
             (0..KEYS).map(|key| history.states(key).into_iter().cloned().collect()).collect();

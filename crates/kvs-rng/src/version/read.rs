@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_has_a_token_too() {
+    fn an_absent_key_has_a_token() {
         let key = Key::from("cart");
         let read = Versions::default().into_read(&key, 0);
         assert!(read.values.is_empty() && read.token.seen(&key).unwrap().is_empty());

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_expired_reads_as_absent() {
+    fn expired_values_read_as_absent() {
         let stamp = Timestamp::from_ms(1);
         let lasting = Sibling::new(dot(1, 1), stamp, "a");
         let fleeting = Sibling { expires_at_ms: Some(10), ..lasting.clone() };

@@ -1,4 +1,4 @@
-//! Clusters are founded, grow and shrink.
+//! Bootstrapping, growing and shrinking a cluster.
 
 use super::*;
 
@@ -44,7 +44,7 @@ async fn members_come_and_go_and_votes_follow() {
         let left = cluster.node(n).propose(&Change::Leave(id(n)), LONG).await.unwrap();
         assert!(left.member(id(n)).is_none());
         cluster.settled(1..n).await;
-        // The last it heard is that it left.
+        // The node learns of its removal before it is dropped from the log.
         until("the news of leaving", || cluster.layout(n).member(id(n)).is_none()).await;
         cluster.stop(n).await;
     }
@@ -136,7 +136,7 @@ async fn a_newer_layout_can_be_fetched() {
 #[tokio::test(start_paused = true)]
 async fn a_member_that_moved_is_reached_at_its_new_address() {
     let mut cluster = Cluster::of(4).await;
-    // The voters, and the one that only learns.
+    // Remove the voters and the learner.
     for n in (1..=4).rev() {
         let new = address(100 + n);
         cluster.stop(n).await;

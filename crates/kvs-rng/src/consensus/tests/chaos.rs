@@ -1,4 +1,4 @@
-//! Everything at once, from a seed: what was said of each change must be true in the end.
+//! Seeded random faults. Each change's reported outcome must match the final layout.
 
 use kvs_core::Outcome;
 use kvs_core::env::{Random, SeededRandom};
@@ -27,7 +27,7 @@ impl Chaos {
         *self.running.iter().nth(self.pick(self.running.len())).unwrap()
     }
 
-    /// Two nodes propose a new member each, while something goes wrong.
+    /// Two nodes each propose a new member during a fault.
     async fn round(&mut self, round: u8) {
         let newcomers = [100 + 2 * round, 101 + 2 * round];
         let proposals = newcomers.map(|n| {
@@ -78,7 +78,7 @@ impl Chaos {
     }
 }
 
-/// The layout in the end, and how many changes were applied, not applied, and unknown.
+/// The final layout, and the number of applied, not applied and unknown changes.
 type Outcomes = (Arc<Layout>, usize, usize, u32);
 
 async fn chaos(seed: u64) -> Outcomes {
@@ -132,7 +132,7 @@ fn run(seed: u64) -> Outcomes {
 fn reported_outcomes_match_the_log() {
     let runs: Vec<_> = (0..3).map(run).collect();
     let sum = |count: fn(&Outcomes) -> usize| runs.iter().map(count).sum::<usize>();
-    // Otherwise nothing was tried.
+    // Otherwise the runs tested nothing.
     assert!(sum(|run| run.1) > 0 && sum(|run| run.2) > 0, "{runs:?}");
 }
 

@@ -1,4 +1,4 @@
-//! Disks that lose what was not synced, or break.
+//! Disks that fail or lose unsynced writes.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use kvs_core::{Durability, Order, Range};
 
 use super::*;
 
-/// What is known of a disk from outside.
+/// The observable state of a test disk.
 #[derive(Default)]
 struct Gauge {
     synced: AtomicU64,
@@ -145,7 +145,7 @@ async fn consensus_survives_temporary_write_failures() {
     cluster.node(second).propose(&change, LONG).await.unwrap();
     assert!(others().all(|n| cluster.node(n).waits_for_disk().is_none()));
 
-    // Who ends waits for nothing.
+    // Shutdown doesn't wait for the disk.
     all(true);
     cluster.stop(second).await;
 }

@@ -1,4 +1,4 @@
-//! Nodes fail and networks part.
+//! Node failures and network partitions.
 
 use kvs_core::Outcome;
 
@@ -63,7 +63,7 @@ async fn changes_at_once_are_ordered_and_none_is_lost() {
     for n in 0..21 {
         assert!(cluster.layout(1).member(id(100 + n)).is_some());
     }
-    // Those that never were there don't vote.
+    // Members that never started don't vote.
     assert!(cluster.status(1).voters.is_subset(&ids(1..=3)));
 }
 
@@ -103,7 +103,7 @@ async fn a_restart_keeps_layout_and_votes() {
         cluster.stop(n).await;
     }
     cluster.start(2).await;
-    // Alone it serves from what it has.
+    // The isolated node keeps serving its layout.
     assert_eq!(cluster.layout(2), before);
     assert_eq!(cluster.status(2).voters, ids(1..=3));
     assert!(cluster.status(2).term >= term);
@@ -129,7 +129,7 @@ async fn a_node_that_lags_further_than_the_log_gets_a_snapshot() {
     for n in 0..40 {
         cluster.node(1).propose(&quorum(9, n % 9 + 1, 9), LONG).await.unwrap();
     }
-    // Even though one of them may still need it.
+    // The log is purged even though a node may still need it.
     let log = LogStore::new(&Disk::new(&cluster.stores[&1]));
     let start = Instant::now();
     while log.state().await.unwrap().last_purged_log_id.is_none_or(|purged| purged.index < 20) {
@@ -171,8 +171,8 @@ async fn a_dead_member_can_be_removed() {
     cluster.settled((1..=5).filter(|n| *n != dead)).await;
 }
 
-/// What happens, and when, from the loss of a leader on.
-async fn story(seed: u64) -> Vec<(Duration, u8, u64)> {
+/// Records the events after a leader is lost, with their times.
+async fn trace_run(seed: u64) -> Vec<(Duration, u8, u64)> {
     let mut cluster = Cluster::new(seed);
     let start = Instant::now();
     cluster.start(1).await;
@@ -183,15 +183,15 @@ async fn story(seed: u64) -> Vec<(Duration, u8, u64)> {
     }
     cluster.settled(1..=5).await;
     let mut left: Vec<u8> = (1..=5).collect();
-    let mut story = Vec::new();
+    let mut trace_run = Vec::new();
     for _ in 0..2 {
         let leader = cluster.new_leader(left.clone()).await;
         cluster.stop(leader).await;
         left.retain(|n| *n != leader);
         let new = cluster.new_leader(left.clone()).await;
-        story.push((start.elapsed(), new, cluster.status(new).term));
+        trace_run.push((start.elapsed(), new, cluster.status(new).term));
     }
-    story
+    trace_run
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn a_seed_replays() {
     let run = |seed| {
         let runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = { runtime }.enable_time().start_paused(true).build().unwrap();
-        runtime.block_on(story(seed))
+        runtime.block_on(trace_run(seed))
     };
     assert_eq!(run(7), run(7));
     let stories: BTreeSet<_> = (0..8).map(run).collect();

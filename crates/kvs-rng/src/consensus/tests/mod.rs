@@ -1,4 +1,4 @@
-//! Clusters in one thread, on paused time, over links that can be cut.
+//! Single-threaded clusters on paused time, with links that can be cut.
 
 mod bootstrap;
 mod chaos;
@@ -26,7 +26,7 @@ use crate::hash::Hashing;
 use crate::identity::ClusterId;
 use crate::layout::{Member, Quorum};
 
-/// Far more than anything here takes.
+/// A timeout that no test should reach.
 const LONG: Duration = Duration::from_secs(50);
 
 fn id(n: u8) -> NodeId {
@@ -108,7 +108,7 @@ impl Cluster {
         Self { net: Arc::default(), stores: BTreeMap::new(), config, seed }
     }
 
-    /// A cluster of the nodes 1 to `nodes`, whose votes are given out.
+    /// Creates a cluster of nodes 1 to `nodes`, with its voters assigned.
     async fn of(nodes: u8) -> Self {
         let mut cluster = Self::new(1);
         cluster.start(1).await;
@@ -121,7 +121,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a node, on the store that it had or a new one.
+    /// Starts a node on its previous store, or on a new one.
     async fn start(&mut self, n: u8) {
         self.start_at(n, address(n)).await;
     }
@@ -157,7 +157,7 @@ impl Cluster {
         self.node(n).status()
     }
 
-    /// Whom all of `nodes` follow, if they agree.
+    /// Returns the leader, if all of `nodes` agree on it.
     fn leader(&self, nodes: impl IntoIterator<Item = u8>) -> Option<u8> {
         let leaders: BTreeSet<_> = nodes.into_iter().map(|n| self.status(n).leader).collect();
         let leader = leaders.first().copied().flatten().filter(|_| leaders.len() == 1)?;
@@ -173,8 +173,7 @@ impl Cluster {
         here().unwrap()
     }
 
-    /// Waits until `nodes`, all the members there are, have the same layout and as many voters as they
-    /// should.
+    /// Waits until `nodes`, which are all members, have the same layout and the right number of voters.
     async fn settled(&self, nodes: impl IntoIterator<Item = u8> + Clone) {
         let all: BTreeSet<u8> = nodes.into_iter().collect();
         until("the cluster to settle", || {
@@ -195,7 +194,7 @@ impl Cluster {
         .await;
     }
 
-    /// Cuts all ways between `a` and `b`.
+    /// Cuts all links between `a` and `b`.
     fn part(&self, a: &[u8], b: &[u8]) {
         let mut cut = self.net.cut.lock().unwrap();
         for (a, b) in a.iter().flat_map(|a| b.iter().map(move |b| (id(*a), id(*b)))) {

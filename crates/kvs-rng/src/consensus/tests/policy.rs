@@ -1,4 +1,4 @@
-//! Who votes.
+//! Voter selection.
 
 use proptest::prelude::*;
 
@@ -20,7 +20,7 @@ fn layout(zones: &[u8]) -> Layout {
     layout
 }
 
-/// Takes steps until there are none, and gives the voters then, and each set on the way.
+/// Takes steps until none is left. Returns the final voters and each intermediate set.
 fn settle(
     layout: &Layout,
     voters: BTreeSet<NodeId>,
@@ -63,7 +63,7 @@ proptest! {
         let last = sets.last().unwrap();
         prop_assert_eq!(last.len(), voters_wanted(zones.len()));
         prop_assert!(last.iter().all(|id| layout.member(*id).is_some()));
-        // No detours: a vote that is taken is not given back, nor the other way round.
+        // No step undoes an earlier one.
         for sets in sets.windows(2) {
             prop_assert!(sets[0].intersection(last).all(|id| sets[1].contains(id)));
         }
@@ -81,7 +81,7 @@ proptest! {
         let after = settle(&layout, voters.clone(), &silent).pop().unwrap();
         prop_assert_eq!(after.len(), voters.len());
         prop_assert!(voters.iter().filter(|id| !silent.contains(id)).all(|id| after.contains(id)));
-        // Nobody silent votes while somebody is left who is up.
+        // No silent node votes while a live spare is available.
         let spare = layout.members().keys().filter(|id| !silent.contains(id) && !after.contains(id));
         prop_assert!(spare.count() == 0 || after.is_disjoint(&silent));
     }

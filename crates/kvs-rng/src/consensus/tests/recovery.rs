@@ -1,4 +1,4 @@
-//! A majority of the voters is lost for good.
+//! Forced recovery after a majority of the voters is permanently lost.
 
 use super::super::disk::Disk;
 use super::super::machine::keep_newest;
@@ -29,7 +29,7 @@ async fn a_survivor_becomes_the_only_voter() {
     assert_eq!(cluster.layout(5).version(), before.version() + 3);
     assert!(cluster.status(4).term > term + (1 << 31));
 
-    // An old voter that comes back after all, and was removed meanwhile, finds no majority.
+    // A removed voter that returns after all finds no majority.
     cluster.start(1).await;
     until("elections without effect", || cluster.status(1).term > term + 3).await;
     assert_eq!(cluster.layout(1), before);

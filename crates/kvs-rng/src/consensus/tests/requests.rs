@@ -1,4 +1,4 @@
-//! Bytes from outside.
+//! Malformed and unauthorized requests.
 
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use proptest::prelude::*;
@@ -75,7 +75,7 @@ async fn a_node_of_another_cluster_does_not_lead() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_snapshot_harms_nobody() {
+async fn a_corrupt_snapshot_is_rejected() {
     let cluster = Cluster::of(2).await;
     let node = cluster.node(2);
     for data in [vec![], vec![1, 2, 3], vec![255; 1000]] {
@@ -111,7 +111,7 @@ fn garbage_is_answered() {
         ),
     ];
     proptest!(|(bytes in bytes)| {
-        // From a stranger, whose own votes don't get in.
+        // The sender is a non-member, whose votes are rejected.
         runtime.block_on(answer(&node, 9, &bytes));
     });
     let change = Change::SetQuorum(Quorum { n: 3, w: 2, r: 2 });

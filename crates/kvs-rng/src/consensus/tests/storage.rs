@@ -1,4 +1,4 @@
-//! The log, the vote and the state, on disk.
+//! Storage of the log, the vote and the state.
 
 use openraft::storage::RaftLogStorage;
 use openraft::testing::{StoreBuilder, Suite};
@@ -24,7 +24,7 @@ impl StoreBuilder<Types, LogStore, Machine> for InMemory {
     }
 }
 
-/// The tests that `openraft` has for stores, each on a new one. On paused time: some of them wait.
+/// Runs the storage suite of `openraft`, each test on a new store. Time is paused because some tests sleep.
 #[tokio::test(start_paused = true)]
 async fn the_suite_of_openraft_passes() {
     type Tests = Suite<Types, LogStore, Machine, InMemory, ()>;
@@ -123,7 +123,7 @@ async fn damage_is_noticed() {
     assert!(log.try_get_log_entries(2..3).await.is_err(), "an entry at the wrong place");
 }
 
-/// The bytes of version 1, as they have been on disks.
+/// The stored bytes of format version 1.
 #[test]
 fn the_format_stays() {
     fn hex(value: &impl serde::Serialize) -> String {

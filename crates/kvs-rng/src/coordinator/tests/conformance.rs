@@ -1,10 +1,10 @@
-//! The ring keeps the contract of a store.
+//! The store conformance suite, run against the ring.
 
 use kvs_core::conformance::{self, InTurn};
 
 use super::*;
 
-/// Time stands still, so that no call can be late however slow the machine is.
+/// Time is paused, so that a slow machine can't cause timeouts.
 #[tokio::test(start_paused = true)]
 async fn three_nodes_keep_the_contract() {
     let cluster = Cluster::new(3, "3,2,2").await;
@@ -22,7 +22,7 @@ async fn five_nodes_of_which_one_is_away_keep_the_contract() {
     conformance::model(Arc::new(in_turn), 12, 7).await;
 }
 
-/// The same by real time and on several threads, where replicas race.
+/// Runs in real time on several threads, so that replicas race.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn three_nodes_that_race_keep_the_contract() {
     let cluster = Cluster::patient(3, "3,2,2", PATIENCE).await;

@@ -1,4 +1,4 @@
-//! Disks that take their time, on nodes that sync each write before they acknowledge it.
+//! Slow syncs on nodes that sync each write before acknowledging it.
 
 use kvs_core::engine::WriteSet;
 use kvs_core::{DbaError, Order, Outcome, RowKind};
@@ -34,7 +34,7 @@ async fn replicas_sync_concurrently() {
     let (cluster, disks) = durable().await;
     let minter = cluster.replicas("a")[0];
     disks[minter].hold_syncs();
-    // Two others have it for good: enough, whatever becomes of the minter.
+    // Two other replicas have synced the write, which is enough without the coordinating one.
     put(&cluster.rings[minter], "a", "value").await.unwrap();
     assert_eq!(disks[minter].syncs().ended, 0);
     disks[minter].release_syncs();
@@ -89,7 +89,7 @@ async fn a_coordinator_whose_sync_fails_does_not_count() {
             }
         }
         until(async || disks[minter].syncs().ended == 1).await;
-        // Another one mints the next write; the others are two only if neither failed.
+        // Another replica coordinates the next write, which needs both remaining replicas.
         let next = put(&cluster.rings[minter], "a", "next").await;
         assert_eq!(next.is_ok(), others_that_fail == 0, "{next:?}");
         let id = cluster.ids[minter];
@@ -97,7 +97,7 @@ async fn a_coordinator_whose_sync_fails_does_not_count() {
     }
 }
 
-/// A store with the same rows.
+/// Copies a store.
 async fn copy(store: &Store) -> Store {
     let copied = Store::memory();
     for kind in RowKind::ALL {
@@ -112,13 +112,13 @@ async fn copy(store: &Store) -> Store {
     copied
 }
 
-/// Writes what replaces nothing.
+/// Writes a sibling that supersedes nothing.
 async fn beside(ring: &Ring, partition: &str, value: &str) {
     let write = Write { seen: Some(VersionVector::default()), ..Write::put("", value) };
     ring.coordinator().write(partition.as_bytes(), vec![write], &options()).await.unwrap();
 }
 
-/// Power goes after the others have a write and before its minter has synced it.
+/// Power fails after the other replicas have a write, but before its coordinating replica has synced it.
 #[tokio::test(start_paused = true)]
 async fn a_locally_lost_write_is_not_superseded() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
@@ -133,7 +133,7 @@ async fn a_locally_lost_write_is_not_superseded() {
     assert_eq!(replica.condition(), Condition::CatchingUp);
     assert!(cluster.held(0, &key).await.is_empty());
 
-    // Somebody else mints for it meanwhile.
+    // Another replica coordinates its writes while it catches up.
     beside(&cluster.rings[0], "a", "meanwhile").await;
     let both = cluster.settled(&key).await;
     assert!(both.siblings().len() == 2 && both.context().counter(lost.node) == lost.counter);
@@ -150,9 +150,9 @@ async fn a_locally_lost_write_is_not_superseded() {
     assert_eq!(newest.dot.node, cluster.ids[0]);
 }
 
-/// All lose power, and one does not come back: the others serve, as each has what it acknowledged.
+/// All nodes lose power and one stays down. The others serve, because each has what it acknowledged.
 #[tokio::test(start_paused = true)]
-async fn two_of_three_that_lost_power_go_on() {
+async fn two_of_three_nodes_serve_after_a_power_loss() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     let before = copy(&cluster.stores[0]).await;
     put(&cluster.rings[0], "a", "lost by its minter").await.unwrap();

@@ -9,9 +9,9 @@ const NODES: u8 = 5;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A link does something else from here on.
+    /// Changes the behaviour of a link.
     Link(usize, usize, Option<Link>),
-    /// Gossip errs about a node, or knows nothing against any.
+    /// Gossip wrongly reports a node as down, or reports all as up.
     Gossip(Option<usize>),
     Heal,
     Put(usize),
@@ -39,10 +39,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..80)
 }
 
-/// What a reader may find; `None` is absence.
+/// The values that a read may return. `None` means absent.
 struct Allowed {
     acknowledged: Option<u32>,
-    /// What may have been written.
+    /// Writes with an unknown outcome.
     unknown: BTreeSet<Option<u32>>,
 }
 
@@ -90,7 +90,7 @@ async fn run(steps: Vec<Step>) {
             },
         }
     }
-    // All is well again: everybody reads the same, and in the end everybody holds it.
+    // After healing, all nodes read the same value, and all replicas eventually store it.
     cluster.heal();
     let replaying: Vec<_> = (0..NODES.into()).map(|n| cluster.coordinator(n).replaying()).collect();
     sleep(PATIENCE).await;
@@ -114,7 +114,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
     #[test]
-    fn outcomes_are_what_they_say(steps in steps()) {
+    fn reported_outcomes_are_accurate(steps in steps()) {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         runtime.enable_time().start_paused(true).build().unwrap().block_on(run(steps));
     }

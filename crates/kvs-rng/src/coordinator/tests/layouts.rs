@@ -6,7 +6,7 @@ use super::*;
 use crate::layout::{Member, Saver};
 
 impl Cluster {
-    /// Gives node `n` a layout that is one version newer, with all buckets where they were.
+    /// Gives node `n` the next layout version, with the same placement.
     fn renew(&mut self, n: usize) {
         let renamed = Member { name: format!("node of {}", self.layout.version()), ..member(0) };
         self.layout = self.layout.apply(&Change::Update(renamed)).unwrap();
@@ -75,20 +75,20 @@ async fn a_node_that_missed_a_write_block_acknowledges_nothing() {
     assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
 }
 
-/// It may have been deleted meanwhile, and the others may have forgotten that.
+/// The row may since have been deleted and garbage-collected.
 #[tokio::test(start_paused = true)]
 async fn rows_read_under_an_old_layout_are_rejected() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
     cluster.isolate(2, Link::Cut);
     put(&cluster.rings[0], "a", "1").await.unwrap();
     cluster.heal();
-    // So the one that lacks it is asked.
+    // Make the read query the replica that lacks the row.
     cluster.gossip_down(1);
     cluster.link(0, 2, Link::Slow(Duration::from_millis(100)));
     let before = cluster.calls(message::STORE);
     assert_eq!(get(&cluster.rings[0], "a").await, Some("1".to_owned()));
     sleep(Duration::from_millis(130)).await;
-    // By now a repair is on its way.
+    // A read repair is now in flight.
     assert_eq!(cluster.calls(message::STORE), before + 1);
     (0..3).for_each(|n| cluster.renew(n));
     sleep(PATIENCE).await;

@@ -1,4 +1,4 @@
-//! What comes from outside.
+//! Valid and malformed messages from peers.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,7 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
     runtime.enable_time().start_paused(true).build().unwrap().block_on(work)
 }
 
-/// One request of each kind, all of which can be served.
+/// Returns one valid request of each kind.
 fn requests(layout: &Layout) -> Vec<(u16, Vec<u8>)> {
     let (version, bucket) = (layout.version(), layout.bucket_of(b"p").0);
     let item = Item { key: Key::new("p", "c"), versions: Versions::default() };
@@ -91,16 +91,16 @@ async fn every_request_is_served_and_read_exactly() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_that_make_no_sense_are_refused() {
+async fn invalid_requests_are_rejected() {
     let cluster = Cluster::new(5, "3,2,2").await;
     let (layout, from) = (cluster.layout.version(), cluster.ids[0]);
-    let stranger = cluster.coordinator(cluster.stranger("p"));
+    let non_replica = cluster.coordinator(cluster.non_replica("p"));
     let bucket = cluster.layout.bucket_of(b"p");
     for (method, body) in requests(&cluster.layout).into_iter().take(4) {
-        let answer = stranger.handle(from, method, &body).await.unwrap();
+        let answer = non_replica.handle(from, method, &body).await.unwrap();
         assert_eq!(answer[..2], [1, 2], "method {method:#x} is refused");
     }
-    assert!(stranger.replica().is_empty().await.unwrap());
+    assert!(non_replica.replica().is_empty().await.unwrap());
 
     let replica = cluster.coordinator(cluster.replicas("p")[0]);
     let item = Item { key: Key::from("p"), versions: Versions::default() };
@@ -118,7 +118,7 @@ async fn requests_that_make_no_sense_are_refused() {
         assert!(error.to_string().contains(problem), "{error}");
     }
 
-    // Another layout: nothing is done, and it is said which one is here.
+    // A request for another layout does nothing, and reports the local version.
     let request = BucketRequest { layout: layout - 1, bucket: 0 };
     let answer = replica.handle(from, PROBE, &encode(&request).unwrap()).await.unwrap();
     assert_eq!(decode::<Response<()>>(&answer).unwrap(), Response::Layout { mine: layout });
@@ -139,11 +139,11 @@ fn the_format_is_stable() {
     assert_eq!(encode(&Response::<()>::Layout { mine: 5 }).unwrap(), [1, 1, 5]);
 }
 
-/// A peer whose answers are what somebody made up.
-struct Babbler(Vec<u8>);
+/// A peer that responds with arbitrary bytes.
+struct GarbagePeer(Vec<u8>);
 
 #[async_trait]
-impl Peers for Babbler {
+impl Peers for GarbagePeer {
     async fn call(&self, _: NodeId, _: u16, _: Vec<u8>, _: Duration) -> Result<Vec<u8>, PeerError> {
         Ok(self.0.clone())
     }
@@ -160,7 +160,7 @@ async fn among_babblers(answer: Vec<u8>) {
     let replica = Replica::open(&store, id, cluster.stamps.clone(), None, true).await.unwrap();
     let layouts = Arc::new(Router { me: id, world: cluster.world.clone() });
     let hints = Hints::open(&store).await.unwrap();
-    let (peers, env) = (Arc::new(Babbler(answer)), cluster.env.clone());
+    let (peers, env) = (Arc::new(GarbagePeer(answer)), cluster.env.clone());
     let node = Coordinator::new(id, replica, peers, layouts, hints, env, GATHER_TIMEOUT);
     let ring = Ring::new(node.clone(), Arc::new(LastWriteWins));
     let _ = ring.get(&Key::from("a")).await;

@@ -1,4 +1,4 @@
-//! A cluster in one process, over links that can be cut, slowed down, and made to lose answers.
+//! An in-process cluster, with links that can be cut, delayed or made to lose responses.
 
 mod conformance;
 mod fsync;
@@ -29,35 +29,35 @@ use crate::layout::{Change, VIRTUAL_NODES_DEFAULT};
 use crate::version::{AHEAD_MAX, HybridClock, LastWriteWins, Versions};
 
 const NOW_MS: u64 = 1_700_000_000_000;
-/// More than any test takes by simulated time.
+/// A timeout in simulated time that no test should reach.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// What happens to requests from one node to another.
+/// A fault on the link from one node to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Link {
-    /// They are refused at once.
+    /// Requests are rejected immediately.
     Cut,
-    /// They never arrive, and nobody says so.
+    /// Requests are silently dropped.
     Silent,
-    /// They arrive, and their answers don't.
+    /// Requests arrive, but responses are lost.
     LosesAnswers,
-    /// They take this long.
+    /// Requests are delayed.
     Slow(Duration),
-    /// They come to a release that knows none of the methods that were added later.
+    /// The peer runs an old release without the newer methods.
     Old,
-    /// Those for this method never arrive.
+    /// Requests for this method are dropped.
     Misses(u16),
 }
 
-/// What the nodes share.
+/// The state shared by all nodes.
 #[derive(Default)]
 struct World {
     nodes: Mutex<BTreeMap<NodeId, Coordinator>>,
     layouts: Mutex<BTreeMap<NodeId, Arc<Layout>>>,
     links: Mutex<BTreeMap<(NodeId, NodeId), Link>>,
-    /// Those that gossip takes for down.
+    /// The nodes that gossip reports as down.
     down: Mutex<BTreeSet<NodeId>>,
-    /// What was called: from, to, method.
+    /// All calls so far, as (from, to, method).
     calls: Mutex<Vec<(NodeId, NodeId, u16)>>,
 }
 
@@ -135,7 +135,7 @@ impl Layouts for Router {
     }
 }
 
-/// Some nodes.
+/// A test cluster.
 struct Cluster {
     world: Arc<World>,
     ids: Vec<NodeId>,
@@ -149,7 +149,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// So many nodes and this quorum. All take their timestamps from one clock.
+    /// Creates a cluster of `nodes` nodes that share one clock.
     async fn new(nodes: u8, quorum: &str) -> Self {
         Self::patient(nodes, quorum, GATHER_TIMEOUT).await
     }
@@ -159,7 +159,7 @@ impl Cluster {
         Self::on(stores, quorum, gather_timeout).await
     }
 
-    /// A node on each of `stores`.
+    /// Creates a cluster with one node per store.
     async fn on(stores: Vec<Store>, quorum: &str, gather_timeout: Duration) -> Self {
         let nodes = u8::try_from(stores.len()).unwrap();
         let (env, clock) = Env::manual(NOW_MS, 1);
@@ -210,7 +210,7 @@ impl Cluster {
         self.rings[n].coordinator()
     }
 
-    /// From here on requests from one node to the other do this.
+    /// Sets the fault on the link from one node to another.
     fn link(&self, from: usize, to: usize, link: impl Into<Option<Link>>) {
         let mut links = self.world.links.lock().unwrap();
         match link.into() {
@@ -219,7 +219,7 @@ impl Cluster {
         };
     }
 
-    /// From here on requests from and to node `n` do this.
+    /// Sets the fault on all links of node `n`.
     fn isolate(&self, n: usize, link: impl Into<Option<Link>>) {
         let link = link.into();
         for other in (0..self.ids.len()).filter(|other| *other != n) {
@@ -228,13 +228,13 @@ impl Cluster {
         }
     }
 
-    /// All links work, all nodes seem to be up.
+    /// Clears all link faults and gossip errors.
     fn heal(&self) {
         self.world.links.lock().unwrap().clear();
         self.world.down.lock().unwrap().clear();
     }
 
-    /// What gossip says of node `n`.
+    /// Makes gossip report node `n` as down.
     fn gossip_down(&self, n: usize) {
         self.world.down.lock().unwrap().insert(self.ids[n]);
     }
@@ -244,26 +244,26 @@ impl Cluster {
         calls.iter().filter(|(_, _, called)| *called == method).count()
     }
 
-    /// The nodes of a partition's preference list.
+    /// Returns a partition's preference list.
     fn replicas(&self, partition: &str) -> Vec<usize> {
         let bucket = self.layout.bucket_of(partition.as_bytes());
         let place = |id| self.ids.iter().position(|other| other == id).unwrap();
         self.layout.replicas(bucket).iter().map(place).collect()
     }
 
-    /// A node that doesn't hold the partition.
-    fn stranger(&self, partition: &str) -> usize {
+    /// Returns a node that isn't a replica of the partition.
+    fn non_replica(&self, partition: &str) -> usize {
         let replicas = self.replicas(partition);
         (0..self.ids.len()).find(|n| !replicas.contains(n)).unwrap()
     }
 
-    /// What node `n` itself holds.
+    /// Returns node `n`'s local versions of `key`.
     async fn held(&self, n: usize, key: &Key) -> Versions {
         let bucket = self.layout.bucket_of(key.partition());
         self.coordinator(n).replica().get(bucket, key).await.unwrap()
     }
 
-    /// Waits until all replicas hold the same of `key`.
+    /// Waits until all replicas have the same versions of `key`.
     async fn settled(&self, key: &Key) -> Versions {
         let replicas = self.replicas(std::str::from_utf8(key.partition()).unwrap());
         let until = Instant::now() + PATIENCE;

@@ -1,4 +1,4 @@
-//! Whom reads ask, and how long they take.
+//! Replica selection and latency of reads.
 
 use kvs_core::{Consistency, Outcome, Ready};
 
@@ -16,12 +16,12 @@ async fn a_slow_replica_is_not_waited_for() {
         assert_eq!(get(&cluster.rings[0], "a").await.as_deref(), Some("1"));
         assert_eq!(start.elapsed(), HEDGE_DELAY, "{link:?}");
     }
-    // A failure that is told is no reason to wait.
+    // An explicit failure causes no delay.
     cluster.link(0, first, Link::Cut);
     let start = Instant::now();
     assert_eq!(get(&cluster.rings[0], "a").await.as_deref(), Some("1"));
     assert_eq!(start.elapsed(), Duration::ZERO);
-    // Nor is one that was known before.
+    // Neither does a node that is known to be down.
     cluster.link(0, first, Link::Silent);
     cluster.gossip_down(first);
     assert_eq!(get(&cluster.rings[0], "a").await.as_deref(), Some("1"));
@@ -50,7 +50,7 @@ async fn reads_of_all_need_and_repair_every_replica() {
     cluster.isolate(replicas[2], Link::Cut);
     put(&cluster.rings[replicas[0]], "a", "1").await.unwrap();
     let all = options().consistency(Consistency::All);
-    let ring = &cluster.rings[cluster.stranger("a")];
+    let ring = &cluster.rings[cluster.non_replica("a")];
     let error = ring.get_with(&key, &all).await.unwrap_err();
     assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, true));
     cluster.heal();
@@ -87,7 +87,7 @@ async fn the_state_follows_who_is_up() {
     assert_eq!(cluster.coordinator(0).state(), RingState::Unsatisfied);
 }
 
-/// Enough nodes are up, and not enough of those that hold some of the buckets.
+/// Enough nodes are up overall, but some buckets have too few live replicas.
 #[tokio::test(start_paused = true)]
 async fn a_ring_is_ready_only_if_every_bucket_is_served() {
     let cluster = Cluster::new(5, "3,2,2").await;
@@ -99,7 +99,7 @@ async fn a_ring_is_ready_only_if_every_bucket_is_served() {
     assert!(error.is_retryable() && error.to_string().contains("buckets"), "{error}");
 }
 
-/// A replica that may have forgotten something is not asked, and does not mint.
+/// A recovering replica neither serves reads nor assigns versions.
 #[tokio::test(start_paused = true)]
 async fn a_recovering_replica_counts_for_nothing() {
     let mut cluster = Cluster::new(3, "3,2,2").await;
@@ -115,7 +115,7 @@ async fn a_recovering_replica_counts_for_nothing() {
     let versions = cluster.held(0, &Key::from("key 0")).await;
     assert_eq!(versions.context().counter(cluster.ids[2]), 0);
 
-    // With another one away there is no quorum.
+    // With another node down, there is no quorum.
     cluster.isolate(1, Link::Cut);
     assert!(cluster.rings[0].get(&Key::from("key 0")).await.is_err());
     for bucket in 0..16 {
@@ -124,9 +124,9 @@ async fn a_recovering_replica_counts_for_nothing() {
     assert_eq!(get(&cluster.rings[0], "key 0").await.as_deref(), Some("1"));
 }
 
-/// A node whose own replica can't mint, or can't answer, does what it can with the others.
+/// A node whose local replica is unusable falls back to the other replicas.
 #[tokio::test(start_paused = true)]
-async fn a_node_whose_replica_is_closed_goes_on_with_the_others() {
+async fn a_node_with_a_closed_replica_uses_the_others() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.coordinator(0).replica().close().await.unwrap();
     put(&cluster.rings[0], "a", "1").await.unwrap();

@@ -1,4 +1,4 @@
-//! Buckets that move to a node.
+//! Streaming incoming buckets.
 
 use std::sync::atomic::Ordering;
 
@@ -28,7 +28,7 @@ async fn a_joint_bucket_waits_for_none_that_is_copied() {
         other.store(bucket, items).await.unwrap();
     }
     let joiner = cluster.coordinator(2);
-    // Copying takes for ever.
+    // Make copying take forever.
     joiner.limit_transfers(1);
     let _receiving = joiner.receiving();
     let until = Instant::now() + PATIENCE;

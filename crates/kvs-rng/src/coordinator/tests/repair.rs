@@ -1,4 +1,4 @@
-//! Stale replicas are mended: by reads, and by hints.
+//! Read repair, hinted handoff and anti-entropy.
 
 use super::*;
 use crate::replica::Write;
@@ -11,7 +11,7 @@ async fn a_read_repairs_stale_replicas() {
         cluster.isolate(stale, Link::Cut);
         put(&cluster.rings[(stale + 1) % 3], "a", &stale.to_string()).await.unwrap();
         cluster.heal();
-        // It is one of those that answer.
+        // The stale replica is part of the quorum.
         assert_eq!(get(&cluster.rings[stale], "a").await, Some(stale.to_string()));
         let versions = cluster.settled(&key).await;
         assert_eq!(versions.siblings().len(), 1);
@@ -41,7 +41,7 @@ async fn hints_replay_missed_writes() {
     for n in 0..250 {
         put(&cluster.rings[0], &key(n), "old").await.unwrap();
     }
-    // One key is missed twice; what is sent is what is then held.
+    // One key is missed twice, and the replay sends its current state.
     put(&cluster.rings[0], &key(0), "new").await.unwrap();
     let until = Instant::now() + PATIENCE;
     while minter.hints().counts().await != BTreeMap::from([(cluster.ids[2], 250)]) {
@@ -113,7 +113,7 @@ async fn buckets_can_be_paged_and_sent() {
     assert_eq!(cluster.held(2, &items[9].key).await, items[9].versions);
 }
 
-/// Nobody reads, and there are no hints.
+/// There are no reads and no hints.
 #[tokio::test(start_paused = true)]
 async fn anti_entropy_converges_replicas() {
     let cluster = Cluster::new(3, "3,2,2").await;
@@ -141,7 +141,7 @@ async fn anti_entropy_converges_replicas() {
     }
     drop(comparing);
     assert_eq!([message::PAGE, message::READ, message::STORE].map(|it| cluster.calls(it)), calls);
-    // For each of the six keys two nodes ask the one that has it, and that one asks them, at most.
+    // For each of the six keys, at most: two nodes query the one that has it, and it queries both of them.
     let asked = cluster.calls(message::ROWS_BUT);
     assert!(asked <= 24, "{asked} requests");
 }
@@ -156,7 +156,7 @@ async fn only_rows_that_differ_are_sent() {
         .map(|n| format!("p{n}"))
         .find(|name| cluster.layout.bucket_of(name.as_bytes()) == bucket);
     let partition = partition.unwrap();
-    // More than one request has room for.
+    // More rows than fit in one request.
     for chunk in (0..40_000).collect::<Vec<_>>().chunks(1_000) {
         let writes = chunk.iter().copied().map(write).collect();
         let items = mine.replica().mint(bucket, partition.as_bytes(), writes).await.unwrap();
@@ -172,7 +172,7 @@ async fn only_rows_that_differ_are_sent() {
         theirs.replica().digests(bucket).await.unwrap()
     );
 
-    // More than one answer has room for.
+    // More rows than fit in one response.
     let many = (0..300_usize).map(|n| Write::put(n.to_be_bytes(), "y")).collect();
     theirs.replica().mint(bucket, partition.as_bytes(), many).await.unwrap();
     let before = cluster.calls(message::ROWS_BUT);
@@ -181,13 +181,13 @@ async fn only_rows_that_differ_are_sent() {
     let asked = cluster.calls(message::ROWS_BUT) - before;
     assert!(asked <= 4, "{asked} requests");
 
-    // One that only takes too long isn't asked for all of it.
+    // A timeout doesn't trigger the fallback to reading the whole bucket.
     cluster.link(0, 1, Some(Link::Misses(message::ROWS_BUT)));
     theirs.replica().mint(bucket, partition.as_bytes(), vec![Write::put("y", "y")]).await.unwrap();
     assert!(mine.pull_bucket(bucket, &cluster.layout, cluster.ids[1]).await.is_err());
     assert_eq!(cluster.calls(message::PAGE), 0);
 
-    // Who has nothing gets all, also from a release that sends whole buckets.
+    // An empty replica gets all rows, even from a release that only sends whole buckets.
     for link in [None, Some(Link::Old)] {
         let other = Cluster::new(2, "2,2,1").await;
         other.link(0, 1, link);

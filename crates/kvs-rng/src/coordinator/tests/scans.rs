@@ -1,4 +1,4 @@
-//! Scans over replicas that hold different things, against a model.
+//! Scans over diverged replicas, checked against a model.
 
 use std::ops::Bound;
 
@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// A write through a node, while another one is away.
+/// A write through one node while another is down.
 #[derive(Clone, Debug)]
 struct Step {
     row: u8,
@@ -93,7 +93,7 @@ async fn check(
     assert_eq!(pages(&cluster.rings[through], &scan).await, expected);
 }
 
-/// The one empty range that an ordered map takes for a mistake although it isn't reversed.
+/// Detects the one empty, non-reversed range that an ordered map rejects.
 fn is_one_point(range: &Range) -> bool {
     matches!(range, (Bound::Excluded(start), Bound::Excluded(end)) if start == end)
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Two puts through two nodes, by clients that have read nothing and say so.
+/// Makes two puts with empty tokens through two nodes.
 async fn concurrent(cluster: &Cluster, key: &str) {
     let (key, options) = (Key::from(key), options());
     let nothing = cluster.rings[0].get_siblings(&key, &options).await.unwrap().token;
@@ -25,7 +25,7 @@ async fn concurrent_puts_are_siblings_until_they_are_settled() {
     concurrent(&cluster, "a").await;
     let key = Key::from("a");
     assert_eq!(cluster.held(2, &key).await.siblings().len(), 2);
-    // The same on every node: the later one.
+    // Every node resolves to the later write.
     for ring in &cluster.rings {
         assert_eq!(get(ring, "a").await.as_deref(), Some("other"));
     }
@@ -36,7 +36,7 @@ async fn concurrent_puts_are_siblings_until_they_are_settled() {
     assert_eq!(cluster.settled(&key).await.siblings().len(), 1);
     assert_eq!(get(&cluster.rings[0], "a").await.as_deref(), Some("one, other"));
 
-    // The token is spent: it covers nothing that is there.
+    // The token is outdated, and covers none of the current siblings.
     cluster.rings[1].put_with_token(&key, b"late".into(), &read.token, &options()).await.unwrap();
     assert_eq!(cluster.settled(&key).await.siblings().len(), 2);
     cluster.rings[0].delete_with_token(&key, &read.token, &options()).await.unwrap();
@@ -54,7 +54,7 @@ async fn a_put_without_a_token_supersedes_local_siblings() {
     assert_eq!(cluster.settled(&Key::from("a")).await.siblings().len(), 1);
 }
 
-/// The minter has missed what the client has read: it catches up before it mints.
+/// The coordinating replica missed the version that the client read, so it catches up first.
 #[tokio::test(start_paused = true)]
 async fn a_token_supersedes_versions_that_the_replica_missed() {
     let cluster = Cluster::new(3, "3,2,2").await;

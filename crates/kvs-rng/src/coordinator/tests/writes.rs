@@ -5,7 +5,7 @@ use kvs_core::{Batch, DbaError, Outcome, Scan};
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn what_is_acknowledged_is_read_under_any_single_cut() {
+async fn acknowledged_writes_survive_any_single_cut() {
     for links in [Link::Cut, Link::Silent, Link::LosesAnswers] {
         let cluster = Cluster::new(3, "3,2,2").await;
         let mut n = 0;
@@ -38,7 +38,7 @@ async fn a_put_wins_over_what_was_acknowledged_before_it_whatever_the_clocks_say
     cluster.rings[0] = cluster.start(0, None).await;
     for n in 0..20 {
         let key = format!("key {n}");
-        // Node 2 misses the first put, and mints the second.
+        // Node 2 misses the first put, and coordinates the second.
         cluster.link(0, 2, Link::Cut);
         put(&cluster.rings[0], &key, "first").await.unwrap();
         put(&cluster.rings[2], &key, "second").await.unwrap();
@@ -52,7 +52,7 @@ async fn a_put_wins_over_what_was_acknowledged_before_it_whatever_the_clocks_say
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_deleted_never_returns() {
+async fn deleted_keys_never_return() {
     let cluster = Cluster::new(3, "3,2,2").await;
     for away in 0..3 {
         for away_later in 0..3 {
@@ -99,7 +99,7 @@ async fn without_a_quorum_in_sight_nothing_is_applied() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn gossip_that_is_wrong_stops_nobody() {
+async fn wrong_gossip_does_not_block_writes() {
     let cluster = Cluster::new(3, "3,2,2").await;
     (0..3).for_each(|n| cluster.gossip_down(n));
     put(&cluster.rings[0], "a", "1").await.unwrap();
@@ -107,7 +107,7 @@ async fn gossip_that_is_wrong_stops_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_told_at_once_when_a_quorum_is_impossible() {
+async fn an_impossible_quorum_fails_fast() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.isolate(0, Link::Cut);
     let start = Instant::now();
@@ -118,7 +118,7 @@ async fn it_is_told_at_once_when_a_quorum_is_impossible() {
     assert!(get_error(&cluster.rings[0], "a").await.contains("2 replicas had to answer"));
     assert_eq!(start.elapsed(), Duration::ZERO);
 
-    // What was minted is brought to the others later.
+    // The versioned write reaches the other replicas later.
     cluster.heal();
     let _replaying = cluster.coordinator(0).replaying();
     cluster.settled(&Key::from("a")).await;
@@ -150,55 +150,55 @@ async fn silence_is_unknown_after_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_non_replica_forwards_writes() {
     let cluster = Cluster::new(5, "3,2,2").await;
-    let stranger = cluster.stranger("a");
-    put(&cluster.rings[stranger], "a", "1").await.unwrap();
+    let non_replica = cluster.non_replica("a");
+    put(&cluster.rings[non_replica], "a", "1").await.unwrap();
     assert_eq!(cluster.calls(message::WRITE), 1);
     let versions = cluster.settled(&Key::from("a")).await;
     assert_eq!(versions.siblings()[0].dot.node, cluster.ids[cluster.replicas("a")[0]]);
-    assert!(cluster.coordinator(stranger).replica().is_empty().await.unwrap());
+    assert!(cluster.coordinator(non_replica).replica().is_empty().await.unwrap());
 
-    // The first can't be reached: the next mints.
-    cluster.link(stranger, cluster.replicas("a")[0], Link::Cut);
-    put(&cluster.rings[stranger], "a", "2").await.unwrap();
+    // The first replica is unreachable, so the next one coordinates.
+    cluster.link(non_replica, cluster.replicas("a")[0], Link::Cut);
+    put(&cluster.rings[non_replica], "a", "2").await.unwrap();
     let versions = cluster.settled(&Key::from("a")).await;
     assert_eq!(versions.siblings()[0].dot.node, cluster.ids[cluster.replicas("a")[1]]);
     for ring in &cluster.rings {
         assert_eq!(get(ring, "a").await.as_deref(), Some("2"));
     }
 
-    // Who seems to be down is asked last.
+    // Nodes that appear to be down are tried last.
     cluster.heal();
     cluster.gossip_down(cluster.replicas("a")[0]);
-    put(&cluster.rings[stranger], "a", "3").await.unwrap();
+    put(&cluster.rings[non_replica], "a", "3").await.unwrap();
     let versions = cluster.settled(&Key::from("a")).await;
     assert_eq!(versions.siblings()[0].dot.node, cluster.ids[cluster.replicas("a")[1]]);
 
-    cluster.isolate(stranger, Link::Cut);
-    let error = put(&cluster.rings[stranger], "a", "4").await.unwrap_err();
+    cluster.isolate(non_replica, Link::Cut);
+    let error = put(&cluster.rings[non_replica], "a", "4").await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_response_is_unknown_and_not_retried() {
     let cluster = Cluster::new(5, "3,2,2").await;
-    let stranger = cluster.stranger("a");
-    cluster.link(stranger, cluster.replicas("a")[0], Link::LosesAnswers);
-    let error = put(&cluster.rings[stranger], "a", "1").await.unwrap_err();
+    let non_replica = cluster.non_replica("a");
+    cluster.link(non_replica, cluster.replicas("a")[0], Link::LosesAnswers);
+    let error = put(&cluster.rings[non_replica], "a", "1").await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
     assert_eq!(cluster.calls(message::WRITE), 1);
     let versions = cluster.settled(&Key::from("a")).await;
     assert_eq!(versions.context().iter().count(), 1);
-    assert_eq!(get(&cluster.rings[stranger], "a").await.as_deref(), Some("1"));
+    assert_eq!(get(&cluster.rings[non_replica], "a").await.as_deref(), Some("1"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_forwarded_write_reports_the_replicas_outcome() {
     let cluster = Cluster::new(5, "3,2,2").await;
-    let (stranger, first) = (cluster.stranger("a"), cluster.replicas("a")[0]);
+    let (non_replica, first) = (cluster.non_replica("a"), cluster.replicas("a")[0]);
     for other in &cluster.replicas("a")[1..] {
         cluster.link(first, *other, Link::Cut);
     }
-    let error = put(&cluster.rings[stranger], "a", "1").await.unwrap_err();
+    let error = put(&cluster.rings[non_replica], "a", "1").await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
     let DbaError::Quorum { answered, failed, .. } = &error else { panic!("{error}") };
     assert_eq!((answered, failed.len()), (&vec![cluster.ids[first].to_string()], 2));
@@ -217,7 +217,7 @@ async fn a_batch_is_whole_everywhere() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_goes_on_without_its_caller() {
+async fn a_write_continues_without_its_caller() {
     let cluster = Cluster::new(3, "3,2,2").await;
     cluster.isolate(0, Link::Slow(Duration::from_secs(1)));
     let key = Key::from("a");
@@ -248,7 +248,7 @@ async fn one_node_is_a_ring() {
 
 use kvs_core::Page;
 
-/// It would have a later time than what others have written since.
+/// Its timestamp would be later than those of subsequent writes.
 #[tokio::test(start_paused = true)]
 async fn a_write_past_its_deadline_is_not_applied() {
     let cluster = Cluster::new(3, "3,2,2").await;

@@ -1,10 +1,10 @@
-//! How even loads are, and how little moves.
+//! Bounds on imbalance and data movement.
 
 use std::collections::BTreeSet;
 
 use super::*;
 
-/// The greatest share relative to its fair part.
+/// Returns the largest share relative to its fair share.
 fn fullest(layout: &Layout, count: fn(&Share) -> u32) -> f64 {
     let shares = layout.shares();
     let counts = || shares.values().map(count);
@@ -41,7 +41,7 @@ fn leave(layout: &Layout, id: NodeId) -> Layout {
     next
 }
 
-/// Up to 100 nodes one by one and down again in another order.
+/// Grows a ring to 100 nodes one by one, then shrinks it in another order.
 fn up_and_down(n: u8) {
     let mut layout = ring(1024, n, &[node(0), node(1)]);
     for number in 2..100 {
@@ -49,7 +49,7 @@ fn up_and_down(n: u8) {
         even(&layout);
     }
     check(&layout);
-    // Going by the bytes of their ids is as good as any order at random.
+    // The order of the ids is effectively random.
     let ids: BTreeSet<_> = layout.members().keys().copied().collect();
     for id in ids.into_iter().skip(3) {
         layout = leave(&layout, id);

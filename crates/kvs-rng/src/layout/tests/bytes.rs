@@ -1,4 +1,4 @@
-//! The bytes of a layout.
+//! The encoding of a layout.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -27,8 +27,7 @@ fn tiny() -> Layout {
     layout.apply(&Change::Update(third)).unwrap()
 }
 
-/// The first version of the bytes: what is stored so is read for ever. Its names have no groups, nor have
-/// those of any layout that follows from it.
+/// The first encoding must always be readable. It has no hash tags, and neither do layouts derived from it.
 #[test]
 fn old_bytes_are_read() {
     let bytes = hex(include_str!("layout.v1.hex"));
@@ -62,7 +61,7 @@ fn the_level_only_rises_and_only_for_the_members_that_were_asked() {
     assert_eq!(next.level(), Level::V2);
 }
 
-/// What a node of another release proposes is understood: a variant keeps its number.
+/// Variants keep their numbers, so that proposals from other releases decode.
 #[test]
 fn changes_keep_their_bytes() {
     let id = NodeId::from_bytes([3; 16]);
@@ -122,7 +121,7 @@ fn invalid_layout_bytes_are_rejected() {
         bytes
     };
     let longer = [&bytes[..], &[0]].concat();
-    // The bytes end with the places of the last bucket; the postcard of a table can't say why.
+    // The encoding ends with the last bucket's indices. Postcard drops the details of a table error.
     let last = bytes.len() - 1;
     let cases = [
         (Vec::new(), "empty"),

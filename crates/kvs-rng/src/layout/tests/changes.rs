@@ -1,4 +1,4 @@
-//! What a change does, and which are refused.
+//! The effects of valid changes, and the rejection of invalid ones.
 
 use super::*;
 
@@ -34,7 +34,7 @@ fn invalid_first_layouts_are_rejected() {
 }
 
 #[test]
-fn members_that_make_no_sense_are_refused() {
+fn invalid_members_are_rejected() {
     let layout = found(64, quorum("1,1,1"), node(1));
     let at = |address: &str| Member { address: address.parse().unwrap(), ..node(2) };
     let cases = [
@@ -53,7 +53,7 @@ fn members_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn changes_that_make_no_sense_are_refused() {
+fn invalid_changes_are_rejected() {
     let layout = ring(64, 1, &[node(1), node(2)]);
     refused(&layout, &Change::Join(node(1)), "is already a member, at 127.0.0.1:4001");
     let moved = Member { address: node(3).address, ..node(1) };
@@ -111,7 +111,7 @@ fn a_replacement_gets_exactly_the_old_nodes_buckets() {
         let place = |id: &NodeId| if *id == node(2).id { new.id } else { *id };
         assert_eq!(after, before.iter().map(place).collect::<Vec<_>>());
     }
-    // Alone it is no different.
+    // The same applies to a single-node ring.
     let alone = found(64, quorum("1,1,1"), node(2));
     assert_eq!(alone.apply(&change).unwrap().replicas(Bucket(0)), [new.id]);
 }

@@ -1,4 +1,4 @@
-//! Layouts under which deleted records are forgotten.
+//! Garbage collection in the layout.
 
 use super::*;
 use crate::version::{Dot, Sibling, Timestamp, VersionVector, Versions};
@@ -32,7 +32,7 @@ fn gc_covers_dead_keys_below_the_marks() {
     let covers = |writes: &[Sibling]| {
         let mut versions = Versions::default();
         for write in writes {
-            // Each beside those before it.
+            // Each write becomes a sibling of the earlier ones.
             versions.write(write.clone(), Some(&VersionVector::default())).unwrap();
         }
         assert!(!collection.covers(Bucket(4), &versions));
@@ -40,7 +40,7 @@ fn gc_covers_dead_keys_below_the_marks() {
     };
     assert!(covers(&[write(1, 7, None, None)]));
     assert!(covers(&[write(1, 7, None, None), write(2, 300, Some(1_000), Some("a"))]));
-    // It was never written, has a value, or may have one at a node whose clock is slow.
+    // The key was never written, is live, or may still be live on a node with a slow clock.
     assert!(!covers(&[]));
     assert!(!covers(&[write(1, 7, None, Some("a"))]));
     assert!(!covers(&[write(1, 7, None, None), write(2, 300, None, Some("a"))]));
@@ -81,7 +81,7 @@ fn one_collection_comes_after_the_other_and_none_while_data_moves() {
     let collecting = collect(&before, of(&[0])).unwrap();
     assert_eq!(collect(&collecting, of(&[1])), Err(LayoutError::Collecting));
 
-    // Data may begin to move meanwhile, and the collection stays until it has ended.
+    // A rebalance may start during a collection, which stays until it finishes.
     let moving = collecting.apply_in_stages(&Change::Join(node(4))).unwrap();
     assert_eq!(moving.collection(), collecting.collection());
     assert_eq!(Layout::decode(&moving.encode()).as_ref(), Ok(&moving));

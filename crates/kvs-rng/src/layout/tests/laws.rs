@@ -1,4 +1,4 @@
-//! What holds after any changes.
+//! Invariants that hold after any sequence of changes.
 
 use std::collections::BTreeSet;
 

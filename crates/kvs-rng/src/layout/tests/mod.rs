@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-/// A node with the same id every time, in a zone and of a weight.
+/// Returns a member with a deterministic id.
 fn member(number: u8, zone: &str, weight: u32) -> Member {
-    // As random as ids are, so that nothing depends on the order in which nodes come.
+    // Pseudo-random like real ids, so that nothing depends on the join order.
     let id = xxhash_rust::xxh3::xxh3_128(&[number]).to_be_bytes();
     Member {
         zone: zone.to_owned(),
@@ -39,7 +39,7 @@ fn found(buckets: u32, quorum: Quorum, first: Member) -> Layout {
     Layout::found(cluster, "test", hashing, VIRTUAL_NODES_DEFAULT, quorum, first).unwrap()
 }
 
-/// Members joined one after the other.
+/// Builds a ring by joining the members in order.
 fn ring(buckets: u32, n: u8, members: &[Member]) -> Layout {
     let quorum = Quorum { n, w: n, r: n };
     let first = found(buckets, quorum, members[0].clone());
@@ -48,7 +48,7 @@ fn ring(buckets: u32, n: u8, members: &[Member]) -> Layout {
     members[1..].iter().fold(first, join)
 }
 
-/// A ring of two nodes that hold all, and the same while a third one joins: what it is to hold is being copied.
+/// Returns a fully replicated two-node ring, and the same ring while a third node's buckets are being copied.
 pub(crate) fn third_joins(buckets: u32) -> (Layout, Layout) {
     let one = found(buckets, quorum("3,2,2"), node(0));
     let two = one.apply(&Change::Join(node(1))).unwrap();
@@ -56,8 +56,8 @@ pub(crate) fn third_joins(buckets: u32) -> (Layout, Layout) {
     (two, copying)
 }
 
-/// What holds for every layout: lists of the right length, of distinct members, in as many zones as
-/// possible; shares that add up.
+/// Checks a planned layout: lists have the right length, distinct members and as many zones as possible, and the shares
+/// add up.
 #[track_caller]
 fn check(layout: &Layout) {
     sound(layout);
@@ -71,7 +71,7 @@ fn check(layout: &Layout) {
     }
 }
 
-/// What holds of every layout that can be decoded, whoever planned its table.
+/// Checks the invariants of any decodable layout, regardless of its planner.
 fn sound(layout: &Layout) {
     assert_eq!(layout.table().buckets(), layout.hashing().buckets() as usize);
     for (bucket, list) in (0..).map(Bucket).zip(layout.table().lists()) {

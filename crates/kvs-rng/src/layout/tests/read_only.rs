@@ -1,4 +1,4 @@
-//! Layouts under which nothing is written.
+//! Layouts that block writes.
 
 use super::*;
 
@@ -34,7 +34,7 @@ fn one_at_a_time_stops_writing() {
 
 #[test]
 fn requests_about_records_notice_and_logs_do_not() {
-    // Data has moved, so each bucket goes by a version of its own.
+    // After a rebalance, each bucket has its own version.
     let before = three().apply_in_stages(&Change::SetQuorum(quorum("2,2,1"))).unwrap();
     let before = before.apply(&Change::Cancel).unwrap();
     let stopped = before.apply(&Change::Stop(saver(7))).unwrap();

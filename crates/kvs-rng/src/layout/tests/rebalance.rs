@@ -1,4 +1,4 @@
-//! Layouts whose data moves.
+//! Layouts during a rebalance.
 
 use std::ops::Range;
 
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The same with this quorum.
+/// Builds a ring with the given quorum.
 fn with(text: &str, members: &[Member]) -> Layout {
     let first = found(64, quorum(text), members[0].clone());
     let join =
@@ -14,7 +14,7 @@ fn with(text: &str, members: &[Member]) -> Layout {
     members[1..].iter().fold(first, join)
 }
 
-/// The next stage of all buckets that are at `from`.
+/// Advances all buckets at stage `from` to `to`.
 fn all_on(layout: &Layout, from: Stage, to: Stage) -> Layout {
     let steps = layout.buckets().filter(|bucket| layout.stage(*bucket) == from);
     let steps = steps.map(|bucket| (bucket, to)).collect();
@@ -33,7 +33,7 @@ fn a_bucket_goes_from_its_old_replicas_over_both_to_the_new_ones() {
     assert_eq!(copying.replicas(bucket), before.replicas(bucket));
     assert_eq!(copying.joiners(bucket).collect::<Vec<_>>(), [node(4).id]);
     assert_eq!(copying.since(bucket), copying.version());
-    // Buckets that stay notice nothing.
+    // Buckets that don't move keep their version.
     assert_eq!(copying.since(rests), before.since(rests));
 
     let joint = all_on(&copying, Stage::Copying, Stage::Joint);
@@ -46,7 +46,7 @@ fn a_bucket_goes_from_its_old_replicas_over_both_to_the_new_ones() {
     assert_eq!((settled.table(), settled.members()), (goal.table(), goal.members()));
     assert_eq!((settled.progress(), settled.since(rests)), (None, before.since(rests)));
     assert_eq!(settled.replicas(bucket), goal.replicas(bucket));
-    // A new name is none of the buckets' business.
+    // A rename doesn't affect any bucket.
     let renamed = Member { name: "other".to_owned(), ..node(1) };
     let renamed = settled.apply(&Change::Update(renamed)).unwrap();
     assert_eq!(renamed.since(bucket), settled.since(bucket));
@@ -58,7 +58,7 @@ fn a_leaving_node_stays_until_its_data_has_moved() {
     let copying = before.apply_in_stages(&Change::Leave(node(2).id)).unwrap();
     assert_eq!(copying.members().len(), 4);
     assert_eq!(copying.leaving().collect::<Vec<_>>(), [node(2).id]);
-    // Or another one in its place.
+    // The leaving node can be replaced.
     let new = Member { address: node(2).address, ..node(6) };
     let replaced = copying.apply(&Change::Replace { old: node(2).id, member: new }).unwrap();
     assert_eq!(replaced.leaving().collect::<Vec<_>>(), [node(6).id]);
@@ -67,11 +67,11 @@ fn a_leaving_node_stays_until_its_data_has_moved() {
     let settled = all_on(&joint, Stage::Joint, Stage::Settled);
     assert_eq!(settled.member(node(2).id), None);
     check(&settled);
-    // Or it stays.
+    // Or its departure can be cancelled.
     let stays = copying.apply(&Change::Cancel).unwrap();
     assert_eq!((stays.table(), stays.members()), (before.table(), before.members()));
     assert_eq!((stays.progress(), stays.leaving().count()), (None, 0));
-    // Who was to come does not.
+    // Cancelling a join removes the joining node.
     let coming = before.apply_in_stages(&Change::Join(node(5))).unwrap();
     assert_eq!(coming.apply(&Change::Cancel).unwrap().members(), before.members());
 }
@@ -90,23 +90,23 @@ fn one_change_follows_another_when_no_bucket_is_halfway() {
     assert_eq!(both.members().len(), 5);
     let joiners = |layout: &Layout, bucket| layout.joiners(bucket).collect::<Vec<_>>();
     for bucket in both.buckets() {
-        // What goes where it went before notices nothing.
+        // Buckets with an unchanged destination keep their version.
         let is_same = joiners(&both, bucket) == joiners(&copying, bucket);
         assert_eq!(both.since(bucket) == copying.since(bucket), is_same, "{bucket}");
     }
     let joint = all_on(&both, Stage::Copying, Stage::Joint);
     check(&all_on(&joint, Stage::Joint, Stage::Settled));
-    // Nothing goes back further than a stage, or skips one.
+    // A bucket can neither skip a stage nor go back more than one.
     let bucket = both.buckets().find(|bucket| both.stage(*bucket) == Stage::Copying).unwrap();
     let (of, steps) = (both.version(), vec![(bucket, Stage::Settled)]);
     let skips = both.apply(&Change::MoveOn { of, steps: steps.clone() });
     assert_eq!(skips, Err(LayoutError::Stage { bucket }));
-    // What was found out for another version is of no use.
+    // Steps computed for another version are rejected.
     let late = both.apply(&Change::MoveOn { of: of - 1, steps });
     assert_eq!(late, Err(LayoutError::Outdated { of: of - 1 }));
 }
 
-/// A change that can be made soon has the one before it wait; this one can't.
+/// Only a change that can be applied soon pauses the current rebalance.
 #[test]
 fn a_change_that_waits_for_a_rebalance_does_not_stall_it() {
     let three = [node(1), node(2), node(3)];
@@ -132,7 +132,7 @@ fn another_quorum_is_that_of_buckets_that_have_settled() {
     assert!(!joint.needed_to_write(bucket).are_met(|node| node == owner));
     assert!(!joint.needed_to_write(bucket).are_met(|node| node != owner));
     check(&all_on(&joint, Stage::Joint, Stage::Settled));
-    // It is where data goes, whatever comes after.
+    // The target quorum also applies to later changes.
     let fourth = copying.apply_in_stages(&Change::Join(node(4))).unwrap();
     assert_eq!((fourth.quorum(), fourth.copies()), (quorum("3,2,2"), 3));
     assert_eq!(fourth.needed_to_write(bucket).most(), 1);
@@ -144,7 +144,7 @@ fn a_removed_node_stops_counting_and_is_replaced() {
     let gone = node(2).id;
     let remove = Change::Remove { node: gone, accepts_loss: false };
     let held = |bucket: &Bucket| before.replicas(*bucket).contains(&gone);
-    // It may have been on its way out, and never have come far.
+    // The removed node may have just started leaving.
     let leaving = before.apply_in_stages(&Change::Leave(gone)).unwrap();
     let halfway = all_on(&leaving, Stage::Copying, Stage::Joint);
     for layout in [&before, &leaving, &halfway] {
@@ -163,12 +163,12 @@ fn a_removed_node_stops_counting_and_is_replaced() {
         let joint = all_on(&removed, Stage::Copying, Stage::Joint);
         check(&all_on(&joint, Stage::Joint, Stage::Settled));
     }
-    // Of what only it had there is nothing to copy.
+    // Buckets that only the removed node had need no copying.
     let alone = with("1,1,1", &[node(1), node(2), node(3)]);
     let removed = alone.apply_in_stages(&remove).unwrap();
     assert_eq!(removed.progress(), None);
     check(&removed);
-    // Fewer nodes than there are to be copies hold all that there is.
+    // With fewer nodes than N, every node holds everything.
     let two = with("3,3,1", &[node(1), node(2), node(3)]).apply_in_stages(&remove).unwrap();
     assert_eq!((two.progress(), two.copies()), (None, 2));
     assert!(!two.needed_to_write(Bucket(0)).are_met(|_| true));
@@ -195,7 +195,7 @@ fn a_node_can_be_removed_while_lists_shrink() {
     check(&all_on(&joint, Stage::Joint, Stage::Settled));
 }
 
-/// The first nine buckets are there, and nine more are halfway.
+/// Settles the first nine buckets, and makes nine more joint.
 fn begun(copying: &Layout) -> Layout {
     let steps = |layout: &Layout, buckets: Range<u32>, stage| {
         let steps = buckets.map(|bucket| (Bucket(bucket), stage)).collect();
@@ -220,7 +220,7 @@ fn a_node_can_be_removed_during_a_quorum_change() {
         for bucket in removed.buckets() {
             let left = halfway.replica_sets(bucket).0.nodes.iter().filter(|node| **node != gone);
             assert!(left.clone().count() == 0 || left.eq(removed.replicas(bucket)), "{from} {to}");
-            // All that are left have what was acknowledged, and more are asked than need be.
+            // The remaining replicas have every acknowledged write, and the quorum is larger than necessary.
             let writes = halfway.needed_to_write(bucket).most();
             let most = removed.replicas(bucket).len();
             let [before, now] = [&halfway, &removed].map(|it| it.needed_without_one(bucket));
@@ -246,7 +246,7 @@ fn cancelling_moves_incompatible_buckets_back() {
         let steps = vec![(Bucket(20), Stage::Joint)];
         let halfway = halfway.apply(&Change::MoveOn { of: halfway.version(), steps }).unwrap();
         let cancelled = halfway.apply(&Change::Cancel).unwrap();
-        // Nobody needs its new replicas any more, and everybody has to notice.
+        // The bucket no longer needs its new replicas, and its version must change to say so.
         assert_eq!(cancelled.since(Bucket(20)), cancelled.version());
         assert_eq!(Layout::decode(&cancelled.encode()).as_ref(), Ok(&cancelled));
         let stage = |bucket: Bucket| if bucket.0 < 9 { Stage::Copying } else { Stage::Settled };
@@ -275,13 +275,14 @@ fn cancelling_keeps_members_without_buckets() {
 }
 
 #[test]
-fn of_nodes_that_are_lost_one_after_the_other_only_the_first_ones_are_no_loss() {
+fn successive_removals_eventually_risk_data_loss() {
     let (bucket, nodes) = (Bucket(0), [1, 2, 3, 4, 5].map(node));
-    // With a second one of five, a command may be on a single node of the three that are left, and two agree without it.
+    // If a second of five nodes is lost, a command may be on only one of the three others, and two can form a majority
+    // without it.
     for (text, harmless) in [("3,2,2", 1), ("5,3,3", 1), ("3,3,1", 1), ("1,1,1", 0)] {
         let mut layout = with(text, &nodes[..usize::from(quorum(text).n)]);
         for (lost, Member { id, .. }) in nodes.iter().enumerate() {
-            // A write may have been on the very nodes that go.
+            // A write may have been only on the removed nodes.
             let is_lost = layout.is_lost_with(bucket, *id, |_| true);
             assert_eq!(is_lost, lost >= harmless, "{text}, {lost} lost before");
             if is_lost {
@@ -294,7 +295,7 @@ fn of_nodes_that_are_lost_one_after_the_other_only_the_first_ones_are_no_loss() 
 }
 
 #[test]
-fn what_was_cancelled_may_be_asked_for_again() {
+fn a_cancelled_change_can_be_repeated() {
     let before = with("3,2,2", &[node(1), node(2), node(3), node(4)]);
     let heavier = Change::Update(Member { weight: 300, ..node(2) });
     let moving = before.apply_in_stages(&heavier).unwrap();
@@ -304,7 +305,7 @@ fn what_was_cancelled_may_be_asked_for_again() {
     assert!(cancelled.apply_in_stages(&heavier).unwrap().progress().is_some());
 }
 
-/// What may happen to a ring.
+/// An event in the life of a ring.
 #[derive(Clone, Debug)]
 enum Step {
     Remove(u8),
@@ -357,8 +358,8 @@ fn next(layout: &Layout, step: &Step) -> Result<Layout, LayoutError> {
 }
 
 proptest! {
-    /// Whoever has a quorum of writers in one version shares a replica with each quorum of readers in the next, and the
-    /// other way round; else the bucket is as it was.
+    /// Every write quorum in one version overlaps every read quorum in the next, and vice versa, unless the bucket is
+    /// unchanged.
     #[test]
     fn quorums_of_neighbouring_versions_meet(steps in prop::collection::vec(step(), 1..40), some: u64) {
         let mut layout = with("3,2,2", &[node(1), node(2), node(3)]);
@@ -368,7 +369,7 @@ proptest! {
             prop_assert_eq!(&Layout::decode(&newer.encode()).unwrap(), &newer);
             for bucket in newer.buckets() {
                 let is_same = newer.since(bucket) == layout.since(bucket);
-                // Who is gone answers nobody.
+                // A removed node doesn't respond.
                 let gone = match step {
                     Step::Remove(number) => Some(node(*number).id),
                     _ => None,
@@ -418,7 +419,7 @@ fn a_forecast_is_what_happens() {
             let share = |layout: &Layout| layout.shares().get(id).map_or(0, |it| it.replicas);
             assert_eq!((member.buckets, member.then), (share(&before), share(&settled)));
         }
-        // What moves already is taken to have arrived.
+        // The current rebalance is assumed to have finished.
         let next = Change::Join(node(7));
         assert_eq!(moving.forecast(&next), settled.forecast(&next), "{change:?}");
     }

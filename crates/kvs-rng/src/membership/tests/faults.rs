@@ -1,4 +1,4 @@
-//! What the cluster comes to, under faults.
+//! Convergence under faults.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::membership::identity::Identity;
 
 const SEEDS: std::ops::Range<u64> = 0..6;
 
-/// More than any of it may take; most of it takes far less.
+/// A generous time limit.
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
 }
 
-/// Clusters of three to seven nodes that have found each other.
+/// Returns converged clusters of three to seven nodes.
 fn formed() -> impl Iterator<Item = (u8, World)> {
     SEEDS.map(|seed| {
         let nodes = 3 + (seed % 5) as u8;
@@ -132,7 +132,7 @@ fn a_new_node_at_an_old_address_is_another_member() {
 #[test]
 fn the_sides_of_a_partition_find_each_other() {
     for (nodes, mut world) in formed() {
-        // The odd seeds part for so long that both sides are sure; node 1, the seed, on one of them.
+        // For odd seeds, the partition lasts until each side has declared the other down. Node 1 is the seed node.
         world.run(secs(5));
         let side: Vec<u8> = (1..=nodes / 2).collect();
         world.part(&side, 1);
@@ -148,7 +148,7 @@ fn the_sides_of_a_partition_find_each_other() {
 }
 
 #[test]
-fn a_paused_process_is_seen_down_and_comes_back_when_it_goes_on() {
+fn a_paused_process_is_seen_down_and_rejoins() {
     for (nodes, mut world) in formed() {
         world.run(secs(5));
         world.pause(nodes);
@@ -286,7 +286,7 @@ fn adverts_reach_everybody_and_newcomers_and_survive_loss() {
         world.start(newcomer);
         world.act(address(newcomer), |gossip, now| gossip.advertise(now, advert(newcomer, 3)));
         world.until(LIMIT, all_know(newcomer, 3));
-        // What the last incarnation said is not taken for what this one says.
+        // The previous incarnation's advert isn't attributed to the new one.
         world.stop(newcomer);
         world.start(newcomer);
         world.until(LIMIT, |world| {
@@ -347,7 +347,7 @@ fn a_node_with_a_stale_directory_stays_out_quietly() {
 fn two_nodes_that_claim_one_address_are_told_apart() {
     for (nodes, mut world) in formed() {
         world.run(secs(5));
-        // Node 50 says that it is where node 2 is. It can't be reached there.
+        // Node 50 claims node 2's address, where it can't be reached.
         let liar = Identity {
             node: id(50),
             incarnation: Incarnation(1),
@@ -439,7 +439,7 @@ fn nodes_beyond_the_limit_are_not_remembered() {
     }
     assert!(refused >= 3000 - 1024, "{refused}");
     assert!(world.members(1).len() <= 1025);
-    // Those it knew before are still heard.
+    // Previously known nodes are still accepted.
     assert!(world.members(1).contains_key(&id(2)));
     world.run(secs(10));
     assert!(world.members(1).contains_key(&id(2)));

@@ -1,4 +1,4 @@
-//! Whatever comes in a datagram: no panic, no lasting harm.
+//! Arbitrary datagrams must cause no panic or lasting damage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ fn gossip() -> Gossip {
     Gossip::new(identity(1), Timing::default(), plain(), Arc::new(SeededRandom::new(1)))
 }
 
-/// Feeds a message, and then time.
+/// Delivers a message, then advances time.
 fn feed(message: &[u8]) {
     let mut gossip = gossip();
     let Some(datagram) = plain().seal(message, &SeededRandom::new(1)) else { return };

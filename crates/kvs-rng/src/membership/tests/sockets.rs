@@ -1,4 +1,4 @@
-//! On real sockets.
+//! Gossip on real sockets.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -25,7 +25,7 @@ async fn start(config: Config) -> Membership {
     Membership::start(config, &Sockets, &Env::system()).await.unwrap()
 }
 
-/// Waits, however slow the machine is, within reason.
+/// Waits for a condition, with a generous timeout.
 async fn until(what: &str, done: impl Fn() -> bool) {
     for _ in 0..6000 {
         if done() {

@@ -1,4 +1,4 @@
-//! Many nodes in one thread, with a bad network and a clock that is moved by hand.
+//! Many nodes in one thread, with an unreliable network and a manual clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,33 +14,33 @@ use crate::membership::gossip::Gossip;
 use crate::membership::identity::Identity;
 use crate::membership::view::{Members, State};
 
-/// A node, or the place of one that is stopped.
-struct Place {
+/// A host, whose node may be running or stopped.
+struct Host {
     gossip: Option<Gossip>,
     incarnation: u64,
-    /// On which side of a partition it is.
+    /// Its side of a partition.
     side: u8,
-    /// While the process is paused: what has come meanwhile.
+    /// The datagrams buffered while the process is paused.
     paused: Option<Vec<(SocketAddr, Vec<u8>)>>,
 }
 
-/// How many datagrams wait for a paused process; the network loses more.
+/// The buffer size of a paused process. Further datagrams are dropped.
 const BACKLOG_MAX: usize = 100;
 
-/// A cluster. Everything that happens in it follows from its seed.
+/// A simulated cluster, deterministic for its seed.
 pub(super) struct World {
     pub(super) now: Duration,
-    places: BTreeMap<SocketAddr, Place>,
+    places: BTreeMap<SocketAddr, Host>,
     on_the_way: BTreeMap<(Duration, u64), (SocketAddr, SocketAddr, Vec<u8>)>,
     random: Arc<SeededRandom>,
-    /// Links that carry nothing, in this direction.
+    /// Links that are cut in this direction.
     pub(super) cut: BTreeSet<(SocketAddr, SocketAddr)>,
-    /// In 100 datagrams.
+    /// A percentage of datagrams.
     pub(super) lost: u64,
     pub(super) doubled: u64,
     pub(super) delay_ms_max: u64,
     pub(super) datagrams: u64,
-    /// A digest of everything that was delivered, when, from whom and to whom.
+    /// A digest of all deliveries, with their times, senders and receivers.
     trace: blake3::Hasher,
 }
 
@@ -77,13 +77,13 @@ impl World {
         world
     }
 
-    /// The node `n` starts, with the next incarnation of its place.
+    /// Starts node `n` with its next incarnation.
     pub(super) fn start(&mut self, n: u8) {
         let incarnation = self.places.get(&address(n)).map_or(1, |place| place.incarnation + 1);
         self.start_as(address(n), id(n), incarnation);
     }
 
-    /// Some node starts somewhere.
+    /// Starts an arbitrary identity at `address`.
     pub(super) fn start_as(&mut self, address: SocketAddr, node: NodeId, incarnation: u64) {
         let key = GossipKey::derive(b"key");
         let random = Arc::new(SeededRandom::new(self.random.next_u64()));
@@ -93,21 +93,20 @@ impl World {
             Gossip::new(identity, Timing::default(), Envelope::new("sim", &[key]), random);
         gossip.add_seeds(self.now, [self::address(1)]);
         let side = self.places.get(&address).map_or(0, |place| place.side);
-        self.places
-            .insert(address, Place { gossip: Some(gossip), incarnation, side, paused: None });
+        self.places.insert(address, Host { gossip: Some(gossip), incarnation, side, paused: None });
     }
 
-    /// The node `n` is gone, without a word.
+    /// Kills node `n`.
     pub(super) fn stop(&mut self, n: u8) {
         self.places.get_mut(&address(n)).unwrap().gossip = None;
     }
 
-    /// The process of the node `n` stands still.
+    /// Pauses the process of node `n`.
     pub(super) fn pause(&mut self, n: u8) {
         self.places.get_mut(&address(n)).unwrap().paused = Some(Vec::new());
     }
 
-    /// It goes on, with what has come meanwhile.
+    /// Resumes the process, and delivers the buffered datagrams.
     pub(super) fn resume(&mut self, n: u8) {
         let at = address(n);
         for (from, datagram) in self.places.get_mut(&at).unwrap().paused.take().unwrap() {
@@ -115,7 +114,7 @@ impl World {
         }
     }
 
-    /// Puts these nodes on a side of their own; on the same as all others, if `side` is 0.
+    /// Moves these nodes to `side` of a partition. Side 0 is the default.
     pub(super) fn part(&mut self, nodes: &[u8], side: u8) {
         for n in nodes {
             self.places.get_mut(&address(*n)).unwrap().side = side;
@@ -136,7 +135,7 @@ impl World {
         self.gossip(n).members()
     }
 
-    /// Whether all nodes that run see the very nodes that run, and suspect none.
+    /// Returns whether every running node sees exactly the running nodes, and suspects none.
     pub(super) fn agrees(&self) -> bool {
         let running = || self.places.iter().filter(|(_, place)| place.gossip.is_some());
         running().all(|(_, place)| {
@@ -152,7 +151,7 @@ impl World {
         })
     }
 
-    /// Lets time pass until `done`, and says how much it was. Panics after `limit`.
+    /// Advances time until `done`, and returns the elapsed time. Panics after `limit`.
     pub(super) fn until(&mut self, limit: Duration, done: impl Fn(&Self) -> bool) -> Duration {
         let start = self.now;
         while !done(self) {
@@ -170,7 +169,7 @@ impl World {
         self.now - start
     }
 
-    /// Lets time pass.
+    /// Advances time.
     pub(super) fn run(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
@@ -182,9 +181,9 @@ impl World {
         self.trace.finalize()
     }
 
-    /// The next thing happens, if there is one before `end`.
+    /// Runs the next event, if there is one before `end`.
     fn step(&mut self, end: Duration) {
-        let due = |(at, place): (&SocketAddr, &Place)| {
+        let due = |(at, place): (&SocketAddr, &Host)| {
             let running = place.gossip.as_ref().filter(|_| place.paused.is_none());
             running.and_then(Gossip::deadline).map(|deadline| (deadline, *at))
         };

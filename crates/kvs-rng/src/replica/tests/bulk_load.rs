@@ -1,11 +1,11 @@
-//! Much that comes at once.
+//! Bulk loading.
 
 use std::sync::atomic::Ordering;
 
 use super::disk::{Disk, Writes};
 use super::*;
 
-/// A disk that loads rows in bulk, a replica on it to which a bucket comes, and what another one has of that.
+/// Returns a disk that supports bulk loads, a replica on it with an incoming bucket, and a peer's rows for that bucket.
 async fn joining(behind_load: Writes) -> (Disk, Replica, Vec<Item>) {
     let disk = Disk::default();
     *disk.gauge.behind_load.lock().unwrap() = Some(behind_load);

@@ -1,4 +1,4 @@
-//! Callers that go away.
+//! Cancelled writes.
 
 use std::sync::atomic::Ordering;
 
@@ -7,7 +7,8 @@ use futures_util::FutureExt;
 use super::disk::Disk;
 use super::*;
 
-/// Every call takes a thread, so a write is left at any point. What was begun ends, with its leaf.
+/// Every engine call runs on a thread, so a write can be cancelled at any point. A started write completes with its
+/// leaf.
 #[tokio::test]
 async fn a_write_that_was_begun_ends() {
     let disk = Disk::default();
@@ -26,7 +27,7 @@ async fn a_write_that_was_begun_ends() {
             tokio::task::yield_now().await;
         }
     }
-    // The lock is given in order: this one comes behind all that were begun.
+    // The lock is fair, so this write runs after all started ones.
     let last = replica.mint(BUCKET, b"p", vec![Write::put("last", "1")]).await.unwrap();
     let begun = last[0].versions.context().counter(id(1)) - 1;
     assert!((answered..200).contains(&begun), "{begun}, answered {answered}");
@@ -39,7 +40,7 @@ async fn a_write_that_was_begun_ends() {
     assert_no_drift(&replica, BUCKET).await;
 }
 
-/// Who leaves while waiting for the bucket has done nothing.
+/// A write that is cancelled while waiting for the bucket's lock does nothing.
 #[tokio::test]
 async fn a_write_that_waited_is_not_made() {
     let replica = open(&Store::memory(), 1).await;

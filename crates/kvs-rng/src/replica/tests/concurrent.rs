@@ -1,4 +1,4 @@
-//! Many tasks at once.
+//! Concurrent writes.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -11,14 +11,14 @@ use super::*;
 const TASKS: u64 = 32;
 const WRITES: u64 = 50;
 
-/// Half of the writes fall on one row, the others have their own; two buckets share a lock.
+/// Half of the writes go to one row, and the rest to separate rows. Two buckets share a lock.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn no_write_is_lost_and_no_dot_given_twice() {
     for is_slow in [false, true] {
         let disk = Disk::default();
         disk.gauge.is_slow.store(is_slow, Ordering::SeqCst);
         let replica = open(&disk.store(), 1).await;
-        // The first block ends in the middle of it.
+        // The first block of dots runs out during the test.
         drop(replica.inner().dots.take(DOTS_RESERVED as usize - 700).await.unwrap());
         let buckets = [Bucket(1), Bucket(2), Bucket(258)];
         let tasks = (0..TASKS).map(|task| {
@@ -49,7 +49,7 @@ async fn no_write_is_lost_and_no_dot_given_twice() {
         }
         assert_eq!(held as u64, TASKS * WRITES);
         assert_eq!(dots.len(), held);
-        // What was answered is part of what is held.
+        // The stored state includes every returned version.
         for (bucket, item) in minted {
             assert!(replica.get(bucket, &item.key).await.unwrap() >= item.versions);
         }

@@ -1,4 +1,4 @@
-//! What is given of a bucket to others, and comes from them.
+//! The cost of sending and receiving a bucket's rows.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -36,7 +36,7 @@ async fn rows_that_can_not_be_there_are_not_looked_up() {
     let before = gets();
     assert!(to.store(BUCKET, old.clone()).await.unwrap());
     assert_eq!(gets(), before);
-    // One of these is there.
+    // One of these rows exists.
     let new = write(&[0, 3, 5], "new").await.unwrap();
     assert!(to.store(BUCKET, new).await.unwrap());
     assert!(!to.store(BUCKET, old).await.unwrap());

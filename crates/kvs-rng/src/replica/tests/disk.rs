@@ -1,4 +1,4 @@
-//! Disks that fail on demand, and count what they are asked.
+//! Test disks that fail on demand and count their calls.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,17 +10,17 @@ use kvs_core::{Durability, Order, Outcome, Range};
 
 use super::*;
 
-/// What the next writes do.
+/// The behaviour of subsequent writes.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Writes {
     #[default]
     Work,
-    /// They are refused, and nothing changes.
+    /// They fail without being applied.
     Refuse,
-    /// They are lost, and nobody knows.
+    /// They are lost, with an unknown outcome.
     Lose,
-    /// They are made, and nobody knows.
-    KeepSecret,
+    /// They are applied, but report an unknown outcome.
+    ApplySilently,
 }
 
 #[derive(Default)]
@@ -30,25 +30,25 @@ pub(crate) struct Gauge {
     pub(crate) visited: AtomicU64,
     pub(crate) writes: AtomicU64,
     pub(crate) synced: AtomicU64,
-    /// Every call takes a thread of its own.
+    /// Runs every call on its own thread.
     pub(crate) is_slow: AtomicBool,
-    /// What only removes rows is refused.
+    /// Rejects writes that only delete rows.
     pub(crate) keeps_rows: AtomicBool,
     pub(crate) next: Mutex<Writes>,
-    /// It can load rows in bulk; what the writes behind that do.
+    /// Enables bulk loads, and sets the behaviour of the writes after one.
     pub(crate) behind_load: Mutex<Option<Writes>>,
-    /// How often it has.
+    /// The number of bulk loads.
     pub(crate) loads: AtomicU64,
     pub(crate) syncs: Mutex<Syncs>,
     changed: Condvar,
 }
 
-/// The syncs that somebody waits for.
+/// The state of explicit syncs.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Syncs {
     pub(crate) begun: u64,
     pub(crate) ended: u64,
-    /// None ends.
+    /// Whether syncs are blocked.
     are_held: bool,
     fail: bool,
 }
@@ -64,23 +64,23 @@ impl Disk {
         Store::new(self.clone(), Durability::Os, Env::manual(0, 1).0)
     }
 
-    /// The same, where each write is synced before it is acknowledged.
+    /// Returns a store that syncs each write before acknowledging it.
     pub(crate) fn durable(&self) -> Store {
         Store::new(self.clone(), Durability::Always, Env::manual(0, 1).0)
     }
 
-    /// From here on no sync ends.
+    /// Blocks all syncs.
     pub(crate) fn hold_syncs(&self) {
         self.gauge.syncs.lock().unwrap().are_held = true;
     }
 
-    /// Syncs end again, those under way too.
+    /// Unblocks syncs, including those in progress.
     pub(crate) fn release_syncs(&self) {
         self.gauge.syncs.lock().unwrap().are_held = false;
         self.gauge.changed.notify_all();
     }
 
-    /// From here on syncs fail.
+    /// Makes all further syncs fail.
     pub(crate) fn fail_syncs(&self) {
         self.gauge.syncs.lock().unwrap().fail = true;
     }
@@ -129,13 +129,13 @@ impl Engine for Disk {
                 return Err(EngineError::Failed { outcome, source });
             }
             Writes::Lose => return Err(EngineError::write("the disk is silent")),
-            Writes::Work | Writes::KeepSecret => {}
+            Writes::Work | Writes::ApplySilently => {}
         }
         self.gauge.writes.fetch_add(1, Ordering::SeqCst);
         self.gauge.synced.fetch_add(u64::from(sync), Ordering::SeqCst);
         self.memory.write(writes, sync, wait)?;
         match next {
-            Writes::KeepSecret => Err(EngineError::write("the disk is silent")),
+            Writes::ApplySilently => Err(EngineError::write("the disk is silent")),
             _ => Ok(()),
         }
     }

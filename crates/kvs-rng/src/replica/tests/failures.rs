@@ -47,11 +47,11 @@ async fn dots_that_can_not_be_reserved_are_not_given() {
     let replica = open(&disk.store(), 1).await;
     let dots = &replica.inner().dots;
     drop(dots.take(DOTS_RESERVED as usize - 1).await.unwrap());
-    for next in [Writes::Lose, Writes::KeepSecret] {
+    for next in [Writes::Lose, Writes::ApplySilently] {
         disk.writes(next);
         let writes = vec![Write::put("a", "1"), Write::put("b", "1")];
         let error = replica.mint(BUCKET, b"p", writes).await.unwrap_err();
-        // The disk is silent about the counter; the write was not begun.
+        // The counter's write has an unknown outcome, but the client's write never started.
         assert!(matches!(error, ReplicaError::NotBegun(_)), "{error:?}");
         assert_eq!(error.outcome(), Outcome::NotApplied);
         assert_eq!(dots.reserved(), DOTS_RESERVED);
@@ -87,7 +87,7 @@ proptest! {
             let replica = open(&disk.store(), 1).await;
             for (next, step) in steps {
                 let next =
-                    [Writes::Work, Writes::Refuse, Writes::Lose, Writes::KeepSecret][next as usize];
+                    [Writes::Work, Writes::Refuse, Writes::Lose, Writes::ApplySilently][next as usize];
                 disk.writes(next);
                 sent += 1;
                 let before = all(&replica, BUCKET).await;
@@ -116,7 +116,7 @@ proptest! {
                         assert_eq!(done.unwrap_err().outcome(), Outcome::NotApplied);
                         assert!(is_same);
                     }
-                    Writes::Lose | Writes::KeepSecret => {
+                    Writes::Lose | Writes::ApplySilently => {
                         assert_eq!(done.unwrap_err().outcome(), Outcome::Unknown);
                         assert_eq!(is_same, next == Writes::Lose);
                     }

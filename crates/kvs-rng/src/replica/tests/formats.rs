@@ -1,4 +1,4 @@
-//! The stored bytes, held still.
+//! The stored formats must not change.
 
 use kvs_core::{Order, RowKind, StoredRow};
 
@@ -73,7 +73,7 @@ fn marks_read_back_and_anything_else_is_an_error() {
 }
 
 #[tokio::test]
-async fn rows_that_make_no_sense_are_errors() {
+async fn malformed_rows_are_errors() {
     let row = |key: &[u8], value: &[u8]| StoredRow { key: key.to_vec(), value: value.to_vec() };
     let key = rows::leaf_key(BUCKET, 9);
     let cases = [

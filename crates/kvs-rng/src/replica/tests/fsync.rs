@@ -6,7 +6,7 @@ use tokio::task::JoinHandle;
 use super::disk::{Disk, Syncs};
 use super::*;
 
-/// Longer than anything takes.
+/// A timeout that no test should reach.
 const PATIENCE: Duration = Duration::from_secs(120);
 
 async fn until(disk: &Disk, holds: impl Fn(Syncs) -> bool) {
@@ -25,13 +25,13 @@ fn put(replica: &Replica, row: u8) -> JoinHandle<Result<Vec<Item>, ReplicaError>
 }
 
 #[tokio::test]
-async fn a_write_is_there_before_it_is_safe_and_holds_nobody_up() {
+async fn a_write_is_visible_before_its_sync_and_blocks_no_others() {
     let disk = Disk::default();
     let replica = open(&disk.durable(), 1).await;
     disk.hold_syncs();
     let first = put(&replica, 1);
     until(&disk, |syncs| syncs.begun == 1).await;
-    // One of the same row begins and ends its part behind it; it says so, and others may be sent it.
+    // A second write to the row is versioned during the sync, and can already be replicated.
     let write = Write::put([1], "new");
     let items = replica.mint_unsynced(BUCKET, b"p", vec![write]).await.unwrap();
     assert_eq!(all(&replica, BUCKET).await, items);
@@ -40,7 +40,7 @@ async fn a_write_is_there_before_it_is_safe_and_holds_nobody_up() {
     assert!(other.store(BUCKET, items.clone()).await.unwrap());
     assert!(!first.is_finished());
 
-    // What is held already is no safer for it.
+    // Storing a version that is already present still waits for the sync.
     let again = replica.clone();
     let stored = kvs_core::env::spawn(async move { again.store(BUCKET, items).await });
     let closing = replica.clone();
@@ -55,7 +55,7 @@ async fn a_write_is_there_before_it_is_safe_and_holds_nobody_up() {
     first.await.unwrap().unwrap();
     assert!(!stored.await.unwrap().unwrap());
     closed.await.unwrap().unwrap();
-    // The second one covers all that was written while the first was under way.
+    // The second sync covers everything written during the first.
     assert_eq!(disk.syncs().ended, 2);
 }
 
@@ -64,7 +64,7 @@ async fn many_writes_share_few_syncs() {
     let disk = Disk::default();
     let replica = open(&disk.durable(), 1).await;
     disk.hold_syncs();
-    // All of one bucket, and so behind one lock.
+    // All writes go to one bucket, and so share one lock.
     let puts: Vec<_> = (0..100).map(|row| put(&replica, row)).collect();
     let everything = async {
         while all(&replica, BUCKET).await.len() < puts.len() {
@@ -92,7 +92,7 @@ async fn nothing_is_acknowledged_after_a_sync_that_failed() {
     disk.release_syncs();
     for put in puts {
         let error = put.await.unwrap().unwrap_err();
-        // The second may have come too late to begin.
+        // The second write may not have started at all.
         assert!(error.to_string().contains("the disk is silent"), "{error}");
     }
     let held = all(&replica, BUCKET).await;
@@ -107,9 +107,9 @@ async fn nothing_is_acknowledged_after_a_sync_that_failed() {
     assert_eq!(disk.syncs().begun, 1);
 }
 
-/// It may have lost the last writes that it minted, and others may have acknowledged them.
+/// The replica may have lost its last versioned writes, which peers may have acknowledged.
 #[tokio::test]
-async fn a_replica_that_lost_power_serves_and_mints_only_when_it_has_caught_up() {
+async fn a_replica_that_lost_power_assigns_versions_only_after_catching_up() {
     let store = Store::memory();
     let start = async |boot: &str| {
         Replica::open(&store, id(1), clock().0, Some(boot.to_owned()), true).await.unwrap()
@@ -121,13 +121,13 @@ async fn a_replica_that_lost_power_serves_and_mints_only_when_it_has_caught_up()
     };
     mint(replica).await.unwrap();
     let replica = start("two").await;
-    // A write of its own that it lacks is no news, and no reason to stop serving.
+    // A missing write of its own is expected, and doesn't stop it from serving.
     let mut versions = Versions::default();
     let lost = Sibling::new(Dot::new(id(1), 2), Timestamp::from_ms(NOW_MS), "lost");
     versions.write(lost, None).unwrap();
     replica.store(BUCKET, vec![Item { key: Key::new("p", "b"), versions }]).await.unwrap();
 
-    // It stays so until it is said that all is repaired.
+    // It keeps catching up until all buckets are marked as repaired.
     for replica in [replica, start("two").await, start("three").await] {
         assert_eq!(replica.condition(), Condition::CatchingUp);
         assert!(replica.is_whole(BUCKET) && !replica.may_mint(BUCKET));

@@ -1,4 +1,4 @@
-//! Deleted rows that are forgotten.
+//! Garbage collection of deleted rows.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Bound;
@@ -18,7 +18,7 @@ fn rows_stored(store: &Store) -> impl Future<Output = usize> {
     }
 }
 
-/// All that `replica` has minted up to now.
+/// Returns a collection that covers all of `replica`'s writes so far.
 async fn collection(replica: &Replica) -> Arc<Collection> {
     let marks = [Dot::new(replica.node(), replica.mark().await)].into_iter().collect();
     let buckets = BTreeSet::from([BUCKET]);
@@ -32,7 +32,7 @@ async fn scanned(replica: &Replica, order: Order) -> Vec<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn what_is_collected_counts_as_never_written_before_it_is_removed() {
+async fn collected_rows_are_hidden_before_they_are_purged() {
     let store = Store::memory();
     let replica = open(&store, 1).await;
     let rows = 3_000_u64;
@@ -58,7 +58,7 @@ async fn what_is_collected_counts_as_never_written_before_it_is_removed() {
             assert_eq!(versions.unwrap().is_empty(), n > 0);
         }
         assert_eq!(all(&replica, BUCKET).await.len() as u64, rows / 3 + 1);
-        // Who has more gives some, also if there is much between that is gone.
+        // A page is never empty if there are more rows, even after many collected ones.
         assert_eq!(scanned(&replica, Order::Ascending).await, [0_u64.to_be_bytes()]);
         assert_eq!(scanned(&replica, Order::Descending).await, [b"later"]);
         assert!(replica.remove_collected(LONG).await.unwrap());
@@ -104,7 +104,7 @@ async fn a_rewritten_key_starts_fresh_and_survives_gc() {
     assert_no_drift(&replica, BUCKET).await;
 }
 
-/// Others may still know writes of this node that it has forgotten.
+/// Peers may still have writes that this node has purged.
 #[tokio::test]
 async fn purged_writes_are_not_reported_as_lost() {
     let store = Store::memory();

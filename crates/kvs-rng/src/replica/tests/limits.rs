@@ -1,4 +1,4 @@
-//! What is refused.
+//! Limits and rejected writes.
 
 use kvs_core::limits::{BATCH_OPS_MAX, VALUE_BYTES_MAX};
 use kvs_core::{Order, Outcome};
@@ -32,9 +32,9 @@ async fn writes_that_pass_a_limit_change_nothing() {
     assert_eq!(replica.digests(BUCKET).await.unwrap(), Leaves::default());
 }
 
-/// Two states that can be read each, and together could not.
+/// Two states that are decodable separately, but not once merged.
 #[tokio::test]
-async fn what_could_not_be_read_back_is_not_stored() {
+async fn undecodable_states_are_not_stored() {
     let replica = open(&Store::memory(), 1).await;
     let state = |side: u8| {
         let mut versions = Versions::default();
@@ -57,7 +57,7 @@ async fn what_could_not_be_read_back_is_not_stored() {
 
 /// The system clock was an hour ahead and is set back.
 #[tokio::test]
-async fn a_clock_that_is_ahead_mints_nothing_and_stores_all() {
+async fn a_clock_that_is_ahead_blocks_versioning_but_not_storing() {
     let (env, manual) = Env::manual(NOW_MS, 1);
     let stamps = Arc::new(HybridClock::new(&env, AHEAD_MAX));
     let store = Store::memory();
@@ -73,7 +73,7 @@ async fn a_clock_that_is_ahead_mints_nothing_and_stores_all() {
     let item = replica.mint(BUCKET, b"p", vec![Write::put("b", "1")]).await.unwrap().remove(0);
     assert_eq!(item.versions.siblings()[0].timestamp.ms(), NOW_MS);
 
-    // This clock itself is ahead, as after a system clock that was set back.
+    // The hybrid clock itself is ahead, as after the system clock was set back.
     manual.advance(Duration::from_secs(59));
     stamps.observe(Timestamp::from_ms(NOW_MS + 100_000)).unwrap();
     let behind = Timestamp::from_ms(NOW_MS + 119_000);
@@ -81,7 +81,7 @@ async fn a_clock_that_is_ahead_mints_nothing_and_stores_all() {
     stamps.observe(behind).unwrap();
     let item = replica.mint(BUCKET, b"p", vec![Write::put("b", "2")]).await.unwrap().remove(0);
     assert!(item.versions.siblings()[0].timestamp > behind);
-    // The very last timestamp that is allowed, and then the next one is not.
+    // The last allowed timestamp works, and the next one doesn't.
     stamps.observe(Timestamp::from_bits((NOW_MS + 119_000) << 16 | 0xFFFF)).unwrap();
     let held = all(&replica, BUCKET).await;
     let error = replica.mint(BUCKET, b"p", vec![Write::put("b", "3")]).await.unwrap_err();

@@ -37,12 +37,12 @@ fn clock() -> (Arc<HybridClock>, Arc<ManualClock>) {
     (Arc::new(HybridClock::new(&env, AHEAD_MAX)), manual)
 }
 
-/// A replica on a system that never went down.
+/// Opens a replica on a system that has never rebooted.
 async fn open(store: &Store, n: u8) -> Replica {
     Replica::open(store, id(n), clock().0, Some("boot".to_owned()), false).await.unwrap()
 }
 
-/// All items of a bucket, read in short pages.
+/// Returns all items of a bucket, read in short pages.
 async fn all(replica: &Replica, bucket: Bucket) -> Vec<Item> {
     let mut found: Vec<Item> = Vec::new();
     loop {
@@ -56,7 +56,7 @@ async fn all(replica: &Replica, bucket: Bucket) -> Vec<Item> {
     }
 }
 
-/// The leaves as they should be.
+/// Computes the expected leaves.
 async fn recomputed(replica: &Replica, bucket: Bucket) -> Leaves {
     let mut leaves = Leaves::default();
     for Item { key, versions } in all(replica, bucket).await {

@@ -1,4 +1,4 @@
-//! Two replicas beside what they should be.
+//! Two replicas checked against a model.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
@@ -17,7 +17,7 @@ const ROWS: u8 = 4;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Mints at a replica; each write with the state that its client had read, if any.
+    /// Versions writes on a replica, each with its client's read context, if any.
     Mint {
         at: usize,
         partition: usize,
@@ -29,7 +29,7 @@ enum Step {
         partition: usize,
         picks: Vec<Index>,
     },
-    /// Starts a replica anew.
+    /// Restarts a replica.
     Reopen {
         at: usize,
     },
@@ -69,7 +69,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..30)
 }
 
-/// What a replica should be: its rows, and its counters.
+/// A replica's expected rows and counters.
 #[derive(Default)]
 struct Model {
     rows: BTreeMap<(Bucket, Key), Versions>,
@@ -237,7 +237,7 @@ impl Pair {
         }
     }
 
-    /// Each gets all that the other has, in another order.
+    /// Sends each replica's rows to the other, in different orders.
     async fn exchange(&self) {
         let [one, other] = &self.replicas;
         for (_, bucket) in PARTITIONS {

@@ -1,4 +1,4 @@
-//! Digests that aren't those of the rows any more.
+//! Digests that don't match their rows.
 
 use kvs_core::engine::WriteSet;
 

@@ -1,4 +1,4 @@
-//! What outlives a process, and what a node may be asked after it.
+//! Persistence and recovery across restarts.
 
 use kvs_core::Order;
 use kvs_core::scan::Range;
@@ -7,7 +7,7 @@ use super::*;
 
 const ALL: Range = (std::ops::Bound::Unbounded, std::ops::Bound::Unbounded);
 
-/// Starts in the run `boot` of the system.
+/// Opens a replica under the boot id `boot`.
 async fn start(store: &Store, boot: &str, durable: bool) -> Replica {
     let boot = Some(boot.to_owned()).filter(|boot| !boot.is_empty());
     Replica::open(store, id(1), clock().0, boot, durable).await.unwrap()
@@ -19,7 +19,7 @@ async fn mint(replica: &Replica, value: &str) -> Result<Versions, ReplicaError> 
 }
 
 #[tokio::test]
-async fn counting_goes_on_behind_the_last_block() {
+async fn the_counter_resumes_after_the_last_block() {
     let store = Store::memory();
     let count = |versions: Versions| versions.context().counter(id(1));
     let first = open(&store, 1).await;
@@ -46,7 +46,7 @@ async fn rows_and_leaves_are_read_again() {
     assert!(!second.is_empty().await.unwrap());
     assert_eq!(second.digests(BUCKET).await.unwrap(), leaves);
     assert_eq!(all(&second, BUCKET).await, all(&first, BUCKET).await);
-    // A write of a bucket that was not asked for yet.
+    // A write to a bucket whose leaves aren't cached yet.
     let third = open(&store, 1).await;
     third.mint(BUCKET, b"p", vec![Write::delete([0])]).await.unwrap();
     assert_no_drift(&third, BUCKET).await;
@@ -55,7 +55,7 @@ async fn rows_and_leaves_are_read_again() {
 
 #[tokio::test]
 async fn only_a_lost_run_needs_recovery() {
-    // The run before: its system's boot, whether durable; the run after; what is expected.
+    // The previous run's boot id and durability, the next run, and the expected result.
     let cases = [
         (("one", false), ("one", false), Condition::Clean),
         (("one", false), ("two", false), Condition::Recovering),
@@ -79,7 +79,7 @@ async fn only_a_lost_run_needs_recovery() {
     }
 }
 
-/// What a killed process wrote may not be on disk when a durable one goes on.
+/// A killed process's writes may still be unsynced when a durable run starts.
 #[tokio::test]
 async fn a_run_is_as_durable_as_the_killed_one_before_it() {
     let store = Store::memory();
@@ -120,13 +120,13 @@ async fn a_recovering_bucket_takes_what_others_send() {
 }
 
 #[tokio::test]
-async fn recovery_ends_only_when_it_is_said() {
+async fn recovery_ends_only_explicitly() {
     let store = Store::memory();
     start(&store, "one", false).await;
     let second = start(&store, "two", false).await;
     second.recovered(BUCKET);
     second.close().await.unwrap();
-    // One bucket alone is not all, nor is the same run of the system a reason to trust it.
+    // Neither one repaired bucket nor an unchanged boot id ends recovery.
     let third = start(&store, "two", true).await;
     assert_eq!(third.condition(), Condition::Recovering);
     third.recovered_all().await.unwrap();
@@ -156,7 +156,7 @@ async fn a_closed_replica_refuses() {
 async fn a_write_detects_a_stale_directory() {
     let store = Store::memory();
     let replica = open(&store, 1).await;
-    // As an earlier incarnation of the node left it, whose counter is gone.
+    // A version from an earlier incarnation, whose counter was lost.
     let mut versions = Versions::default();
     let write = Sibling::new(Dot::new(id(1), 9), Timestamp::from_ms(NOW_MS), "early");
     versions.write(write, None).unwrap();
@@ -180,7 +180,7 @@ async fn peers_reveal_a_stale_directory() {
     let dot = Dot::new(id(1), DOTS_RESERVED + 1);
     versions.write(Sibling::tombstone(dot, Timestamp::from_ms(NOW_MS)), None).unwrap();
     let key = Key::new("p", "z");
-    // It is stored, and then nothing rests on this folder any more.
+    // The version is stored, and the directory is then treated as stale.
     assert!(replica.store(BUCKET, vec![Item { key: key.clone(), versions }]).await.unwrap());
     for replica in [replica, start(&store, "one", true).await] {
         assert_eq!(replica.condition(), Condition::OldFolder);
@@ -191,7 +191,7 @@ async fn peers_reveal_a_stale_directory() {
         ] {
             assert!(matches!(error, ReplicaError::OldFolder { .. }), "{error:?}");
         }
-        // A clean end doesn't make it a good one.
+        // A clean stop doesn't clear that state.
         replica.close().await.unwrap();
     }
 }

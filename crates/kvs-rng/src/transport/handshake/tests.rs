@@ -64,7 +64,7 @@ async fn both_sides_have_the_reason_of_a_refusal() {
 
 #[tokio::test]
 async fn a_connecting_side_that_refuses_says_why() {
-    // A listening side that is content with everybody.
+    // A listener that accepts every peer.
     let (one, other) = duplex(1 << 10);
     let (one, mut other) = (split(one), split(other));
     let (mut reader, mut writer) = (FrameReader::new(one.0), one.1);

@@ -13,7 +13,7 @@ use super::*;
 use crate::transport::connection::FrameReader;
 
 impl Node {
-    /// A call of `method` in a task of its own, on its way when this returns.
+    /// Spawns a call of `method`, which is in flight when this returns.
     async fn asking(
         self: &Arc<Self>,
         to: &Arc<Node>,
@@ -42,7 +42,7 @@ async fn calls_in_flight_are_lost_when_the_peer_dies() {
     assert!(!b.transport.shutdown(Duration::ZERO).await);
     let error = call.await.unwrap().unwrap_err();
     assert!(matches!(error, CallError::Lost { reason: Reason::Ended(_), .. }), "{error}");
-    // What ran for the connection is dropped with it.
+    // The connection's running requests are dropped with it.
     b.running(0).await;
 }
 
@@ -57,7 +57,7 @@ async fn a_peer_that_comes_back_is_reached_again() {
     let mut config = config();
     config.listen = address;
     let again = Node::with(config).await;
-    // After the pause; a call meanwhile fails, at once and surely not sent.
+    // This succeeds after the backoff. Until then, calls fail immediately as not sent.
     let began = Instant::now();
     while let Err(error) = a.ask(&again, ECHO, b"").await {
         assert!(!error.was_sent(), "{error}");
@@ -73,7 +73,7 @@ async fn a_peer_that_comes_back_is_reached_again() {
     );
 }
 
-/// The sockets of the system, counting attempts to connect.
+/// The system's network, with a count of connection attempts.
 #[derive(Default)]
 struct Counting {
     attempts: AtomicUsize,
@@ -107,7 +107,7 @@ async fn calls_to_a_dead_address_fail_without_another_attempt() {
     let network = Arc::new(Counting::default());
     let mut config = config();
     (config.back_off_min, config.back_off_max) = (LONG, LONG);
-    let desk = Arc::new(Desk::default());
+    let desk = Arc::new(TestService::default());
     let a = Transport::start(config, network.clone(), Env::system(), desk).await.unwrap();
     let vacant = Sockets.listen("127.0.0.1:0".parse().unwrap()).await.unwrap().address().unwrap();
     let target = Target { id: None, address: vacant };
@@ -123,7 +123,7 @@ async fn calls_to_a_dead_address_fail_without_another_attempt() {
     assert_eq!(network.attempts.load(Ordering::SeqCst), 1);
 }
 
-/// Passes bytes to `to` until it is told to freeze; then it holds both connections and passes nothing.
+/// Proxies bytes to `to` until it is frozen. It then keeps both connections open and forwards nothing.
 async fn freezing(to: SocketAddr) -> (SocketAddr, oneshot::Sender<()>, Background) {
     let mut listener = Sockets.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
     let address = listener.address().unwrap();
@@ -136,7 +136,7 @@ async fn freezing(to: SocketAddr) -> (SocketAddr, oneshot::Sender<()>, Backgroun
             _ = &mut frozen => {}
             _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
         }
-        // Whoever connects from now on waits in the queue of the listener.
+        // New connections now wait in the listener's backlog.
         std::future::pending::<()>().await;
     };
     (address, freeze, Background::run(pass))
@@ -165,7 +165,7 @@ async fn a_frozen_peer_is_given_up_and_then_not_waited_for() {
     );
     // The other side notices as well.
     b.running(0).await;
-    // Nobody waits for the whole deadline of the handshake, which goes on in the background.
+    // Calls don't wait for the handshake timeout. The handshake continues in the background.
     let began = Instant::now();
     let error = call(ECHO).await.unwrap_err();
     assert!(!error.was_sent(), "{error}");
@@ -181,7 +181,7 @@ async fn idle_and_slow_connections_are_kept_by_pings() {
     let b = Node::with(quick).await;
     a.ask(&b, ECHO, b"").await.unwrap();
     sleep(Duration::from_millis(1500)).await;
-    // One runs, and the other is not even read; the deadline ends them, and not the silence.
+    // One call runs and the other isn't read. Both end by their deadline, not by the keep-alive.
     let calls = (0..2).map(|_| {
         let deadline = Duration::from_millis(2500);
         a.transport.call(b.target(), Channel::Control, NEVER, vec![], deadline)
@@ -228,7 +228,7 @@ async fn more_calls_than_allowed_are_refused_as_busy() {
         error = refused => error,
     };
     assert!(matches!(error, CallError::NotSent { reason: Reason::Busy { .. }, .. }), "{error}");
-    // Calls that are given up make room again.
+    // Cancelled calls free their slots.
     drop(held);
     let call =
         a.transport.call(b.target(), Channel::Control, NEVER, vec![], Duration::from_millis(50));
@@ -242,14 +242,14 @@ async fn a_request_that_never_left_is_not_sent() {
     config.requests_in_flight_max = 1;
     let (a, b) = pair_with(config).await;
     let _running = a.asking(&b, NEVER).await;
-    // The peer reads nothing now. Fill what the sockets buffer, then more.
+    // The peer has stopped reading. Send more than the socket buffers hold.
     let body = vec![0; frame::FRAME_MAX];
     let deadline = Duration::from_millis(1500);
     let calls = (0..4)
         .map(|_| a.transport.call(b.target(), Channel::Control, ECHO, body.clone(), deadline));
     let errors: Vec<_> = futures_util::future::join_all(calls).await;
     let sent = errors.iter().filter(|error| error.as_ref().unwrap_err().was_sent()).count();
-    // Those behind the first that got stuck were surely not sent.
+    // The calls queued behind the stuck one were definitely not sent.
     assert!(sent <= 2, "{errors:?}");
     assert_eq!(b.desk.begun.load(Ordering::SeqCst), 1);
 }
@@ -264,7 +264,7 @@ async fn shutdown_finishes_what_runs_and_declines_the_rest() {
     let running = a.asking(&b, SLOW).await;
     let (there, asking) = (b.clone(), a.clone());
     let end = spawn(async move { there.transport.shutdown(LONG).await });
-    // From some moment on, and for good, calls are surely not executed.
+    // Eventually all calls fail as not executed.
     let began = Instant::now();
     let error = loop {
         match asking.ask(&b, ECHO, b"").await {
@@ -287,7 +287,7 @@ async fn a_dropped_transport_lets_go_of_its_port_and_peers() {
     let mut config = config();
     config.listen = b.transport.local_address();
     let address = config.listen;
-    // The calling task holds the other share of the node.
+    // The calling task holds the other reference to the node.
     call.abort();
     call.await.unwrap_err();
     drop(b);
@@ -323,7 +323,7 @@ async fn a_node_that_asks_wrongly_after_its_handshake_is_closed() {
         channel: Channel::Control,
     };
     handshake::connecting(&mut reader, &mut writer, &us, None).await.unwrap();
-    // Only the listening side answers.
+    // Only the listening side may send responses.
     let mut bytes = Vec::new();
     frame::Frame::bare(frame::Kind::Answer).encode(&mut bytes);
     writer.write_all(&bytes).await.unwrap();

@@ -29,7 +29,7 @@ impl Authority {
         Self(CertifiedIssuer::self_signed(params, key).unwrap())
     }
 
-    /// A certificate of this authority, for a node that trusts `trusted`.
+    /// Issues a certificate from this CA, for a node that trusts `trusted`.
     fn certificates(&self, name: &str, trusted: &Authority) -> Security {
         let key = KeyPair::generate().unwrap();
         let params = CertificateParams::new([name.to_owned()]).unwrap();
@@ -94,14 +94,14 @@ async fn nodes_with_certificates_work_together() {
 async fn certificates_of_other_authorities_are_rejected() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let listening = node(ours.certificates(SERVER_NAME, &ours)).await;
-    // It trusts nobody here.
+    // This node doesn't trust our CA.
     let stranger = node(theirs.certificates(SERVER_NAME, &theirs)).await;
     refused(&stranger, &listening).await;
-    // It trusts us, but we don't trust it; the listening side says so.
+    // This node trusts our CA, but we don't trust its CA, so the listener rejects it.
     let impostor = node(theirs.certificates(SERVER_NAME, &ours)).await;
     let error = refused(&impostor, &listening).await;
     assert!(error.to_string().contains("alert"), "{error}");
-    // A certificate for something else.
+    // A certificate for another name.
     let other = node(ours.certificates("elsewhere", &ours)).await;
     let member = node(ours.certificates(SERVER_NAME, &ours)).await;
     refused(&member, &other).await;

@@ -1,4 +1,4 @@
-//! Nodes in one thread, on a network in memory and a clock that waits for nobody.
+//! Nodes in one thread, on an in-memory network with paused time.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -16,7 +16,7 @@ use super::*;
 
 type Arrivals = mpsc::UnboundedSender<BoxByteStream>;
 
-/// A network in memory. An address that is cut off swallows what is sent to it.
+/// An in-memory network. An address that is cut off drops everything sent to it.
 #[derive(Default)]
 struct Memory {
     listeners: Mutex<BTreeMap<SocketAddr, Arrivals>>,
@@ -72,26 +72,30 @@ fn address(node: usize) -> SocketAddr {
     format!("10.0.0.{node}:1").parse().unwrap()
 }
 
-async fn node(network: Arc<Memory>, env: &Env, listen: SocketAddr, desk: Arc<Desk>) -> Transport {
+async fn node(
+    network: Arc<Memory>,
+    env: &Env,
+    listen: SocketAddr,
+    desk: Arc<TestService>,
+) -> Transport {
     let mut config = Config::new(NodeId::new(env), Incarnation(1), "test", listen);
     config.requests_in_flight_max = 3;
     Transport::start(config, network, env.clone(), desk).await.unwrap()
 }
 
-/// Many calls among three nodes, one of which ends, is cut off and comes back; what came out, and
-/// when.
-async fn story(seed: u64) -> String {
+/// Makes many calls among three nodes, one of which stops, is cut off and returns. Records the results and their times.
+async fn trace_run(seed: u64) -> String {
     let began = Instant::now();
     let (env, _) = Env::manual(0, seed);
-    let (network, desk) = (Arc::new(Memory::default()), Arc::new(Desk::default()));
+    let (network, desk) = (Arc::new(Memory::default()), Arc::new(TestService::default()));
     let mut nodes = Vec::new();
     for i in 0..3 {
         nodes.push(node(network.clone(), &env, address(i), desk.clone()).await);
     }
-    let story = Arc::new(Mutex::new(String::new()));
+    let trace_run = Arc::new(Mutex::new(String::new()));
     let mut callers = Vec::new();
     for caller in 0..12usize {
-        let (story, env, from) = (story.clone(), env.clone(), nodes[caller % 3].clone());
+        let (trace_run, env, from) = (trace_run.clone(), env.clone(), nodes[caller % 3].clone());
         callers.push(spawn(async move {
             for call in 0..60 {
                 let to = Target { id: None, address: address((caller + 1 + call % 2) % 3) };
@@ -101,7 +105,7 @@ async fn story(seed: u64) -> String {
                 let answer = from.call(to, Channel::Control, method, body, deadline).await;
                 let answer = answer.map(|body| body.len());
                 let at = began.elapsed();
-                writeln!(story.lock().unwrap(), "{at:?} {caller}.{call} {answer:?}").unwrap();
+                writeln!(trace_run.lock().unwrap(), "{at:?} {caller}.{call} {answer:?}").unwrap();
                 sleep(Duration::from_millis(env.random.next_u64() % 100)).await;
             }
         }));
@@ -115,13 +119,13 @@ async fn story(seed: u64) -> String {
     for caller in callers {
         caller.await.unwrap();
     }
-    let story = story.lock().unwrap();
-    story.clone()
+    let trace_run = trace_run.lock().unwrap();
+    trace_run.clone()
 }
 
 fn told(seed: u64) -> String {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_time().start_paused(true).build().unwrap().block_on(story(seed))
+    runtime.enable_time().start_paused(true).build().unwrap().block_on(trace_run(seed))
 }
 
 #[test]
@@ -156,7 +160,7 @@ async fn only_the_first_call_waits_for_a_node_that_takes_no_connections() {
     }
     assert!(longest <= Duration::from_millis(201), "{longest:?}");
     assert!(attempts > 3);
-    // The pause has an end, and with it the trouble.
+    // Calls succeed again once the backoff ends.
     *network.cut.lock().unwrap() = None;
     let _b = node(network, &env, address(9), Arc::default()).await;
     sleep(Duration::from_secs(4)).await;

@@ -19,33 +19,33 @@ use tokio::time::sleep;
 use super::*;
 use crate::identity::{Incarnation, NodeId};
 
-/// Longer than anything here may take.
+/// A timeout that no test should reach.
 const LONG: Duration = Duration::from_secs(60);
 
-/// Answers with the body it gets.
+/// Returns the request body.
 const ECHO: u16 = 1;
 /// Fails.
 const FAIL: u16 = 2;
-/// Never answers.
+/// Never responds.
 const NEVER: u16 = 3;
 /// Panics.
 const PANIC: u16 = 4;
-/// Says who asks, and on what terms.
+/// Returns the caller's identity and negotiated settings.
 const WHO: u16 = 5;
-/// Answers more than fits.
+/// Returns more than fits in a frame.
 const HUGE: u16 = 6;
-/// Answers after a while.
+/// Responds after a delay.
 const SLOW: u16 = 7;
 
-/// What the tests ask.
+/// The test service.
 #[derive(Default)]
-struct Desk {
+struct TestService {
     running: AtomicUsize,
     running_most: AtomicUsize,
     begun: AtomicUsize,
 }
 
-struct Running<'a>(&'a Desk);
+struct Running<'a>(&'a TestService);
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
@@ -54,7 +54,7 @@ impl Drop for Running<'_> {
 }
 
 #[async_trait]
-impl Service for Desk {
+impl Service for TestService {
     async fn call(&self, from: &Peer, method: u16, body: Vec<u8>) -> Result<Vec<u8>, Fault> {
         let now = self.running.fetch_add(1, Ordering::SeqCst) + 1;
         let _running = Running(self);
@@ -79,7 +79,7 @@ impl Service for Desk {
 /// A node on loopback.
 struct Node {
     transport: Transport,
-    desk: Arc<Desk>,
+    desk: Arc<TestService>,
     id: NodeId,
 }
 
@@ -97,7 +97,7 @@ impl Node {
     }
 
     async fn with(config: Config) -> Self {
-        let (desk, id) = (Arc::new(Desk::default()), config.node);
+        let (desk, id) = (Arc::new(TestService::default()), config.node);
         let started = Transport::start(config, Arc::new(Sockets), Env::system(), desk.clone());
         Self { transport: started.await.unwrap(), desk, id }
     }

@@ -1,4 +1,4 @@
-//! Nodes that can't work together, and peers that are no nodes.
+//! Incompatible nodes, and peers that aren't nodes.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -7,7 +7,7 @@ use crate::identity::ClusterId;
 use crate::transport::handshake::{Cause, HandshakeError};
 use kvs_core::env::net::{BoxByteStream, Network};
 
-/// Calls from one to the other, and gives the refusal that the calling side saw.
+/// Makes a call, and returns the rejection that the caller saw.
 async fn refusal(from: Config, to: Config) -> handshake::Refusal {
     let (a, b) = (Node::with(from).await, Node::with(to).await);
     let error = a.ask(&b, ECHO, b"").await.unwrap_err();
@@ -145,7 +145,7 @@ async fn raw(to: &Node) -> BoxByteStream {
 async fn closed(mut stream: BoxByteStream) {
     let mut rest = Vec::new();
     let read = tokio::time::timeout(LONG, stream.read_to_end(&mut rest)).await;
-    // A reset is as good.
+    // A reset counts as closed.
     read.expect("the connection was not closed").ok();
 }
 
@@ -211,7 +211,7 @@ async fn silent_connections_do_not_block_peers() {
     }
     let a = Node::start().await;
     a.ask(&b, ECHO, b"").await.unwrap();
-    // The first to come had to go, and nobody else.
+    // Only the oldest connection was closed.
     let rest = strangers.split_off(1);
     closed(strangers.remove(0)).await;
     let mut next = rest.into_iter().next().unwrap();
