@@ -1,9 +1,9 @@
 //! Recovering possibly lost writes from the other replicas.
 //!
 //! After an unclean start or on a new disk (see [`replica`](crate::replica)), each bucket is pulled from other replicas
-//! before it serves reads again. An acknowledged write is on W of the N replicas. If this node lost it, W - 1 of the N
-//! - 1 others still have it, so any N - W + 1 complete replicas include one that does. Replicas that are recovering
-//! themselves don't count, unless all N - 1 have been read. A write that none of them has no longer exists.
+//! before it serves reads again. An acknowledged write is on W of the N replicas. If this node lost it, W − 1 of the N
+//! − 1 others still have it, so any N − W + 1 complete replicas include one that does. Replicas that are recovering
+//! themselves don't count, unless all N − 1 have been read. A write that none of them has no longer exists.
 //!
 //! ```text
 //! N = 3, W = 2, this node lost power:   both others are read, and have each acknowledged write
