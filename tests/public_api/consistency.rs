@@ -9,10 +9,10 @@ mod root {
         Failure, Feed, FeedCommand, FeedEntry, FeedPage, Follower, Hash, HashCleared, HashCommand,
         HashPage, Integers, KeyCommand, Leaderboard, LeaderboardCommand, LeaseCommand,
         LedgerCommand, Lifetime, Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX,
-        REGION, Register, RegisterChange, RegisterCommand, RegisterError, Registers, Several,
-        SortedCommand, SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow, Together,
-        Transaction, Unchanged, Waiter, Watched, WholeCommand, apply, collect_garbage, execute,
-        start,
+        REGION, ReadThrottle, Register, RegisterChange, RegisterCommand, RegisterError, Registers,
+        Several, SortedCommand, SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow,
+        Together, Transaction, Unchanged, Waiter, Watched, WholeCommand, apply, collect_garbage,
+        execute, start,
     };
 
     methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }
@@ -22,8 +22,9 @@ mod root {
     } }
     methods! { Command { from_bytes, is_query, to_bytes } }
     variants! { Condition { Always, IfAbsent, IfPresent } }
-    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows, changes } }
+    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows, changes, read_throttle } }
     methods! { Waiter { changed } }
+    methods! { ReadThrottle { new } }
     methods! { EntityHandler { new } }
     methods! { EntityLoader { add, finish } }
     fields! { EntityRows { rows, more } }

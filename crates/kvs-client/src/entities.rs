@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use kvs_consistency::{Answer, Command, Entities};
+use kvs_consistency::{Answer, Command, Entities, ReadThrottle};
 use kvs_core::entity::Changes;
 use kvs_core::{CallOptions, CommandId, DbaError, Result};
 
@@ -11,23 +11,35 @@ use crate::servers::{AttemptError, RetryPolicy};
 use crate::subscription::Subscriber;
 use crate::{Connection, Servers};
 
+/// The maximum number of reads that waiters have in flight: half of the pool's connections.
+const WAITER_READS_MAX: u16 = 8;
+
 /// The entities of a cluster, for [`Executor::remote`](kvs_consistency::Executor::remote).
 ///
 /// All reads go to the owner, which satisfies any session. Sessions are not advanced.
 pub struct RemoteEntities {
     servers: Arc<Servers>,
     subscriber: Subscriber,
+    waiter_reads: ReadThrottle,
 }
 
 impl RemoteEntities {
     /// Returns the entities of the cluster that `servers` belong to.
     pub fn new(servers: Arc<Servers>) -> Self {
-        Self { servers, subscriber: Subscriber::default() }
+        Self {
+            servers,
+            subscriber: Subscriber::default(),
+            waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
+        }
     }
 }
 
 #[async_trait]
 impl Entities for RemoteEntities {
+    fn read_throttle(&self) -> Option<&ReadThrottle> {
+        Some(&self.waiter_reads)
+    }
+
     fn changes(&self) -> Option<Arc<Changes>> {
         self.subscriber.changes(&self.servers)
     }

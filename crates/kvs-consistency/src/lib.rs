@@ -85,7 +85,7 @@ pub use protocol::{
 };
 pub use registry::{Command, Failure};
 pub use reply::Answer;
-pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION};
+pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION, ReadThrottle};
 pub use transaction::OpenTransaction;
 
 // Defined in the crates below, and also available from here.

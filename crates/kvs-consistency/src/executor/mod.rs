@@ -18,7 +18,7 @@ use kvs_core::{BoxStream, CallOptions, Dba, EntityStore, Result, Value};
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
-use crate::routing::{Entities, Local, begin_remote};
+use crate::routing::{Entities, Local, ReadThrottle, begin_remote};
 use crate::transaction::{OpenTransaction, check_movable};
 pub(crate) use batch::run_all;
 pub(crate) use entity::Entity;
@@ -179,6 +179,10 @@ impl Entities for Executor {
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
         self.0.begin(names, unchanged, options).await
+    }
+
+    fn read_throttle(&self) -> Option<&ReadThrottle> {
+        self.0.read_throttle()
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

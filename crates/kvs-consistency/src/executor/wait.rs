@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_core::DbaError;
 use kvs_core::entity::Changed;
 use kvs_core::limits::check_partition;
 use tokio::time::sleep;
@@ -27,7 +28,7 @@ pub struct Waiter {
 impl Executor {
     /// Returns a [`Waiter`] for changes to any of these entities, whatever their types.
     ///
-    /// Create the waiter first, then read, and read again each time [`changed`](Waiter::changed) returns. With linearizable reads,
+    /// Create the waiter first, then [read](Waiter::read), and read again each time [`changed`](Waiter::changed) returns. With linearizable reads,
     /// that loop misses no commit, on any node and across failovers. A waiter holds no lock and sends no query.
     ///
     /// ```
@@ -82,6 +83,24 @@ impl Waiter {
                 // The ring may have been upgraded.
                 self.subscribe();
             }
+        }
+    }
+
+    /// Runs a read of this waiter. Only a few such reads run at once, so that thousands of woken waiters don't delay other commands.
+    ///
+    /// # Errors
+    /// Returns the error of `read`.
+    pub async fn read<T, E>(
+        &self,
+        read: impl Future<Output = Result<T, E>> + Send + 'static,
+    ) -> Result<T, E>
+    where
+        T: Send + 'static,
+        E: From<DbaError> + Send + 'static,
+    {
+        match self.entities.read_throttle() {
+            Some(throttle) => throttle.run(read).await,
+            None => read.await,
         }
     }
 

@@ -7,7 +7,7 @@ use crate::executor::Entity;
 use crate::registry::{Command, Failure};
 
 /// The maximum number of entries per read.
-const PAGE: u32 = 256;
+const PAGE: u32 = 1_000;
 
 /// Streams the entries after `after`, including future ones.
 pub(super) fn watch<T: Value>(entity: Entity, after: Eid) -> BoxStream<'static, Entry<T>> {
@@ -19,7 +19,7 @@ pub(super) fn watch<T: Value>(entity: Entity, after: Eid) -> BoxStream<'static, 
         let entity = entity.clone();
         Box::pin(async move {
             loop {
-                let entries = match newer(&entity, after).await {
+                let entries = match waiter.read(newer(entity.clone(), after)).await {
                     Ok(entries) => entries,
                     Err(failure) if failure.is_retryable() => {
                         waiter.back_off().await;
@@ -38,7 +38,7 @@ pub(super) fn watch<T: Value>(entity: Entity, after: Eid) -> BoxStream<'static, 
     })
 }
 
-async fn newer(entity: &Entity, eid: Eid) -> Result<Vec<FeedEntry>, Failure> {
+async fn newer(entity: Entity, eid: Eid) -> Result<Vec<FeedEntry>, Failure> {
     match entity.run(Command::Feed(FeedCommand::Newer { eid, limit: PAGE })).await {
         // An owner of the first release can only return one entry at a time.
         Err(failure) if failure.is_unknown_command() => {

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use kvs_core::entity::{self, Changes};
 use kvs_core::{CallOptions, Dba, Result};
 
+use super::throttle::ReadThrottle;
 use crate::protocol::transaction::Unchanged;
 use crate::registry::Command;
 use crate::reply::Answer;
@@ -85,5 +86,10 @@ pub trait Entities: Send + Sync + 'static {
     /// Returns the subscriptions that each commit notifies. If it is `None`, a [`Waiter`](crate::Waiter) polls.
     fn changes(&self) -> Option<Arc<Changes>> {
         entity::changes(&*self.rows()?).cloned()
+    }
+
+    /// Returns the limit on concurrent reads of waiters, if they compete with other commands for the transport.
+    fn read_throttle(&self) -> Option<&ReadThrottle> {
+        None
     }
 }

@@ -10,9 +10,11 @@ mod probe;
 mod region;
 mod remote_transaction;
 mod session;
+mod throttle;
 
 pub use entities::Entities;
 pub(crate) use local::Local;
 pub use node::NodeEntities;
 pub use region::{EntityHandler, EntityRegion, REGION};
 pub(crate) use remote_transaction::begin_remote;
+pub use throttle::ReadThrottle;

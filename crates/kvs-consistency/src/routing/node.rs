@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entities::Entities;
 use super::region::EntityRegion;
+use super::throttle::ReadThrottle;
 use crate::execute;
 use crate::gc;
 use crate::protocol::batch::{BYTES_MAX, COMMANDS_MAX, CONCURRENCY, Several};
@@ -31,6 +32,8 @@ const VIEWS_MAX: usize = 3;
 /// The maximum number of lease requests that a node has in flight. Well below the calls that it may have in flight to
 /// another node, so that waiting transactions leave capacity for the ones that they wait for.
 const ACQUIRING_MAX: usize = 32;
+/// The maximum number of reads that waiters have in flight, well below the limits per entity and per peer.
+const WAITER_READS_MAX: u16 = 32;
 
 /// Routes commands from one node of a cluster to their owners.
 ///
@@ -42,6 +45,7 @@ pub struct NodeEntities {
     store: Arc<dyn EntityStore>,
     env: Env,
     acquiring: Semaphore,
+    waiter_reads: ReadThrottle,
     _gc: Background,
 }
 
@@ -54,7 +58,14 @@ impl NodeEntities {
         };
         let gc = gc::run(Arc::downgrade(&store), env.clone(), pause);
         let acquiring = Semaphore::new(ACQUIRING_MAX);
-        Self { region, store, env, acquiring, _gc: Background::run(gc) }
+        Self {
+            region,
+            store,
+            env,
+            acquiring,
+            waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
+            _gc: Background::run(gc),
+        }
     }
 
     /// Serves a query from the local replica. Returns `None` if it must go to the owner.
@@ -361,6 +372,10 @@ impl Entities for NodeEntities {
             Err(DbaError::NotOwner { .. }) => Ok(None),
             begun => begun.map(Some),
         }
+    }
+
+    fn read_throttle(&self) -> Option<&ReadThrottle> {
+        Some(&self.waiter_reads)
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

@@ -30,6 +30,8 @@ struct Links {
     nodes: Mutex<BTreeMap<NodeId, Logs>>,
     layout: Arc<Layout>,
     cut: Mutex<BTreeSet<NodeId>>,
+    /// The nodes that gossip reports as down.
+    down: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<u64>,
 }
 
@@ -64,8 +66,8 @@ impl Peers for Router {
         answer.map_err(|error| PeerError { sent: true, reason: error.to_string() })
     }
 
-    fn is_up(&self, _: NodeId) -> bool {
-        true
+    fn is_up(&self, node: NodeId) -> bool {
+        !self.links.down.lock().unwrap().contains(&node)
     }
 }
 
@@ -108,7 +110,7 @@ impl Cluster {
         let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
         let layout = Arc::new((1..nodes).fold(found.unwrap().with_level(level), join));
         let (nodes, cut, calls) = (Mutex::default(), Mutex::default(), Mutex::default());
-        let links = Arc::new(Links { nodes, layout, cut, calls });
+        let links = Arc::new(Links { nodes, layout, cut, down: Mutex::default(), calls });
         let mut entities = Vec::new();
         for node in &ids {
             let router = Arc::new(Router { me: *node, links: links.clone() });
@@ -158,6 +160,12 @@ impl Cluster {
     /// Partitions node `n` from all others.
     pub(crate) fn cut(&self, n: usize) {
         self.links.cut.lock().unwrap().insert(self.ids[n]);
+    }
+
+    /// Cuts node `n` off for good, and lets the other nodes see it as down.
+    pub(crate) fn kill(&self, n: usize) {
+        self.cut(n);
+        self.links.down.lock().unwrap().insert(self.ids[n]);
     }
 
     pub(crate) fn heal(&self) {

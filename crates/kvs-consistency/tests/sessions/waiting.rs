@@ -83,13 +83,28 @@ async fn idle_watchers_cost_only_heartbeats_and_block_no_command() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn woken_watchers_do_not_queue_in_front_of_other_commands() {
+    let cluster = Cluster::new(5).await;
+    let (owner, _, outsider) = roles(&cluster);
+    let watchers: Vec<_> = (0..2_000).map(|_| watch(&cluster, outsider, 0)).collect();
+    sleep(SETTLE).await;
+    add(&cluster, owner, 1).await;
+    sleep(PROMPT).await;
+    timeout(PROMPT, add(&cluster, outsider, 2)).await.unwrap();
+    assert!(!watchers.iter().all(JoinHandle::is_finished), "the add overtakes queued reads");
+    for watcher in watchers {
+        assert_eq!(watcher.await.unwrap(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_owner_wakes_the_watchers_of_a_dead_one() {
     let cluster = Cluster::new(5).await;
     let (owner, replica, outsider) = roles(&cluster);
     add(&cluster, owner, 1).await;
     let watchers = [replica, outsider].map(|node| watch(&cluster, node, 1));
     sleep(SETTLE).await;
-    cluster.cut(owner);
+    cluster.kill(owner);
     add(&cluster, replica, 2).await;
     for watcher in watchers {
         assert_eq!(timeout(SETTLE, watcher).await.unwrap().unwrap(), 2);

@@ -81,8 +81,10 @@ async fn watch(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let (feed, eid, limit) = (feed(call, id), Eid(number(&eid)?), limit.unwrap_or(LIMIT_MAX));
-    let has_entries = feed.prev(eid).await?.is_some();
+    let (eid, limit) = (Eid(number(&eid)?), limit.unwrap_or(LIMIT_MAX));
+    let (waiter, feed) = (call.entities().waiter([id.clone()]), feed(call, id));
+    let reader = feed.clone();
+    let has_entries = waiter.read(async move { reader.prev(eid).await }).await?.is_some();
     let mut new_entries = feed.watch(Some(eid));
     let first = match has_entries {
         // Existing entries are returned however short the timeout is, and also to a half-closed connection.
