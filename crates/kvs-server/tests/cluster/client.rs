@@ -70,7 +70,7 @@ impl Client {
         }
     }
 
-    fn send<T: FromRedisValue>(&mut self, command: &Cmd) -> CallResult<T> {
+    pub(crate) fn send<T: FromRedisValue>(&mut self, command: &Cmd) -> CallResult<T> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect().map_err(|error| self.failure(&error))?,

@@ -1,8 +1,11 @@
 //! Rolling upgrades from earlier releases, under load.
 
 use std::env;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Output;
+
+use redis::cmd;
 
 use crate::client::Client;
 use crate::cluster::{Cluster, stdout_of};
@@ -27,6 +30,19 @@ fn release(variable: &str) -> PathBuf {
     env::var_os(variable).expect("`cargo xtask test --thorough` sets it").into()
 }
 
+/// Reads hashes of many buckets through a new node. An owner of the first release doesn't know hashes, and the error must
+/// say so.
+fn assert_hashes_work_or_name_the_upgrade(address: SocketAddr) {
+    for n in 0..32 {
+        let len = || Client::new(address).send::<u64>(cmd("HLEN").arg(format!("hash/{n}")));
+        let is_clear = || match len() {
+            Ok(len) => len == 0,
+            Err(failure) => failure.text.contains("upgrade all nodes first"),
+        };
+        until(|| format!("{:?}", len()), || is_clear().then_some(()));
+    }
+}
+
 fn upgrade_from(old: &Path) {
     let new = Path::new(env!("CARGO_BIN_EXE_kvs"));
     let mut cluster = Cluster::start_program(old, 3);
@@ -44,6 +60,7 @@ fn upgrade_from(old: &Path) {
             history.wait_for_progress();
         };
         restart(&mut cluster, 0, new);
+        assert_hashes_work_or_name_the_upgrade(resp_addrs[0]);
         restart(&mut cluster, 1, new);
         is_refused(&cluster, "n2 runs a release that only supports feature level 1");
         cluster[2].terminate();
