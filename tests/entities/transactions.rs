@@ -76,7 +76,7 @@ async fn nothing_is_applied_after_a_command_that_could_not_run() {
     let step = kvs.transaction(["a"]).await.unwrap();
     step.register::<i64>("a").increment(1).await.unwrap();
     let other = step.register::<i64>("b").increment(1).await.unwrap_err();
-    assert!(other.to_string().contains("not one of the names"), "{other}");
+    assert!(other.to_string().contains("is not one of the transaction's entities"), "{other}");
     assert!(step.commit().await.unwrap_err().to_string().contains("not one of the names"));
     assert_eq!(kvs.register::<i64>("a").get().await.unwrap(), None);
 

@@ -118,7 +118,7 @@ fn a_counter_refuses_overflow_and_non_integers() {
 
             setup.entities.register::<String>("t").set(&"seven".to_owned()).await.unwrap();
             let error = setup.entities.register::<i64>("t").increment(1).await.unwrap_err();
-            assert!(error.to_string().contains("does not hold an integer"), "{error}");
+            assert!(error.to_string().contains("does not hold a 64-bit integer"), "{error}");
 
             // Deleting a register frees its name.
             assert!(counter.delete().await.unwrap());
