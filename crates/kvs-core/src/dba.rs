@@ -111,6 +111,13 @@ pub trait Dba: Send + Sync + 'static {
         self.wrapped().is_some_and(Dba::is_shared)
     }
 
+    /// Returns the current Unix time in milliseconds if this store returns entity rows without checking their TTL, as a
+    /// bare [`Store`](crate::Store) does. Data types check the TTL against this time.
+    #[doc(hidden)]
+    fn unchecked_ttl_now_ms(&self) -> Option<u64> {
+        self.wrapped()?.unchecked_ttl_now_ms()
+    }
+
     // The next four methods were public API in earlier releases, so calling and overriding them must keep working.
     // New code calls the functions in `entity::hooks`, and a new wrapper implements `wrapped`.
 

@@ -494,6 +494,8 @@ impl Kvs {
     /// Reclaims disk space from deleted and overwritten data. A cluster node compacts only itself, and a client
     /// connection compacts the first node that it can reach. This may take minutes; reads and writes continue. Dropping
     /// the future stops the compaction after the part in progress.
+    ///
+    /// It first garbage-collects the rows of deleted entities. A cluster node does that for the buckets that it owns.
     pub async fn compact(&self) -> Result<()> {
         match &self.mode {
             Mode::Embedded { store, entities } => {
@@ -501,7 +503,10 @@ impl Kvs {
                 Ok(store.compact().await?)
             }
             #[cfg(feature = "cluster")]
-            Mode::Cluster { node, .. } => Ok(node.compact().await?),
+            Mode::Cluster { node, .. } => {
+                kvs_consistency::collect_garbage(&*node.entities(), &self.env).await;
+                Ok(node.compact().await?)
+            }
             #[cfg(feature = "client")]
             Mode::Client(servers) => Ok(servers.compact().await?),
         }

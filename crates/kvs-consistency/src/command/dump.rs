@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use kvs_core::codec::Bytes;
+use kvs_core::entity::changelog;
 use kvs_core::entity::header::{self, LOADING};
 use kvs_core::entity::lifecycle::MARKER;
 use kvs_core::entity::operation::Context;
@@ -88,7 +89,11 @@ async fn read(dba: &dyn Dba, name: &[u8], after: Option<Bytes>) -> Result<Entity
     let is_first_page = after.is_none();
     let mut scan = scan_after(after.clone());
     match dba.get(&Key::new(name, header::CLUSTERING)).await? {
-        None if is_first_page => return Ok(found),
+        // Without a header, only the rows of a change log are live.
+        None if is_first_page => {
+            let change_log = (Bound::Included(vec![changelog::ROWS]), Bound::Unbounded);
+            scan = Scan::range(change_log).limit(PAGE_ROWS);
+        }
         None => {}
         Some(header) => {
             let mut needs_marker = false;

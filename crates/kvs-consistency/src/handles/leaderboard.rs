@@ -237,7 +237,7 @@ where
     }
 
     /// Changes when the whole leaderboard expires. Returns `false` if it doesn't exist or `condition` isn't met. Writes keep
-    /// the TTL. See [`Executor::expire`] for an example.
+    /// the TTL, unless they leave it empty. See [`Executor::expire`] for an example.
     ///
     /// # Errors
     /// Fails on a cluster below feature level 2.

@@ -406,6 +406,18 @@ async fn clearing_a_copy_does_not_reach_the_generation_of_the_replaced_set() {
     f.assert_items("sorted", "to", SMALL).await;
 }
 
+#[tokio::test]
+async fn a_cleared_set_or_leaderboard_loses_its_ttl_at_once() {
+    let f = Fixture::new();
+    for kind in ["sorted", "leaderboard"] {
+        f.add(kind, kind, SMALL).await;
+        f.expire(kind, Expiry::After(HOUR)).await.unwrap();
+    }
+    f.kvs.sorted::<u64>("sorted").clear().await.unwrap();
+    f.kvs.leaderboard::<u64>("leaderboard").clear().await.unwrap();
+    assert_eq!((f.ttl("sorted").await, f.ttl("leaderboard").await), (Some(None), Some(None)));
+}
+
 /// An application may keep rows without a header through `entity::run`.
 #[tokio::test]
 async fn rows_that_never_had_a_header_are_not_garbage() {

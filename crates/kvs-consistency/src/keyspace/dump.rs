@@ -188,7 +188,7 @@ mod tests {
         let mut load = entities.load("copy");
         load.add(Vec::new(), header.to_vec()).await?;
         for n in 0..=ROWS_AT_ONCE {
-            load.add([&[0xFF], &n.to_be_bytes()[..]].concat(), Vec::new()).await?;
+            load.add([&[0x10], &n.to_be_bytes()[..]].concat(), Vec::new()).await?;
         }
         Ok(load)
     }
@@ -210,8 +210,7 @@ mod tests {
     #[tokio::test]
     async fn the_later_of_two_loads_wins() {
         let entities = local();
-        entities.feed::<String>("small").add(&"one".to_owned()).await.unwrap();
-        let header = rows(&entities, "small").await.swap_remove(0).1;
+        let header = header::encode("custom", &()).unwrap();
         let first = load_large(&entities, &header).await.unwrap();
         let second = load_large(&entities, &header).await.unwrap();
         let error = first.finish().await.unwrap_err();

@@ -111,6 +111,9 @@ fn a_large_hash_is_read_in_pages_and_deleted_atomically() {
             assert!(error.contains("is 1014, the limit is 1013"), "{error}");
 
             assert!(setup.entities.remove("h", &CallOptions::default()).await.unwrap());
+            assert_eq!(hash.len().await.unwrap(), 0);
+            let store = LocalEntities::new(Arc::new(setup.store.rows(RowKind::Entity)));
+            kvs_consistency::collect_garbage(&store, &setup.env).await;
             assert!(setup.rows().await.is_empty());
             assert!(!setup.entities.remove("h", &CallOptions::default()).await.unwrap());
         }

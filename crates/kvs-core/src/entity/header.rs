@@ -37,6 +37,16 @@ pub const OUTLASTING: u8 = 0x80;
 /// ends.
 pub const LOADING: &str = "loading";
 
+/// Reads the header of the entity `name`; `None` if it doesn't exist or has expired.
+pub(super) async fn get(
+    dba: &dyn Dba,
+    name: &[u8],
+    options: &CallOptions,
+) -> Result<Option<Vec<u8>>> {
+    let header = dba.get_with(&Key::new(name, CLUSTERING), options).await?;
+    Ok(unless_expired(header, || dba.unchecked_ttl_now_ms().unwrap_or(0)))
+}
+
 /// Reads the state of the entity `name`; `None` if it doesn't exist.
 ///
 /// # Errors
@@ -60,7 +70,7 @@ pub async fn load_with_end<S: Value>(
     expected: &'static str,
     options: &CallOptions,
 ) -> Result<Option<(S, Option<u64>)>> {
-    let header = dba.get_with(&Key::new(name, CLUSTERING), options).await?;
+    let header = get(dba, name, options).await?;
     header.map(|header| read(&header, name, expected)).transpose()
 }
 
@@ -132,7 +142,7 @@ pub(crate) fn has_ended(header: &[u8], now_ms: u64) -> bool {
     expires_at_ms(header).is_some_and(|at_ms| at_ms <= now_ms)
 }
 
-/// Returns the header unless it has expired. Every store applies this when it reads a header, so data types don't have
+/// Returns the header unless it has expired. Every entity store applies this when it reads a header, so data types don't have
 /// to.
 pub fn unless_expired(header: Option<Vec<u8>>, now_ms: impl FnOnce() -> u64) -> Option<Vec<u8>> {
     header.filter(|header| expires_at_ms(header).is_none_or(|at_ms| now_ms() < at_ms))
@@ -167,7 +177,7 @@ fn encode_type(kind: &'static str, state_bytes: usize) -> Result<Vec<u8>> {
 
 /// Reads the type name of the entity `name`, such as `feed`; `None` if it doesn't exist.
 pub async fn type_of(dba: &dyn Dba, name: &[u8]) -> Result<Option<String>> {
-    let Some(bytes) = dba.get(&Key::new(name, CLUSTERING)).await? else { return Ok(None) };
+    let Some(bytes) = get(dba, name, &CallOptions::default()).await? else { return Ok(None) };
     Ok(Some(kind(&bytes)?))
 }
 

@@ -91,7 +91,7 @@ impl Rows {
 
     /// Reads the [`header`]; `None` if the entity doesn't exist or has expired.
     pub async fn header(&self) -> Result<Option<Vec<u8>>> {
-        self.get(header::CLUSTERING.to_vec()).await
+        header::get(&*self.dba, &self.name, &self.options).await
     }
 
     /// Reads the state and the expiry time from the header. A write of the header must

@@ -224,6 +224,10 @@ impl Dba for Rows {
     fn locks(&self) -> Option<&Arc<Locks>> {
         Some(&self.store.locks)
     }
+
+    fn unchecked_ttl_now_ms(&self) -> Option<u64> {
+        Some(self.store.env.clock.now_ms())
+    }
 }
 
 /// Collects rows until the page is full, and reads one more to find out whether another page follows.

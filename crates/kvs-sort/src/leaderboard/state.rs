@@ -137,7 +137,9 @@ impl State {
             Representation::IndexRows { .. } => header::encode(kind, &Versioned(self.clone())),
             _ => header::encode(kind, &Versioned(StateV2(self.clone()))),
         };
-        Ok(header::with_expiry(header?, self.expires_at_ms))
+        // An empty leaderboard is deleted after its cleanup, so it loses its TTL now instead of at an arbitrary time.
+        let expires_at_ms = self.expires_at_ms.filter(|_| self.representation.len() > 0);
+        Ok(header::with_expiry(header?, expires_at_ms))
     }
 
     /// Returns the key prefix of one kind of row.

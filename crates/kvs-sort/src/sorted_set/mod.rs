@@ -249,7 +249,7 @@ where
 
     /// Removes all elements and returns their number. Costs one small write, whatever the size.
     ///
-    /// Their rows remain until a [`cleanup`](Self::cleanup), and the name keeps its type until then.
+    /// Their rows remain until a [`cleanup`](Self::cleanup), and the name keeps its type until then. The TTL is removed.
     pub async fn clear(&self) -> Result<u64> {
         let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(0) };
@@ -291,7 +291,9 @@ where
         if state.is_deletable() {
             return self.rows.write(batch.delete(header::CLUSTERING)).await;
         }
-        let header = header::with_expiry(header::encode(Self::TYPE, state)?, state.expires_at_ms);
+        // An empty set is deleted after its cleanup, so it loses its TTL now instead of at an arbitrary time.
+        let expires_at_ms = state.expires_at_ms.filter(|_| state.len > 0);
+        let header = header::with_expiry(header::encode(Self::TYPE, state)?, expires_at_ms);
         self.rows.write(batch.put(header::CLUSTERING, header)).await
     }
 

@@ -16,7 +16,8 @@ fn a_sorted_set_never_scans_to_change() {
         let set = SortedSet::<u32>::new(observed.clone(), "name");
         for element in 0..1_000 {
             set.insert(&element).await.unwrap();
-            assert_eq!(observed.take(), [2, 0, 0, 1, 2]);
+            // Creating the set also looks for the garbage marker.
+            assert_eq!(observed.take(), [2 + u64::from(element == 0), 0, 0, 1, 2]);
         }
         set.insert(&5).await.unwrap();
         assert_eq!(observed.take(), [2, 0, 0, 0, 0]);

@@ -1,7 +1,8 @@
 //! `/v1/names`: lists, expires and deletes entities of any type.
 
+use axum::http::StatusCode;
 use kvs::entities::Place;
-use kvs::{CallOptions, EntityName, Expiry, ExpiryCondition};
+use kvs::{CallOptions, DbaError, EntityName, Expiry, ExpiryCondition};
 use serde_json::{Value, json};
 
 use crate::common::period::Period;
@@ -11,6 +12,8 @@ use crate::http::response::{ApiError, ApiResult, json, no_content};
 
 /// The number of names per read from the store.
 const PAGE: u32 = 1_024;
+/// The largest TTL or expiry time, so that Redis clients can read it as a signed 64-bit integer.
+const TIME_MS_MAX: u128 = 1 << 62;
 
 fn to_json(EntityName { name, kind, .. }: &EntityName) -> Value {
     json!({ "name": String::from_utf8_lossy(name), "type": kind })
@@ -85,11 +88,14 @@ pub(in crate::http) async fn expire(
     Path(name): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult {
-    let expiry = match (parameters.parse("for")?, parameters.parse("at_ms")?) {
-        (Some(Period(ttl)), None) => Expiry::After(ttl),
-        (None, Some(at_ms)) => Expiry::AtMs(at_ms),
+    let (expiry, ms) = match (parameters.parse("for")?, parameters.parse("at_ms")?) {
+        (Some(Period(ttl)), None) => (Expiry::After(ttl), ttl.as_millis()),
+        (None, Some(at_ms)) => (Expiry::AtMs(at_ms), u128::from(at_ms)),
         _ => return Err(ApiError::bad_request("give either for or at_ms")),
     };
+    if ms > TIME_MS_MAX {
+        return Err(ApiError::bad_request(format!("the time exceeds {TIME_MS_MAX} ms")));
+    }
     set_expiry(store, &name, expiry).await
 }
 
@@ -100,9 +106,13 @@ pub(in crate::http) async fn persist(store: Store, Path(name): Path<String>) -> 
 
 async fn set_expiry(Store(kvs): Store, name: &str, expiry: Expiry) -> ApiResult {
     let options = CallOptions::default();
-    match kvs.entities().expire(name, expiry, ExpiryCondition::Always, &options).await? {
-        true => no_content(),
-        false => Err(not_found(name)),
+    match kvs.entities().expire(name, expiry, ExpiryCondition::Always, &options).await {
+        Ok(true) => no_content(),
+        Ok(false) => Err(not_found(name)),
+        Err(error @ DbaError::Unsupported { .. }) => {
+            Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, error.to_string()))
+        }
+        Err(error) => Err(error.into()),
     }
 }
 
