@@ -1,4 +1,4 @@
-//! Accounts of which each transfer changes two, and a feed of the transfers: all in one step.
+//! A bank workload. Each transfer updates two accounts and appends to a feed in one transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,15 +8,15 @@ use kvs::{CallOptions, Entry, Error, Result};
 use kvs_core::entity::LocalEntities;
 use kvs_core::{RowKind, Store};
 
-/// How many accounts there are.
+/// The number of accounts.
 pub const ACCOUNTS: u8 = 5;
 
 const TRANSFERS: &str = "transfers";
 
-/// From which account, to which, and how much.
+/// The source account, the destination account and the amount.
 type Transfer = (u8, u8, i64);
 
-/// The accounts in a store.
+/// Returns an executor for the accounts in `store`.
 pub fn of(store: &Store) -> Executor {
     let entities = LocalEntities::new(Arc::new(store.rows(RowKind::Entity)));
     Executor::local(Arc::new(entities), store.env().clone())
@@ -26,28 +26,28 @@ fn account(number: u8) -> String {
     format!("account {}", number % ACCOUNTS)
 }
 
-/// Moves money from one account to another, if it is `committed`.
+/// Transfers money between two accounts. The transaction is rolled back unless `committed` is set.
 pub async fn transfer(
     entities: &Executor,
     (from, to, amount): Transfer,
     committed: bool,
 ) -> Result<()> {
     let names = [account(from), account(to), TRANSFERS.to_owned()];
-    let step = entities.transaction(names, &CallOptions::default()).await?;
-    step.register::<i64>(account(from)).increment(-amount).await?;
-    step.feed::<Transfer>(TRANSFERS).add(&(from, to, amount)).await?;
-    step.register::<i64>(account(to)).increment(amount).await?;
-    if committed { step.commit().await.map_err(Error::from) } else { Ok(()) }
+    let transaction = entities.transaction(names, &CallOptions::default()).await?;
+    transaction.register::<i64>(account(from)).increment(-amount).await?;
+    transaction.feed::<Transfer>(TRANSFERS).add(&(from, to, amount)).await?;
+    transaction.register::<i64>(account(to)).increment(amount).await?;
+    if committed { transaction.commit().await.map_err(Error::from) } else { Ok(()) }
 }
 
-/// Checks that the accounts are what the transfers made of them, and gives the number of these.
+/// Checks that the balances match the recorded transfers, and returns the number of transfers.
 ///
 /// # Panics
-/// If they are not.
+/// Panics if the balances do not match.
 pub async fn check(entities: &Executor) -> Result<u64> {
     let names = (0..ACCOUNTS).map(account).chain([TRANSFERS.to_owned()]);
-    let step = entities.transaction(names, &CallOptions::default()).await?;
-    let transfers = step.feed::<Transfer>(TRANSFERS);
+    let transaction = entities.transaction(names, &CallOptions::default()).await?;
+    let transfers = transaction.feed::<Transfer>(TRANSFERS);
     let (mut expected, mut from) = (BTreeMap::from_iter((0..ACCOUNTS).map(|n| (n, 0))), None);
     while let Some(entry) = next(&transfers, from).await? {
         let (payer, payee, amount) = entry.value;
@@ -57,7 +57,7 @@ pub async fn check(entities: &Executor) -> Result<u64> {
     }
     let mut found = BTreeMap::new();
     for number in 0..ACCOUNTS {
-        let sum = step.register::<i64>(account(number)).get().await?;
+        let sum = transaction.register::<i64>(account(number)).get().await?;
         found.insert(number, sum.unwrap_or_default());
     }
     assert_eq!(found, expected, "after {from:?}");

@@ -1,4 +1,4 @@
-//! Every engine, opened in one way.
+//! A uniform way to open any storage engine.
 
 use std::path::Path;
 
@@ -10,12 +10,12 @@ use kvs_core::engine::rocksdb::{self, RocksDb};
 use kvs_core::env::Env;
 use kvs_core::{Durability, Result, Store};
 
-/// An engine by name.
+/// A storage engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Engine {
     /// In memory.
     Memory,
-    /// A file for each row.
+    /// One file per row.
     Fs,
     /// RocksDB.
     RocksDb,
@@ -26,13 +26,13 @@ pub enum Engine {
 }
 
 impl Engine {
-    /// All of them.
+    /// All engines.
     pub const ALL: [Self; 5] = [Self::Memory, Self::Fs, Self::RocksDb, Self::Fjall, Self::LevelDb];
 
-    /// Those that keep their data in a folder.
+    /// The engines that store their data on disk.
     pub const DURABLE: [Self; 4] = [Self::Fs, Self::RocksDb, Self::Fjall, Self::LevelDb];
 
-    /// The name, as in a data folder's marker.
+    /// Returns the name used in a data directory's marker file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Memory => "memory",
@@ -43,30 +43,30 @@ impl Engine {
         }
     }
 
-    /// The engine of this name.
+    /// Looks up an engine by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|engine| engine.name() == name)
     }
 
-    /// Opens a store in `folder`, as an application would.
-    pub fn open(self, folder: &Path) -> Result<Store> {
-        self.open_with(folder, Durability::default(), Env::system())
+    /// Opens a store in `dir` with the default settings.
+    pub fn open(self, dir: &Path) -> Result<Store> {
+        self.open_with(dir, Durability::default(), Env::system())
     }
 
-    /// Opens a store in `folder`.
-    pub fn open_with(self, folder: &Path, durability: Durability, env: Env) -> Result<Store> {
+    /// Opens a store in `dir` with the given durability and environment.
+    pub fn open_with(self, dir: &Path, durability: Durability, env: Env) -> Result<Store> {
         Ok(match self {
             Self::Memory => Store::new(Memory::default(), durability, env),
-            Self::Fs => Store::new(Fs::open(folder)?, durability, env),
+            Self::Fs => Store::new(Fs::open(dir)?, durability, env),
             Self::RocksDb => {
                 let tuning = rocksdb::Tuning::default();
-                Store::new(RocksDb::open(folder, tuning)?, durability, env)
+                Store::new(RocksDb::open(dir, tuning)?, durability, env)
             }
             Self::Fjall => {
                 let tuning = fjall::Tuning::default();
-                Store::new(Fjall::open(folder, tuning)?, durability, env)
+                Store::new(Fjall::open(dir, tuning)?, durability, env)
             }
-            Self::LevelDb => Store::new(LevelDb::open(folder)?, durability, env),
+            Self::LevelDb => Store::new(LevelDb::open(dir)?, durability, env),
         })
     }
 }

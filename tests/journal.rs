@@ -1,16 +1,16 @@
-//! A run of numbered batches in which any loss and any half can be seen.
+//! A workload of numbered batches that reveals any lost or partially applied batch.
 //!
-//! Entry *n* sets each of the [`COPIES`] rows `copy/…` to *n*, adds the row `entry/n`, and deletes
-//! the row of the entry [`KEPT`] before it. So after entry *n* all copies say *n*, and the entries
-//! above *n* − [`KEPT`] are there, up to *n*, each with its own value.
+//! Entry *n* sets each of the [`COPIES`] rows `copy/…` to *n*, adds the row `entry/n`, and deletes the row of entry *n*
+//! − [`KEPT`]. After entry *n*, all copies therefore hold *n*, and exactly the last [`KEPT`] entries exist, each with
+//! its own value.
 
 use kvs_core::{Batch, Dba, DbaError, Result, Scan};
 
 use crate::payload;
 
-/// How many rows say the number of the last entry.
+/// The number of rows that hold the last entry's number.
 pub const COPIES: u64 = 5;
-/// How many entries are kept.
+/// The number of entries that are retained.
 pub const KEPT: u64 = 100;
 
 const PARTITION: &[u8] = b"journal";
@@ -21,7 +21,7 @@ fn clustering(kind: u8, number: u64) -> Vec<u8> {
     [&[kind], number.to_be_bytes().as_slice()].concat()
 }
 
-/// The value of an entry: sometimes small, sometimes large.
+/// Returns the value of an entry. Sizes range from 10 bytes to 20 KiB.
 fn value(number: u64) -> Vec<u8> {
     payload::of(number, 10 << (number % 12))
 }
@@ -38,8 +38,7 @@ pub async fn write(dba: &dyn Dba, number: u64) -> Result<()> {
     dba.write(PARTITION, batch).await
 }
 
-/// Reads the journal, checks that it is whole, and gives the number of its last entry, 0 if it has
-/// none.
+/// Checks that the journal is consistent, and returns the number of its last entry, or 0 if it is empty.
 pub async fn check(dba: &dyn Dba) -> Result<u64> {
     let wrong = |detail: String| DbaError::decode("journal", detail);
     let mut expected = Vec::new();

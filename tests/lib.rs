@@ -1,4 +1,4 @@
-//! Tests across the crates; see the binaries in this folder. Here is what they share.
+//! Helpers shared by the cross-crate test binaries in this directory.
 
 pub mod bank;
 mod engine;

@@ -1,9 +1,9 @@
-//! A process of its own for the tests to lock out, to kill and to listen to.
+//! A child process for the tests of directory locking and crash recovery.
 //!
 //! ```text
-//! kvs-tests-child open <engine> <folder>                 says how opening went
-//! kvs-tests-child write <engine> <folder> <durability>   writes until it is killed
-//! kvs-tests-child transfer <engine> <folder> <durability>   the same with transactions
+//! kvs-tests-child open <engine> <dir>                    prints the result of opening
+//! kvs-tests-child write <engine> <dir> <durability>      writes until it is killed
+//! kvs-tests-child transfer <engine> <dir> <durability>   runs transactions until it is killed
 //! ```
 
 use std::env;
@@ -18,45 +18,44 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
-        ["open", engine, folder] => open(engine_named(engine)?, folder.as_ref()),
-        ["write", engine, folder, durability] => {
-            write(engine_named(engine)?, folder.as_ref(), durability_named(durability)?)
+        ["open", engine, dir] => open(engine_named(engine)?, dir.as_ref()),
+        ["write", engine, dir, durability] => {
+            write(engine_named(engine)?, dir.as_ref(), durability_named(durability)?)
         }
-        ["transfer", engine, folder, durability] => {
-            transfer(engine_named(engine)?, folder.as_ref(), durability_named(durability)?)
+        ["transfer", engine, dir, durability] => {
+            transfer(engine_named(engine)?, dir.as_ref(), durability_named(durability)?)
         }
-        _ => Err("see the front page of tests/child/main.rs".into()),
+        _ => Err("see the usage in tests/child/main.rs".into()),
     }
 }
 
 fn engine_named(name: &str) -> Result<Engine, String> {
-    Engine::named(name).ok_or_else(|| format!("no engine is called {name}"))
+    Engine::named(name).ok_or_else(|| format!("unknown engine {name}"))
 }
 
 fn durability_named(name: &str) -> Result<Durability, String> {
     [Durability::Always, Durability::Interval, Durability::Os]
         .into_iter()
         .find(|durability| format!("{durability:?}") == name)
-        .ok_or_else(|| format!("no durability is called {name}"))
+        .ok_or_else(|| format!("unknown durability {name}"))
 }
 
-/// Says how opening the folder went.
-fn open(engine: Engine, folder: &Path) -> Result<(), Box<dyn std::error::Error>> {
-    match engine.open(folder) {
+/// Opens the directory and prints the result.
+fn open(engine: Engine, dir: &Path) -> Result<(), Box<dyn std::error::Error>> {
+    match engine.open(dir) {
         Ok(_) => writeln!(io::stdout(), "opened")?,
         Err(error) => writeln!(io::stdout(), "{error}")?,
     }
     Ok(())
 }
 
-/// Goes on with the journal in the folder, and prints the number of each entry once it is
-/// acknowledged. Doesn't end by itself.
+/// Appends to the journal in `dir` until killed, and prints each entry's number once it is acknowledged.
 fn write(
     engine: Engine,
-    folder: &Path,
+    dir: &Path,
     durability: Durability,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    let rows = engine.open_with(folder, durability, Env::system())?.rows(RowKind::Plain);
+    let rows = engine.open_with(dir, durability, Env::system())?.rows(RowKind::Plain);
     tokio::runtime::Runtime::new()?.block_on(async {
         let mut number = journal::check(&rows).await?;
         loop {
@@ -67,13 +66,13 @@ fn write(
     })
 }
 
-/// Moves money between accounts in the folder, and prints how often it was done. Doesn't end by itself.
+/// Transfers money between the accounts in `dir` until killed, and prints the count after each transfer.
 fn transfer(
     engine: Engine,
-    folder: &Path,
+    dir: &Path,
     durability: Durability,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    let store = engine.open_with(folder, durability, Env::system())?;
+    let store = engine.open_with(dir, durability, Env::system())?;
     let accounts = bank::of(&store);
     tokio::runtime::Runtime::new()?.block_on(async {
         let mut number = bank::check(&accounts).await?;

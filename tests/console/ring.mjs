@@ -12,9 +12,9 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   page.setDefaultTimeout(60_000);
   page.on("pageerror", (error) => assert.fail(error));
   /** Presses a button, and returns the text of its confirmation dialog. */
-  const press = async (name, is_sure) => {
+  const press = async (name, accept) => {
     const asked = new Promise((tell) => page.once("dialog", async (question) => {
-      await (is_sure ? question.accept() : question.dismiss());
+      await (accept ? question.accept() : question.dismiss());
       tell(question.message());
     }));
     await page.getByRole("button", { name }).click();
@@ -43,7 +43,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   const leaver = page.getByRole("row", { name: "n2" });
   await leaver.getByText("leaving").waitFor();
   await page.getByText(/\d+ of \d+ buckets moved/).waitFor();
-  assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `it is wider than ${width}`);
+  assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `the page is wider than ${width}`);
 
   assert.match(await press("Cancel rebalance", true), /A leaving node remains a member/);
   await leaver.getByText("leaving").waitFor({ state: "detached" });

@@ -1,4 +1,4 @@
-//! A store with something of everything, and a look at all that a store holds.
+//! Helpers that fill a store with sample data and dump its contents.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use kvs_core::{
 };
 use kvs_tests::payload;
 
-/// Writes rows of every kind: one by one and in batches, some of them written over, some deleted.
+/// Writes rows of every kind, singly and in batches, then overwrites some and deletes others.
 pub(crate) async fn fill(store: &Store) {
     let plain = store.rows(RowKind::Plain);
     for n in 0..100_u64 {
@@ -40,7 +40,7 @@ pub(crate) async fn fill(store: &Store) {
     }
 }
 
-/// All that a store holds, in order.
+/// Returns all rows of a store, in key order.
 pub(crate) async fn of(store: &Store) -> Result<Vec<StoredRow>, DbaError> {
     store.save().try_concat().await
 }

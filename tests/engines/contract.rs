@@ -1,4 +1,4 @@
-//! The conformance suite over each engine.
+//! Runs the conformance suite on each engine.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use kvs_core::{RowKind, conformance};
 use kvs_tests::Engine;
 use tempfile::{tempdir, tempdir_in};
 
-async fn keeps_the_contract(engine: Engine) {
-    // In memory, where there is such a folder: nothing here is about the disk.
-    let folder = tempdir_in("/dev/shm").or_else(|_| tempdir()).unwrap();
-    let store = engine.open(folder.path()).unwrap();
+async fn passes_conformance(engine: Engine) {
+    // Prefer a RAM-backed directory, because the suite does not test durability.
+    let dir = tempdir_in("/dev/shm").or_else(|_| tempdir()).unwrap();
+    let store = engine.open(dir.path()).unwrap();
     conformance::dba(Arc::new(store.rows(RowKind::Plain))).await;
-    // Kinds are worlds of their own: to another kind the store is empty.
+    // Each row kind is a separate keyspace, so the store is still empty for another kind.
     conformance::iterate(Arc::new(store.rows(RowKind::Entity))).await;
 }
 
-each_engine!(keeps_the_contract);
+each_engine!(passes_conformance);

@@ -1,4 +1,4 @@
-//! Processes that are killed while they write: what was acknowledged is there, and nothing is half.
+//! Kills a process while it writes. Acknowledged writes must survive, and no write may be partially applied.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -9,16 +9,16 @@ use kvs_core::{Durability, RowKind};
 use kvs_tests::{Engine, bank, journal};
 use tempfile::tempdir;
 
-/// How often a process is killed, each time in the same folder.
+/// The number of kills. All rounds use the same directory.
 const ROUNDS: usize = 6;
 
 async fn loses_nothing_acknowledged(engine: Engine) {
-    let folder = tempdir().unwrap();
+    let dir = tempdir().unwrap();
     let mut last = 0;
     for round in 0..ROUNDS {
         let durability = [Durability::Interval, Durability::Os, Durability::Always][round % 3];
-        let acknowledged = write_and_kill("write", engine, folder.path(), durability);
-        let store = engine.open(folder.path()).unwrap();
+        let acknowledged = write_and_kill("write", engine, dir.path(), durability);
+        let store = engine.open(dir.path()).unwrap();
         let found = journal::check(&store.rows(RowKind::Plain)).await.unwrap();
         assert!(
             found >= acknowledged && acknowledged > last,
@@ -28,37 +28,37 @@ async fn loses_nothing_acknowledged(engine: Engine) {
     }
 }
 
-async fn leaves_no_half_transaction(engine: Engine) {
-    let folder = tempdir().unwrap();
+async fn leaves_no_partial_transaction(engine: Engine) {
+    let dir = tempdir().unwrap();
     let mut last = 0;
     for durability in [Durability::Interval, Durability::Os, Durability::Always] {
-        let acknowledged = write_and_kill("transfer", engine, folder.path(), durability);
-        let store = engine.open(folder.path()).unwrap();
+        let acknowledged = write_and_kill("transfer", engine, dir.path(), durability);
+        let store = engine.open(dir.path()).unwrap();
         let found = bank::check(&bank::of(&store)).await.unwrap();
         assert!(found >= acknowledged && acknowledged > last, "{acknowledged}, {found}");
         last = found;
     }
 }
 
-/// Kills a writer after some acknowledgements and gives the last of them.
-fn write_and_kill(what: &str, engine: Engine, folder: &Path, durability: Durability) -> u64 {
+/// Kills a writer after a random number of acknowledgements, and returns the last acknowledged number.
+fn write_and_kill(mode: &str, engine: Engine, dir: &Path, durability: Durability) -> u64 {
     let mut child = Command::new(env!("CARGO_BIN_EXE_kvs-tests-child"))
-        .args([what, engine.name()])
-        .arg(folder)
+        .args([mode, engine.name()])
+        .arg(dir)
         .arg(format!("{durability:?}"))
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut said = BufReader::new(child.stdout.take().unwrap());
+    let mut stdout = BufReader::new(child.stdout.take().unwrap());
     let mut next = || {
         let mut line = String::new();
-        said.read_line(&mut line).unwrap();
-        // A line that was cut off by the kill was not said.
+        stdout.read_line(&mut line).unwrap();
+        // A line truncated by the kill does not count as an acknowledgement.
         line.strip_suffix('\n').map(|number| number.parse::<u64>().unwrap())
     };
     let mut last = 0;
     for _ in 0..1 + SystemRandom.next_u64() % 300 {
-        last = next().expect("the writer goes on until it is killed");
+        last = next().expect("the writer runs until it is killed");
     }
     child.kill().unwrap();
     while let Some(number) = next() {
@@ -69,4 +69,4 @@ fn write_and_kill(what: &str, engine: Engine, folder: &Path, durability: Durabil
     last
 }
 
-each_engine!(loses_nothing_acknowledged, leaves_no_half_transaction);
+each_engine!(loses_nothing_acknowledged, leaves_no_partial_transaction);

@@ -1,4 +1,4 @@
-//! Files that were altered: what can still be read is right, and the rest is an error.
+//! Corrupted files: every read returns either correct data or an error.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use tempfile::{TempDir, tempdir};
 
 const ROWS: u64 = 300;
 
-/// What happens to the bytes of a file, and its name.
+/// A name, and a function that corrupts the bytes of a file.
 type Damage = (&'static str, fn(&mut Vec<u8>));
 
 const DAMAGES: [Damage; 6] = [
@@ -22,39 +22,39 @@ const DAMAGES: [Damage; 6] = [
     ("cut to nothing", Vec::clear),
 ];
 
-/// Inverts a bit of each of `count` bytes, from `numerator / denominator` of the way on.
+/// Flips one bit in each of `count` bytes, starting at the fraction `numerator / denominator` of the length.
 fn flip(bytes: &mut [u8], numerator: usize, denominator: usize, count: usize) {
     let at = bytes.len() * numerator / denominator;
     bytes.iter_mut().skip(at).take(count).for_each(|byte| *byte ^= 0x10);
 }
 
-/// Rows that were compacted into the engine's own files are all there, or something is said.
-async fn of_data_is_noticed(engine: Engine) {
+/// After corrupting a compacted data file, either all rows are readable or there is an error.
+async fn corrupt_data_file_is_detected(engine: Engine) {
     let mut noticed = 0;
     for (damage, store) in damaged(engine, true).await {
         match read(store).await {
-            Ok(rows) => assert_eq!(rows, ROWS, "{damage}: rows are missing and nobody says so"),
+            Ok(rows) => assert_eq!(rows, ROWS, "{damage}: rows are missing without an error"),
             Err(_) => noticed += 1,
         }
     }
-    assert!(noticed > 0, "the damage was nowhere near the data");
+    assert!(noticed > 0, "no corruption was detected");
 }
 
-/// Rows that are still in a log were synced, too.
-async fn of_a_log_is_noticed(engine: Engine) {
+/// The same holds for synced rows that are still in the write-ahead log.
+async fn corrupt_log_is_detected(engine: Engine) {
     for (damage, store) in damaged(engine, false).await {
-        // LevelDB's log may end where it is cut off.
+        // LevelDB may treat a truncated log as complete.
         let may_end = engine == Engine::LevelDb && damage.starts_with("cut");
         match read(store).await {
             Ok(rows) => {
-                assert!(rows == ROWS || may_end, "{damage}: {rows} rows, and nobody says so")
+                assert!(rows == ROWS || may_end, "{damage}: {rows} rows, but no error")
             }
             Err(error) => println!("{damage}: {error}"),
         }
     }
 }
 
-/// Opens stores whose largest data file was damaged, in each way.
+/// Opens one copy of a store for each kind of corruption, applied to its largest data file.
 async fn damaged(
     engine: Engine,
     compacted: bool,
@@ -70,21 +70,21 @@ async fn damaged(
     }
     drop((rows, store));
     DAMAGES.into_iter().map(move |(name, damage)| {
-        let folder = tempdir().unwrap();
-        copy(original.path(), folder.path());
+        let dir = tempdir().unwrap();
+        copy(original.path(), dir.path());
         let (_, file) =
-            largest(&folder.path().join(engine.name()), compacted).expect("there are files");
+            largest(&dir.path().join(engine.name()), compacted).expect("there are files");
         let mut bytes = fs::read(&file).unwrap();
         damage(&mut bytes);
         fs::write(&file, bytes).unwrap();
-        let store = engine.open_with(folder.path(), Durability::Os, Env::system());
-        (name, store.map(|store| Damaged { store, _folder: folder }))
+        let store = engine.open_with(dir.path(), Durability::Os, Env::system());
+        (name, store.map(|store| Damaged { store, _dir: dir }))
     })
 }
 
 struct Damaged {
     store: Store,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 fn key(n: u64) -> Key {
@@ -95,9 +95,10 @@ fn value(n: u64) -> Vec<u8> {
     payload::of(n, 2_000)
 }
 
-/// Reads everything in every way and gives the number of rows, which are the first so many.
+/// Reads all rows by get, scan and snapshot, checks that they are a prefix of the written rows, and returns their
+/// count.
 async fn read(store: Result<Damaged>) -> Result<u64> {
-    let Damaged { store, _folder } = store?;
+    let Damaged { store, _dir } = store?;
     let rows = store.rows(RowKind::Plain);
     let mut found = Vec::new();
     for n in 0..ROWS {
@@ -137,10 +138,10 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The largest file in a folder and those below it; of `compacted` data, no log that was kept to be
-/// written to again.
-fn largest(folder: &Path, compacted: bool) -> Option<(u64, PathBuf)> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap());
+/// Returns the largest file under `dir`, recursively. If `compacted`, skips log files, which the engine may keep for
+/// reuse.
+fn largest(dir: &Path, compacted: bool) -> Option<(u64, PathBuf)> {
+    let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
     let sized = entries.filter_map(|entry| {
         let path = entry.path();
         if path.is_dir() {
@@ -152,4 +153,4 @@ fn largest(folder: &Path, compacted: bool) -> Option<(u64, PathBuf)> {
     sized.max()
 }
 
-each_engine!(of_data_is_noticed, of_a_log_is_noticed);
+each_engine!(corrupt_data_file_is_detected, corrupt_log_is_detected);

@@ -1,7 +1,7 @@
-//! Disks that are full: writes are refused, all else works, and writes go on once there is room.
+//! Full disks: writes are rejected, everything else works, and writes resume once there is free space.
 //!
-//! Each test mounts a small file system of its own, in memory, which takes root. Where that is not
-//! permitted it says so and is skipped.
+//! Each test mounts its own small tmpfs, which requires root. Without that permission, the test prints a notice and is
+//! skipped.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -24,53 +24,53 @@ use kvs_tests::{Engine, payload};
 use tempfile::{TempDir, tempdir};
 
 const VALUE_BYTES: usize = 64 << 10;
-/// How long an engine may take to merge what it holds.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long to wait for an engine's background compaction.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A small file system, gone when this is dropped.
+/// A small file system that is unmounted on drop.
 struct Disk {
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Disk {
-    /// Mounts one of so many MiB; `None`, with a word on stderr, if that is not permitted.
+    /// Mounts a file system of `mib` MiB. Prints a notice and returns `None` if mounting is not permitted.
     fn mount(mib: u64) -> Option<Self> {
-        let folder = tempdir().unwrap();
+        let dir = tempdir().unwrap();
         let mount = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "kvs-tests"])
-            .arg(folder.path())
+            .arg(dir.path())
             .output();
-        let why_not = match mount {
-            Ok(output) if output.status.success() => return Some(Self { folder }),
+        let reason = match mount {
+            Ok(output) if output.status.success() => return Some(Self { dir }),
             Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Err(error) => error.to_string(),
         };
-        // Not through `eprintln`, whose output the test harness keeps to itself.
+        // The test harness would capture the output of `eprintln`.
         let test = thread::current().name().unwrap_or_default().to_owned();
         let mut stderr = io::stderr();
-        writeln!(stderr, "SKIPPED {test}: it takes root to mount a small disk: {why_not}").unwrap();
+        writeln!(stderr, "SKIPPED {test}: mounting a tmpfs requires root: {reason}").unwrap();
         None
     }
 
     fn store(&self) -> PathBuf {
-        self.folder.path().join("store")
+        self.dir.path().join("store")
     }
 
     fn grow(&self, mib: u64) {
         let options = format!("remount,size={mib}m");
-        let status = Command::new("mount").args(["-o", &options]).arg(self.folder.path()).status();
+        let status = Command::new("mount").args(["-o", &options]).arg(self.dir.path()).status();
         assert!(status.unwrap().success());
     }
 }
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // Lazily: a test that failed may still hold files open.
-        let _ = Command::new("umount").arg("-l").arg(self.folder.path()).status();
+        // Unmount lazily, because a failed test may still have files open.
+        let _ = Command::new("umount").arg("-l").arg(self.dir.path()).status();
     }
 }
 
-/// In no order, so that each value lies between others.
+/// Returns a pseudo-random key, so that the key ranges of the engine's files overlap.
 fn clustering(n: u64) -> Vec<u8> {
     payload::of(n, 8)
 }
@@ -79,16 +79,16 @@ fn key(n: u64) -> Key {
     Key::new("p", clustering(n))
 }
 
-/// Puts values from number `n` on until the disk is full, compacted or not, and gives the number
-/// that was refused.
-async fn fill(store: &Store, folder: &Path, mut n: u64) -> u64 {
+/// Writes values, starting at number `n`, until the disk is full even after compaction. Returns the number of the
+/// rejected value.
+async fn fill(store: &Store, dir: &Path, mut n: u64) -> u64 {
     let rows = store.rows(RowKind::Plain);
     let mut compacted = false;
     loop {
         match rows.put(&key(n), payload::of(n, VALUE_BYTES)).await {
             Ok(()) => (n, compacted) = (n + 1, false),
             Err(error) => {
-                check_error(&error, folder);
+                check_error(&error, dir);
                 if compacted {
                     return n;
                 }
@@ -99,7 +99,7 @@ async fn fill(store: &Store, folder: &Path, mut n: u64) -> u64 {
     }
 }
 
-/// Compacts, if there is room for that, and tells so. Nothing is changed otherwise.
+/// Tries to compact, and returns whether that succeeded. A compaction that lacks disk space must change nothing.
 async fn compact(store: &Store) -> bool {
     let compacted = store.compact().await;
     if let Err(error) = &compacted {
@@ -108,19 +108,19 @@ async fn compact(store: &Store) -> bool {
     compacted.is_ok()
 }
 
-/// The error says that nothing was done, where, how much is free, and how much should be.
-fn check_error(error: &DbaError, folder: &Path) {
+/// Asserts that the error reports an unapplied write, with the path, the free space and the required reserve.
+fn check_error(error: &DbaError, dir: &Path) {
     assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
     assert!(error.is_retryable(), "{error}");
     let DbaError::DiskFull { path, free, reserve } = error else { panic!("{error}") };
-    assert_eq!(path, folder);
+    assert_eq!(path, dir);
     assert!(*free < reserve + 2 * (VALUE_BYTES as u64 + 1024), "{error}");
-    for named in [folder.display().to_string(), free.to_string(), reserve.to_string()] {
+    for named in [dir.display().to_string(), free.to_string(), reserve.to_string()] {
         assert!(error.to_string().contains(&named), "{error}");
     }
 }
 
-/// The rows of exactly these numbers are there, unaltered.
+/// Asserts that the store holds exactly the rows with these numbers, unaltered.
 async fn check_rows(rows: &Rows, numbers: impl Iterator<Item = u64> + Clone) {
     for n in numbers.clone() {
         let found = rows.get(&key(n)).await.unwrap();
@@ -139,8 +139,8 @@ async fn check_rows(rows: &Rows, numbers: impl Iterator<Item = u64> + Clone) {
     assert!(stored == expected, "{} rows are stored, not {}", stored.len(), expected.len());
 }
 
-fn open(engine: Engine, folder: &Path) -> (Store, Rows) {
-    let store = engine.open(folder).unwrap();
+fn open(engine: Engine, dir: &Path) -> (Store, Rows) {
+    let store = engine.open(dir).unwrap();
     let rows = store.rows(RowKind::Plain);
     (store, rows)
 }
@@ -150,7 +150,7 @@ fn open(engine: Engine, folder: &Path) -> (Store, Rows) {
 async fn the_reported_reserve_includes_a_refused_write() {
     let Some(disk) = Disk::mount(32) else { return };
     let (store, rows) = open(Engine::Fjall, &disk.store());
-    let is_full = || store.disk_room().is_some_and(|room| room.free < room.reserve);
+    let is_full = || store.disk_room().is_some_and(|space| space.free < space.reserve);
     assert!(!is_full());
     let error = rows.put(&key(0), vec![7; 15 << 20]).await.unwrap_err();
     assert!(matches!(error, DbaError::DiskFull { .. }), "{error}");
@@ -160,19 +160,19 @@ async fn the_reported_reserve_includes_a_refused_write() {
     assert!(!is_full());
 }
 
-async fn is_refused_and_then_goes_on(engine: Engine) {
+async fn rejects_writes_and_then_resumes(engine: Engine) {
     let Some(disk) = Disk::mount(32) else { return };
-    let folder = disk.store();
-    let (store, rows) = open(engine, &folder);
-    let full = fill(&store, &folder, 0).await;
+    let dir = disk.store();
+    let (store, rows) = open(engine, &dir);
+    let full = fill(&store, &dir, 0).await;
     assert!(full > 32, "only {full} values fitted");
 
-    // Reads and deletes work, writes are refused whole.
+    // Reads and deletes work. A batch that contains a put is rejected as a whole.
     check_rows(&rows, 0..full).await;
     if let Err(error) = store.ready().await {
-        check_error(&error, &folder);
+        check_error(&error, &dir);
     }
-    // (A large one, as the engine may still be giving room back.)
+    // The put is large, because the engine may still be reclaiming space.
     let half = Batch::new().delete(clustering(2)).put("x", payload::of(0, 4 << 20));
     let error = rows.write(b"p", half).await.unwrap_err();
     assert!(matches!(error, DbaError::DiskFull { .. }), "{error}");
@@ -181,25 +181,25 @@ async fn is_refused_and_then_goes_on(engine: Engine) {
     rows.write(b"p", deletes).await.unwrap();
     check_rows(&rows, 2..full).await;
 
-    // Also when the store is closed and opened on the full disk. That may give some room back.
+    // The same holds after reopening the store on the full disk, which may reclaim some space.
     drop((store, rows));
-    let (store, rows) = open(engine, &folder);
+    let (store, rows) = open(engine, &dir);
     check_rows(&rows, 2..full).await;
-    let full = fill(&store, &folder, full).await;
+    let full = fill(&store, &dir, full).await;
     check_rows(&rows, 2..full).await;
 
-    // Deleting and compacting make room.
+    // Deleting and compacting reclaim space.
     let (kept, gone): (Vec<u64>, Vec<u64>) = (2..full).partition(|n| n % 2 == 0);
     for n in gone {
         rows.delete(&key(n)).await.unwrap();
     }
-    in_time(|| store.compact()).await;
-    in_time(|| async { rows.put(&key(full), payload::of(full, VALUE_BYTES)).await }).await;
+    with_retries(|| store.compact()).await;
+    with_retries(|| async { rows.put(&key(full), payload::of(full, VALUE_BYTES)).await }).await;
     let kept = kept.into_iter();
     check_rows(&rows, kept.clone().chain([full])).await;
 
-    // And so does a larger disk, at once.
-    let fuller = fill(&store, &folder, full + 1).await;
+    // Growing the disk takes effect immediately.
+    let fuller = fill(&store, &dir, full + 1).await;
     disk.grow(64);
     for n in fuller..fuller + 32 {
         rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
@@ -208,63 +208,63 @@ async fn is_refused_and_then_goes_on(engine: Engine) {
     let kept = kept.chain(full..fuller + 32);
     check_rows(&rows, kept.clone()).await;
     drop((store, rows));
-    check_rows(&open(engine, &folder).1, kept).await;
+    check_rows(&open(engine, &dir).1, kept).await;
 }
 
-/// Others may fill the disk to its last byte, reserve and all.
-async fn is_survived_without_the_reserve(engine: Engine) {
+/// Another process may fill the disk completely, including the reserve.
+async fn survives_losing_the_reserve(engine: Engine) {
     let Some(disk) = Disk::mount(32) else { return };
-    let folder = disk.store();
-    let (store, rows) = open(engine, &folder);
+    let dir = disk.store();
+    let (store, rows) = open(engine, &dir);
     for n in 0..32 {
         rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
     }
-    let ballast = disk.folder.path().join("ballast");
+    let ballast = disk.dir.path().join("ballast");
     let mut file = File::create(&ballast).unwrap();
     while file.write_all(&[0; 4096]).is_ok() {}
     drop(file);
 
     check_rows(&rows, 0..32).await;
-    check_error(&rows.put(&key(32), payload::of(32, VALUE_BYTES)).await.unwrap_err(), &folder);
+    check_error(&rows.put(&key(32), payload::of(32, VALUE_BYTES)).await.unwrap_err(), &dir);
     check_rows(&rows, 0..32).await;
     drop((store, rows));
 
-    // Nor is anything lost if it is opened like this: it can be read, and written once there is room.
-    let opened = match engine.open(&folder) {
+    // Opening the store in this state loses nothing. Reads work, and writes work once there is free space.
+    let opened = match engine.open(&dir) {
         Ok(store) => {
             let rows = store.rows(RowKind::Plain);
             check_rows(&rows, 0..32).await;
-            // An engine that gives room back as it opens may have some for this.
+            // The delete may succeed if the engine reclaimed space while opening.
             if let Err(error) = rows.delete(&key(32)).await {
-                check_error(&error, &folder);
+                check_error(&error, &dir);
             }
             Some((store, rows))
         }
         Err(error) => {
             assert_eq!(engine, Engine::LevelDb);
-            check_error(&error, &folder);
+            check_error(&error, &dir);
             None
         }
     };
     fs::remove_file(ballast).unwrap();
-    let (store, rows) = opened.unwrap_or_else(|| open(engine, &folder));
+    let (store, rows) = opened.unwrap_or_else(|| open(engine, &dir));
     rows.put(&key(32), payload::of(32, VALUE_BYTES)).await.unwrap();
     check_rows(&rows, 0..33).await;
     store.compact().await.unwrap();
     drop((store, rows));
-    check_rows(&open(engine, &folder).1, 0..33).await;
+    check_rows(&open(engine, &dir).1, 0..33).await;
 }
 
-/// Small writes meet the full disk before the store does, as it looks only now and then. Once there is room
-/// they go on, without anybody opening the store again.
-async fn ends_when_there_is_room(engine: Engine) {
+/// The store checks free space only periodically, so small writes hit the full disk first. They resume once there is
+/// free space, without reopening the store.
+async fn recovers_when_space_is_freed(engine: Engine) {
     if engine == Engine::LevelDb {
-        // Its first failure is its last.
+        // LevelDB does not recover from a write error.
         return;
     }
     let Some(disk) = Disk::mount(64) else { return };
-    let folder = disk.store();
-    let store = engine.open_with(&folder, Durability::Always, Env::system()).unwrap();
+    let dir = disk.store();
+    let store = engine.open_with(&dir, Durability::Always, Env::system()).unwrap();
     let raw = store.raw();
     let value = |n| payload::of(n, 1 << 10);
     let write = |n| {
@@ -273,7 +273,7 @@ async fn ends_when_there_is_room(engine: Engine) {
         raw.write_unsynced(writes)
     };
     write(0).await.unwrap();
-    let ballast = disk.folder.path().join("ballast");
+    let ballast = disk.dir.path().join("ballast");
     let mut file = File::create(&ballast).unwrap();
     while file.write_all(&[0; 4096]).is_ok() {}
     drop(file);
@@ -284,22 +284,25 @@ async fn ends_when_there_is_room(engine: Engine) {
     raw.synced().await.unwrap();
 
     fs::remove_file(ballast).unwrap();
-    let insist = async {
+    let retry = async {
         while write(written).await.is_err() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, insist).await.expect("it is refused for ever");
+    tokio::time::timeout(TIMEOUT, retry)
+        .await
+        .expect("the operation was still rejected at the timeout");
     raw.synced().await.unwrap();
     drop((raw, store));
-    let (_store, rows) = open(engine, &folder);
+    let (_store, rows) = open(engine, &dir);
     for n in 0..=written {
         assert!(rows.get(&key(n)).await.unwrap() == Some(value(n)), "row {n}");
     }
 }
 
-/// Others may leave less than deletes need. fjall has more to spare: it keeps a journal of what is in tables.
-async fn makes_room_by_itself(engine: Engine) {
+/// Another process may leave less free space than deletes need. fjall can then reclaim its journal, which duplicates
+/// data that is already in tables.
+async fn reclaims_space_automatically(engine: Engine) {
     if engine != Engine::Fjall {
         return;
     }
@@ -308,36 +311,36 @@ async fn makes_room_by_itself(engine: Engine) {
     for n in 0..256 {
         rows.put(&key(n), payload::of(n, VALUE_BYTES)).await.unwrap();
     }
-    let mut ballast = File::create(disk.folder.path().join("ballast")).unwrap();
+    let mut ballast = File::create(disk.dir.path().join("ballast")).unwrap();
     while ballast.write_all(&[0; 4096]).is_ok() {}
     ballast.set_len(ballast.metadata().unwrap().len().saturating_sub(2 << 20)).unwrap();
     for n in 0..256 {
-        in_time(|| async { rows.delete(&key(n)).await }).await;
+        with_retries(|| async { rows.delete(&key(n)).await }).await;
     }
     check_rows(&rows, 0..0).await;
     drop((store, rows));
     check_rows(&open(engine, &disk.store()).1, 0..0).await;
 }
 
-/// An engine may find the disk full itself, in the middle of its own work, and give up. Whatever it
-/// says: once there is room and the store is opened again, all that was acknowledged is there.
+/// An engine may run out of space during background work and stop. Whatever error it reports, all acknowledged writes
+/// are present after freeing space and reopening the store.
 async fn loses_nothing_acknowledged(engine: Engine) {
     let Some(disk) = Disk::mount(32) else { return };
-    let folder = disk.store();
-    let (store, rows) = open(engine, &folder);
+    let dir = disk.store();
+    let (store, rows) = open(engine, &dir);
     let mut full = 0;
     while rows.put(&key(full), payload::of(full, VALUE_BYTES)).await.is_ok() {
         full += 1;
     }
     drop((store, rows));
-    // Opening it on the full disk harms nothing, even where it fails.
-    if let Ok(store) = engine.open(&folder) {
+    // Opening the store on the full disk does no harm, even if it fails.
+    if let Ok(store) = engine.open(&dir) {
         check_rows(&store.rows(RowKind::Plain), 0..full).await;
     }
 
     disk.grow(128);
-    let (_store, rows) = open(engine, &folder);
-    // If the outcome of the last put was unknown it may be there.
+    let (_store, rows) = open(engine, &dir);
+    // The last put may have been applied if its outcome was unknown.
     rows.delete(&key(full)).await.unwrap();
     check_rows(&rows, 0..full).await;
     for n in full..full + 32 {
@@ -346,7 +349,8 @@ async fn loses_nothing_acknowledged(engine: Engine) {
     check_rows(&rows, 0..full + 32).await;
 }
 
-/// Loading is of many writes: once one was done, what stops it says so, and loading again goes on.
+/// A load consists of many writes. If it fails after the first, the error reports a partial load, and a retry completes
+/// it.
 async fn stops_a_load_halfway(engine: Engine) {
     const ROWS: u64 = 640;
     let Some(disk) = Disk::mount(32) else { return };
@@ -363,11 +367,11 @@ async fn stops_a_load_halfway(engine: Engine) {
     check_rows(&rows, 0..ROWS).await;
 }
 
-/// Where no entry fits any more entries and files can be removed, which makes room.
-async fn lets_things_be_removed(engine: Engine) {
+/// On a disk too full for another feed entry, entries and files can still be removed, which reclaims space.
+async fn allows_deletes(engine: Engine) {
     let Some(disk) = Disk::mount(32) else { return };
-    let folder = disk.store();
-    let (store, _) = open(engine, &folder);
+    let dir = disk.store();
+    let (store, _) = open(engine, &dir);
     let entities = || Arc::new(store.rows(RowKind::Entity));
     let feed = Feed::<Vec<u8>>::new(entities(), "feed");
     let directory = Arc::new(LocalEntities::new(entities()));
@@ -377,7 +381,7 @@ async fn lets_things_be_removed(engine: Engine) {
 
     let mut entries = 0;
     let error = loop {
-        // Larger ones first, then small ones, up to the last that fits.
+        // Add large entries first, then small ones until none fits.
         let bytes = if entries < 400 { VALUE_BYTES } else { 1 << 10 };
         match feed.add(&payload::of(entries, bytes)).await {
             Ok(_) => entries += 1,
@@ -388,23 +392,23 @@ async fn lets_things_be_removed(engine: Engine) {
     assert!(matches!(error, DbaError::DiskFull { .. }), "{error}");
     let newest = feed.head().await.unwrap().unwrap().eid;
     for eid in 1..=newest.0 {
-        assert!(in_time(|| feed.remove(Eid(eid))).await, "entry {eid}");
+        assert!(with_retries(|| feed.remove(Eid(eid))).await, "entry {eid}");
     }
-    assert!(in_time(|| async { files.delete("file").await.map_err(dba_error) }).await);
+    assert!(with_retries(|| async { files.delete("file").await.map_err(dba_error) }).await);
     assert!(feed.is_empty().await.unwrap());
-    assert_eq!(in_time(|| feed.cleanup()).await, newest.0);
-    in_time(|| store.compact()).await;
+    assert_eq!(with_retries(|| feed.cleanup()).await, newest.0);
+    with_retries(|| store.compact()).await;
     let large = payload::of(0, VALUE_BYTES);
-    in_time(|| feed.add(&large)).await;
+    with_retries(|| feed.add(&large)).await;
 }
 
-/// The result of what may be refused while the engine merges what it holds, which takes room until it
-/// gives room.
-async fn in_time<T, F>(mut work: impl FnMut() -> F) -> T
+/// Retries `work` until it succeeds. Writes may be rejected during a compaction, which needs extra space until it
+/// finishes.
+async fn with_retries<T, F>(mut work: impl FnMut() -> F) -> T
 where
     F: Future<Output = kvs_core::Result<T>>,
 {
-    let insist = async {
+    let retry = async {
         loop {
             match work().await {
                 Ok(done) => return done,
@@ -413,7 +417,9 @@ where
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, insist).await.expect("it is refused for ever")
+    tokio::time::timeout(TIMEOUT, retry)
+        .await
+        .expect("the operation was still rejected at the timeout")
 }
 
 fn dba_error(error: FileError) -> DbaError {
@@ -424,11 +430,11 @@ fn dba_error(error: FileError) -> DbaError {
 }
 
 each_engine!(
-    ends_when_there_is_room,
-    is_refused_and_then_goes_on,
-    is_survived_without_the_reserve,
-    lets_things_be_removed,
+    recovers_when_space_is_freed,
+    rejects_writes_and_then_resumes,
+    survives_losing_the_reserve,
+    allows_deletes,
     loses_nothing_acknowledged,
-    makes_room_by_itself,
+    reclaims_space_automatically,
     stops_a_load_halfway,
 );

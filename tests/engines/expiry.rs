@@ -1,4 +1,4 @@
-//! Rows that expire read as absent from that moment on.
+//! Expired rows read as absent.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use tempfile::tempdir;
 const NOW_MS: u64 = 1_000_000;
 
 async fn reads_as_absent(engine: Engine) {
-    let folder = tempdir().unwrap();
+    let dir = tempdir().unwrap();
     let (env, clock) = Env::manual(NOW_MS, 1);
-    let store = engine.open_with(folder.path(), Durability::Os, env).unwrap();
+    let store = engine.open_with(dir.path(), Durability::Os, env).unwrap();
     let row = |n: u8, expires_at_ms| StoredRow {
         key: stored_key::encode(RowKind::Plain, b"p", &[n]),
         value: Envelope { expires_at_ms, payload: &[n] }.encode(),
@@ -29,7 +29,7 @@ async fn reads_as_absent(engine: Engine) {
             let found = rows.get(&Key::new("p", [n])).await.unwrap();
             assert_eq!(found, expected.contains(&n).then(|| vec![n]), "row {n}");
         }
-        // A page is full of what can be seen, whatever lies between.
+        // Expired rows do not count towards the page limit.
         for limit in [1, 2, 3, 100] {
             for scan in [Scan::all(), Scan::all().descending()] {
                 let found: Vec<_> =
@@ -50,7 +50,7 @@ async fn reads_as_absent(engine: Engine) {
             Duration::from_millis(20)
         });
     }
-    // What expired can be written again, and then stays.
+    // An expired row can be written again, and the new row has no TTL.
     rows.put(&Key::new("p", [1]), b"again".to_vec()).await.unwrap();
     clock.advance(Duration::from_secs(1_000));
     assert_eq!(rows.get(&Key::new("p", [1])).await.unwrap(), Some(b"again".to_vec()));

@@ -1,4 +1,4 @@
-//! Logs that have lost something: what was synced is missed, and what a loss of power may take is not.
+//! Damaged write-ahead logs. Losing synced writes is an error. Losing unsynced writes, as in a power failure, is not.
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -12,14 +12,14 @@ use tempfile::{TempDir, tempdir};
 
 use crate::damage::copy;
 
-/// Those that count what they write to their log.
+/// The engines that number the writes in their log.
 const ENGINES: [Engine; 2] = [Engine::RocksDb, Engine::Fjall];
 const ROWS: u64 = 400;
 const PAGE_BYTES: usize = 4096;
 
-/// Writes rows and closes the store, which syncs them unless `durability` leaves it to the system.
-async fn write(engine: Engine, folder: &Path, numbers: Range<u64>, durability: Durability) {
-    let store = engine.open_with(folder, durability, Env::system()).unwrap();
+/// Writes rows and closes the store, which syncs them unless `durability` is `Os`.
+async fn write(engine: Engine, dir: &Path, numbers: Range<u64>, durability: Durability) {
+    let store = engine.open_with(dir, durability, Env::system()).unwrap();
     for n in numbers {
         store.rows(RowKind::Plain).put(&key(n), payload::of(n, 1000)).await.unwrap();
     }
@@ -29,7 +29,7 @@ fn key(n: u64) -> Key {
     Key::new("p", n.to_be_bytes())
 }
 
-/// How many rows there are; they are the first ones.
+/// Returns the number of rows, and asserts that they are a prefix of the written rows.
 async fn count(store: &Store) -> u64 {
     let rows = store.rows(RowKind::Plain);
     let mut found = 0;
@@ -42,99 +42,98 @@ async fn count(store: &Store) -> u64 {
     found
 }
 
-/// The log, and how much of it was written.
-fn log(engine: Engine, folder: &Path) -> (PathBuf, Vec<u8>, usize) {
-    let logs = logs(engine, folder).into_iter();
+/// Returns the largest log's path, its bytes, and its length without trailing zeros.
+fn log(engine: Engine, dir: &Path) -> (PathBuf, Vec<u8>, usize) {
+    let logs = logs(engine, dir).into_iter();
     let log = logs.max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap();
     let bytes = fs::read(&log).unwrap();
     let written = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     (log, bytes, written)
 }
 
-/// A copy of `original` in which one bit of the log differs.
+/// Returns a copy of `original` with one bit of the log flipped.
 fn with_a_bit_flipped(engine: Engine, original: &Path) -> TempDir {
-    let folder = tempdir().unwrap();
-    copy(original, folder.path());
-    let (path, mut bytes, written) = log(engine, folder.path());
+    let dir = tempdir().unwrap();
+    copy(original, dir.path());
+    let (path, mut bytes, written) = log(engine, dir.path());
     bytes[written / 2] ^= 1;
     fs::write(path, bytes).unwrap();
-    folder
+    dir
 }
 
-fn is_refused(engine: Engine, folder: &Path) {
+fn assert_lost_writes(engine: Engine, dir: &Path) {
     for _ in 0..2 {
-        let error = engine.open(folder).err().expect("it was opened");
+        let error = engine.open(dir).err().expect("opening should have failed");
         let text = error.to_string();
         assert!(matches!(error, DbaError::LostWrites { .. }), "{text}");
         assert_eq!((error.outcome(), error.is_retryable()), (Outcome::NotApplied, false));
-        assert!(text.contains(&folder.display().to_string()) && text.contains("LOST"), "{text}");
+        assert!(text.contains(&dir.display().to_string()) && text.contains("LOST"), "{text}");
     }
 }
 
 #[tokio::test]
-async fn synced_rows_are_missed_and_nothing_is_changed() {
+async fn lost_synced_rows_are_detected_and_nothing_is_changed() {
     for engine in ENGINES {
         let original = tempdir().unwrap();
         write(engine, original.path(), 0..ROWS, Durability::Interval).await;
-        let folder = with_a_bit_flipped(engine, original.path());
-        is_refused(engine, folder.path());
+        let dir = with_a_bit_flipped(engine, original.path());
+        assert_lost_writes(engine, dir.path());
 
-        // Mended, it is whole.
+        // Restoring the log recovers all rows.
         let (path, bytes, _) = log(engine, original.path());
-        fs::write(folder.path().join(engine.name()).join(path.file_name().unwrap()), bytes)
-            .unwrap();
-        assert_eq!(count(&engine.open(folder.path()).unwrap()).await, ROWS, "{engine:?}");
+        fs::write(dir.path().join(engine.name()).join(path.file_name().unwrap()), bytes).unwrap();
+        assert_eq!(count(&engine.open(dir.path()).unwrap()).await, ROWS, "{engine:?}");
     }
 }
 
 #[tokio::test]
-async fn what_is_left_can_be_had() {
+async fn accepting_the_loss_recovers_the_remaining_rows() {
     for engine in ENGINES {
         let original = tempdir().unwrap();
         write(engine, original.path(), 0..ROWS, Durability::Always).await;
-        let folder = with_a_bit_flipped(engine, original.path());
-        is_refused(engine, folder.path());
-        File::create(folder.path().join("LOST")).unwrap();
+        let dir = with_a_bit_flipped(engine, original.path());
+        assert_lost_writes(engine, dir.path());
+        File::create(dir.path().join("LOST")).unwrap();
         let left = {
-            let store = engine.open(folder.path()).unwrap();
+            let store = engine.open(dir.path()).unwrap();
             assert!(store.has_lost_writes() && !store.has_gap());
             store.forget_loss().unwrap();
             count(&store).await
         };
         assert!((1..ROWS).contains(&left), "{engine:?}: {left}");
-        write(engine, folder.path(), left..ROWS, Durability::Interval).await;
-        let store = engine.open(folder.path()).unwrap();
+        write(engine, dir.path(), left..ROWS, Durability::Interval).await;
+        let store = engine.open(dir.path()).unwrap();
         assert!(!store.has_lost_writes());
         assert_eq!(count(&store).await, ROWS, "{engine:?}");
     }
 }
 
-/// RocksDB doesn't miss its own log.
+/// RocksDB itself does not detect a missing log.
 #[tokio::test]
-async fn a_log_that_is_gone_is_missed() {
-    let folder = tempdir().unwrap();
-    write(Engine::RocksDb, folder.path(), 0..ROWS, Durability::Interval).await;
-    let (path, bytes, _) = log(Engine::RocksDb, folder.path());
+async fn a_missing_log_is_detected() {
+    let dir = tempdir().unwrap();
+    write(Engine::RocksDb, dir.path(), 0..ROWS, Durability::Interval).await;
+    let (path, bytes, _) = log(Engine::RocksDb, dir.path());
     fs::remove_file(&path).unwrap();
-    is_refused(Engine::RocksDb, folder.path());
+    assert_lost_writes(Engine::RocksDb, dir.path());
     fs::write(path, bytes).unwrap();
-    assert_eq!(count(&Engine::RocksDb.open(folder.path()).unwrap()).await, ROWS);
+    assert_eq!(count(&Engine::RocksDb.open(dir.path()).unwrap()).await, ROWS);
 }
 
-/// The logs of a store, the oldest first.
-fn logs(engine: Engine, folder: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(folder.join(engine.name())).unwrap().map(|file| file.unwrap().path());
+/// Returns the log files of a store, oldest first.
+fn logs(engine: Engine, dir: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(dir.join(engine.name())).unwrap().map(|file| file.unwrap().path());
     let mut logs: Vec<_> =
         files.filter(|it| it.extension().is_some_and(|it| it == "log" || it == "jnl")).collect();
     logs.sort();
     logs
 }
 
-/// A closed store with several logs, and how many rows of each of two kinds it has. A log stays until all of its kinds are
-/// flushed, and only the large plain rows are.
+/// Returns a closed store with several logs, and its number of rows for each of two kinds. A log is kept until all its
+/// row kinds are flushed, and only the large plain rows trigger a flush.
 async fn with_several_logs(engine: Engine) -> (TempDir, u64) {
-    let folder = tempdir().unwrap();
-    let (path, durability, env) = (folder.path(), Durability::Interval, Env::system());
+    let dir = tempdir().unwrap();
+    let (path, durability, env) = (dir.path(), Durability::Interval, Env::system());
     let (store, large_bytes) = if engine == Engine::RocksDb {
         let tuning = Tuning { write_buffer_bytes: 4 << 20, ..Tuning::default() };
         (Store::new(RocksDb::open(path, tuning).unwrap(), durability, env), 20_000)
@@ -155,7 +154,7 @@ async fn with_several_logs(engine: Engine) -> (TempDir, u64) {
     }
     put(b"in the last log").await;
     drop(store);
-    (folder, rows)
+    (dir, rows)
 }
 
 #[tokio::test]
@@ -173,15 +172,15 @@ async fn an_older_log_that_is_damaged_leaves_a_gap() {
     {
         let (original, rows) = with_several_logs(engine).await;
         for damage in damages {
-            let folder = tempdir().unwrap();
-            copy(original.path(), folder.path());
-            let [first, _, ..] = &logs(engine, folder.path())[..] else { panic!("one log") };
+            let dir = tempdir().unwrap();
+            copy(original.path(), dir.path());
+            let [first, _, ..] = &logs(engine, dir.path())[..] else { panic!("one log") };
             damage(first, &fs::read(first).unwrap());
-            is_refused(engine, folder.path());
+            assert_lost_writes(engine, dir.path());
 
-            File::create(folder.path().join("LOST")).unwrap();
+            File::create(dir.path().join("LOST")).unwrap();
             for is_first_start in [true, false] {
-                let store = engine.open(folder.path()).unwrap();
+                let store = engine.open(dir.path()).unwrap();
                 assert_eq!(store.has_gap(), is_first_start, "{engine:?}");
                 store.forget_loss().unwrap();
                 assert!(store.rows(RowKind::Plain).get(&key(0)).await.unwrap().is_some());
@@ -192,60 +191,60 @@ async fn an_older_log_that_is_damaged_leaves_a_gap() {
 }
 
 #[tokio::test]
-async fn a_missing_older_log_can_be_put_back() {
-    let (folder, _) = with_several_logs(Engine::RocksDb).await;
-    let [first, _, ..] = &logs(Engine::RocksDb, folder.path())[..] else { panic!("one log") };
+async fn a_missing_older_log_can_be_restored() {
+    let (dir, _) = with_several_logs(Engine::RocksDb).await;
+    let [first, _, ..] = &logs(Engine::RocksDb, dir.path())[..] else { panic!("one log") };
     let bytes = fs::read(first).unwrap();
     fs::remove_file(first).unwrap();
-    is_refused(Engine::RocksDb, folder.path());
+    assert_lost_writes(Engine::RocksDb, dir.path());
     fs::write(first, bytes).unwrap();
-    let store = Engine::RocksDb.open(folder.path()).unwrap();
+    let store = Engine::RocksDb.open(dir.path()).unwrap();
     assert!(store.rows(RowKind::Entity).get(&key(0)).await.unwrap().is_some());
 }
 
 #[tokio::test]
-async fn a_log_that_was_cut_short_is_missed() {
+async fn a_truncated_log_is_detected() {
     for engine in [Engine::RocksDb, Engine::Fjall, Engine::LevelDb] {
         let original = tempdir().unwrap();
         write(engine, original.path(), 0..ROWS, Durability::Interval).await;
-        let folder = tempdir().unwrap();
-        copy(original.path(), folder.path());
-        let (path, bytes, written) = log(engine, folder.path());
+        let dir = tempdir().unwrap();
+        copy(original.path(), dir.path());
+        let (path, bytes, written) = log(engine, dir.path());
         fs::write(&path, &bytes[..written / 2]).unwrap();
-        is_refused(engine, folder.path());
-        File::create(folder.path().join("LOST")).unwrap();
-        let left = count(&engine.open(folder.path()).unwrap()).await;
+        assert_lost_writes(engine, dir.path());
+        File::create(dir.path().join("LOST")).unwrap();
+        let left = count(&engine.open(dir.path()).unwrap()).await;
         assert!((1..ROWS).contains(&left), "{engine:?}: {left}");
     }
 }
 
-/// Pages that were not synced reach the disk in any order.
+/// Unsynced pages can reach the disk in any order.
 #[tokio::test]
 async fn a_page_that_never_reached_the_disk_ends_the_log() {
     for engine in ENGINES {
-        let folder = tempdir().unwrap();
-        write(engine, folder.path(), 0..ROWS / 2, Durability::Interval).await;
-        write(engine, folder.path(), ROWS / 2..ROWS, Durability::Os).await;
-        let (path, mut bytes, written) = log(engine, folder.path());
+        let dir = tempdir().unwrap();
+        write(engine, dir.path(), 0..ROWS / 2, Durability::Interval).await;
+        write(engine, dir.path(), ROWS / 2..ROWS, Durability::Os).await;
+        let (path, mut bytes, written) = log(engine, dir.path());
         let page = (written - written / 8) / PAGE_BYTES * PAGE_BYTES;
         bytes[page..page + PAGE_BYTES].fill(0);
         fs::write(path, bytes).unwrap();
 
-        let left = count(&engine.open(folder.path()).unwrap()).await;
+        let left = count(&engine.open(dir.path()).unwrap()).await;
         assert!((ROWS / 2..ROWS).contains(&left), "{engine:?}: {left}");
-        write(engine, folder.path(), left..ROWS, Durability::Interval).await;
-        assert_eq!(count(&engine.open(folder.path()).unwrap()).await, ROWS, "{engine:?}");
+        write(engine, dir.path(), left..ROWS, Durability::Interval).await;
+        assert_eq!(count(&engine.open(dir.path()).unwrap()).await, ROWS, "{engine:?}");
     }
 }
 
-/// Releases that didn't take note of it have left stores, too.
+/// Stores written by earlier releases have no `SYNCED` file.
 #[tokio::test]
-async fn a_store_that_does_not_say_how_far_it_was_synced_opens() {
+async fn a_store_without_a_synced_file_opens() {
     for engine in ENGINES {
-        let folder = tempdir().unwrap();
-        write(engine, folder.path(), 0..ROWS, Durability::Interval).await;
-        fs::remove_file(folder.path().join("SYNCED")).unwrap();
-        assert_eq!(count(&engine.open(folder.path()).unwrap()).await, ROWS, "{engine:?}");
-        assert!(folder.path().join("SYNCED").exists());
+        let dir = tempdir().unwrap();
+        write(engine, dir.path(), 0..ROWS, Durability::Interval).await;
+        fs::remove_file(dir.path().join("SYNCED")).unwrap();
+        assert_eq!(count(&engine.open(dir.path()).unwrap()).await, ROWS, "{engine:?}");
+        assert!(dir.path().join("SYNCED").exists());
     }
 }

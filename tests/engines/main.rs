@@ -1,8 +1,8 @@
-//! Every engine under the store: the contract, the data folder, damage, crashes, full disks.
+//! Tests that run on every storage engine: conformance, the data directory, corruption, crashes and full disks.
 
 #![cfg(test)]
 
-/// Makes a test of each engine that has a folder, as `function::engine`.
+/// Generates one test per durable engine, named `function::engine`.
 macro_rules! each_engine {
     (@$function:ident: $($name:ident $engine:ident),*) => {$(
         #[tokio::test(flavor = "multi_thread")]
@@ -21,9 +21,9 @@ mod contents;
 mod contract;
 mod crash;
 mod damage;
+mod data_dir;
 mod disk_full;
 mod expiry;
-mod folders;
 mod logs;
 mod reopening;
 mod snapshots;

@@ -1,4 +1,4 @@
-//! What was written is there when the store is opened again.
+//! Data survives closing and reopening the store.
 
 use std::path::Path;
 
@@ -13,36 +13,36 @@ const DURABILITIES: [Durability; 3] = [Durability::Always, Durability::Interval,
 
 async fn keeps_everything(engine: Engine) {
     for durability in DURABILITIES {
-        let folder = tempdir().unwrap();
+        let dir = tempdir().unwrap();
         let open = |path: &Path| engine.open_with(path, durability, Env::system()).unwrap();
-        let store = open(folder.path());
+        let store = open(dir.path());
         contents::fill(&store).await;
         let before = contents::of(&store).await.unwrap();
         assert!(before.is_sorted_by_key(|row| row.key.clone()));
         drop(store);
 
-        let store = open(folder.path());
+        let store = open(dir.path());
         assert!(contents::of(&store).await.unwrap() == before, "{durability:?}: rows differ");
         let more = Key::from("written after it was opened again");
         store.rows(RowKind::Plain).put(&more, b"more".to_vec()).await.unwrap();
         drop(store);
 
-        let store = open(folder.path());
+        let store = open(dir.path());
         let rows = store.rows(RowKind::Plain);
         assert_eq!(rows.get(&more).await.unwrap(), Some(b"more".to_vec()), "{durability:?}");
         rows.delete(&more).await.unwrap();
         drop(rows);
         drop(store);
 
-        let store = open(folder.path());
+        let store = open(dir.path());
         assert!(contents::of(&store).await.unwrap() == before, "{durability:?}: rows differ");
     }
 }
 
-/// Compacting takes away what is gone, and nothing else.
+/// Compaction reclaims the space of deleted data and keeps all live rows.
 async fn compacts(engine: Engine) {
-    let folder = tempdir().unwrap();
-    let store = engine.open(folder.path()).unwrap();
+    let dir = tempdir().unwrap();
+    let store = engine.open(dir.path()).unwrap();
     contents::fill(&store).await;
     let before = contents::of(&store).await.unwrap();
     let rows = store.rows(RowKind::Plain);
@@ -58,17 +58,17 @@ async fn compacts(engine: Engine) {
     drop(rows);
     drop(store);
 
-    let store = engine.open(folder.path()).unwrap();
+    let store = engine.open(dir.path()).unwrap();
     assert!(contents::of(&store).await.unwrap() == before, "rows differ when opened again");
     store.compact().await.unwrap();
     assert!(contents::of(&store).await.unwrap() == before, "rows differ when compacted again");
-    let used = bytes_used(folder.path());
+    let used = bytes_used(dir.path());
     assert!(used < 30 << 20, "{used} bytes are used for 4 MiB of rows");
 }
 
-fn bytes_used(folder: &Path) -> u64 {
-    let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    // The engine may be taking files away at this moment.
+fn bytes_used(dir: &Path) -> u64 {
+    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    // The engine may be deleting files concurrently.
     let bytes = paths.filter_map(|path| {
         let metadata = path.metadata().ok()?;
         Some(if metadata.is_dir() { bytes_used(&path) } else { metadata.len() })
@@ -76,11 +76,11 @@ fn bytes_used(folder: &Path) -> u64 {
     bytes.sum()
 }
 
-/// A store that nobody holds any more is closed: its folder can be opened at once.
+/// Dropping the last handle closes the store, so its directory can be reopened immediately.
 async fn closes(engine: Engine) {
-    let folder = tempdir().unwrap();
+    let dir = tempdir().unwrap();
     for _ in 0..5 {
-        let store: Store = engine.open(folder.path()).unwrap();
+        let store: Store = engine.open(dir.path()).unwrap();
         let rows = store.rows(RowKind::Plain);
         let clone = store.clone();
         drop((store, clone));

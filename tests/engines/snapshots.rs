@@ -1,4 +1,4 @@
-//! Saving and loading all rows, from every engine into every other.
+//! Saving a snapshot from each engine and loading it into every other engine.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,30 +14,30 @@ use tokio::time::timeout;
 
 use crate::contents;
 
-/// What one engine saved, every other one takes in and holds.
-async fn go_into_every_engine(engine: Engine) {
-    let folder = tempdir().unwrap();
-    let from = engine.open(folder.path()).unwrap();
+/// A snapshot saved by one engine loads into every other engine.
+async fn loads_into_every_engine(engine: Engine) {
+    let dir = tempdir().unwrap();
+    let from = engine.open(dir.path()).unwrap();
     contents::fill(&from).await;
     let expected = contents::of(&from).await.unwrap();
     for other in Engine::ALL.into_iter().filter(|other| *other != engine) {
-        let folder = tempdir().unwrap();
-        let to = other.open(folder.path()).unwrap();
+        let dir = tempdir().unwrap();
+        let to = other.open(dir.path()).unwrap();
         let loaded = to.load(from.save()).await.unwrap();
         assert_eq!(loaded, expected.len() as u64, "{other:?}");
         assert!(contents::of(&to).await.unwrap() == expected, "{other:?}");
 
-        // And back again, through the other engine, over what is there.
+        // Round trip: load the other engine's snapshot over the existing rows.
         assert_eq!(from.load(to.save()).await.unwrap(), loaded);
         assert!(contents::of(&from).await.unwrap() == expected, "back from {other:?}");
     }
 }
 
-/// A plain row replaces the row of its key, an entity the whole entity of its name; the rest stays.
-async fn replace_what_they_name(engine: Engine) {
-    let folders = (tempdir().unwrap(), tempdir().unwrap());
-    let (from, to) =
-        (engine.open(folders.0.path()).unwrap(), engine.open(folders.1.path()).unwrap());
+/// A loaded plain row replaces the row with the same key, and a loaded entity replaces the whole entity with the same
+/// name. Other data is unchanged.
+async fn load_replaces_matching_keys(engine: Engine) {
+    let dirs = (tempdir().unwrap(), tempdir().unwrap());
+    let (from, to) = (engine.open(dirs.0.path()).unwrap(), engine.open(dirs.1.path()).unwrap());
     for (store, value, rows) in [(&from, "loaded", [1, 2]), (&to, "before", [2, 3])] {
         for n in rows {
             for kind in [RowKind::Plain, RowKind::Entity] {
@@ -63,14 +63,14 @@ async fn replace_what_they_name(engine: Engine) {
         assert_eq!(has(kind, b"both", row).await.as_deref(), expected, "{kind:?} {row}");
         assert_eq!(has(kind, b"both", row + 10).await.as_deref(), expected, "{kind:?} {row}");
     }
-    // An entity that was not loaded is left alone.
+    // An entity that is not in the snapshot is unchanged.
     assert_eq!(has(RowKind::Entity, &[3], 3).await.as_deref(), Some("before"));
 }
 
-/// A snapshot is of one moment, while somebody writes.
-async fn are_of_one_moment(engine: Engine) {
-    let folder = tempdir().unwrap();
-    let store = engine.open(folder.path()).unwrap();
+/// A snapshot is point-in-time consistent under concurrent writes.
+async fn is_point_in_time(engine: Engine) {
+    let dir = tempdir().unwrap();
+    let store = engine.open(dir.path()).unwrap();
     let batch =
         |n: u64| (0..100_u8).fold(Batch::new(), |b, row| b.put([row], payload::of(n, 50_000)));
     store.rows(RowKind::Plain).write(b"p", batch(0)).await.unwrap();
@@ -87,46 +87,47 @@ async fn are_of_one_moment(engine: Engine) {
             }
         })
     };
-    // Only if what is saved differs somebody has written meanwhile.
+    // Five distinct snapshots prove that the writer ran concurrently.
     let mut saved = BTreeSet::new();
     while saved.len() < 5 {
         assert!(!writer.is_finished(), "the writer has failed");
         let mut rows = contents::of(&store).await.unwrap();
         assert_eq!(rows.len(), 100);
-        assert!(rows.iter().all(|row| row.value == rows[0].value), "half of a batch was saved");
+        assert!(rows.iter().all(|row| row.value == rows[0].value), "a partial batch was saved");
         saved.insert(rows.swap_remove(0).value);
     }
     done.store(true, Ordering::SeqCst);
     writer.join().unwrap();
 }
 
-/// A reader that goes away in the middle leaves nothing behind that keeps the store open.
-async fn may_be_left_unfinished(engine: Engine) {
-    let folder = tempdir().unwrap();
-    let store = engine.open(folder.path()).unwrap();
+/// Dropping an unfinished snapshot stream does not keep the store open.
+async fn can_be_dropped_unfinished(engine: Engine) {
+    let dir = tempdir().unwrap();
+    let store = engine.open(dir.path()).unwrap();
     contents::fill(&store).await;
     let mut saving = store.save();
     assert!(!saving.next().await.unwrap().unwrap().is_empty());
     drop(saving);
     drop(store);
-    // The thread that reads ends once it finds nobody listening.
+    // The reader thread exits once it notices that the stream was dropped.
     let reopened = async {
         loop {
-            match engine.open(folder.path()) {
+            match engine.open(dir.path()) {
                 Ok(store) => return store,
                 Err(error) => assert!(error.to_string().contains("already in use"), "{error}"),
             }
             tokio::task::yield_now().await;
         }
     };
-    let store = timeout(Duration::from_secs(60), reopened).await.expect("it stays open");
+    let store =
+        timeout(Duration::from_secs(60), reopened).await.expect("the store was never closed");
     contents::of(&store).await.unwrap();
 }
 
-/// Rows that no store could have saved are refused.
-async fn are_checked(engine: Engine) {
-    let folder = tempdir().unwrap();
-    let store = engine.open(folder.path()).unwrap();
+/// Malformed rows are rejected.
+async fn load_rejects_malformed_rows(engine: Engine) {
+    let dir = tempdir().unwrap();
+    let store = engine.open(dir.path()).unwrap();
     let key = stored_key::encode(RowKind::Plain, b"p", b"c");
     let row = |key: &[u8], value: &[u8]| StoredRow { key: key.to_vec(), value: value.to_vec() };
     let cases = [
@@ -145,15 +146,15 @@ async fn are_checked(engine: Engine) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn from_memory() {
-    go_into_every_engine(Engine::Memory).await;
-    replace_what_they_name(Engine::Memory).await;
-    are_of_one_moment(Engine::Memory).await;
+    loads_into_every_engine(Engine::Memory).await;
+    load_replaces_matching_keys(Engine::Memory).await;
+    is_point_in_time(Engine::Memory).await;
 }
 
 each_engine!(
-    go_into_every_engine,
-    replace_what_they_name,
-    are_of_one_moment,
-    may_be_left_unfinished,
-    are_checked,
+    loads_into_every_engine,
+    load_replaces_matching_keys,
+    is_point_in_time,
+    can_be_dropped_unfinished,
+    load_rejects_malformed_rows,
 );

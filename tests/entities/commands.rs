@@ -1,4 +1,4 @@
-//! Commands with an id are applied once.
+//! A command with an id is applied exactly once.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use kvs_core::{CallOptions, CommandId, DbaError, EntityStore, Outcome};
 
 use crate::counter::{self, in_threads};
 
-/// Ids in the order of their numbers, made 20 s apart.
+/// Returns an id that sorts by `number`. Consecutive ids have timestamps 20 s apart.
 fn id(number: u64) -> CommandId {
     CommandId::from_bytes((u128::from(20_000 * number) << 80).to_be_bytes())
 }
@@ -18,15 +18,15 @@ fn with_id(number: u64) -> CallOptions {
 }
 
 #[tokio::test]
-async fn a_repeated_command_gets_the_first_answer() {
+async fn a_repeated_command_gets_the_first_reply() {
     let entities = counter::in_memory();
     for (number, expected) in [(1, 0), (2, 1), (1, 0), (3, 2), (2, 1), (1, 0), (3, 2)] {
-        let answer = counter::add(&entities, "one", number, &with_id(number)).await.unwrap();
-        assert_eq!(answer, expected, "command {number}");
+        let reply = counter::add(&entities, "one", number, &with_id(number)).await.unwrap();
+        assert_eq!(reply, expected, "command {number}");
     }
     assert_eq!(counter::value(&*entities.rows(), "one").await.unwrap(), 3);
 
-    // An id belongs to its entity; and it is kept with the rows.
+    // An id is scoped to its entity, and is stored with the entity's rows.
     assert_eq!(counter::add(&entities, "two", 1, &with_id(1)).await.unwrap(), 0);
     let reopened = LocalEntities::new(entities.rows());
     assert_eq!(counter::add(&reopened, "one", 2, &with_id(2)).await.unwrap(), 1);
@@ -34,12 +34,12 @@ async fn a_repeated_command_gets_the_first_answer() {
 }
 
 #[test]
-fn a_command_sent_by_many_at_once_is_applied_once() {
+fn concurrent_duplicates_of_a_command_are_applied_once() {
     let entities = counter::in_memory();
     in_threads(8, async |_| {
         for number in 0..50 {
-            let answer = counter::add(&entities, "one", number, &with_id(number)).await;
-            assert_eq!(answer.unwrap(), number, "command {number}");
+            let reply = counter::add(&entities, "one", number, &with_id(number)).await;
+            assert_eq!(reply.unwrap(), number, "command {number}");
         }
     });
     in_threads(1, async |_| {
@@ -62,7 +62,7 @@ async fn a_command_that_failed_may_be_sent_again() {
 async fn the_newest_results_are_kept_and_older_commands_are_not_run_again() {
     let entities = counter::in_memory();
     let kept = RESULTS_KEPT as u64;
-    // The odd ids, so that there are some between that never came.
+    // Use only odd ids, so that the even ids between them are never seen.
     for n in 0..kept + 2 {
         assert_eq!(counter::add(&entities, "one", n, &with_id(2 * n + 1)).await.unwrap(), n);
     }
@@ -79,13 +79,13 @@ async fn the_newest_results_are_kept_and_older_commands_are_not_run_again() {
     }
     assert_eq!(counter::value(&*entities.rows(), "one").await.unwrap(), kept + 2);
 
-    // Not forgotten and never seen: it is a late one, and runs.
+    // An unseen id that is newer than all evicted ids is a late command, and runs.
     assert_eq!(counter::add(&entities, "one", 0, &with_id(100)).await.unwrap(), kept + 2);
     assert_eq!(counter::add(&entities, "one", 0, &with_id(100)).await.unwrap(), kept + 2);
 }
 
 #[test]
-fn ids_are_in_the_order_of_time() {
+fn ids_sort_by_time() {
     let (env, clock) = Env::manual(1_000, 1);
     let mut last = CommandId::new(&env);
     for _ in 0..100 {

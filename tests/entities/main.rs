@@ -1,4 +1,4 @@
-//! Entities within one process: order, exclusion, repeated commands, commands that are cut short.
+//! Entities in a single process: ordering, mutual exclusion, retries and cancellation.
 
 #![cfg(test)]
 

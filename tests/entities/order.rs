@@ -1,4 +1,4 @@
-//! One command of an entity at a time, in the order they came; different entities don't wait.
+//! An entity runs one command at a time, in arrival order. Different entities do not block each other.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Mutex;
@@ -57,7 +57,7 @@ fn no_two_commands_overlap() {
 }
 
 #[tokio::test]
-async fn waiting_commands_run_in_the_order_they_came() {
+async fn waiting_commands_run_in_arrival_order() {
     let entities = counter::in_memory();
     let options = CallOptions::default();
     let (release, released) = oneshot::channel::<()>();
@@ -78,10 +78,10 @@ async fn waiting_commands_run_in_the_order_they_came() {
     }
     release.send(()).unwrap();
     first.await.unwrap();
-    // However they are asked: the last one first.
+    // Poll in reverse, to show that the polling order does not matter.
     waiting.reverse();
-    for answer in futures_util::future::join_all(waiting).await {
-        answer.unwrap();
+    for reply in futures_util::future::join_all(waiting).await {
+        reply.unwrap();
     }
     assert_eq!(*ran.lock().unwrap(), (0..10).collect::<Vec<_>>());
 }
@@ -107,19 +107,19 @@ async fn entities_do_not_wait_for_each_other() {
 #[tokio::test]
 async fn a_deadline_bounds_the_waiting() {
     let entities = counter::in_memory();
-    let turn = entities.begin((*b"one").into(), &CallOptions::default()).await.unwrap();
-    let hurry = CallOptions::default().deadline(Duration::from_millis(1));
-    let late = counter::add(&entities, "one", 1, &hurry).await.unwrap_err();
+    let guard = entities.begin((*b"one").into(), &CallOptions::default()).await.unwrap();
+    let short_deadline = CallOptions::default().deadline(Duration::from_millis(1));
+    let late = counter::add(&entities, "one", 1, &short_deadline).await.unwrap_err();
     assert!(matches!(late, DbaError::Deadline { .. }), "{late}");
     assert_eq!((late.outcome(), late.is_retryable()), (Outcome::NotApplied, true));
-    drop(turn);
+    drop(guard);
     assert_eq!(counter::add(&entities, "one", 1, &CallOptions::default()).await.unwrap(), 0);
     assert_eq!(counter::seen(&entities, "one").await, [(1, 0)]);
 }
 
-/// A turn that nobody uses, a command that fails and one that panics let the next one in.
+/// The entity's lock is released if it is dropped unused, if the command fails, and if the command panics.
 #[tokio::test]
-async fn a_turn_ends_whatever_becomes_of_its_command() {
+async fn the_lock_is_released_on_drop_error_and_panic() {
     let entities: LocalEntities = counter::in_memory();
     let options = CallOptions::default();
     drop(entities.begin((*b"one").into(), &options).await.unwrap());

@@ -1,4 +1,4 @@
-//! Names belong to the type that used them first.
+//! A name keeps the type that it was created with.
 
 use kvs_core::entity::{self, header};
 use kvs_core::{CallOptions, Dba, DbaError, EntityStore, Key, Outcome};
@@ -28,7 +28,7 @@ async fn a_name_belongs_to_one_type() {
     assert!(matches!(error, DbaError::WrongType { expected: "sorted set", .. }));
 }
 
-/// A command writes to its own entity only.
+/// A command can write only to its own entity.
 #[tokio::test]
 async fn a_command_cannot_reach_other_entities() {
     let entities = counter::in_memory();

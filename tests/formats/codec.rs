@@ -1,4 +1,4 @@
-//! Values with their schema versions.
+//! The encoding of values and their schema versions.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fixture::Fixtures;
 
-/// Something of everything that `serde` knows.
+/// A value that covers the `serde` data model.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Everything {
     yes: bool,
@@ -65,7 +65,7 @@ fn records_of_tables() {
     );
 }
 
-/// A type as it was at first: without a history, so its version is 1.
+/// The first version of a type. It has no predecessor, so its version is 1.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct PostV1 {
     text: String,
@@ -114,8 +114,8 @@ fn post(author: &str, likes: u32) -> Versioned<Post> {
 
 #[test]
 fn every_version_of_a_type() {
-    let folder = |version| Fixtures::of(&format!("versioned/v{version}"));
-    folder(1).check_old([("post", post("unknown", 0))], Value::from_bytes);
-    folder(2).check_old([("post", post("ada", 0))], Value::from_bytes);
-    folder(3).check([("post", post("ada", 7))], |p| p.to_bytes().unwrap(), Value::from_bytes);
+    let fixtures = |version| Fixtures::of(&format!("versioned/v{version}"));
+    fixtures(1).check_old([("post", post("unknown", 0))], Value::from_bytes);
+    fixtures(2).check_old([("post", post("ada", 0))], Value::from_bytes);
+    fixtures(3).check([("post", post("ada", 7))], |p| p.to_bytes().unwrap(), Value::from_bytes);
 }

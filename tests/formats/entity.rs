@@ -1,4 +1,4 @@
-//! The rows of an entity: its header, and the results of its commands.
+//! The rows of an entity: its header and its stored command results.
 
 use std::sync::Arc;
 
@@ -11,21 +11,21 @@ use kvs_core::{
 
 use crate::fixture::Fixtures;
 
-/// Rows of the entity, as they are stored.
+/// Returns the entity's rows in their stored form.
 async fn rows(store: &Store) -> Vec<StoredRow> {
     store.save().try_concat().await.unwrap()
 }
 
-/// A store with these rows.
+/// Returns a store that holds these rows.
 async fn store(rows: Vec<StoredRow>) -> Store {
     let store = Store::memory();
     store.load(Box::pin(stream::iter([Ok(rows)]))).await.unwrap();
     store
 }
 
-/// Runs the command of this number, which counts.
+/// Runs an increment whose command id is derived from `number`.
 async fn command(store: &Store, number: u8) -> Result<u64, DbaError> {
-    // Later than all ids here.
+    // The clock is later than the timestamps of all ids in this test.
     let (_, clock) = Env::manual(1 << 47, 1);
     let entities = LocalEntities::new(Arc::new(store.rows(RowKind::Entity))).with_clock(clock);
     let options = CallOptions::default().command(CommandId::from_bytes([number; 16]));
@@ -41,8 +41,8 @@ async fn command(store: &Store, number: u8) -> Result<u64, DbaError> {
     .await
 }
 
-/// An entity after two commands, row by row. The commands are known to the one that reads it, and
-/// another one goes on from there.
+/// Checks each row of an entity after two commands. A store loaded from the fixtures deduplicates both commands and
+/// applies a third.
 #[tokio::test]
 async fn entities() {
     let written = Store::memory();
@@ -58,7 +58,7 @@ async fn entities() {
         read.push(StoredRow { key, value });
     }
     fixtures.all_used();
-    assert_eq!(written, read, "an entity is written otherwise now");
+    assert_eq!(written, read, "an entity is now encoded differently");
 
     let store = store(read).await;
     assert_eq!(command(&store, 1).await.unwrap(), 1);

@@ -1,4 +1,4 @@
-//! Files of bytes, and the values they stand for.
+//! Compares values with their encodings in fixture files.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -9,21 +9,21 @@ use kvs_core::Result;
 
 /// The fixtures of one version of a format.
 pub(crate) struct Fixtures {
-    folder: PathBuf,
+    dir: PathBuf,
     used: BTreeSet<String>,
 }
 
 impl Fixtures {
-    /// Those in this folder, as in `envelope/v1`.
-    pub(crate) fn of(folder: &str) -> Self {
+    /// Returns the fixtures in a directory such as `envelope/v1`.
+    pub(crate) fn of(dir: &str) -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
-        Self { folder: root.join(folder), used: BTreeSet::new() }
+        Self { dir: root.join(dir), used: BTreeSet::new() }
     }
 
-    /// The bytes in a file. If it is missing, `written` are what should be there.
+    /// Returns the bytes of a fixture. If the file is missing, panics and prints `written` as its suggested contents.
     pub(crate) fn bytes(&mut self, name: &str, written: &[u8]) -> Vec<u8> {
         let file = format!("{name}.hex");
-        let path = self.folder.join(&file);
+        let path = self.dir.join(&file);
         self.used.insert(file);
         let Ok(text) = fs::read_to_string(&path) else {
             panic!("{} is missing; its bytes:\n{}", path.display(), to_hex(written));
@@ -31,7 +31,7 @@ impl Fixtures {
         from_hex(&text).unwrap_or_else(|| panic!("{} is not hexadecimal", path.display()))
     }
 
-    /// Each value is read from its file, and written as the bytes that are there.
+    /// Asserts that each fixture decodes to its value, and that the value encodes to the same bytes.
     pub(crate) fn check<T: PartialEq + Debug>(
         mut self,
         values: impl IntoIterator<Item = (&'static str, T)>,
@@ -41,13 +41,13 @@ impl Fixtures {
         for (name, value) in values {
             let written = write(&value);
             let bytes = self.bytes(name, &written);
-            assert_eq!(read(&bytes).unwrap(), value, "{name} is read as something else");
-            assert_eq!(to_hex(&written), to_hex(&bytes), "{name} is written otherwise now");
+            assert_eq!(read(&bytes).unwrap(), value, "{name} decodes to a different value");
+            assert_eq!(to_hex(&written), to_hex(&bytes), "{name} is now encoded differently");
         }
         self.all_used();
     }
 
-    /// Each file of a version that is no longer written is read as its value.
+    /// Asserts that each fixture decodes to its value. For versions that are no longer written.
     pub(crate) fn check_old<T: PartialEq + Debug>(
         mut self,
         values: impl IntoIterator<Item = (&'static str, T)>,
@@ -55,14 +55,14 @@ impl Fixtures {
     ) {
         for (name, value) in values {
             let bytes = self.bytes(name, &[]);
-            assert_eq!(read(&bytes).unwrap(), value, "{name} is read as something else");
+            assert_eq!(read(&bytes).unwrap(), value, "{name} decodes to a different value");
         }
         self.all_used();
     }
 
-    /// No file was left unread.
+    /// Asserts that every fixture file was read.
     pub(crate) fn all_used(self) {
-        let files = fs::read_dir(&self.folder).unwrap();
+        let files = fs::read_dir(&self.dir).unwrap();
         let files = files.map(|file| file.unwrap().file_name().into_string().unwrap());
         assert_eq!(files.collect::<BTreeSet<_>>(), self.used, "files and table differ");
     }
@@ -74,8 +74,8 @@ fn to_hex(bytes: &[u8]) -> String {
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let without_remarks = text.lines().map(|line| line.split('#').next().unwrap_or_default());
-    let bytes = without_remarks.flat_map(str::split_whitespace);
+    let without_comments = text.lines().map(|line| line.split('#').next().unwrap_or_default());
+    let bytes = without_comments.flat_map(str::split_whitespace);
     bytes.map(|byte| u8::from_str_radix(byte, 16).ok().filter(|_| byte.len() == 2)).collect()
 }
 

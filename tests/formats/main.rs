@@ -1,9 +1,10 @@
-//! The bytes that earlier releases wrote, kept in `tests/fixtures`: still read, and still written.
+//! Checks that the bytes written by earlier releases, kept in `tests/fixtures`, are still read and written the same
+//! way.
 //!
-//! A format has a folder, each of its versions a folder inside, each value there a file: bytes in
-//! hexadecimal, with `#` before a remark. A test is a table of the values of one version. To add a
-//! value, add its row: the test fails and shows the bytes to put into the file. A file is never
-//! changed afterwards: what changes is the format, and that is a new version beside the old one.
+//! Each format has a directory, with a subdirectory per version and a file per value. Files hold hexadecimal bytes, and
+//! `#` starts a comment. Each test lists the values of one version. To add a value, add it to the list: the test fails
+//! and prints the bytes for the new file. Never edit an existing fixture. A changed format gets a new version next to
+//! the old one.
 
 #![cfg(test)]
 

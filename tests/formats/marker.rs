@@ -1,4 +1,4 @@
-//! The file `KVS` of a data folder.
+//! The `KVS` marker file of a data directory.
 
 use std::fs;
 
@@ -13,10 +13,10 @@ const ENGINES: [&str; 4] = ["fjall", "fs", "leveldb", "rocksdb"];
 fn markers() {
     let mut fixtures = Fixtures::of("marker/v1");
     for engine in ENGINES {
-        let folder = tempdir().unwrap();
-        let marker = folder.path().join("KVS");
+        let dir = tempdir().unwrap();
+        let marker = dir.path().join("KVS");
         for state in ["creating", "ready"] {
-            let opened = Folder::open(folder.path(), engine).unwrap();
+            let opened = Folder::open(dir.path(), engine).unwrap();
             if state == "ready" {
                 opened.ready().unwrap();
             }
@@ -26,7 +26,7 @@ fn markers() {
             assert_eq!(bytes.escape_ascii().to_string(), written.escape_ascii().to_string());
 
             fs::write(&marker, bytes).unwrap();
-            let holds = Folder::engine_in(folder.path()).unwrap();
+            let holds = Folder::engine_in(dir.path()).unwrap();
             assert_eq!(holds.as_deref(), (state == "ready").then_some(engine));
         }
     }

@@ -1,4 +1,4 @@
-//! Keys whose bytes sort as their values do.
+//! The order-preserving key encoding.
 
 use kvs_core::codec::ordered;
 use serde::{Deserialize, Serialize};

@@ -41,7 +41,7 @@ fn envelopes() {
     );
 }
 
-/// Any bytes are an envelope or an error, and what is read is written as it was.
+/// Arbitrary bytes either fail to decode or round-trip exactly.
 #[test]
 fn any_bytes_are_an_envelope_or_an_error() {
     bolero::check!().for_each(|bytes: &[u8]| {
@@ -51,7 +51,7 @@ fn any_bytes_are_an_envelope_or_an_error() {
     });
 }
 
-/// Any bytes are a stored key or an error, and what is read is written as it was.
+/// Arbitrary bytes either fail to decode or round-trip exactly.
 #[test]
 fn any_bytes_are_a_stored_key_or_an_error() {
     bolero::check!().for_each(|bytes: &[u8]| {

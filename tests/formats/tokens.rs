@@ -1,4 +1,4 @@
-//! Resume tokens: callers may keep them.
+//! Resume tokens, whose format must be stable because callers may store them.
 
 use std::ops::Bound;
 
@@ -19,15 +19,15 @@ fn resume_tokens() {
         |bytes| {
             let [ascending, descending] = [Order::Ascending, Order::Descending].map(|order| {
                 let token = ResumeToken::from_bytes(bytes);
-                Ok((order, behind(Scan::all().order(order).resume(token).remaining()?)))
+                Ok((order, resume_after(Scan::all().order(order).resume(token).remaining()?)))
             });
             ascending.or(descending)
         },
     );
 }
 
-/// The row that a scan goes on behind.
-fn behind((start, end): Range) -> Vec<u8> {
+/// Returns the row after which a scan resumes.
+fn resume_after((start, end): Range) -> Vec<u8> {
     match (start, end) {
         (Bound::Excluded(row), _) | (_, Bound::Excluded(row)) => row,
         range => panic!("a token leaves {range:?}"),
