@@ -1,4 +1,4 @@
-//! Several entities in one step, of several tasks at once.
+//! Transactions on several entities, including concurrent ones.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Whoever looks, and whenever: the accounts are what the transfers made of them.
+    /// Every reader, at any time, sees balances that match the recorded transfers.
     #[test]
     fn no_transaction_is_seen_in_part(
         tasks in prop::collection::vec(
@@ -48,7 +48,7 @@ async fn all_is_applied_or_nothing() {
     let board = step.leaderboard::<String>("board");
     step.feed::<String>("feed").add(&entry).await.unwrap();
     board.set(&member, 1.0).await.unwrap();
-    // It sees itself, and nobody else does.
+    // The transaction reads its own writes, and other clients don't see them.
     assert_eq!(board.add(&member, 1.0).await.unwrap(), 2.0);
     assert_eq!(board.rank(&member).await.unwrap(), Some(1));
     assert_eq!(board.top(10).await.unwrap().len(), 1);
@@ -60,7 +60,7 @@ async fn all_is_applied_or_nothing() {
 
     let step = kvs.transaction(["board", "feed"]).await.unwrap();
     step.feed::<String>("feed").add(&entry).await.unwrap();
-    // What is refused changes nothing, and has nothing else refused.
+    // A rejected command changes nothing, and doesn't abort the transaction.
     let wrong = step.leaderboard::<String>("feed").set(&member, 1.0).await.unwrap_err();
     assert!(matches!(wrong, LeaderboardError::Dba(DbaError::WrongType { .. })), "{wrong}");
     step.leaderboard::<String>("board").set(&member, 3.0).await.unwrap();
@@ -69,7 +69,7 @@ async fn all_is_applied_or_nothing() {
     assert_eq!(kvs.leaderboard::<String>("board").score(&member).await.unwrap(), Some(3.0));
 }
 
-/// What could not be read may have led to other commands.
+/// A command that can't run aborts the transaction, because later commands may depend on its result.
 #[tokio::test]
 async fn nothing_is_applied_after_a_command_that_could_not_run() {
     let kvs = Kvs::memory();

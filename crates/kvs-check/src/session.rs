@@ -132,7 +132,7 @@ struct Feed {
     sessions: BTreeMap<u64, Session>,
 }
 
-/// What one client has observed.
+/// The observations of one client.
 #[derive(Default)]
 struct Session {
     /// The highest entry number seen.

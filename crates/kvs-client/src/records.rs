@@ -1,4 +1,4 @@
-//! Records on servers, over `RING.*`.
+//! Access to a remote cluster's records, through the `RING.*` commands.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan, limits};
 use crate::servers::{AttemptError, RetryPolicy};
 use crate::{Connection, Servers};
 
-/// The records of a cluster, as rows.
+/// A [`Dba`](kvs_core::Dba) over the records of a remote cluster.
 ///
-/// Of the options of a call only the deadline and how long records last count.
+/// Only the deadline and the TTL of a call's options are used.
 pub struct RemoteRecords(Arc<Servers>);
 
 impl RemoteRecords {
-    /// Those of the cluster that these servers are nodes of.
+    /// Creates a client for the records of the cluster that `servers` belong to.
     pub fn new(servers: Arc<Servers>) -> Self {
         Self(servers)
     }

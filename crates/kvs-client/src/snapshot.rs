@@ -37,7 +37,7 @@ impl Servers {
         self.retry(&CallOptions::default(), RetryPolicy::ReadOnly, attempt).await
     }
 
-    /// A page of a snapshot. The first page has the empty cursor.
+    /// Reads one page of a snapshot. An empty cursor starts at the first page.
     pub async fn read_snapshot(&self, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
         type Reply = (Option<Vec<u8>>, u32, Vec<(Vec<u8>, Vec<u8>)>);
         let attempt = |server: Connection| async move {
@@ -49,12 +49,12 @@ impl Servers {
         Ok(SnapshotPage { bucket, rows: rows.collect(), next })
     }
 
-    /// Tells the cluster that a snapshot is still needed. The nodes drop it after 30 s of silence.
+    /// Sends a keep-alive for a snapshot. The nodes drop a snapshot after 30 s without one.
     pub async fn keep_snapshot(&self, id: u64) -> Result<()> {
         self.snapshot_step("KEEP", id).await
     }
 
-    /// Tells the cluster to drop a snapshot.
+    /// Releases a snapshot.
     pub async fn release_snapshot(&self, id: u64) -> Result<()> {
         self.snapshot_step("RELEASE", id).await
     }

@@ -341,7 +341,7 @@ const WATCHED_MAX: usize = 65_536;
 /// The entities that were [watched](Self::watch) and have not [changed](Self::changed) since, each with a unique token. Stores
 /// use it to implement [`EntityStore::watch`](crate::EntityStore::watch).
 ///
-/// It lives in memory only. An entity that is missing from it counts as changed.
+/// The table is kept in memory only. An entity that is missing from the table counts as changed.
 #[derive(Debug, Default)]
 pub struct Watches(Mutex<Tokens>);
 

@@ -50,7 +50,8 @@ use cli::commands;
 use common::error::{self, Failure, Result};
 use common::output::Output;
 
-/// Also allocates RocksDB's write buffers. A put on a cluster costs about 25% less than with the system allocator.
+/// The global allocator, which also serves RocksDB's write buffers. A put on a cluster costs about 25% less than with
+/// the system allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -24,11 +24,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The roles of the feed's three replicas, and the timing.
 pub(crate) struct Plan {
-    /// Misses the feed's growth, and returns.
+    /// The replica that is down while the feed grows, and then restarts.
     pub(crate) returning: usize,
-    /// Goes down next.
+    /// The replica that is stopped next.
     pub(crate) stopped: usize,
-    /// Stays up, and runs the clients.
+    /// The replica that stays up and runs the clients.
     pub(crate) survivor: usize,
     /// The bandwidth of the returning node's links, in bytes per second.
     pub(crate) bandwidth: u64,

@@ -66,8 +66,8 @@ pub struct Operation {
     pub outcome: Outcome,
     /// The final read round that it belongs to, if it ran after all faults.
     pub round: Option<u64>,
-    /// The expiry window, in milliseconds since 1970 UTC. For the serving node, records that expire before it had
-    /// expired, and those that expire after it had not.
+    /// The expiry window, in milliseconds since 1970 UTC. For the serving node, records whose expiry time is before the
+    /// window count as expired, and those whose expiry time is after it count as live.
     pub ended: RangeInclusive<u64>,
     /// The error message.
     pub error: Option<String>,

@@ -89,7 +89,7 @@ fn overloads(draw: &Draw, node: usize) -> Vec<(u64, Fault)> {
 }
 
 /// Fills the disks of all nodes, or of one. While they are full, node 0 crashes and restarts under another name. As the
-/// founder, it leads the layout consensus unless an earlier fault changed that.
+/// bootstrap node, it leads the layout consensus unless an earlier fault changed that.
 fn fills(draw: &Draw, nodes: usize) -> Vec<(u64, Fault)> {
     let begin = draw.between(1000, DURATION_MS / 2);
     let end = draw.between(begin + 3000, DURATION_MS);

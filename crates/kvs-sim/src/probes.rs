@@ -163,7 +163,7 @@ pub(crate) fn checks_expiry(scenario: &Scenario) -> bool {
 /// Returns the directions of one link between `nodes` to cut at the end of the run: none, one or both.
 pub(crate) fn cut_link(seed: u64, nodes: &[usize]) -> Vec<(usize, usize)> {
     let (draw, mut nodes) = (Draw::new(seed, "cut link"), nodes.to_vec());
-    // Two nodes have no way around their link.
+    // With only two nodes, there is no third one to relay through.
     if nodes.len() < 3 {
         return Vec::new();
     }

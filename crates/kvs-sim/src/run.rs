@@ -259,7 +259,7 @@ impl Driver<'_> {
         self.until_ms(now + REPORTING_MS)
     }
 
-    /// Waits until all nodes have a layout with all of them.
+    /// Waits until every node has a layout that includes all nodes.
     fn form(&mut self) -> Result<(), Violation> {
         let nodes = self.world.scenario.nodes - self.world.scenario.late;
         self.until("the cluster did not form", FORMING_MS, |world| {

@@ -73,7 +73,7 @@
 //! | [`insert_all`](SortedSet::insert_all) of *k* | *k* + 1 rows | *k* + 1 rows |
 //! | [`contains`](SortedSet::contains) | 2 rows | – |
 //! | [`first`](SortedSet::first), [`last`](SortedSet::last) | 2 rows | – |
-//! | [`range`](SortedSet::range), [`flatten`](SortedSet::flatten) | what is taken, in pages of 16 to 1,024 | – |
+//! | [`range`](SortedSet::range), [`flatten`](SortedSet::flatten) | the elements consumed, in pages of 16 to 1,024 | – |
 //! | [`Leaderboard::set`], [`add`](Leaderboard::add), [`remove`](Leaderboard::remove) | 2 to 5 rows | 1 to 6 rows |
 //! | [`set_all`](Leaderboard::set_all) of *k* | *k* + 4 rows at most | *k* to 3*k* + 3 rows |
 //! | [`score`](Leaderboard::score) | 2 rows | – |

@@ -102,7 +102,7 @@ impl<S> Node<S> {
     }
 }
 
-/// Unknown operations of one kind that may come next.
+/// A group of equivalent operations with an unknown outcome, which may be linearized next.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unknown {
     pub(crate) kind: usize,

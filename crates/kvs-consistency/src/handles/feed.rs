@@ -220,7 +220,7 @@ impl<T: Value> Feed<T> {
     /// Deletes the rows of removed entries and returns their number. Readers see no change, and other commands run
     /// between its steps.
     ///
-    /// It runs many commands, so it ignores the command id. It is safe to repeat.
+    /// Cleanup runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
         let this = Self::new(self.entity.without_command());
         let mut entries = 0;

@@ -1,7 +1,7 @@
 //! Deleting and expiring a key of any type.
 //!
 //! At feature level 2 each call is one [`KeyCommand`]. Older nodes don't know these commands, so below that level each
-//! call falls back to the commands of the key's own type, where there are any.
+//! call falls back to the commands of the key's own type, if that type has any.
 
 use kvs_collections::hash::HashCommand;
 use kvs_collections::register::RegisterCommand;

@@ -252,7 +252,7 @@ where
 
     /// Deletes the rows of cleared members and returns their number.
     ///
-    /// It runs many commands, so it ignores the command id. It is safe to repeat.
+    /// Cleanup runs many commands, so it ignores the command id. It is safe to repeat.
     pub async fn cleanup(&self) -> Result<u64> {
         let this = Self::new(self.entity.without_command());
         let mut removed = 0;

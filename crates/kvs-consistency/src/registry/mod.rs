@@ -101,7 +101,7 @@ registry! {
     Key(KeyCommand),
 }
 
-/// What the type-independent code knows about a data type.
+/// The descriptor of a data type, used by type-independent code.
 pub(crate) struct DataType {
     /// The name in the entity's header.
     pub(crate) name: &'static str,

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::failure::{COMMAND, Failure};
 
-/// What a decode error from the owner is reported as.
+/// The subject named in a decode error that comes from the owner.
 const READ_BY_OWNER: &str = "data at the entity's owner";
 
 /// A serializable [`Failure`]. Add new variants at the end.

@@ -16,7 +16,8 @@ use crate::transaction::OpenTransaction;
 /// Routes commands to the owners of their entities, which may be in another process.
 #[async_trait]
 pub trait Entities: Send + Sync + 'static {
-    /// Has the owner of the entity `name` [execute](crate::execute) an encoded command, and returns the reply.
+    /// Sends an encoded command to the owner of the entity `name`, which [executes](crate::execute) it, and returns the
+    /// reply.
     ///
     /// # Errors
     /// Fails if the command didn't reach the owner or the reply was lost. A command that failed at the owner returns

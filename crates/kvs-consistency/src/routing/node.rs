@@ -308,7 +308,7 @@ impl Entities for NodeEntities {
             } else if self.region.is_here(name) {
                 Box::pin(execute::wait_and_run(store, name.clone(), &command, &options, env)).await
             } else {
-                // An owner of an older release would have the region retry until the deadline.
+                // Fail early: with an owner on an older release, the region would retry until the deadline.
                 if !command.is_query() {
                     store.check_writable()?;
                 }

@@ -1,8 +1,8 @@
 //! The client side of a transaction whose entities another process owns.
 //!
-//! Each step sends all commands so far. The owner runs them from scratch and returns the last one's reply; the final step
-//! applies them. A step is refused if one of the entities has changed since the first one (Kung and Robinson, *On
-//! Optimistic Methods for Concurrency Control*, 1981), so the replies are the ones that the commit makes true.
+//! Each step sends all commands so far. The owner runs them from scratch and returns the last one's reply; the final
+//! step applies them. A step is refused if one of the entities has changed since the first one (Kung and Robinson, *On
+//! Optimistic Methods for Concurrency Control*, 1981), so the replies already returned are still valid at commit time.
 //!
 //! To prevent such conflicts, the first step asks the owner to hold the entities' locks under a lease
 //! (`transaction/leases.rs`). Older servers refuse that, and the transaction is then purely optimistic.

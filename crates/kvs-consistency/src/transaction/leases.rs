@@ -97,7 +97,7 @@ impl Leases {
     fn keep(&self, id: u64, lease: Lease) {
         let expiry = (Instant::now() + IDLE_MAX).min(lease.granted + AGE_MAX);
         let leases = Arc::downgrade(&self.0);
-        // Locked first, so that the task can't look for the lease before it is there.
+        // Lock the table first, so that the expiry task can't run before the lease is inserted.
         let mut table = self.table();
         if table.len() < LEASES_MAX {
             let expire = Background::run(async move {

@@ -38,7 +38,7 @@ struct Local {
 
 enum State {
     Open(Open),
-    /// One of its commands couldn't run.
+    /// A command of the transaction could not run.
     Failed(DbaError),
     Ended,
 }

@@ -45,7 +45,7 @@ async fn check(step: Transaction, names: &[String]) -> Result<u64, DbaError> {
     Ok(all.len() as u64)
 }
 
-/// It works on the owner and on any other node.
+/// A transaction works both on the owner and on any other node.
 #[tokio::test(start_paused = true)]
 async fn any_node_can_run_a_transaction_within_a_bucket() {
     let cluster = Cluster::new(5).await;
@@ -161,24 +161,24 @@ async fn a_remote_transaction_blocks_others_for_a_limited_time() {
     };
     let impatient = count.clone().with(options.clone().deadline(Duration::from_millis(500)));
 
-    // Dropping it releases the locks at once.
+    // Dropping a transaction releases its locks immediately.
     let step = begin().await;
     assert!(impatient.increment(1).await.is_err());
     drop(step);
     assert_eq!(impatient.increment(1).await.unwrap(), 1);
 
-    // An idle one loses them, and conflicts if the entity changes then.
+    // An idle transaction loses its locks, and conflicts if the entity is then changed.
     let step = begin().await;
     assert_eq!(count.increment(1).await.unwrap(), 2);
     assert!(step.commit().await.unwrap_err().is_conflict());
 
-    // Otherwise it still commits.
+    // Without a concurrent change, the transaction still commits.
     let step = begin().await;
     sleep(Duration::from_secs(60)).await;
     step.commit().await.unwrap();
     assert_eq!(count.get().await.unwrap(), Some(102));
 
-    // A busy one loses them too, in the end.
+    // An active transaction also loses its locks, once the total lease time is over.
     let step = begin().await;
     for _ in 0..11 {
         sleep(Duration::from_secs(1)).await;

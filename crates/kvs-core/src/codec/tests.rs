@@ -215,7 +215,7 @@ fn read_only_and_write_only_fields_are_refused() {
     assert!(secrets.to_bytes().is_err());
     assert!(ordered::to_key(&secrets).is_err());
 
-    // One of each with the same type, so that the field counts match.
+    // Uses one field of each kind, with the same type, so that the field counts match.
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Both {
         #[serde(skip_deserializing)]

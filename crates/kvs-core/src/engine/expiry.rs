@@ -1,7 +1,7 @@
 //! The expiry horizon: the time up to which an engine may drop expired rows.
 //!
-//! Readers treat an expired row as absent, so an engine can drop it whenever it rewrites its files. Hiding a row by a wrong
-//! clock is temporary, but dropping it is not. An embedded store has only its own clock to go by. A node of a ring limits
+//! Readers treat an expired row as absent, so an engine can drop it whenever it rewrites its files. Hiding a row by a
+//! wrong clock is temporary, but dropping it is not. An embedded store relies on its own clock. A node of a ring limits
 //! the horizon to a time that the other nodes have reached too.
 
 use std::fmt;
@@ -47,7 +47,7 @@ impl ExpiryHorizon {
         Self { clock, limit_ms: Arc::new(AtomicU64::new(u64::MAX)) }
     }
 
-    /// The horizon of an engine that is being opened. It drops nothing, since engines may compact before anyone knows
+    /// The horizon of an engine that is being opened. It drops nothing, since engines may compact before it is known
     /// whether the store belongs to a ring.
     pub(super) fn opening() -> Self {
         let horizon = Self::default();

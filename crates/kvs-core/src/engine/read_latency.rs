@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::{EngineError, EngineResult};
 use crate::env::{Clock, SystemClock};
 
-/// Reads in one window.
+/// The number of reads in one measurement window.
 pub(super) const WINDOW_READS: u64 = 4_096;
 /// The time that one window may take: about 50 µs a read, which is less than a disk needs.
 const WINDOW_MICROS_MAX: u64 = 200_000;
@@ -29,7 +29,7 @@ impl ReadLatency {
         self.is_low.load(Ordering::Relaxed)
     }
 
-    /// Runs a point read and records its time, unless it declined to wait.
+    /// Runs a point read and records its time, unless the read returned early because it would block.
     pub(super) fn measure<T>(&self, read: impl FnOnce() -> EngineResult<T>) -> EngineResult<T> {
         let clock = SystemClock::default();
         let result = read();

@@ -86,9 +86,9 @@ impl Names {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KeyCount {
-    /// All entities that have not expired.
+    /// The number of entities that have not expired.
     pub keys: u64,
-    /// Those of them that have a TTL.
+    /// The number of those entities that have a TTL.
     pub expiring: u64,
     /// The cursor of the next page, or `None` on the last page.
     pub next: Option<Place>,

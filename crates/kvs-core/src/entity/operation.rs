@@ -156,7 +156,7 @@ pub enum Since {
     FirstRelease,
     /// Nodes of the first release don't know it. It works at feature level 1 if the entity's owner is newer.
     SecondRelease,
-    /// It needs feature level 2.
+    /// The command needs feature level 2.
     Level2,
 }
 
@@ -264,7 +264,8 @@ impl Output {
 
 /// An error that is specific to one data type, such as an index out of range.
 ///
-/// It must follow from the command and the entity's rows alone: nothing is written, and a retry gets the same error.
+/// Such an error must follow from the command and the entity's rows alone: nothing is written, and a retry gets the
+/// same error.
 pub trait TypeError: Value + fmt::Display {
     /// The [name](Operation::TYPE) of the data type.
     const TYPE: &'static str;

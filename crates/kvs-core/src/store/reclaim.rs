@@ -1,4 +1,4 @@
-//! The thread that lets an engine reclaim disk space in the background.
+//! The background thread that reclaims an engine's disk space.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender, TryRecvError};

@@ -40,7 +40,7 @@ pub(crate) struct Upgrade {
     pub(crate) level: Level,
 }
 
-/// What a node asks the leader to do with the layout.
+/// A layout update that a node requests from the leader.
 #[derive(Clone, Copy)]
 pub(crate) enum Update<'a> {
     Change(&'a Change),
@@ -122,7 +122,7 @@ pub(crate) enum Proposed {
     NoMajority,
     /// Too many changes were in progress: not applied.
     Busy,
-    /// It may have been applied or may still be.
+    /// The outcome is unknown: the change may have been applied, or may be applied later.
     Unknown(String),
     /// Admission can't decide yet: not applied.
     NotNow(String),

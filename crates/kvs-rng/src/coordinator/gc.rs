@@ -53,7 +53,8 @@ impl Coordinator {
         Ok(compared)
     }
 
-    /// Pulls `buckets` from another node. Returns those that failed, or of which that node may have lost writes.
+    /// Pulls `buckets` from another node. Returns the buckets that failed, and those in which that node may have lost
+    /// writes.
     async fn not_fetched(&self, layout: &Layout, from: NodeId, buckets: &[Bucket]) -> Vec<Bucket> {
         let Ok(differing) = self.differing(from, buckets).await else { return buckets.to_vec() };
         let mut failed = Vec::new();

@@ -323,7 +323,7 @@ pub(super) fn shortened(text: &str) -> String {
     text.chars().take(REASON_CHARS_MAX).collect()
 }
 
-/// Truncates a list of error texts from another node, and each text in it.
+/// Truncates a list of error messages from another node, and each message in it.
 pub(super) fn shortened_all(texts: &[String]) -> Vec<String> {
     texts.iter().take(NAMES_MAX).map(|text| shortened(text)).collect()
 }

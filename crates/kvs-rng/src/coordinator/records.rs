@@ -56,8 +56,8 @@ impl Coordinator {
         Ok(RecordPage { records, next })
     }
 
-    /// Merges pages of one bucket that replicas gave, each with whether it has more. Returns the records, and the key
-    /// after which to continue.
+    /// Merges the replicas' pages of one bucket. Each page says whether its replica has more rows. Returns the records,
+    /// and the key to resume after.
     pub(crate) fn merge_records(
         pages: Vec<(NodeId, (Vec<Item>, bool))>,
         resolver: &dyn Resolver,

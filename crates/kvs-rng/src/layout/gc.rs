@@ -6,9 +6,9 @@
 //!
 //! | step | purpose |
 //! |---|---|
-//! | each member reports its *mark*, its write counter | later writes are not collected |
-//! | each replica runs anti-entropy against all others | every replica has each write below the marks, or a newer one |
-//! | a layout version records the marks and the fully repaired buckets | from then on, tombstones below the marks count as never written |
+//! | each member reports its *watermark*, the value of its write counter | later writes are not collected |
+//! | each replica runs anti-entropy against all others | every replica has each write below the watermarks, or a newer one |
+//! | a layout version records the watermarks and the fully repaired buckets | from then on, tombstones below the watermarks count as never written |
 //! | each replica purges those rows | the next GC may start |
 //!
 //! Buckets with an unavailable replica are skipped, and GC doesn't run during a rebalance. Clocks matter only for
@@ -45,8 +45,8 @@ impl Collection {
 }
 
 impl Layout {
-    /// Returns the collection up to `marks`, or `None` if no bucket qualifies. `compared` lists the buckets that each
-    /// node repaired from all other replicas after the marks were taken.
+    /// Returns the collection up to the watermarks `marks`, or `None` if no bucket qualifies. `compared` lists the
+    /// buckets that each node repaired from all other replicas after the watermarks were read.
     pub fn collectable(
         &self,
         marks: VersionVector,

@@ -22,14 +22,14 @@ use super::{Layout, LayoutError};
 pub struct Level(u16);
 
 impl Level {
-    /// The level of rings that were founded by a release without feature levels.
+    /// The level of rings that were bootstrapped by a release without feature levels.
     pub const BASE: Self = Self(1);
     /// The first level above [`BASE`](Self::BASE). `docs/FORMAT.md` lists what it adds.
     pub const V2: Self = Self(2);
     /// The highest level that this release supports. New rings start here.
     pub const LATEST: Self = Self::V2;
 
-    /// The level as a number, from 1.
+    /// Returns the level as a number, starting at 1.
     pub fn number(self) -> u16 {
         self.0
     }
@@ -42,18 +42,19 @@ impl fmt::Display for Level {
 }
 
 impl Layout {
-    /// The feature level of the ring.
+    /// Returns the ring's feature level.
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// The same layout at another level, for a ring that is being founded.
+    /// Returns the same layout at another level, for bootstrapping a ring.
     #[must_use]
     pub fn with_level(self, level: Level) -> Self {
         Self { level: level.clamp(Level::BASE, Level::LATEST), ..self }
     }
 
-    /// The next version, at a higher level. The members of version `of` have confirmed that they support that level.
+    /// Returns the next layout version, at a higher level. The members of version `of` have confirmed that they support
+    /// that level.
     pub(crate) fn upgraded(&self, of: u64, level: Level) -> Result<Self, LayoutError> {
         if level <= self.level {
             return Err(LayoutError::Unchanged);

@@ -32,7 +32,7 @@ use crate::layout::{Layout, Level, Member};
 use crate::peers::Layouts;
 use crate::transport::Channel;
 
-/// Clocks that differ by no more than this agree.
+/// The maximum difference between two clocks that count as agreeing.
 const SKEW_MAX_MS: u64 = 2_000;
 /// The pause between two rounds of readings.
 const PERIOD: Duration = Duration::from_secs(1);

@@ -25,7 +25,7 @@ const PERIOD: Duration = Duration::from_millis(200);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many new relays one check tries for a member.
 const CANDIDATES_MAX: usize = 3;
-/// A shorter detour is not logged: it also happens while a connection to a restarted node is re-established.
+/// Relaying for less than this is not logged, because it also happens while reconnecting to a restarted node.
 const LOGGED_AFTER: Duration = Duration::from_secs(5);
 
 /// A member and where gossip has seen it.

@@ -1,7 +1,7 @@
-//! Whether one node of the ring can be stopped now without an outage.
+//! Determines whether one node can be stopped now without an outage.
 //!
-//! It can if every member is up and every replica is in sync, for records and for entities. Each member knows only part
-//! of that, so the node that is asked collects a fresh [`Backlog`] from all of them.
+//! Stopping a node is safe if every member is up and every replica is in sync, for records and for entities. Each
+//! member knows only part of that, so the node that is asked collects a fresh [`Backlog`] from all of them.
 
 use std::time::Duration;
 
@@ -29,29 +29,29 @@ pub enum StopBlocker {
     /// A member is down, is starting, or does not answer.
     #[error("{member} does not answer")]
     Unreachable {
-        /// Its name.
+        /// The member's name.
         member: String,
     },
     /// A member may have lost data, or can't write.
     #[error("{member} is recovering, or can't write")]
     Recovering {
-        /// Its name.
+        /// The member's name.
         member: String,
     },
     /// A member is behind on entity logs, or owns logs on which another replica is behind.
     #[error("{member} has {logs} entity logs that are out of sync")]
     Logs {
-        /// Its name.
+        /// The member's name.
         member: String,
-        /// How many logs.
+        /// The number of logs.
         logs: u64,
     },
     /// A member holds records that other replicas have missed.
     #[error("{member} has {hints} hints to deliver")]
     Hints {
-        /// Its name.
+        /// The member's name.
         member: String,
-        /// How many hints.
+        /// The number of hints.
         hints: u64,
     },
     /// Buckets are moving between nodes.

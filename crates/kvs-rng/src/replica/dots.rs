@@ -20,7 +20,7 @@ const NAME: &[u8] = b"replica/counter";
 /// This node's write counter.
 pub(super) struct Dots {
     node: NodeId,
-    /// Its writes are synced.
+    /// A store handle that syncs every write.
     raw: StoredRows,
     last: Mutex<u64>,
     /// A copy of `last` for lock-free reads. Updated under its lock.

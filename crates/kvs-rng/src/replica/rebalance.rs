@@ -26,7 +26,7 @@ const NAME: &[u8] = b"replica/forgotten";
 
 /// The incoming buckets, and the counter up to which writes were dropped.
 pub(super) struct Joining {
-    /// Its writes are synced.
+    /// A store handle that syncs every write.
     pub(super) raw: StoredRows,
     buckets: Mutex<BTreeSet<Bucket>>,
     /// Some of this node's writes up to this counter were dropped by a rebalance or GC.

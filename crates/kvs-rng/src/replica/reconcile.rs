@@ -19,7 +19,7 @@ impl Replica {
     /// `minted` lists writes without a token that this replica just versioned, and `found` has the other replicas'
     /// versions of their keys. After merging those, each write that has siblings gets a new dot that supersedes them.
     /// It keeps its timestamp, so any write that has built on it since is still later. A write that has already been
-    /// superseded stays so. Returns the new state of the re-versioned keys. Like
+    /// superseded stays superseded. Returns the new state of the re-versioned keys. Like
     /// [`mint_unsynced`](Self::mint_unsynced), it doesn't wait for a sync.
     ///
     /// Costs a read for each key and one write.

@@ -23,16 +23,16 @@ const FLAG_CATCHING_UP: u8 = 0x08;
 /// A replica's recovery state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// It has every write that it acknowledged.
+    /// The replica has every write that it acknowledged.
     Clean,
-    /// It may lack writes that it or its predecessor acknowledged, after a power loss or a damaged or lost disk.
-    /// Unrepaired buckets only accept versions from other replicas.
+    /// The replica may lack writes that it or its predecessor acknowledged, after a power loss or a damaged or lost
+    /// disk. Unrepaired buckets only accept versions from other replicas.
     Recovering,
-    /// It has every write that it acknowledged, but lost power before syncing the last writes that it versioned. Peers
-    /// may have acknowledged those. It assigns no versions in unrepaired buckets, because they would appear to
-    /// supersede the lost writes.
+    /// The replica has every write that it acknowledged, but lost power before syncing the last writes that it
+    /// versioned. Peers may have acknowledged those. It assigns no versions in unrepaired buckets, because they would
+    /// appear to supersede the lost writes.
     CatchingUp,
-    /// Its data directory is a stale copy. It only accepts versions from other replicas.
+    /// The data directory is a stale copy. The replica only accepts versions from other replicas.
     OldFolder,
 }
 
@@ -123,7 +123,7 @@ async fn remove_marker(raw: &StoredRows) -> Result<()> {
 /// The recovery state since startup.
 pub(super) struct Start {
     node: NodeId,
-    /// Its writes are synced.
+    /// A store handle that syncs every write.
     raw: StoredRows,
     /// A copy of the marker on disk.
     mark: tokio::sync::Mutex<RunningMarker>,

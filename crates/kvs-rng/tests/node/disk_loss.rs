@@ -187,7 +187,7 @@ async fn invalid_replacements_are_rejected() {
     machines[2].kill().await;
     let mut nobody = config("nobody", &seeds[..2]);
     nobody.advertise = Some(seeds[2]);
-    // It may still appear there, so its join is deferred.
+    // The node may still come up at the advertised address, so its join is deferred.
     drop(kept_waiting(nobody).await);
     // A node at the right address, but in another zone.
     let mut elsewhere = config("elsewhere", &seeds[..2]);

@@ -1,8 +1,8 @@
 //! Accepts connections and limits their number.
 //!
-//! At the limit a new client waits in the accept queue while a slot is freed for it: responses carry
-//! `Connection: close`, and the connection that has been idle longest is closed. A request in progress is never cut
-//! off to make space.
+//! At the limit a new client waits in the accept queue while a slot is freed for it: responses carry `Connection:
+//! close`, and the connection that has been idle longest is closed. A request in progress is never cut off to free a
+//! slot.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -18,7 +18,7 @@ pub(super) struct Route {
     pub(super) handler: MethodRouter<App>,
 }
 
-/// What a handler understands. [`validate`](super::validate) refuses everything else.
+/// The parameters and preconditions that a handler accepts. [`validate`](super::validate) rejects all others.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Accepts {
     pub(super) parameters: &'static [Parameter],

@@ -14,14 +14,14 @@ use super::commands::Subscription;
 use super::server::Server;
 use crate::frontend::shutdown::stopped;
 
-/// What a client has done since its command blocked.
+/// The input received from a client since its command blocked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Input {
     #[default]
     Nothing,
-    /// It has sent another request.
+    /// The client has sent another request.
     Request,
-    /// It has closed at least its sending side. A server can't tell that from a full disconnect.
+    /// The client has closed at least its sending side. A server can't tell that from a full disconnect.
     Closed,
 }
 

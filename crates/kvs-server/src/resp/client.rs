@@ -104,7 +104,7 @@ pub(crate) struct Call {
     pub(crate) session: Option<Session>,
     /// The connection's watched keys.
     pub(crate) watching: Watching,
-    /// What a blocking command shares with its connection. `None` inside a transaction.
+    /// The state that a blocking command shares with its connection. `None` inside a transaction.
     pub(crate) blocking: Option<Arc<Blocking>>,
     /// The executor of the enclosing transaction, if any.
     pub(crate) transaction: Option<Executor>,

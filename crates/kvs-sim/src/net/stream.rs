@@ -29,7 +29,7 @@ pub(super) struct Stream {
     reader: Ticket,
     writer: Ticket,
     duplicator: Duplicator,
-    /// With limited bandwidth: the bytes read since the last pause, and the pause that makes up for them.
+    /// With limited bandwidth: the bytes read since the last pause, and the pause that simulates their transfer time.
     unpaid: u64,
     pause: Option<Pin<Box<Sleep>>>,
 }

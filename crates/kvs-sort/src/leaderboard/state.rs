@@ -44,7 +44,7 @@ pub(super) enum Representation {
     },
     /// As a skip list whose entries up to this key also have index rows. Each write migrates some more.
     Migrating(Shape, Vec<u8>),
-    /// Not at all: the leaderboard is small enough for the store to sort its scores in memory.
+    /// The ranking is not stored: the leaderboard is small enough for the store to sort its scores in memory.
     Derived {
         /// The number of entries.
         len: u64,

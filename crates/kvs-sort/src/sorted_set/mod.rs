@@ -249,7 +249,7 @@ where
 
     /// Removes all elements and returns their number. Costs one small write, whatever the size.
     ///
-    /// Their rows remain until a [`cleanup`](Self::cleanup), and the name keeps its type until then. The TTL is removed.
+    /// The rows remain until a [`cleanup`](Self::cleanup), and the name keeps its type until then. The TTL is removed.
     pub async fn clear(&self) -> Result<u64> {
         let _guard = self.rows.lock().await?;
         let Some(mut state) = self.state().await? else { return Ok(0) };

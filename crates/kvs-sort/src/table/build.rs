@@ -2,7 +2,7 @@
 //!
 //! An index is built in steps. Each step is one command, and the header stores the progress. So any client can resume a
 //! build, also after a crash, and concurrent builders are harmless. Records that are written during a build are indexed
-//! at once, wherever the build has got to.
+//! at once, regardless of the build's progress.
 
 use std::ops::Bound;
 

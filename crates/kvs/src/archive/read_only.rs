@@ -73,7 +73,7 @@ impl ReadOnly {
         self.kvs.control_writes(Writes::Keep, self.id).await
     }
 
-    /// Resumes writes, and waits until the cluster has been told.
+    /// Resumes writes, and waits until the cluster has been notified.
     pub(super) async fn end(self) {
         let Self { _end, heartbeat, .. } = self;
         drop(_end);

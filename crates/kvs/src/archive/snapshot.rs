@@ -67,7 +67,7 @@ impl ClusterSnapshot {
         })
     }
 
-    /// Releases the snapshot, and waits until the nodes have been told.
+    /// Releases the snapshot, and waits until the nodes have been notified.
     pub(super) async fn release(self) {
         let Self { _release, heartbeat, .. } = self;
         drop(_release);
@@ -95,7 +95,7 @@ async fn read(kvs: &Kvs, id: u64, cursor: &[u8]) -> Result<SnapshotPage> {
     }
 }
 
-/// Tells the cluster whether the snapshot is still needed. If the message is lost, at worst the snapshot expires and
+/// Sends a keep-alive for the snapshot, or releases it. If the message is lost, at worst the snapshot expires and
 /// reading it fails.
 async fn send_heartbeat(kvs: &Kvs, id: u64, is_needed: bool) {
     match &kvs.mode {

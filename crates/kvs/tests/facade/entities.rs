@@ -207,7 +207,7 @@ async fn a_command_id_of_another_command_is_refused() {
     assert_eq!(feed().len().await.unwrap(), 1);
 }
 
-/// Its stored result would stay the newest for years, and evict other commands' results.
+/// Such a command's stored result would stay the newest for years, and evict other commands' results.
 #[tokio::test]
 async fn a_command_from_the_future_is_refused() {
     let far = Env::manual(u64::MAX >> 20, 1).0;

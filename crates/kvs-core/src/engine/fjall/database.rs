@@ -271,7 +271,7 @@ pub(super) fn write_error(error: fjall::Error) -> EngineError {
 
 /// Names a missing file whose absence would make fjall silently recreate all or part of the database.
 pub(super) fn missing_file(data: &Path) -> Option<String> {
-    // fjall numbers keyspaces in the order of their creation, after one of its own.
+    // fjall numbers keyspaces in creation order, starting after its internal metadata keyspace.
     let keyspaces = (0..=RowKind::ALL.len())
         .map(|number| data.join("keyspaces").join(number.to_string()).join("current"));
     let missing =

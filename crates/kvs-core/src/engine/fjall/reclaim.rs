@@ -1,4 +1,4 @@
-//! The tables of fjall, for the compactions that reclaim disk space.
+//! Exposes fjall's SSTables to the compactions that reclaim disk space.
 
 use fjall::AbstractTree;
 

@@ -85,7 +85,7 @@ impl LevelDb {
         Ok(engine)
     }
 
-    /// Visits the rows of a range, part by part.
+    /// Visits the rows of a range, in chunks.
     fn visit(
         &self,
         (mut from, mut to): (Vec<u8>, Option<Vec<u8>>),

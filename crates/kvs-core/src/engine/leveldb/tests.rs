@@ -97,7 +97,7 @@ proptest! {
     }
 }
 
-/// Values of all sizes, so that parts end by bytes as well as by rows.
+/// Values of all sizes, so that scan chunks hit the byte limit as well as the row limit.
 #[test]
 fn scans_of_many_parts_are_complete() {
     let dir = tempdir().unwrap();

@@ -1,7 +1,7 @@
-//! Finds tables that are mostly garbage, and has the engine compact them.
+//! Finds SSTables with a high share of garbage, and triggers their compaction.
 //!
-//! An LSM tree compacts to make way for new writes. It moves a table that overlaps no other without rewriting it, and does
-//! nothing while it is idle. Expired rows and deleted rows can therefore stay on disk for ever.
+//! An LSM tree compacts only when new writes require it. It moves a table that overlaps no other without rewriting it,
+//! and does nothing while it is idle. Expired rows and deleted rows can therefore stay on disk indefinitely.
 //!
 //! Tables count their tombstones, but say nothing about expiry. So a few rows in the key range of each new table are sampled
 //! once, and their expiry times are compared with the [horizon](super::ExpiryHorizon) in each pass. A table is compacted
@@ -17,13 +17,13 @@ use crate::format::envelope::Envelope;
 use crate::format::stored_key::RowKind;
 use crate::scan::Order;
 
-/// The share of garbage from which tables are compacted.
+/// The garbage ratio at which tables are compacted.
 const GARBAGE_SHARE_MIN: f64 = 1.0 / 3.0;
 /// Garbage below this fraction (1/n) of a write buffer is not compacted.
 const BUFFER_PART_MIN: u64 = 16;
 /// How often a key range is halved for sampling, which gives up to 32 samples.
 const SAMPLE_DEPTH: u32 = 4;
-/// The most passes that are skipped after compactions that failed or freed little.
+/// The maximum number of passes to skip after compactions that failed or freed little.
 const BACKOFF_PASSES_MAX: u32 = 128;
 
 /// A table file.
@@ -142,7 +142,7 @@ impl Reclaimer {
         Self { garbage_bytes_min: write_buffer_bytes / BUFFER_PART_MIN, kinds: Mutex::default() }
     }
 
-    /// Looks at all tables once, and compacts what is worthwhile for as long as `proceed` returns true.
+    /// Checks all tables once, and compacts those with enough garbage, for as long as `proceed` returns true.
     pub(super) fn pass(&self, engine: &impl Lsm, proceed: &dyn Fn() -> bool) -> EngineResult<()> {
         let mut kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
         for kind in RowKind::ALL.into_iter().take_while(|_| proceed()) {

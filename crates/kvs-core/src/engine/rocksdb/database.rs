@@ -160,7 +160,8 @@ fn open(mut options: Options, horizon: &ExpiryHorizon, dir: &Folder) -> Result<D
     Ok(db)
 }
 
-/// Opens what is left of the logs, read-only, and leaves the recovery mode that worked in `options`.
+/// Opens the database read-only, replaying the intact part of the write-ahead logs, and leaves the recovery mode that
+/// worked in `options`.
 fn open_to_read(options: &mut Options, dir: &Folder) -> Result<DB> {
     let open = |options: &Options| {
         let families = families(options, &ExpiryHorizon::opening());

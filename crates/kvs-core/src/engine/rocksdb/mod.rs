@@ -78,7 +78,7 @@ impl Tuning {
     /// Returns the options for the database and each column family.
     pub fn options(&self) -> Options {
         let mut blocks = BlockBasedOptions::default();
-        // Its shards have at least 32 MiB, so they also hold the unpartitioned filters of older releases.
+        // The cache's shards have at least 32 MiB, so they also hold the unpartitioned filters of older releases.
         blocks.set_block_cache(&Cache::new_hyper_clock_cache(self.block_cache_bytes, 0));
         blocks.set_bloom_filter(10.0, false);
         // A table of small rows has a filter and an index of several MiB. As single blocks, they would be read whole

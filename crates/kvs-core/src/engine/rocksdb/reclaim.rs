@@ -1,4 +1,4 @@
-//! The tables of RocksDB, for the compactions that reclaim disk space.
+//! Exposes RocksDB's SSTables to the compactions that reclaim disk space.
 
 use std::cmp::Reverse;
 
@@ -13,8 +13,8 @@ use crate::format::stored_key::RowKind;
 const ROW_BYTES: u64 = 128;
 
 impl RocksDb {
-    /// Flushes if old logs take more space than the tables do. RocksDB lets them grow to four write buffers, even if
-    /// all their rows are obsolete.
+    /// Flushes if old write-ahead logs take more space than the SSTables do. RocksDB lets them grow to four write
+    /// buffers, even if all their rows are obsolete.
     pub(super) fn release_logs(&self) -> EngineResult<()> {
         let allowed = self.stats().tables_bytes.unwrap_or(0).max(self.write_buffer_bytes);
         if logs::closed_bytes(self.dir.data()) > allowed { self.flush_all() } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! The gaps of partitions whose scans were slow.
+//! Tracks *gaps*, key ranges without live rows, for partitions whose scans were slow.
 //!
 //! **Invariant:** a gap contains no live row, except one of a write that is still in flight. A write splits the gaps
 //! around its rows before it counts as finished. So a scan may trust the gaps if no write to its partition overlapped
@@ -18,7 +18,8 @@ use crate::format::stored_key::RowKind;
 const BYTES_MAX: usize = 16 << 20;
 /// The memory that a partition or a gap takes besides its keys, roughly.
 const OVERHEAD_BYTES: usize = 128;
-/// The most gaps of one partition. Scans add none beyond half of this; a write beyond it drops them all.
+/// The maximum number of gaps per partition. Scans stop adding gaps at half of this, and a write that exceeds it drops
+/// them all.
 const GAPS_MAX: usize = 16_384;
 /// A scan adds no gaps if more rows than this were put into its partition while it ran.
 const PUTS_MAX: usize = 16_384;
@@ -41,7 +42,7 @@ struct State {
     bytes: usize,
     /// Counts scans of tracked partitions.
     tick: u64,
-    /// Writes by partition, and those of stored keys whose partition is unknown.
+    /// Write counters by partition. `raw_writes` counts writes of stored keys, whose partition is unknown.
     writes: Vec<Writes>,
     raw_writes: Writes,
     /// The last write failed, and its rows may still appear when the engine recovers.
@@ -59,10 +60,10 @@ struct Partition {
     /// Sorted, and neither overlapping nor adjacent.
     gaps: Arc<Vec<Gap>>,
     bytes: usize,
-    /// The ticks at which tracking began and of the last scan.
+    /// The tick at which tracking began. `used` is the tick of the last scan.
     since: u64,
     used: u64,
-    /// Running scans, and the keys that were put while any was running.
+    /// The number of running scans. `puts` has the keys that were written while any scan was running.
     scans: usize,
     puts: Vec<Vec<u8>>,
 }

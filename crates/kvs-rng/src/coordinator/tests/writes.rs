@@ -248,7 +248,7 @@ async fn one_node_is_a_ring() {
 
 use kvs_core::Page;
 
-/// Its timestamp would be later than those of subsequent writes.
+/// A late write's timestamp would be later than those of subsequent writes.
 #[tokio::test(start_paused = true)]
 async fn a_write_past_its_deadline_is_not_applied() {
     let cluster = Cluster::new(3, "3,2,2").await;

@@ -45,7 +45,7 @@ fn gc_covers_dead_keys_below_the_marks() {
     assert!(!covers(&[write(1, 7, None, Some("a"))]));
     assert!(!covers(&[write(1, 7, None, None), write(2, 300, None, Some("a"))]));
     assert!(!covers(&[write(1, 7, Some(1_001), Some("a"))]));
-    // It was written after the marks, or by a node without one.
+    // The write is above the watermarks, or comes from a node without a watermark.
     assert!(!covers(&[write(1, 8, None, None)]));
     assert!(!covers(&[write(3, 1, None, None)]));
 }

@@ -256,7 +256,7 @@ fn cancelling_moves_incompatible_buckets_back() {
         check(&settled);
         let found = (settled.table(), settled.members(), settled.quorum());
         assert_eq!(found, (before.table(), before.members(), before.quorum()), "{change:?}");
-        // It may be cancelled as well.
+        // The rollback can itself be cancelled.
         let again = cancelled.apply(&Change::Cancel).unwrap();
         assert_eq!(again.table(), halfway.table());
     }

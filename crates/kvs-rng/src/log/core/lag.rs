@@ -8,7 +8,8 @@ impl<P: Payload> Core<P> {
     /// Returns a number that changes whenever this node gets closer to a majority: a candidate fetches entries, or a
     /// voter acknowledges a snapshot page or entries that it had missed.
     ///
-    /// Uncommitted commands don't count, or one live replica out of four would keep a minority's owner in place.
+    /// Uncommitted commands don't count, because an owner in a minority would otherwise stay in place as long as one
+    /// replica acknowledges them.
     pub(crate) fn transfer_mark(&self) -> u64 {
         match &self.role {
             Role::Replica => 0,
@@ -36,7 +37,7 @@ impl<P: Payload> Core<P> {
         self.log.tail().epoch >= epoch && self.log.commit >= commit
     }
 
-    /// Makes the next tick send the commit index and the floor to every replica.
+    /// Makes the next tick send the commit index and the floor (the last trimmed entry) to every replica.
     pub(crate) fn announce(&mut self) {
         if let Role::Owner(owner) = &mut self.role {
             owner.peers.values_mut().for_each(|peer| peer.sent_commit = 0);

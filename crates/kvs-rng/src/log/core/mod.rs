@@ -26,8 +26,8 @@
 //!   A refusal names the node with the higher epoch.
 //!
 //! # What the core doesn't store
-//! It stores no rows, snapshots or command results. It knows the time only from [`Event::Time`], which only leases
-//! need.
+//! The core stores no rows, snapshots or command results. It knows the time only from [`Event::Time`], which only
+//! leases need.
 
 mod candidate;
 mod durable;

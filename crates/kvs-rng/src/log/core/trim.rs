@@ -6,12 +6,12 @@ use super::peer::Peer;
 use super::{Action, Changes, Core, Role};
 use crate::log::entry::Payload;
 
-/// The replicas for which a trim keeps the entries that they still need.
+/// Selects the replicas whose missing entries must not be trimmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Keep {
-    /// All of them. Only the owner knows what they need, so other replicas trim nothing.
+    /// All replicas. Only the owner knows which entries they need, so other replicas trim nothing.
     All,
-    /// Those that are responsive. A replica that isn't the owner keeps nothing for others.
+    /// The responsive replicas. A replica that isn't the owner keeps nothing for others.
     Responsive,
     /// None.
     Nobody,
@@ -28,7 +28,7 @@ impl<P: Payload> Core<P> {
         self.trimmable(Keep::All) > self.log.floor.seq
     }
 
-    /// Trims once enough entries are spare to be worth a write, or if too many are held for a lagging replica.
+    /// Trims once enough entries are obsolete to justify a write, or if too many are retained for a lagging replica.
     pub(super) fn trim_spare(&mut self, actions: &mut Vec<Action<P>>) {
         if !matches!(self.role, Role::Owner(_)) {
             return;

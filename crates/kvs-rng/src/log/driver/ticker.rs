@@ -130,7 +130,7 @@ fn overdue(driver: &Driver, state: &State) -> Vec<NodeId> {
 /// Measures how long a bucket has waited for a majority without progress.
 struct Stall {
     trying_since: Option<Instant>,
-    /// The core's last transfer mark, and when it changed.
+    /// The core's last transfer progress counter, and when it changed.
     mark: u64,
     advanced: Instant,
 }

@@ -1,10 +1,11 @@
-//! Keeps the logs of a node small.
+//! Log compaction: bounds the total size of a node's logs.
 //!
 //! A busy log trims itself in batches, within its own [limits](crate::log::core::Limits). Two more rules bound the sum:
 //!
-//! - The owner of a log that has gone quiet trims what all replicas hold, and tells them to do the same.
-//! - A sweep holds all logs to the node's [budget](crate::log::HELD_BYTES_MAX). It first drops what no replica needs,
-//!   then what only absent replicas need, and only then what a live but slow replica needs.
+//! - The owner of an idle log trims the entries that all replicas have, and tells the replicas to do the same.
+//! - A sweep enforces the node's [budget](crate::log::HELD_BYTES_MAX) across all logs. It first drops entries that no
+//!   replica needs, then those that only unreachable replicas need, and finally those that a live but slow replica
+//!   needs.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ impl State {
 }
 
 impl Driver {
-    /// Trims a quiet log. The next tick carries the new floor to the other replicas.
+    /// Trims an idle log. The next tick sends the new floor (the last trimmed entry) to the other replicas.
     pub(super) fn trim_quiet(self: &Arc<Self>, bucket: &Arc<BucketLog>, state: &mut State) {
         self.trim(bucket, state, Keep::All);
         if state.has_new_floor() {

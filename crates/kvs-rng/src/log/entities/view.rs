@@ -4,7 +4,7 @@
 //! committed entries that may be unapplied. That is harmless if they are applied already, because a write replaces
 //! whole rows. The result is valid if no write to the entity was committed during the query.
 //!
-//! A seq is enough to identify a position, because at most one entry is ever committed at each seq.
+//! A log index (`seq`) is enough to identify a position, because at most one entry is ever committed at each index.
 
 use std::sync::Arc;
 use std::time::Duration;

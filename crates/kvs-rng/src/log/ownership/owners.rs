@@ -25,9 +25,9 @@ pub const BODY_MAX: usize = (32 << 20) - (1 << 10);
 /// The current owner of an entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// This node owns it, or should take it over.
+    /// This node owns the entity's bucket, or should take it over.
     Here,
-    /// That node owns it, or should take it over.
+    /// The given node owns the entity's bucket, or should take it over.
     At(NodeId),
     /// No eligible replica appears to be up.
     Nobody {

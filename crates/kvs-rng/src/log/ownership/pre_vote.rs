@@ -1,8 +1,9 @@
 //! A check before a take-over, like Raft's pre-vote.
 //!
-//! Even a take-over that fails raises the candidate's promise, and the candidate then deposes the owner by refusing its
-//! next entry. A node behind a one-way cut would do so with every command that it receives. So a node that has reason to
-//! doubt its links asks the other voters first. This affects only availability: the log is safe without it.
+//! Even a take-over that fails raises the candidate's promised epoch, and the candidate then deposes the owner by
+//! refusing its next entry. A node behind an asymmetric partition would do so with every command that it receives. So a
+//! node whose links may be failing asks the other voters first. This affects only availability: the log is safe without
+//! it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -32,7 +32,7 @@ impl Driver {
     /// Like [`try_own`](Self::try_own), and records the bucket if it ends up without an owner.
     ///
     /// # Errors
-    /// Those of `try_own`.
+    /// The same errors as `try_own`.
     pub(crate) async fn own(
         self: &Arc<Self>,
         bucket: &mut Arc<BucketLog>,

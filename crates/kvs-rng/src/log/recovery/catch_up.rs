@@ -104,7 +104,8 @@ impl Driver {
         }
     }
 
-    /// Logs the start and the end of doubts, and records their end on disk. Returns whether any remain.
+    /// Logs when recovery from possible data loss starts and ends, and persists its end. Returns whether any log is
+    /// still in doubt.
     async fn report_doubts(&self, had_doubts: bool) -> bool {
         let Some(buckets) = self.in_doubt().map(|buckets| buckets.len()) else { return had_doubts };
         if buckets == 0 {
@@ -149,7 +150,7 @@ impl Driver {
         for id in buckets {
             let replicas = layout.replicas(*id);
             let Some(replies) = replies.get(id) else { continue };
-            // A replica in doubt counts only if all replicas take part.
+            // A replica that may have lost entries counts only if all replicas reply.
             let is_in_doubt = self.buckets.doubts.is_in_doubt(*id);
             let is_complete = replies.answers.len() + 1 >= replicas.len();
             let votes = replies.answers.len() + usize::from(!is_in_doubt);

@@ -1,7 +1,7 @@
 //! Tracks which of this node's logs may be behind.
 //!
-//! A node that starts can't tell what it has missed, so every log counts as behind. A log is current once its owner's
-//! last message left nothing committed missing here, or this node owns it, or a majority says that it is empty.
+//! A starting node doesn't know which entries it has missed, so every log counts as behind. A log is current once it
+//! has reached the commit index in its owner's last message, this node owns it, or a majority reports that it is empty.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

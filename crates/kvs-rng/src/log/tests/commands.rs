@@ -72,7 +72,7 @@ async fn a_repeated_command_is_applied_once() {
     let cluster = Cluster::new(3, "3,2,2").await;
     let logs = cluster.logs(cluster.replicas("a")[0]).unwrap();
     let options = CallOptions::default().command(CommandId::new(&cluster.env));
-    // Also while the first attempt is in flight.
+    // A retry is also deduplicated while the first attempt is in flight.
     let (one, two) = tokio::join!(add_at(&logs, "a", &options), add_at(&logs, "a", &options));
     assert_eq!((one.unwrap(), two.unwrap()), (0, 0));
     assert_eq!(add_at(&logs, "a", &options).await.unwrap(), 0);

@@ -201,7 +201,7 @@ async fn a_lagging_candidate_redirects_to_the_current_replica() {
         let refused = add_at(&last, "a", &CallOptions::default()).await.unwrap_err();
         let named = matches!(&refused, DbaError::NotOwner { owner: Some(owner), .. } if *owner == holder.to_string());
         assert!(named, "{refused}");
-        // Also when it is asked by a node that considers it the owner.
+        // The same holds for a query from a node that considers this replica the owner.
         assert_eq!(last.owners().ask(b"a").await, Owner::At(holder));
     }
     // It redirects to a third replica if that one is slow.

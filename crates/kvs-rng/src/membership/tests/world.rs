@@ -35,7 +35,7 @@ pub(super) struct World {
     random: Arc<SeededRandom>,
     /// Links that are cut in this direction.
     pub(super) cut: BTreeSet<(SocketAddr, SocketAddr)>,
-    /// A percentage of datagrams.
+    /// The percentage of datagrams that are dropped.
     pub(super) lost: u64,
     pub(super) doubled: u64,
     pub(super) delay_ms_max: u64,

@@ -59,7 +59,7 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Snapshots {
     pub(super) node: NodeId,
     pub(super) store: Store,
-    /// Has the ring's clock, so that a wrong system clock drops no live record from a backup.
+    /// Uses the ring's clock, so that a wrong system clock can't drop live records from a backup.
     pub(super) env: Env,
     pub(super) client: PeerClient,
     pub(super) layouts: Arc<LayoutManager>,
@@ -116,13 +116,13 @@ impl Node {
         Box::pin(self.snapshots.read(id, cursor)).await
     }
 
-    /// Tells all members that a snapshot is still needed. Call it every few seconds: they drop the snapshot after
+    /// Sends a keep-alive for a snapshot to all members. Call it every few seconds: they drop the snapshot after
     /// [`saver_silence`](super::NodeConfig::saver_silence).
     pub async fn keep_snapshot(&self, id: u64) {
         self.snapshots.broadcast(&Request::Keep { id }).await;
     }
 
-    /// Tells all members to drop a snapshot.
+    /// Releases a snapshot on all members.
     pub async fn release_snapshot(&self, id: u64) {
         self.snapshots.broadcast(&Request::Release { id }).await;
     }
@@ -139,7 +139,7 @@ impl Snapshots {
         self.layouts.current().filter(|layout| layout.level() >= Level::V2)
     }
 
-    /// Sends a request to a member, which may be this node. An error is a sentence that names the member.
+    /// Sends a request to a member, which may be this node. The error message names the member.
     async fn ask<T: DeserializeOwned>(
         &self,
         layout: &Layout,

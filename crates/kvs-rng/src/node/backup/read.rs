@@ -80,7 +80,8 @@ impl Snapshots {
         Ok(page)
     }
 
-    /// The layout under which a snapshot was taken. If this node has no part of the snapshot, it asks the others.
+    /// Returns the layout under which a snapshot was taken. If this node has no part of the snapshot, it asks the
+    /// others.
     async fn layout_of(&self, id: u64) -> Result<Arc<Layout>> {
         if let Ok(part) = self.registry.renew(id) {
             return Ok(part.layout.clone());
@@ -113,7 +114,7 @@ impl Reader<'_> {
         match self.cursor.step {
             Step::ChoosePosition => {
                 let choose = |tails: &[(NodeId, Tail)]| lowest_complete(layout, bucket, tails);
-                // The more tails are known, the more replicas hold the chosen position.
+                // With more replies, a position can be chosen that more replicas hold.
                 let tails = self.gather(&Request::Tail { id, bucket }, |_| false, choose).await?;
                 self.cursor.step = Step::Entities(tails.1);
                 Ok(Vec::new())
@@ -230,7 +231,8 @@ impl Reader<'_> {
     }
 }
 
-/// Returns the lowest of these tails that includes every committed entry, or `None` if too few replicas have answered.
+/// Given each replica's last log position (its *tail*), returns the lowest one that includes every committed entry, or
+/// `None` if too few replicas have replied.
 ///
 /// The rule is that of a take-over: the highest tail of a majority that has lost nothing, or of all replicas. Choosing
 /// the lowest such tail means that the replicas with longer logs can serve it too.
@@ -250,7 +252,7 @@ fn voters(layout: &Layout, bucket: Bucket) -> BTreeSet<NodeId> {
     old.nodes.iter().chain(new.iter().flat_map(|new| new.nodes)).copied().collect()
 }
 
-/// Whether the nodes for which `has` is true are a majority of each of the bucket's replica sets.
+/// Returns whether the nodes for which `has` is true are a majority of each of the bucket's replica sets.
 pub(super) fn is_majority(layout: &Layout, bucket: Bucket, has: impl Fn(NodeId) -> bool) -> bool {
     let of = |set: ReplicaSet<'_>| {
         set.nodes.iter().filter(|node| has(**node)).count() * 2 > set.nodes.len()
@@ -277,7 +279,7 @@ mod tests {
     #[test]
     fn the_position_covers_all_that_a_majority_may_have_committed() {
         let layout = third_joins(4).0.apply(&Change::Join(node(2))).unwrap();
-        // The last entry of each replica that answers. A negative one is in doubt.
+        // The last entry of each replica that replies. A negative number means that the replica may have lost entries.
         for (answers, expected) in [
             (&[5_i64, 5, 5][..], Some(5)),
             (&[4, 6, 5], Some(5)),

@@ -1,4 +1,4 @@
-//! A member's side: it takes its engine snapshot and serves pages of it.
+//! The member's side of a backup: takes an engine snapshot, and serves its pages.
 
 use std::sync::Arc;
 

@@ -15,11 +15,11 @@ use super::*;
 pub(crate) enum Writes {
     #[default]
     Work,
-    /// They fail without being applied.
+    /// Writes fail without being applied.
     Refuse,
-    /// They are lost, with an unknown outcome.
+    /// Writes are lost, with an unknown outcome.
     Lose,
-    /// They are applied, but report an unknown outcome.
+    /// Writes are applied, but report an unknown outcome.
     ApplySilently,
 }
 

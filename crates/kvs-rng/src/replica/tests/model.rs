@@ -10,7 +10,7 @@ use proptest::sample::Index;
 use super::*;
 use crate::version::VersionVector;
 
-/// Two of them share a lock.
+/// Two of these partitions share a lock.
 const PARTITIONS: [(&[u8], Bucket); 3] =
     [(b"p", Bucket(1)), (b"p\0q", Bucket(1)), (b"r", Bucket(257))];
 const ROWS: u8 = 4;

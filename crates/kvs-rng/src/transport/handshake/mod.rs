@@ -35,11 +35,11 @@ pub const REFUSAL_MAX: usize = 1024;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
-    /// Their cluster names differ.
+    /// The nodes have different cluster names.
     ClusterName,
-    /// They are members of different clusters.
+    /// The nodes are members of different clusters.
     Cluster,
-    /// They have no protocol version in common.
+    /// The nodes have no protocol version in common.
     Protocol,
     /// A node connected to itself.
     Itself,

@@ -111,8 +111,8 @@ impl Certificates {
     /// ```
     ///
     /// # Errors
-    /// Those of [`from_pem`](Self::from_pem), and a certificate that other nodes would refuse: expired, not signed by
-    /// `authority`, or not valid for [`SERVER_NAME`]. The previous certificates stay in use.
+    /// Fails like [`from_pem`](Self::from_pem), and also for a certificate that other nodes would refuse: expired, not
+    /// signed by `authority`, or not valid for [`SERVER_NAME`]. The previous certificates stay in use.
     pub fn reload(
         &self,
         authority: &[u8],

@@ -86,7 +86,7 @@ struct Node {
 fn config() -> Config {
     let id = NodeId::new(&Env::system());
     let mut config = Config::new(id, Incarnation(1), "test", "127.0.0.1:0".parse().unwrap());
-    // A loaded machine must not make a living peer look dead.
+    // A loaded machine must not make a live peer look dead.
     config.keep_alive = Duration::from_secs(20);
     config
 }

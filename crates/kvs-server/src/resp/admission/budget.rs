@@ -1,4 +1,4 @@
-//! A budget of bytes in flight that adapts to how fast the ring is.
+//! A budget for in-flight bytes that adapts to the ring's latency.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};

@@ -61,7 +61,7 @@ impl Default for Budgets {
     }
 }
 
-/// What a command reserves before it runs.
+/// The budget that a command reserves before it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cost {
     Free,

@@ -348,7 +348,7 @@ async fn corrupt_indexes_can_be_listed_and_dropped() {
     let replies = raw.replies_to("HSET p:1 name Saka\r\nFT.CREATE good SCHEMA name TEXT\r\n").await;
     assert_eq!(replies, ":1\r\n+OK\r\n");
     let list = kvs.index_files("good").read("list").await.unwrap().try_concat().await.unwrap();
-    // One lacks its segments, and the other has an unreadable list.
+    // One index lacks its segments, and the other has an unreadable list.
     for list in [&list[..], b"no list"] {
         kvs.index_files("bad").put("list", kvs::file::source::bytes(list)).await.unwrap();
         assert!(raw.replies_to("FT.SEARCH bad *\r\n").await.starts_with('-'));

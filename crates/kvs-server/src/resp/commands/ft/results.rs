@@ -18,7 +18,7 @@ pub(super) type Fields = Vec<(Vec<u8>, Vec<u8>)>;
 /// Field names, each with its alias in the reply.
 type Aliases = Arc<[(Vec<u8>, Vec<u8>)]>;
 
-/// What the reply includes for each hit.
+/// The parts of each hit that the reply includes.
 #[derive(Default)]
 pub(super) struct Projection {
     pub(super) has_no_content: bool,
