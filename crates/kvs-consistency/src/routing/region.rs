@@ -1,4 +1,4 @@
-//! Routing through a region of `kvs-sharding`.
+//! Routing through a `kvs-sharding` region, which delivers each message to its entity's owner.
 
 use std::sync::Arc;
 
@@ -15,10 +15,11 @@ use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::transaction::Leases;
 
-/// The name of the region of all entities.
+/// The name of the sharding region that all entities share.
 pub const REGION: &str = "entities";
 
-/// The region of all entities. Its messages are encoded commands, and its replies are encoded [`Answer`]s.
+/// The sharding region that all entities share. Its messages are encoded commands, and its replies are encoded
+/// [`Answer`]s.
 pub type EntityRegion = Region<Raw, Raw>;
 
 /// The handler of an [`EntityRegion`], which runs forwarded commands at their owner.

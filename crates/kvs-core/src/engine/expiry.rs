@@ -1,8 +1,8 @@
 //! The expiry horizon: the time up to which an engine may drop expired rows.
 //!
-//! Readers treat an expired row as absent, so an engine can drop it whenever it rewrites its files. Hiding a row by a
-//! wrong clock is temporary, but dropping it is not. An embedded store relies on its own clock. A node of a ring limits
-//! the horizon to a time that the other nodes have reached too.
+//! Readers treat an expired row as absent, so an engine can drop it whenever it rewrites its files. A wrong clock hides
+//! a row only temporarily, but a dropped row is lost for good. An embedded store relies on its own clock. A node of a
+//! ring limits the horizon to a time that the other nodes have reached too.
 
 use std::fmt;
 use std::ops::{Bound, ControlFlow};

@@ -5,10 +5,11 @@
 //! row      tag: u8 │ generation: u64 │ the type's own key
 //! ```
 //!
-//! Each new collection draws a random generation, so it never sees the rows of a deleted or expired predecessor, and finds
-//! that out without a scan. [`Collection::LAYOUT`] connects the type to the [`lifecycle`](super::lifecycle) functions.
+//! Each new collection draws a random generation, so it never sees the rows of a deleted or expired predecessor, and
+//! needs no scan to avoid them. [`Collection::LAYOUT`] connects the type to the [`lifecycle`](super::lifecycle)
+//! functions.
 //!
-//! A set, in full:
+//! A complete example, a set:
 //!
 //! ```
 //! use std::sync::Arc;

@@ -16,9 +16,9 @@ pub struct LogCounters {
     pub reads_confirmed: u64,
     /// Session reads that this node served from its own rows.
     pub reads_here: u64,
-    /// Requests to other nodes. Many buckets share one.
+    /// Requests to other nodes. One request can serve many buckets.
     pub calls: u64,
-    /// Disk writes. Many buckets share one.
+    /// Disk writes. One write can serve many buckets.
     pub writes: u64,
     /// Bytes of snapshot rows that this node received from owners.
     pub received_bytes: u64,

@@ -34,7 +34,7 @@
 //! - A node that can send but not receive is repeatedly declared down and rejoins, at a limited rate. Between rejoins
 //!   it hears nothing, so its view is frozen.
 //!
-//! # The parts
+//! # Modules
 //! `identity` defines member identities and their order, `datagram` the encryption, and `message` the payloads.
 //! `detector` wraps foca. `gossip` is the state machine, and `service` runs it on a network.
 

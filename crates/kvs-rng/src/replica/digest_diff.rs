@@ -24,7 +24,7 @@ const LOOKED_AT_BYTES: usize = 64 << 20;
 const PAGE_ROWS: usize = 1_024;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// A part of a bucket.
+/// A subset of a bucket's rows, selected by digest leaf and key range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Part {
     /// Only rows in these leaves.

@@ -137,7 +137,8 @@ async fn an_undetected_loss_is_found_by_the_first_repair() {
     for n in 0..20 {
         let found = machines[2].get_here(&format!("key {n}")).await.unwrap();
         assert_eq!(found.as_deref(), Some(&b"new"[..]), "key {n}");
-    } // The logs of its entities have heard of the loss once it is started again.
+    }
+    // The entity logs learn of the data loss on the next restart.
     machines[2].kill().await;
     machines[2].restart().await;
     machines[2].is(Condition::Clean).await;

@@ -37,7 +37,7 @@ impl Validators {
         let mut headers = HeaderMap::new();
         headers.typed_insert(self.etag.clone());
         headers.typed_insert(LastModified::from(self.modified));
-        // Otherwise caches would guess from the date how long they may serve a copy.
+        // Without this header, caches would derive a heuristic freshness lifetime from the date.
         headers.typed_insert(CacheControl::new().with_no_cache());
         headers
     }

@@ -269,8 +269,8 @@ where
 
     async fn write(mut self) -> Result<()> {
         let (mut batch, representation) = self.ranking.finish().await?;
-        // New counts rewrite the header: its version locks out releases that would change entries without updating the
-        // counts.
+        // Storing new counts also rewrites the header. Its version locks out older releases, which would change entries
+        // without updating the counts.
         let counts = self.state.generation.prefix();
         let has_counts = batch.ops().iter().any(|op| op.clustering() == counts);
         self.state.representation = representation;

@@ -15,7 +15,7 @@ use crate::log::entry::{Entry, Epoch, Payload, Position};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Owner {
     pub(super) epoch: Epoch,
-    /// The seq of the take-over's no-op entry. Commands are accepted once it is committed.
+    /// The log index (`seq`) of the take-over's no-op entry. Commands are accepted once it is committed.
     first: u64,
     pub(super) is_serving: bool,
     /// The seq up to which this node's own log is on disk.

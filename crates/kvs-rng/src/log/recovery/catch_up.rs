@@ -214,7 +214,7 @@ impl Driver {
         }
     }
 
-    /// Resolves a bucket's doubt if the local log is empty, given that all other replicas' logs are.
+    /// Clears a bucket's in-doubt state if the local log is empty, given that all other replicas' logs are.
     async fn resolve_if_empty(self: &Arc<Self>, id: Bucket) -> bool {
         if self.buckets.doubts.ends_without_head(id) {
             return true;

@@ -32,7 +32,7 @@ const LAST_TIMEOUT: Duration = Duration::from_secs(15);
 const SKIP_MAX: Duration = Duration::from_millis(200);
 const CURSOR: &str = "cursor of a snapshot";
 
-/// All state of a reader. The reader holds it, so it can continue at any node.
+/// A reader's complete state. The reader keeps it between calls, so it can resume at any node.
 #[derive(Default, Serialize, Deserialize)]
 struct Cursor {
     bucket: u32,

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! connecting side                      listening side
-//!       │ ── Hello ─────────────────────────▶ │  judges
+//!       │ ── Hello ─────────────────────────▶ │  checks
 //!       │ ◀───────────────── Hello or Refuse ─│
-//! judges│ ── Accept or Refuse ──────────────▶ │
+//! checks│ ── Accept or Refuse ──────────────▶ │
 //! ```
 //! A side that rejects the other sends the reason before closing, so that it appears in both logs. The body of a hello
 //! is `"kvsR"`, a format version (1), and [`Hello`] in postcard. That format is frozen, and extensions use `features`

@@ -33,7 +33,7 @@ pub(super) use names::{letters, normalize};
 /// The maximum file size, enough for about 300,000 matches.
 pub(super) const BYTES_MAX: u64 = 64 << 20;
 
-/// The matches of a file.
+/// The matches parsed from a file.
 #[derive(Debug)]
 pub(crate) struct Matches {
     /// Oldest first. Matches on the same date keep their file order.
