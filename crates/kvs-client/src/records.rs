@@ -8,7 +8,7 @@ use kvs_core::{Batch, CallOptions, Dba, Key, Page, Result, Scan, limits};
 use crate::servers::{AttemptError, RetryPolicy};
 use crate::{Connection, Servers};
 
-/// A [`Dba`](kvs_core::Dba) over the records of a remote cluster.
+/// A [`Dba`] over the records of a remote cluster.
 ///
 /// Only the deadline and the TTL of a call's options are used.
 pub struct RemoteRecords(Arc<Servers>);
