@@ -159,7 +159,7 @@ impl TryFrom<HashingV1> for Hashing {
 pub enum HashingError {
     /// The hash length is out of range.
     #[error(
-        "a hash length of {hash_length} bits is outside of {HASH_LENGTH_MIN} to {HASH_LENGTH_MAX}"
+        "a hash length of {hash_length} bits is not between {HASH_LENGTH_MIN} and {HASH_LENGTH_MAX}"
     )]
     HashLength {
         /// The requested hash length.
@@ -167,14 +167,14 @@ pub enum HashingError {
     },
 
     /// The number of buckets is out of range.
-    #[error("{buckets} buckets are outside of 1 to {BUCKETS_MAX}")]
+    #[error("the bucket count {buckets} is not between 1 and {BUCKETS_MAX}")]
     Buckets {
         /// The requested number of buckets.
         buckets: u32,
     },
 
     /// There are more buckets than hash values.
-    #[error("{hash_length} bits of hash can't tell {buckets} buckets apart")]
+    #[error("a {hash_length}-bit hash is too short for {buckets} buckets")]
     Unreachable {
         /// The requested number of buckets.
         buckets: u32,
@@ -259,11 +259,11 @@ mod tests {
     #[test]
     fn invalid_parameters_are_rejected() {
         let cases = [
-            (7, 1, "7 bits is outside of 8 to 64"),
+            (7, 1, "7 bits is not between 8 and 64"),
             (65, 1, "65 bits"),
-            (32, 0, "0 buckets are outside of 1 to 65536"),
-            (32, 65_537, "65537 buckets"),
-            (8, 257, "8 bits of hash can't tell 257 buckets apart"),
+            (32, 0, "bucket count 0 is not between 1 and 65536"),
+            (32, 65_537, "bucket count 65537"),
+            (8, 257, "8-bit hash is too short for 257 buckets"),
         ];
         for (hash_length, buckets, expected) in cases {
             let error = Hashing::new(hash_length, buckets).unwrap_err().to_string();

@@ -13,8 +13,8 @@
 //! use kvs::{ClusterConfig, Kvs};
 //!
 //! # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-//! # let folder = tempfile::tempdir()?;
-//! # let dir = folder.path();
+//! # let temp = tempfile::tempdir()?;
+//! # let dir = temp.path();
 //! let mut config = ClusterConfig::new(dir, "127.0.0.1:0".parse()?);
 //! config.node.name = "ada".to_owned();
 //! let kvs = Kvs::cluster(config).await?;
@@ -35,8 +35,8 @@
 //! use kvs::{ClusterConfig, Kvs};
 //!
 //! # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-//! # let folder = tempfile::tempdir()?;
-//! # let dir = folder.path();
+//! # let temp = tempfile::tempdir()?;
+//! # let dir = temp.path();
 //! let kvs = Kvs::cluster(ClusterConfig::new(dir, "127.0.0.1:0".parse()?)).await?;
 //! let shout = stateless(|_: Call, text: String| async move { text.to_uppercase() });
 //! // Start the region on every node, under a unique name.
@@ -65,8 +65,8 @@
 //! # let cart = |item: &str| Cart::from([item.to_owned()]);
 //!
 //! # tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-//! # let folder = tempfile::tempdir()?;
-//! # let dir = folder.path();
+//! # let temp = tempfile::tempdir()?;
+//! # let dir = temp.path();
 //! let mut config = ClusterConfig::new(dir, "127.0.0.1:0".parse()?);
 //! // Use the same resolver on all nodes. It gets the encoded siblings of any record.
 //! config.node.resolver = Arc::new(Merge::new(|_key, carts| {

@@ -366,7 +366,7 @@ async fn commit(
         }
         file.size = start
             .checked_add(extent.bytes)
-            .ok_or_else(|| DbaError::encode("file size", "it would pass the range of 64 bits"))?;
+            .ok_or_else(|| DbaError::encode("file size", "it would overflow 64 bits"))?;
     }
     directory.put(file_key(name), &file).await?;
     Ok(Found::Span(start, file.size))

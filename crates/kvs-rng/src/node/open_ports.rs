@@ -9,7 +9,7 @@ use crate::transport::Security;
 
 /// A port would be reachable from other machines without authentication, so it was not opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{address} can be reached from other machines, and nothing protects it")]
+#[error("{address} can be reached from other machines without authentication")]
 pub struct Exposed {
     /// The listen address.
     pub address: SocketAddr,

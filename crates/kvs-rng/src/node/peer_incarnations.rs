@@ -115,7 +115,7 @@ impl Door for PeerIncarnations {
         let announced = peer_state.announced.map(|announced| announced.incarnation);
         if let Some(last) = announced.filter(|announced| incarnation < *announced) {
             let evidence = format!(
-                "this is its incarnation {}, and incarnation {} came before",
+                "it has incarnation {}, but has already run as incarnation {}",
                 incarnation.0, last.0
             );
             return Err(Refusal { cause: Cause::OldFolder, reason: stale_reason(node, &evidence) });

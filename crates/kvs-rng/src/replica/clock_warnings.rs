@@ -16,10 +16,10 @@ const PAUSE: Duration = Duration::from_secs(60);
 pub(super) struct ClockWarnings(Mutex<Option<Instant>>);
 
 impl ClockWarnings {
-    /// Reports a write from node `minter` whose timestamp is too far in the future.
-    pub(super) fn about(&self, us: NodeId, minter: NodeId, ahead: &ClockAhead) {
+    /// Reports a write from node `writer` whose timestamp is too far in the future.
+    pub(super) fn about(&self, us: NodeId, writer: NodeId, ahead: &ClockAhead) {
         if self.is_due() {
-            tracing::warn!(node = %us, %minter, "stored a write with a timestamp from the future: {ahead}");
+            tracing::warn!(node = %us, %writer, "stored a write with a timestamp from the future: {ahead}");
         }
     }
 

@@ -35,7 +35,7 @@ pub enum TableError {
     },
 
     /// The declaration is invalid, or conflicts with the existing one.
-    #[error("table {name:?} can't be declared like this: {problem}")]
+    #[error("invalid declaration of table {name:?}: {problem}")]
     Declaration {
         /// The table's name.
         name: String,

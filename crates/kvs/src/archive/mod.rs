@@ -116,8 +116,8 @@ impl Kvs {
     /// ```
     /// # use kvs::Kvs;
     /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
-    /// # let folder = tempfile::tempdir().unwrap();
-    /// # let path = folder.path().join("backup.zip");
+    /// # let temp = tempfile::tempdir().unwrap();
+    /// # let path = temp.path().join("backup.zip");
     /// let kvs = Kvs::memory();
     /// let stopped = kvs.save_until(&path, |_| {}, async {}).await;
     /// assert!(stopped.unwrap_err().to_string().contains("stopped"));

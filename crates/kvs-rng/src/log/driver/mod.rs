@@ -131,7 +131,7 @@ impl Driver {
         let layout = layout
             .filter(|layout| id.0 < layout.hashing().buckets() && layout.is_holder(id, self.id));
         let Some(layout) = layout else {
-            return Err(error::unavailable("it doesn't hold the bucket"));
+            return Err(error::unavailable("this node is not a replica of the bucket"));
         };
         self.bucket_in(&layout, id).await
     }

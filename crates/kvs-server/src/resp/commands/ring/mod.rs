@@ -228,7 +228,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Loading, Stale, NoMulti], &[], run!(status)),
         Command::new("RING.UPGRADE", 1, "", "Raises the feature level after all nodes have been upgraded.",
             &[Admin, NoScript, NoMulti, Audited], &[], run!(upgrade)),
-        Command::new("RING.WRITES", -2, "STOP id who|KEEP id|RESUME id",
+        Command::new("RING.WRITES", -2, "STOP id client|KEEP id|RESUME id",
             "Blocks and unblocks all writes in the cluster during a backup.",
             &[Write, Admin, NoMulti], &[], run!(writes)),
     ],
