@@ -1,12 +1,13 @@
 //! The garbage collector, which deletes the rows that no header refers to.
 //!
 //! Deleting or clearing a large entity writes only its header, and expiry writes nothing. So each store repeatedly walks
-//! its entities, and does two things for each:
+//! its entities, and does three things for each:
 //!
 //! 1. It runs the type's [`Cleanup`](LifecycleStep::Cleanup) command, if there is one, for the rows of removed items.
 //! 2. It [sweeps](execute::sweep) the rows of deleted and expired entities of that name.
+//! 3. It [deletes](execute::reclaim_replies) the replies of idempotency keys whose windows have passed.
 //!
-//! Both go through the entity's lock and the replicated log, like any other write. The walk keeps no state that a restart
+//! All go through the entity's lock and the replicated log, like any other write. The walk keeps no state that a restart
 //! or a failover could lose.
 
 use std::io;
@@ -119,6 +120,8 @@ pub(crate) async fn step(
             Some(cleanup) => clean_up(store, &name, cleanup, env).await.unwrap_or(false),
             None => false,
         };
+        let reclaimed = execute::reclaim_replies(store, &name, env.clock.confirmed_ms()).await;
+        let is_cleaned = reclaimed.unwrap_or(false) || is_cleaned;
         execute::sweep(store, &name).await.unwrap_or(false) || is_cleaned
     });
     let results: Vec<_> = results.buffer_unordered(CONCURRENCY).collect().await;

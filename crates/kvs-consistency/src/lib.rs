@@ -58,6 +58,9 @@
 //! # Commands with an id
 //! The entity stores the reply together with a digest of the command, so a retry gets the same reply. A different
 //! command with the same id fails with [`CommandReused`](kvs_core::DbaError::CommandReused).
+//!
+//! A write with an [`IdempotencyKey`](kvs_core::IdempotencyKey) behaves the same, but the caller chooses the key, and the
+//! reply stays for a window of time. [`Executor::transact_once`] does that for a transaction.
 
 mod changelog;
 mod command;

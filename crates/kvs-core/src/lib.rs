@@ -66,6 +66,7 @@ mod records;
 pub use batch::{Batch, Op};
 pub use codec::{Schema, Value, Versioned};
 pub use dba::{BoxStream, Compact, Dba, Iterate, Ready, Snapshot, StoredRow, delete_all};
+pub use entity::idempotency::IdempotencyKey;
 pub use entity::{CommandId, EntityStore};
 pub use error::{DbaError, Outcome, Result};
 pub use format::stored_key::RowKind;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::command_id::CommandId;
+use crate::entity::idempotency::IdempotencyKey;
 use crate::env::Clock;
 use crate::session::Session;
 
@@ -45,8 +46,10 @@ pub struct CallOptions {
     /// The session that the call belongs to and advances. With [`Consistency::Session`], the call sees at least what
     /// the session has seen.
     pub session: Option<Session>,
-    /// The idempotency key of a command on an entity.
+    /// The id of a command on an entity.
     pub command: Option<CommandId>,
+    /// The idempotency key of a write to an entity.
+    pub idempotency_key: Option<IdempotencyKey>,
     /// The TTL of the records that the call puts. With `None` they don't expire.
     pub lasting: Option<Duration>,
 }
@@ -81,5 +84,13 @@ impl CallOptions {
     /// Makes the command idempotent: a retry with the same id returns the first result instead of running again.
     pub fn command(self, id: CommandId) -> Self {
         Self { command: Some(id), ..self }
+    }
+
+    /// Makes a write through an entity's handle idempotent under a key of the caller's choice. Use such a handle for that one
+    /// write only. Reads, records, files and calls on many entities ignore the key.
+    ///
+    /// A cluster below feature level 2 refuses the write.
+    pub fn idempotency_key(self, key: IdempotencyKey) -> Self {
+        Self { idempotency_key: Some(key), ..self }
     }
 }

@@ -91,6 +91,7 @@ pub mod entities {
         Answer, Command, Entities, Executor, Failure, PAGE_ITEMS_MAX, Unchanged, Waiter, Watched,
     };
     pub use kvs_core::codec::Bytes;
+    pub use kvs_core::entity::idempotency::IdempotentRequest;
     pub use kvs_core::entity::operation;
     pub use kvs_core::entity::{Changed, Changes, Names, Place};
 }
@@ -124,8 +125,9 @@ pub use kvs_core::env;
 pub use kvs_core::file::{self, FileError, FileInfo, Files};
 pub use kvs_core::limits;
 pub use kvs_core::{
-    Batch, BoxStream, CallOptions, CommandId, Consistency, Dba, DbaError, Durability, Key, Order,
-    Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session, Value, Versioned,
+    Batch, BoxStream, CallOptions, CommandId, Consistency, Dba, DbaError, Durability,
+    IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session,
+    Value, Versioned,
 };
 pub use kvs_feed::{Eid, Entry};
 pub use kvs_sort::table::{Indexes, TableError, TableInfo};

@@ -1,9 +1,10 @@
 //! Runs a [`KeyCommand`] at the entity's owner. The logic is in [`lifecycle`]; this adds the type checks.
 
+use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header::{self, LOADING};
 use kvs_core::entity::operation::Context;
-use kvs_core::entity::{Rows, lifecycle};
+use kvs_core::entity::{Rows, idempotency, lifecycle};
 use kvs_core::{Batch, DbaError, Result};
 
 use crate::protocol::KeyCommand;
@@ -56,6 +57,20 @@ impl KeyCommand {
                     rows.write(Batch::new().put(header::CLUSTERING, new)).await?;
                 }
                 Answer::value(true)
+            }
+            Self::Idempotent { .. } => {
+                return Err(DbaError::decode(
+                    "command",
+                    "an idempotency key needs an entity store",
+                ));
+            }
+            Self::FindReply { request } => match idempotency::find(&rows, &request).await? {
+                Some(reply) => Answer::from_bytes(reply),
+                None => Answer::value(None::<Bytes>),
+            },
+            Self::StoreReply { request, reply } => {
+                let reply = Answer::value(reply).into_bytes();
+                Answer::value(idempotency::store(&rows, &request, &reply, now_ms).await?)
             }
         })
     }

@@ -15,6 +15,7 @@
 //! instead (`routing/probe.rs`).
 
 pub(crate) mod dump;
+mod idempotent;
 pub(crate) mod key;
 
 use std::sync::Arc;
@@ -140,6 +141,9 @@ impl Command {
             Self::Lease(_) => "a lease",
             Self::Key(KeyCommand::Expire { .. }) => "a TTL on a key of this type",
             Self::Key(KeyCommand::Overwrite { .. }) => "overwriting a key of another type",
+            Self::Key(KeyCommand::Idempotent { .. } | KeyCommand::FindReply { .. }) => {
+                "an idempotency key"
+            }
             _ => "this command",
         };
         Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE })
@@ -166,7 +170,9 @@ impl Command {
         // These may change an entity of any type.
         let has_changelog = matches!(self, Self::Whole(_) | Self::Key(_))
             || self.data_type().is_some_and(|data_type| data_type.has_changelog);
-        has_changelog && !self.is_query()
+        has_changelog
+            && !self.is_query()
+            && !matches!(self, Self::Key(KeyCommand::StoreReply { .. }))
     }
 
     /// Validates the command's size and arguments. On a cluster this applies to every command, forwarded or not.

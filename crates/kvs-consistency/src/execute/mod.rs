@@ -16,7 +16,7 @@ use crate::changelog;
 use crate::registry::{Command, Failure};
 use crate::reply::{Answer, StoredReply, digest};
 use crate::transaction;
-pub(crate) use sweep::sweep;
+pub(crate) use sweep::{reclaim_replies, sweep};
 
 /// Runs a command on the entity `name`, whose rows are in `scope`. Returns the encoded value that the command
 /// documents.
@@ -210,20 +210,14 @@ async fn with_rows(
         }
         _ => {}
     }
+    let (command, request) = command.split_key()?;
     if !command.is_query() && command.data_type().is_some_and(|it| it.layout.is_none()) {
         sweep::free_name(store, &name).await?;
     }
     let changed = BTreeSet::from_iter(command.is_logged().then(|| name.clone()));
-    let (entity, rows, changed) = (&name, &rows, &changed);
+    let (entity, changed) = (&name, &changed);
     let started = entity::start_beside(store, name.clone(), options, |scope| async move {
-        let answer = match command.apply(scope.clone(), entity, rows, env).await {
-            Ok(answer) => answer,
-            Err(failure) if failure.is_refusal() => {
-                scope.take();
-                failure.into()
-            }
-            Err(failure) => return Err(failure),
-        };
+        let answer = command.apply_once(request, &scope, entity, env).await?;
         let log_writes = changelog::writes_for(store, changed, env).await?;
         Ok::<_, Failure>((StoredReply::new(digest, answer), log_writes))
     });

@@ -1,8 +1,8 @@
-//! Deletes the rows that deleted and expired entities have left under a name.
+//! Deletes the rows that deleted and expired entities have left under a name, and the replies of old idempotency keys.
 
 use std::sync::Arc;
 
-use kvs_core::entity::{self, Rows, lifecycle};
+use kvs_core::entity::{self, Rows, idempotency, lifecycle};
 use kvs_core::{CallOptions, EntityStore, Result};
 use tokio::task::yield_now;
 
@@ -30,6 +30,24 @@ pub(crate) async fn sweep(store: &dyn EntityStore, name: &Arc<[u8]>) -> Result<b
             }
             yield_now().await;
         }
+    }
+    Ok(has_garbage)
+}
+
+/// Deletes the replies of the idempotency keys whose windows had passed before `now_ms`. Returns whether there were any.
+pub(crate) async fn reclaim_replies(
+    store: &dyn EntityStore,
+    name: &Arc<[u8]>,
+    now_ms: u64,
+) -> Result<bool> {
+    let has_garbage = idempotency::has_expired(&Rows::new(store.rows(), name), now_ms).await?;
+    let (mut has_more, options) = (has_garbage, CallOptions::default());
+    while has_more {
+        let step = entity::run(store, name.clone(), &options, |scope| async move {
+            idempotency::reclaim(&Rows::new(scope, name), now_ms).await
+        });
+        has_more = step.await?;
+        yield_now().await;
     }
     Ok(has_garbage)
 }

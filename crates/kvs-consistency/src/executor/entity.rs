@@ -1,5 +1,6 @@
 //! The untyped handle that all typed handles are built on.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -39,10 +40,11 @@ impl Entity {
         Self { options, ..self }
     }
 
-    /// Returns a copy without the command id, for idempotent commands.
+    /// Returns a copy without the command id and the idempotency key, for idempotent commands.
     pub(crate) fn without_command(&self) -> Self {
         let mut this = self.clone();
         this.options.command = None;
+        this.options.idempotency_key = None;
         this
     }
 
@@ -52,7 +54,12 @@ impl Entity {
         command: Command,
     ) -> impl Future<Output = Result<A, Failure>> {
         // An `async fn` would reserve space for the command in its future, and thousands are in flight.
-        self.entities.run(&self.name, command, &self.options).map(|answer| answer?.take())
+        let run = |command| self.entities.run(&self.name, command, &self.options);
+        let answer = match &self.options.idempotency_key {
+            None => run(command),
+            Some(key) => command.with_key(key).map_or_else(|error| ready(Err(error)).boxed(), run),
+        };
+        answer.map(|answer| answer?.take())
     }
 
     /// Returns the committed rows if they are in this process. Lists are streamed from them, and each item is decoded

@@ -2,6 +2,7 @@
 
 mod batch;
 mod entity;
+mod idempotent;
 mod paging;
 mod transaction;
 mod wait;

@@ -53,7 +53,7 @@ const BACK_OFF_MS_MAX: u64 = 500;
 #[must_use = "nothing changes unless it is committed"]
 pub struct Transaction {
     entities: Executor,
-    open: Arc<dyn OpenTransaction>,
+    pub(super) open: Arc<dyn OpenTransaction>,
 }
 
 impl Transaction {

@@ -2,6 +2,7 @@
 
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
+use kvs_core::entity::idempotency::IdempotentRequest;
 use serde::{Deserialize, Serialize};
 
 /// A command that works the same for every data type. Needs feature level 2.
@@ -40,10 +41,29 @@ pub enum KeyCommand {
         /// The new entity's expiry.
         expiry: Expiry,
     },
+    /// Runs a write unless a reply is stored for `request`, and returns the first reply.
+    Idempotent {
+        /// The idempotency key, with the digest of `command`.
+        request: IdempotentRequest,
+        /// The encoded write.
+        command: Bytes,
+    },
+    /// Returns the optional bytes that [`StoreReply`](Self::StoreReply) has stored for `request`.
+    FindReply {
+        /// The idempotency key, with the digest of a transaction's arguments.
+        request: IdempotentRequest,
+    },
+    /// Stores the reply of the enclosing transaction, and returns `()`.
+    StoreReply {
+        /// See [`FindReply`](Self::FindReply).
+        request: IdempotentRequest,
+        /// The reply, or `None` if another entity of the transaction has it.
+        reply: Option<Bytes>,
+    },
 }
 
 impl KeyCommand {
     pub(crate) fn is_query(&self) -> bool {
-        matches!(self, Self::Lifetime { .. })
+        matches!(self, Self::Lifetime { .. } | Self::FindReply { .. })
     }
 }

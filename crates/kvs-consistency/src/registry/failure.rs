@@ -111,6 +111,7 @@ impl Failure {
                     | DbaError::WrongType { .. }
                     | DbaError::Encode { .. }
                     | DbaError::Decode { .. }
+                    | DbaError::CommandReused { .. }
             ),
             _ => true,
         }

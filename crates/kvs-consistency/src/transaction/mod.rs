@@ -26,7 +26,8 @@ pub(crate) type Names = BTreeSet<Arc<[u8]>>;
 /// An open transaction. Dropping it discards its writes.
 #[async_trait]
 pub trait OpenTransaction: Send + Sync + 'static {
-    /// Runs a command on one of the transaction's entities. A refused command returns `Ok` with a failure reply.
+    /// Runs a command on one of the transaction's entities. A refused command returns `Ok` with a failure reply. After
+    /// an error, the transaction must fail to commit.
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer>;
 
     /// Applies the writes of all commands atomically.

@@ -125,19 +125,20 @@ impl Open {
             return Ok(Answer::value(self.copy_or_move(&other.0, name, is_moved, env).await?));
         }
         let scope = Arc::new(Scope::new(name.clone(), outer.clone()));
+        let (command, request) = match command.split_key() {
+            Ok(parts) => parts,
+            Err(failure) => return Ok(failure.into()),
+        };
         let is_logged = command.is_logged();
-        match command.apply(scope.clone(), name, &CallOptions::default(), env).await {
-            Ok(answer) => {
-                let writes = scope.take();
-                if is_logged && !writes.is_empty() {
-                    self.logged.insert(name.clone());
-                }
-                self.add(&outer, writes)?;
-                Ok(answer)
+        let answer = command.apply_once(request, &scope, name, env).await?;
+        let writes = scope.take();
+        if !writes.is_empty() {
+            if is_logged {
+                self.logged.insert(name.clone());
             }
-            Err(failure) if failure.is_refusal() => Ok(failure.into()),
-            Err(failure) => Err(failure.into()),
+            self.add(&outer, writes)?;
         }
+        Ok(answer)
     }
 
     fn add(&mut self, scope: &Scope, writes: Batch) -> Result<()> {

@@ -37,6 +37,9 @@ pub const AHEAD_MAX: Duration = Duration::from_secs(60);
 
 /// The first byte of the result rows' keys. All of an entity's own rows, except its header, sort after them.
 pub(super) const PREFIX: u8 = 0x00;
+/// The first byte of no accepted id, which would be thousands of years ahead. The rows of
+/// [idempotency keys](super::idempotency) start there.
+pub(super) const END: u8 = 0xFF;
 /// The key of the summary row, which sorts before all results.
 const SUMMARY: [u8; 1] = [PREFIX];
 
@@ -240,7 +243,7 @@ pub async fn record_among(
 
 /// Returns up to `limit` of the oldest stored ids after a clustering key.
 async fn first_after(dba: &dyn Dba, name: &[u8], after: &[u8], limit: usize) -> Result<Vec<Id>> {
-    let range = (Bound::Excluded(after.to_vec()), Bound::Excluded(vec![PREFIX + 1]));
+    let range = (Bound::Excluded(after.to_vec()), Bound::Excluded(vec![PREFIX, END]));
     let page = dba.scan(name, &Scan::range(range).limit(limit)).await?;
     Ok(page.rows().filter_map(|row| row.clustering.get(1..)?.try_into().ok()).collect())
 }

@@ -35,7 +35,7 @@
 //! | clustering key | contents |
 //! |---|---|
 //! | empty | the [`header`]: the entity's type and that type's state |
-//! | `0x00` … | command results by id |
+//! | `0x00` … | command results by id, and replies by [idempotency key](idempotency) |
 //! | `0x01` | the [garbage marker](lifecycle#the-garbage-marker) |
 //! | `0x10` and up | the type's own rows |
 //! | `0x80` and up | rows that [may outlast](header::OUTLASTING) the entity |
@@ -50,6 +50,7 @@ pub mod expiry;
 pub mod header;
 pub mod history;
 mod hooks;
+pub mod idempotency;
 pub mod lifecycle;
 mod local;
 mod names;

@@ -2,10 +2,11 @@
 //!
 //! - [`error`]: failures and exit codes. [`output`]: plain and JSON output. [`signals`]: SIGTERM and SIGINT.
 //! - [`store`]: the flags that select and open an embedded store. [`limits`]: size limit errors for strings.
-//! - Parsers for user input: [`encoding`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
+//! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
 pub(crate) mod encoding;
 pub(crate) mod error;
+pub(crate) mod id_window;
 #[cfg(feature = "search")]
 pub(crate) mod index_fields;
 pub(crate) mod json;

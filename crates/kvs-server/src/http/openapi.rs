@@ -63,6 +63,10 @@ fn operation(route: &Route) -> Value {
     let in_query = route.accepts.parameters.iter().map(|(name, kind, summary)| {
         json!({ "name": name, "in": "query", "description": summary, "schema": { "type": kind } })
     });
+    let in_header = route.accepts.idempotency_key.then(|| {
+        let summary = "a retry with the same key gets the first response and changes nothing";
+        json!({ "name": "Idempotency-Key", "in": "header", "description": summary, "schema": { "type": "string" } })
+    });
     let summary = if status == 204 { "Success, no content" } else { "Success" };
     let mut success = Map::from_iter([("description".to_owned(), json!(summary))]);
     if !response.is_empty() {
@@ -78,7 +82,7 @@ fn operation(route: &Route) -> Value {
             "description".to_owned(),
             json!(format!("For example `{} {url}`", route.method.to_uppercase())),
         ),
-        ("parameters".to_owned(), in_path.chain(in_query).collect()),
+        ("parameters".to_owned(), in_path.chain(in_query).chain(in_header).collect()),
         ("responses".to_owned(), responses),
     ]);
     if !body.is_empty() {

@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{self, FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
-use kvs::Kvs;
+use kvs::{CallOptions, Kvs};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -30,6 +30,27 @@ impl FromRequestParts<App> for Store {
         let starting =
             || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the node is starting: see /readyz");
         app.node.kvs().map(Self).ok_or_else(starting)
+    }
+}
+
+/// Extracts the options of a write: its `Idempotency-Key`, if any. Mark the route as
+/// [`idempotent`](super::route::Route::idempotent).
+pub(super) struct WriteOptions(pub(super) CallOptions);
+
+impl FromRequestParts<App> for WriteOptions {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
+        let mut values = parts.headers.get_all("idempotency-key").iter();
+        let Some(value) = values.next() else { return Ok(Self(CallOptions::default())) };
+        if values.next().is_some() {
+            return Err(ApiError::bad_request("Idempotency-Key is given twice; nothing was done"));
+        }
+        // The IETF draft puts the key in quotes, and most clients don't.
+        let text = match value.as_bytes() {
+            [b'"', text @ .., b'"'] | text => text,
+        };
+        Ok(Self(CallOptions::default().idempotency_key(app.id_window.key(text)?)))
     }
 }
 

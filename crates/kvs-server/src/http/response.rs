@@ -101,6 +101,7 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
             (kvs::Error::File(FileError::Replaced { .. }), _) => StatusCode::PRECONDITION_FAILED,
             (kvs::Error::File(FileError::Exists { .. } | FileError::Reserved { .. }), _)
             | (_, Some(DbaError::WrongType { .. })) => StatusCode::CONFLICT,
+            (_, Some(DbaError::CommandReused { .. })) => StatusCode::UNPROCESSABLE_ENTITY,
             (_, Some(DbaError::Engine { .. } | DbaError::Poisoned { .. })) => {
                 StatusCode::INTERNAL_SERVER_ERROR
             }

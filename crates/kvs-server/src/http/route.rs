@@ -26,6 +26,8 @@ pub(super) struct Accepts {
     pub(super) repeatable: Option<&'static str>,
     /// Whether the handler of a write evaluates [`preconditions`](super::preconditions).
     pub(super) preconditions: bool,
+    /// Whether the handler of a write takes [`WriteOptions`](super::request::WriteOptions).
+    pub(super) idempotency_key: bool,
 }
 
 /// A query parameter: name, JSON type and description.
@@ -107,6 +109,11 @@ impl Route {
     /// Marks a write whose handler evaluates preconditions.
     pub(super) fn conditional(self) -> Self {
         Self { accepts: Accepts { preconditions: true, ..self.accepts }, ..self }
+    }
+
+    /// Marks a write whose handler honours `Idempotency-Key`.
+    pub(super) fn idempotent(self) -> Self {
+        Self { accepts: Accepts { idempotency_key: true, ..self.accepts }, ..self }
     }
 
     /// Marks a route that streams its request or response body.

@@ -131,6 +131,7 @@ fn entity_routes() -> Vec<Route> {
         Route::delete("/v1/hashes/{hash}", "Deletes a hash", hashes::clear)
             .example_url("/v1/hashes/player%2F7"),
         Route::post("/v1/feeds/{feed}", "Appends an entry and returns its ID", feeds::add)
+            .idempotent()
             .example_url("/v1/feeds/match%2F7")
             .example_body("12' Saka")
             .example_response(201, r#"{"eid":1}"#),
@@ -157,9 +158,15 @@ fn entity_routes() -> Vec<Route> {
         Route::delete("/v1/sorted/{set}/{element}", "Removes an element", sorted::remove)
             .example_url("/v1/sorted/teams/Arsenal"),
         Route::put("/v1/leaderboards/{board}/{member}", "Sets the score of a member and returns the previous score", leaderboards::set)
+            .idempotent()
             .example_url("/v1/leaderboards/cup/ann")
-            .example_body(r#"{"score":42}"#)
+            .example_body(r#"{"score":40}"#)
             .example_response(200, r#"{"before":null}"#),
+        Route::post("/v1/leaderboards/{board}/{member}", "Adds to the score of a member and returns the new score", leaderboards::add)
+            .idempotent()
+            .example_url("/v1/leaderboards/cup/ann")
+            .example_body(r#"{"delta":2}"#)
+            .example_response(200, r#"{"score":42.0}"#),
         Route::get("/v1/leaderboards/{board}", "Returns a page of standings, highest score first", leaderboards::list)
             .with(&[("from", "integer", "starts at this rank"), LIMIT])
             .example_url("/v1/leaderboards/cup?limit=3")

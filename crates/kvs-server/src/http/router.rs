@@ -20,6 +20,7 @@ use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
 use super::transfer::TRANSFERS_MAX;
 use super::{auth, console, memory_budget, openapi, route_table, validate};
+use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
 use crate::telemetry::Telemetry;
@@ -34,13 +35,27 @@ pub(crate) struct App {
     pub(super) archives: Arc<Path>,
     /// A permit for each [transfer](super::transfer).
     pub(super) transfers: Arc<Semaphore>,
+    /// The window of the idempotency keys that clients send.
+    pub(super) id_window: IdWindow,
 }
 
 impl App {
     /// Creates the state for `node`, with backups in the directory `archives`.
     pub(crate) fn new(node: Arc<dyn Node>, telemetry: Telemetry, archives: PathBuf) -> Self {
         let transfers = Arc::new(Semaphore::new(TRANSFERS_MAX));
-        Self { node, telemetry, jobs: Jobs::new(), archives: archives.into(), transfers }
+        Self {
+            node,
+            telemetry,
+            jobs: Jobs::new(),
+            archives: archives.into(),
+            transfers,
+            id_window: IdWindow::default(),
+        }
+    }
+
+    /// Sets the window of idempotency keys.
+    pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
+        Self { id_window, ..self }
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs::entities::Executor;
-use kvs::{CallOptions, Session};
+use kvs::{CallOptions, IdempotencyKey, Session};
 
 use super::blocking::Blocking;
 use super::commands::{Queue, Watching};
@@ -85,6 +85,7 @@ impl Client {
             watching: self.watching.clone(),
             blocking: self.blocking.clone(),
             transaction: None,
+            idempotency_key: None,
             reply: Reply::new(self.reply.protocol),
         }
     }
@@ -108,6 +109,8 @@ pub(crate) struct Call {
     pub(crate) blocking: Option<Arc<Blocking>>,
     /// The executor of the enclosing transaction, if any.
     pub(crate) transaction: Option<Executor>,
+    /// The request's `ID`, once the handler has parsed it.
+    pub(crate) idempotency_key: Option<IdempotencyKey>,
     pub(crate) reply: Reply,
 }
 
@@ -119,7 +122,15 @@ impl Call {
         protocol: Protocol,
     ) -> Self {
         let (watching, reply) = (Watching::default(), Reply::new(protocol));
-        Self { server, session: None, watching, blocking: None, transaction, reply }
+        Self {
+            server,
+            session: None,
+            watching,
+            blocking: None,
+            transaction,
+            idempotency_key: None,
+            reply,
+        }
     }
 
     /// Returns the transaction's executor, or the store's outside a transaction.
@@ -129,7 +140,8 @@ impl Call {
 
     /// Returns the options for entity operations.
     pub(crate) fn options(&self) -> CallOptions {
-        let options = CallOptions::default();
+        let mut options = CallOptions::default();
+        options.idempotency_key.clone_from(&self.idempotency_key);
         match &self.session {
             Some(session) => options.session(session.clone()),
             None => options,

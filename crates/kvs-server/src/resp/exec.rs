@@ -6,12 +6,14 @@
 //! A node embedded in an application owns keys but has no Redis server. A transaction on its keys runs on the node that
 //! the client is connected to, with one round trip per command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs::cluster::sharding::{Call as Sent, Cause, Region, SendError, stateless};
-use kvs::entities::{Bytes, Command, Entities as _, Failure, Unchanged, Watched};
+use kvs::entities::{
+    Bytes, Command, Entities as _, Executor, Failure, IdempotentRequest, Unchanged, Watched,
+};
 use kvs::limits::VALUE_BYTES_MAX;
 use kvs::{CallOptions, Consistency, DbaError, Outcome, Raw};
 use serde::{Deserialize, Serialize};
@@ -59,6 +61,8 @@ pub(crate) enum Step {
     Done(Bytes),
     /// A request to execute.
     Next(Vec<Bytes>),
+    /// The transaction's idempotency key, as the last step. Needs feature level 2.
+    Once(IdempotentRequest),
 }
 
 /// Executes one command in its own transaction, and returns its reply.
@@ -218,56 +222,95 @@ impl Batch {
 
     /// Executes the commands and writes their replies. The inner result is that of the commit.
     async fn write(
-        self,
+        mut self,
         server: &Arc<Server>,
         options: &CallOptions,
         reply: &mut Reply,
     ) -> Result<Result<(), DbaError>, ErrorReply> {
-        let keys: Vec<_> = self.keys.into_iter().map(|Bytes(key)| key).collect();
+        let once = match self.steps.pop_if(|step| matches!(step, Step::Once(_))) {
+            Some(Step::Once(request)) => Some(request),
+            _ => None,
+        };
+        let keys: BTreeSet<_> = self.keys.into_iter().map(|Bytes(key)| key).collect();
         let unchanged = self.unchanged.into_iter();
         let unchanged: Unchanged =
             unchanged.map(|(Bytes(key), watched)| (key.into(), watched)).collect();
         let transaction = if keys.is_empty() && unchanged.is_empty() {
             None
         } else {
-            match server.kvs.entities().transaction_if(keys, &unchanged, options).await {
+            let entities = server.kvs.entities();
+            match entities.transaction_if(keys.iter().map(Vec::as_slice), &unchanged, options).await
+            {
                 Err(DbaError::Changed { .. }) => {
-                    reply.null_array();
+                    // The change may be an earlier attempt of this transaction.
+                    let first_reply = match &once {
+                        Some(request) => entities.stored_reply(&keys, request).await?,
+                        None => None,
+                    };
+                    match first_reply {
+                        Some(first_reply) => reply.append(&first_reply),
+                        None => reply.null_array(),
+                    }
                     return Ok(Ok(()));
                 }
                 begun => Some(begun.map_err(begin_error)?),
             }
         };
-        reply.array(self.steps.len());
-        for step in self.steps {
-            match step {
-                Step::Done(Bytes(result)) => reply.append(&result),
-                Step::Next(request) => {
-                    let request: Vec<_> =
-                        request.into_iter().map(|Bytes(argument)| argument).collect();
-                    let command = request.first().and_then(|name| find(name));
-                    let Some(Handler::Async(handler)) = command.map(|command| command.handler)
-                    else {
-                        return Err(ErrorReply::new(
-                            "ERR a forwarded transaction contains a command that this node does not support",
-                        ));
-                    };
-                    let entities = transaction.as_deref().cloned();
-                    let call = Call::new(server.clone(), entities, reply.protocol);
-                    reply.append(&handler(call, request).await);
+        match transaction.as_ref().zip(once) {
+            None => run_steps(self.steps, server, transaction.as_deref(), reply).await?,
+            Some((transaction, request)) => match transaction.stored_reply(&keys, &request).await {
+                Err(error) => return Ok(Err(error)),
+                // The commit below confirms that the earlier attempt was committed.
+                Ok(Some(first_reply)) => reply.append(&first_reply),
+                Ok(None) => {
+                    run_steps(self.steps, server, Some(&**transaction), reply).await?;
+                    let replies = reply.take();
+                    reply.append(&replies);
+                    transaction.store_reply(&keys, &request, replies).await?;
                 }
-            }
-            if reply.len() > REPLIES_BYTES_MAX {
-                return Err(ErrorReply::new(format!(
-                    "ERR the transaction's replies exceed {REPLIES_BYTES_MAX} bytes; nothing was changed"
-                )));
-            }
+            },
         }
         Ok(match transaction {
             Some(transaction) => transaction.commit().await,
             None => Ok(()),
         })
     }
+}
+
+/// Executes the commands of a batch in `transaction`, and writes the array of their replies.
+async fn run_steps(
+    steps: Vec<Step>,
+    server: &Arc<Server>,
+    transaction: Option<&Executor>,
+    reply: &mut Reply,
+) -> Result<(), ErrorReply> {
+    let unsupported = || {
+        ErrorReply::new(
+            "ERR a forwarded transaction contains a command that this node does not support",
+        )
+    };
+    reply.array(steps.len());
+    for step in steps {
+        match step {
+            Step::Done(Bytes(result)) => reply.append(&result),
+            Step::Next(request) => {
+                let request: Vec<_> = request.into_iter().map(|Bytes(argument)| argument).collect();
+                let command = request.first().and_then(|name| find(name));
+                let Some(Handler::Async(handler)) = command.map(|command| command.handler) else {
+                    return Err(unsupported());
+                };
+                let call = Call::new(server.clone(), transaction.cloned(), reply.protocol);
+                reply.append(&handler(call, request).await);
+            }
+            Step::Once(_) => return Err(unsupported()),
+        }
+        if reply.len() > REPLIES_BYTES_MAX {
+            return Err(ErrorReply::new(format!(
+                "ERR the transaction's replies exceed {REPLIES_BYTES_MAX} bytes; nothing was changed"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Converts the error of a transaction that could not start.

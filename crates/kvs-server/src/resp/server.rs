@@ -16,6 +16,7 @@ use super::exec::ExecRouter;
 use super::key_count::KeyCounter;
 use super::memory::Memory;
 use super::store::Records;
+use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::RedisStrings;
 use crate::frontend::auth::Passwords;
@@ -30,6 +31,8 @@ pub(crate) struct Server {
     pub(crate) kvs: Kvs,
     /// Whether strings are stored as entities or as records.
     pub(crate) strings: RedisStrings,
+    /// The window of the idempotency keys that clients send.
+    pub(crate) id_window: IdWindow,
     /// The source of `RING.STATUS`.
     pub(crate) node: Arc<dyn Node>,
     pub(crate) passwords: Passwords,
@@ -90,6 +93,7 @@ impl Server {
             records,
             kvs,
             strings,
+            id_window: IdWindow::default(),
             node,
             passwords: passwords.into(),
             tls: Tls::default(),
@@ -112,6 +116,11 @@ impl Server {
     /// Enables TLS.
     pub(crate) fn secured(self, tls: Tls) -> Self {
         Self { tls, ..self }
+    }
+
+    /// Sets the window of idempotency keys.
+    pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
+        Self { id_window, ..self }
     }
 
     /// Sets the connection limit.

@@ -68,7 +68,7 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
     let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone());
     let http = http::listen(
         http_addr,
-        app,
+        app.with_id_window(settings.id_window),
         passwords.clone(),
         tls.clone(),
         settings.http_connections_max(),
@@ -96,7 +96,8 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
     );
 
     let resp_addr = settings.resp_addr;
-    let resp = resp::listen(resp_addr, Arc::new(server.secured(tls))).await;
+    let server = server.secured(tls).with_id_window(settings.id_window);
+    let resp = resp::listen(resp_addr, Arc::new(server)).await;
     let resp = resp.map_err(bind_error("--resp-addr", resp_addr))?;
     startup.set_member(member);
 

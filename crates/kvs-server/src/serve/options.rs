@@ -11,6 +11,7 @@ use super::logging::LogFormat;
 use super::values::{Lease, Listen};
 use crate::common::encoding;
 use crate::common::error::{self, Failure, Result};
+use crate::common::id_window::IdWindow;
 use crate::common::paths;
 use crate::common::period::Period;
 use crate::common::store::{Durability, StoreArgs};
@@ -144,6 +145,10 @@ pub(crate) struct ServeOptions {
     #[arg(long, env = "KVS_REDIS_STRINGS", hide_env_values = true, value_enum)]
     #[arg(ignore_case = true, hide_possible_values = true)]
     pub(crate) redis_strings: Option<RedisStrings>,
+    /// How long an idempotency key (ID on the Redis port, Idempotency-Key over HTTP) is remembered at least, up to 30d
+    /// [default: 1h]
+    #[arg(long, env = "KVS_ID_WINDOW", hide_env_values = true, value_name = "TIME")]
+    pub(crate) id_window: Option<IdWindow>,
 }
 
 impl ServeOptions {
@@ -225,6 +230,7 @@ impl ServeOptions {
             log_format: self.log_format.or(fallback.log_format),
             metrics: self.metrics.or(fallback.metrics),
             redis_strings: self.redis_strings.or(fallback.redis_strings),
+            id_window: self.id_window.or(fallback.id_window),
         }
     }
 }

@@ -14,6 +14,7 @@ use super::logging::LogFormat;
 use super::options::ServeOptions;
 use super::values::{Lease, Listen};
 use crate::common::error::{Failure, Result};
+use crate::common::id_window::IdWindow;
 use crate::common::period::Period;
 use crate::common::secret::{self, Secret};
 use crate::common::store::{DATA_DIR, Durability, StoreArgs};
@@ -56,6 +57,7 @@ pub(super) struct Settings {
     pub(super) log_format: LogFormat,
     pub(super) metrics: bool,
     pub(super) redis_strings: RedisStrings,
+    pub(super) id_window: IdWindow,
 }
 
 impl Settings {
@@ -103,6 +105,7 @@ impl Settings {
             log_format: options.log_format.unwrap_or_default(),
             metrics: options.metrics.unwrap_or(true),
             redis_strings: options.redis_strings.unwrap_or_default(),
+            id_window: options.id_window.unwrap_or_default(),
         };
         settings
             .check_values()

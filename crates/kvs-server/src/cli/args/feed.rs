@@ -2,6 +2,8 @@
 
 use clap::Subcommand;
 
+use super::IdArgs;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum FeedCommand {
     /// Append VALUE to a feed and print its entry ID (EID)
@@ -11,6 +13,8 @@ pub(crate) enum FeedCommand {
         /// Value of up to 16,383 KiB, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
+        #[command(flatten)]
+        once: IdArgs,
     },
     /// Print all entries with their IDs, newest first
     All {

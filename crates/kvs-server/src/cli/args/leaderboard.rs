@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 
+use super::IdArgs;
 use crate::common::score;
 
 #[derive(Debug, Subcommand)]
@@ -25,6 +26,8 @@ pub(crate) enum LeaderboardCommand {
         /// A finite number
         #[arg(allow_negative_numbers = true, value_parser = score::from_argument)]
         delta: f64,
+        #[command(flatten)]
+        once: IdArgs,
     },
     /// Print the members with the highest scores
     Top {

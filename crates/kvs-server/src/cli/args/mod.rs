@@ -4,6 +4,7 @@ mod demo;
 mod dump;
 mod feed;
 mod file;
+mod idempotency;
 #[cfg(feature = "search")]
 mod index;
 mod leaderboard;
@@ -30,6 +31,7 @@ pub(crate) use demo::DemoArgs;
 pub(crate) use dump::DumpCommand;
 pub(crate) use feed::FeedCommand;
 pub(crate) use file::FileCommand;
+pub(crate) use idempotency::IdArgs;
 #[cfg(feature = "search")]
 pub(crate) use index::{IndexCommand, SearchArgs};
 pub(crate) use leaderboard::LeaderboardCommand;

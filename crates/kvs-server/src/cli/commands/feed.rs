@@ -13,9 +13,10 @@ use crate::common::output::Output;
 
 pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output) -> Result {
     match command {
-        FeedCommand::Add { id, value } => {
+        FeedCommand::Add { id, value, once } => {
             let value = input::text(value)?;
-            let added = feed(target.open_or_create().await?, &id).add(&value).await;
+            let feed = feed(target.open_or_create().await?, &id).with(once.options()?);
+            let added = feed.add(&value).await;
             let eid = added.map_err(limits::for_string(value.len()))?;
             out.line(eid, &json!({ "eid": eid }))
         }

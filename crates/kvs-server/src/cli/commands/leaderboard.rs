@@ -17,8 +17,9 @@ pub(crate) async fn run(command: LeaderboardCommand, target: &Target, out: &mut 
             let before = before.map_err(limits::for_member(&member))?;
             out.quiet(&json!({ "member": member, "score": score, "before": before }))
         }
-        LeaderboardCommand::Add { id, member, delta } => {
-            let score = board(target.open_or_create().await?, &id).add(&member, delta).await;
+        LeaderboardCommand::Add { id, member, delta, once } => {
+            let board = board(target.open_or_create().await?, &id).with(once.options()?);
+            let score = board.add(&member, delta).await;
             let score = score.map_err(limits::for_member(&member))?;
             out.line(score, &json!({ "member": member, "score": score }))
         }

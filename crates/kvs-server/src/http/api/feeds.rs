@@ -7,7 +7,7 @@ use kvs::{Eid, Entry, Raw, Value as _};
 use serde_json::{Value, json};
 
 use crate::common::limits;
-use crate::http::request::{FullBody, Parameters, Path, Store};
+use crate::http::request::{FullBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, created, json, no_content, page};
 use crate::http::transfer::Transfer;
 
@@ -58,10 +58,11 @@ pub(in crate::http) async fn text(
 pub(in crate::http) async fn add(
     Store(kvs): Store,
     Path(feed): Path<String>,
+    WriteOptions(options): WriteOptions,
     body: FullBody,
 ) -> ApiResult {
     let length = body.0.len();
-    let added = kvs.feed(&*feed).add(&body.text("an entry")?).await;
+    let added = kvs.feed(&*feed).with(options).add(&body.text("an entry")?).await;
     let Eid(eid) = added.map_err(limits::for_string(length))?;
     created(json!({ "eid": eid }))
 }

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::common::limits;
-use crate::http::request::{JsonBody, Parameters, Path, Store};
+use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, json, no_content, page};
 
 /// The default number of neighbours on each side of a member.
@@ -54,10 +54,29 @@ pub(in crate::http) struct Score {
 pub(in crate::http) async fn set(
     Store(kvs): Store,
     Path((board, member)): Path<(String, String)>,
+    WriteOptions(options): WriteOptions,
     JsonBody(Score { score }): JsonBody<Score>,
 ) -> ApiResult {
-    let before = kvs.leaderboard::<String>(&*board).set(&member, score).await;
+    let before = kvs.leaderboard::<String>(&*board).with(options).set(&member, score).await;
     json(json!({ "before": before.map_err(limits::for_member(&member))? }))
+}
+
+/// The body of a request to add to a score.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::http) struct Delta {
+    delta: f64,
+}
+
+/// Adds to the score of a member.
+pub(in crate::http) async fn add(
+    Store(kvs): Store,
+    Path((board, member)): Path<(String, String)>,
+    WriteOptions(options): WriteOptions,
+    JsonBody(Delta { delta }): JsonBody<Delta>,
+) -> ApiResult {
+    let score = kvs.leaderboard::<String>(&*board).with(options).add(&member, delta).await;
+    json(json!({ "score": score.map_err(limits::for_member(&member))? }))
 }
 
 /// Removes a member.

@@ -29,10 +29,13 @@ fn feed(call: &Call, id: Vec<u8>) -> Feed<Raw> {
     call.entities().feed(id).with(call.options())
 }
 
-/// `FEED.ADD fid value [RAW]`
+/// `FEED.ADD fid value [RAW] [ID text]`
 async fn add(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, value], mut options) = args_and_options(request, "feed.add")?;
+    // The two options may come in either order.
+    call.take_id(&mut options)?;
     let raw = options.next_is("RAW");
+    call.take_id(&mut options)?;
     options.end()?;
     let for_string = limits::for_string(value.len());
     let value = if raw { value } else { text(value, "an entry")?.to_bytes()? };
@@ -219,7 +222,7 @@ fn reply_optional(reply: &mut Reply, entry: Option<Entry<Raw>>, raw: bool) -> Co
 pub(crate) const COMMANDS: Group = Group {
     name: "feed",
     commands: &[
-        Command::new("FEED.ADD", -3, "fid value [RAW]", "Appends an entry and returns its id.",
+        Command::new("FEED.ADD", -3, "fid value [RAW] [ID text]", "Appends an entry and returns its id.",
             &[Write, DenyOom], &[key(1, &[RW, Insert])], run!(add)),
         Command::new("FEED.ALL", -2, "fid [FROM eid] [LIMIT n] [RAW]", "Returns entries, newest first.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(all)),

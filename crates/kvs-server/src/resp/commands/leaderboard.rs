@@ -24,18 +24,22 @@ fn board(call: &Call, id: Vec<u8>) -> Leaderboard<String> {
     call.entities().leaderboard(id).with(call.options())
 }
 
-/// `LEADERBOARD.SET id member score`
+/// `LEADERBOARD.SET id member score [ID text]`
 async fn set(call: &mut Call, request: Request) -> CommandResult {
-    let [_, id, member, score] = args(request, "leaderboard.set")?;
+    let ([_, id, member, score], mut options) = args_and_options(request, "leaderboard.set")?;
+    call.take_id(&mut options)?;
+    options.end()?;
     let (member, score) = (text(member, "a member")?, number(&score)?);
     let before = board(call, id).set(&member, score).await.map_err(limits::for_member(&member))?;
     call.reply.bulk_or_null(before.map(|score| score.to_string()));
     Ok(())
 }
 
-/// `LEADERBOARD.ADD id member delta`
+/// `LEADERBOARD.ADD id member delta [ID text]`
 async fn add(call: &mut Call, request: Request) -> CommandResult {
-    let [_, id, member, delta] = args(request, "leaderboard.add")?;
+    let ([_, id, member, delta], mut options) = args_and_options(request, "leaderboard.add")?;
+    call.take_id(&mut options)?;
+    options.end()?;
     let (member, delta) = (text(member, "a member")?, number(&delta)?);
     let score = board(call, id).add(&member, delta).await.map_err(limits::for_member(&member))?;
     call.reply.bulk(score.to_string());
@@ -128,7 +132,7 @@ fn number(word: &[u8]) -> Result<f64, ErrorReply> {
 pub(crate) const COMMANDS: Group = Group {
     name: "leaderboard",
     commands: &[
-        Command::new("LEADERBOARD.ADD", 4, "id member delta", "Adds to a member's score and returns the new score.",
+        Command::new("LEADERBOARD.ADD", -4, "id member delta [ID text]", "Adds to a member's score and returns the new score.",
             &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(add)),
         Command::new("LEADERBOARD.AROUND", -3, "id member [n]", "Returns a member and its neighbours in the ranking.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(around)),
@@ -142,7 +146,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write], &[key(1, &[RW, Access, Delete])], run!(remove)),
         Command::new("LEADERBOARD.SCORE", 3, "id member", "Returns a member's score.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(score)),
-        Command::new("LEADERBOARD.SET", 4, "id member score", "Sets a member's score and returns the previous one.",
+        Command::new("LEADERBOARD.SET", -4, "id member score [ID text]", "Sets a member's score and returns the previous one.",
             &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(set)),
         Command::new("LEADERBOARD.TOP", -2, "id [n]", "Returns the highest-ranked members.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(top)),

@@ -48,6 +48,10 @@ async fn key_specs_and_getkeys_match_redis_for_every_shared_command() {
         let name = command.name;
         let Some(mut expected) = info(theirs, name).await else { continue };
         let found = info(ours, name).await.unwrap();
+        if name == "EXEC" {
+            // It also takes `ID text`.
+            expected[1] = Value::Int(-1);
+        }
         assert_eq!(found[..2], expected[..2], "the name and arity of {name}");
         // Redis describes each subcommand separately, and one of them stands for the command here.
         let subcommand = match name {

@@ -8,20 +8,22 @@ use std::future::ready;
 use std::mem;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kvs::entities::{Bytes, Unchanged};
+use kvs::entities::{Bytes, IdempotentRequest, Unchanged};
+use kvs::{DbaError, IdempotencyKey};
 
 use super::connection::check_database;
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, Handler};
-use super::{CommandResult, ErrorReply, ReplyFuture, Request, finish_reply, ordering};
+use super::{CommandResult, ErrorReply, ReplyFuture, Request, finish_reply, is, ordering};
 use crate::frontend::RedisStrings;
 use crate::resp::client::{Call, Client};
 use crate::resp::exec::{Batch, Step};
 use crate::resp::memory::Share;
-use crate::resp::reply::Protocol;
+use crate::resp::reply::{Protocol, Reply};
 use crate::resp::request::{ARGUMENT_OVERHEAD_BYTES, Limits};
+use crate::resp::server::Server;
 
 /// A connection's watched keys, shared with its commands in flight.
 pub(crate) type Watching = Arc<Mutex<Unchanged>>;
@@ -69,6 +71,18 @@ impl Queue {
         self.commands.push((command.handler, request));
         Ok(())
     }
+
+    /// Pairs `key` with the queued commands. The protocol counts as an argument, because the reply is stored in it.
+    fn request(&self, key: &IdempotencyKey, protocol: Protocol) -> IdempotentRequest {
+        let mut encoded = Reply::default();
+        encoded.integer(i64::from(protocol == Protocol::Resp3));
+        for (name, arguments) in self.commands.iter().filter_map(|(_, it)| it.split_first()) {
+            encoded.array(1 + arguments.len());
+            encoded.bulk(name.to_ascii_uppercase());
+            arguments.iter().for_each(|argument| encoded.bulk(argument));
+        }
+        key.request(&encoded.take())
+    }
 }
 
 /// Queues the request if a transaction is open, and returns the result of queueing. Hands the request back as `Err` if
@@ -80,11 +94,9 @@ pub(super) fn queue(
     request: Request,
 ) -> Result<CommandResult, Request> {
     let Some(queue) = &mut client.transaction else { return Err(request) };
-    if let (Some(Command { name: "EXEC", .. }), Err(ErrorReply(reason))) = (command, checked) {
-        let reason = reason.trim_start_matches("ERR ");
-        let error = format!("EXECABORT Transaction discarded because of: {reason}");
+    if let (Some(Command { name: "EXEC", .. }), Err(reason)) = (command, checked) {
         (client.transaction, client.watching) = (None, Watching::default());
-        return Ok(Err(ErrorReply(error)));
+        return Ok(Err(discarded(reason)));
     }
     let (Some(command), Ok(_)) = (command, checked) else {
         queue.is_aborted = true;
@@ -102,6 +114,12 @@ pub(super) fn queue(
         Err(_) => queue.is_aborted = true,
     }
     Ok(queued)
+}
+
+/// Returns the error of an `EXEC` that is itself invalid.
+fn discarded(ErrorReply(reason): &ErrorReply) -> ErrorReply {
+    let reason = reason.trim_start_matches("ERR ");
+    ErrorReply(format!("EXECABORT Transaction discarded because of: {reason}"))
 }
 
 /// `MULTI`
@@ -160,24 +178,48 @@ async fn watch_keys(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `EXEC`
-fn exec(client: &mut Client, _: Request) -> ReplyFuture {
+/// `EXEC [ID text]`
+fn exec(client: &mut Client, request: Request) -> ReplyFuture {
     let watching = mem::take(&mut client.watching);
-    let error = match client.transaction.take() {
-        None => "ERR EXEC without MULTI",
-        Some(Queue { is_aborted: true, .. }) => {
-            "EXECABORT Transaction discarded because of previous errors."
+    let error = match (client.transaction.take(), exec_key(&client.server, &request)) {
+        (None, Err(error)) => error,
+        (Some(_), Err(error)) => discarded(&error),
+        (None, Ok(_)) => ErrorReply::new("ERR EXEC without MULTI"),
+        (Some(Queue { is_aborted: true, .. }), Ok(_)) => {
+            ErrorReply::new("EXECABORT Transaction discarded because of previous errors.")
         }
-        Some(queue) => return execute(client, queue, watching),
+        (Some(queue), Ok(key)) => return execute(client, queue, watching, key),
     };
-    reject(client, error)
+    reject(client, &error.0)
+}
+
+/// Parses the arguments of `EXEC`.
+fn exec_key(server: &Server, request: &Request) -> Result<Option<IdempotencyKey>, ErrorReply> {
+    match request.as_slice() {
+        [_] => Ok(None),
+        [_, keyword, text] if is(keyword, "ID") => {
+            // An older owner couldn't decode the batch.
+            if server.kvs.node().is_some_and(|node| !node.entities().is_upgraded()) {
+                let (operation, on) = ("an idempotency key", "before `kvs ring upgrade`");
+                return Err(DbaError::Unsupported { operation, on }.into());
+            }
+            Ok(Some(server.id_window.key(text.as_slice())?))
+        }
+        _ => Err(ErrorReply::arity("exec")),
+    }
 }
 
 fn reject(client: &mut Client, error: &str) -> ReplyFuture {
     Box::pin(ready(finish_reply(&client.server, &mut client.reply, Err(ErrorReply::new(error)))))
 }
 
-fn execute(client: &mut Client, queue: Queue, watching: Watching) -> ReplyFuture {
+fn execute(
+    client: &mut Client,
+    queue: Queue,
+    watching: Watching,
+    key: Option<IdempotencyKey>,
+) -> ReplyFuture {
+    let once = key.map(|key| Step::Once(queue.request(&key, client.reply.protocol)));
     let Queue { commands, keys, share, .. } = queue;
     let (server, options) = (client.server.clone(), client.call().options());
     let is_resp3 = client.reply.protocol == Protocol::Resp3;
@@ -189,7 +231,7 @@ fn execute(client: &mut Client, queue: Queue, watching: Watching) -> ReplyFuture
         }
         _ => Step::Next(request.into_iter().map(Bytes).collect()),
     });
-    let (steps, keys) = (steps.collect(), keys.into_iter().map(Bytes).collect());
+    let (steps, keys) = (steps.chain(once).collect(), keys.into_iter().map(Bytes).collect());
     Box::pin(async move {
         let watched = mem::take(&mut *watching.lock().unwrap_or_else(PoisonError::into_inner));
         let unchanged = watched.into_iter().map(|(key, watched)| (Bytes(key.to_vec()), watched));
@@ -206,7 +248,7 @@ pub(crate) const COMMANDS: Group = Group {
     commands: &[
         Command::new("DISCARD", 1, "", "Discards the queued commands and unwatches all keys.",
             &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(discard)),
-        Command::new("EXEC", 1, "", "Executes the queued commands atomically.",
+        Command::new("EXEC", -1, "[ID text]", "Executes the queued commands atomically.",
             &[NoScript, Loading, Stale, NotQueued], &[], Handler::AsyncWithClient(exec)),
         Command::new("MULTI", 1, "", "Starts a transaction.",
             &[NoScript, Loading, Stale, Fast, NotQueued], &[], Handler::Sync(multi)),

@@ -2,6 +2,7 @@
 
 use kvs::entities::PAGE_ITEMS_MAX;
 
+use crate::resp::client::Call;
 use crate::resp::commands::{ErrorReply, Request, is};
 
 /// Maximum number of items in a page, which is read from one snapshot.
@@ -54,6 +55,18 @@ impl Options {
     /// Fails with a syntax error if any argument is left.
     pub(crate) fn end(&self) -> Result<(), ErrorReply> {
         if self.is_empty() { Ok(()) } else { Err(ErrorReply::syntax()) }
+    }
+}
+
+impl Call {
+    /// Consumes `ID text` if it is the next option and the request has no id yet. From then on, the call's
+    /// [options](Self::options) have that idempotency key.
+    pub(crate) fn take_id(&mut self, options: &mut Options) -> Result<bool, ErrorReply> {
+        let found = self.idempotency_key.is_none() && options.next_is("ID");
+        if found {
+            self.idempotency_key = Some(self.server.id_window.key(options.value()?)?);
+        }
+        Ok(found)
     }
 }
 

@@ -1,0 +1,87 @@
+//! Writes with an [idempotency key](IdempotencyKey).
+//!
+//! The sender wraps such a write in [`KeyCommand::Idempotent`], so that the key travels wherever the command does: to the
+//! owner, through a client connection, and into a transaction. Data types know nothing of it.
+
+use std::sync::Arc;
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::idempotency::{self, IdempotentRequest};
+use kvs_core::entity::{Rows, Scope};
+use kvs_core::env::Env;
+use kvs_core::{CallOptions, IdempotencyKey, Result};
+
+use crate::protocol::KeyCommand;
+use crate::registry::{Command, Failure};
+use crate::reply::Answer;
+
+impl Command {
+    /// Makes a write idempotent under `key`. A command that takes no key, such as a query, stays as it is.
+    pub(crate) fn with_key(self, key: &IdempotencyKey) -> Result<Self> {
+        if !self.takes_key() {
+            return Ok(self);
+        }
+        let command = Bytes(self.to_bytes()?);
+        Ok(Self::Key(KeyCommand::Idempotent { request: key.request(&command.0), command }))
+    }
+
+    /// Reverses [`with_key`](Self::with_key).
+    pub(crate) fn split_key(self) -> Result<(Self, Option<IdempotentRequest>), Failure> {
+        let Self::Key(KeyCommand::Idempotent { request, command }) = self else {
+            return Ok((self, None));
+        };
+        let command = Self::from_bytes(&command.0)?;
+        if !command.takes_key() {
+            return Err(Failure::invalid_command("it can't have an idempotency key"));
+        }
+        command.check_operation()?;
+        Ok((command, Some(request)))
+    }
+
+    /// Returns whether the command is a write that is complete in itself, unlike a step of an upload or a restore.
+    fn takes_key(&self) -> bool {
+        match self {
+            Self::Key(KeyCommand::Expire { .. } | KeyCommand::Overwrite { .. }) => true,
+            _ => !self.is_query() && self.data_type().is_some_and(|it| it.layout.is_some()),
+        }
+    }
+
+    /// Runs the command in an empty `scope`. A [refusal](Failure::is_refusal) discards the command's writes and becomes the
+    /// reply.
+    ///
+    /// With a `request`, the reply to an earlier attempt is returned instead, if there is one. Otherwise the new reply is
+    /// added to the writes.
+    pub(crate) async fn apply_once(
+        self,
+        request: Option<IdempotentRequest>,
+        scope: &Arc<Scope>,
+        name: &[u8],
+        env: &Env,
+    ) -> Result<Answer, Failure> {
+        if let Some(request) = &request {
+            match Box::pin(idempotency::find(&Rows::new(scope.clone(), name), request)).await {
+                Ok(None) => {}
+                Ok(Some(reply)) => return Ok(Answer::from_bytes(reply)),
+                Err(error) => return refuse(error.into(), scope),
+            }
+        }
+        let applied = self.apply(scope.clone(), name, &CallOptions::default(), env).await;
+        let answer = applied.or_else(|failure| refuse(failure, scope))?;
+        if let Some(request) = &request {
+            match idempotency::writes(request, &answer.bytes(), env.clock.now_ms()) {
+                Ok(writes) => scope.add(writes),
+                Err(error) => return refuse(error.into(), scope),
+            }
+        }
+        Ok(answer)
+    }
+}
+
+/// Turns a refusal into a reply and discards the writes. Any other failure stays an error.
+fn refuse(failure: Failure, scope: &Scope) -> Result<Answer, Failure> {
+    if !failure.is_refusal() {
+        return Err(failure);
+    }
+    scope.take();
+    Ok(failure.into())
+}

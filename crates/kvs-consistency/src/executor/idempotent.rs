@@ -1,0 +1,128 @@
+//! Transactions with an [idempotency key](kvs_core::IdempotencyKey).
+//!
+//! Such a transaction first looks for the reply to an earlier attempt. If there is none, it runs its commands and stores its own
+//! reply with their writes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::idempotency::IdempotentRequest;
+use kvs_core::env::Env;
+use kvs_core::{CallOptions, DbaError, Result, Value};
+
+use super::{Executor, Transaction};
+use crate::protocol::KeyCommand;
+use crate::registry::Command;
+
+impl Executor {
+    /// Like [`transact`](Self::transact), but commits at most once for `request`. A later call with the same `names` and
+    /// `request` returns the first call's value, and doesn't poll the future of `body`.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{CallOptions, DbaError, IdempotencyKey, RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let entities = Executor::local(Arc::new(store), Env::system());
+    /// let (options, env) = (CallOptions::default(), Env::system());
+    /// let request = IdempotencyKey::new("order-7")?.request(b"ada");
+    /// for _attempt in 0..2 {
+    ///     let sale = entities.transact_once(["sales"], &request, &options, &env, |step| async move {
+    ///         step.feed::<String>("sales").add(&"ada".to_owned()).await
+    ///     });
+    ///     assert_eq!(sale.await?.0, 1);
+    /// }
+    /// # Ok::<(), DbaError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Those of [`transact`](Self::transact) and [`Transaction::store_reply`]. An error of `body` isn't stored.
+    pub async fn transact_once<T, E, F>(
+        &self,
+        names: impl IntoIterator<Item = impl Into<Vec<u8>>>,
+        request: &IdempotentRequest,
+        options: &CallOptions,
+        env: &Env,
+        mut body: impl FnMut(Arc<Transaction>) -> F,
+    ) -> Result<T, E>
+    where
+        T: Value,
+        E: From<DbaError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        let names: &BTreeSet<Vec<u8>> = &names.into_iter().map(Into::into).collect();
+        let attempt = |step: Arc<Transaction>| {
+            let body = body(step.clone());
+            async move {
+                if let Some(reply) = step.stored_reply(names, request).await? {
+                    return Ok(T::from_bytes(&reply)?);
+                }
+                let value = body.await?;
+                step.store_reply(names, request, value.to_bytes()?).await?;
+                Ok::<T, E>(value)
+            }
+        };
+        self.transact(names.clone(), options, env, attempt).await
+    }
+
+    /// Returns the reply that a transaction on `names` has [stored](Transaction::store_reply) for `request`, if any.
+    ///
+    /// # Errors
+    /// [`CommandReused`](DbaError::CommandReused) if the key was used for a different request.
+    pub async fn stored_reply(
+        &self,
+        names: &BTreeSet<Vec<u8>>,
+        request: &IdempotentRequest,
+    ) -> Result<Option<Vec<u8>>> {
+        let Some(first) = names.first() else { return Ok(None) };
+        let query = Command::Key(KeyCommand::FindReply { request: request.clone() });
+        let reply: Option<Bytes> = self.entity(first.clone()).run(query).await?;
+        Ok(reply.map(|Bytes(reply)| reply))
+    }
+}
+
+impl Transaction {
+    /// Adds the `reply` to `request` to the transaction's writes. The key then counts as used on
+    /// all of `names`. This is the last step of [`transact_once`](Executor::transact_once).
+    ///
+    /// ```
+    /// # use std::{collections::BTreeSet, sync::Arc};
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{CallOptions, IdempotencyKey, RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let entities = Executor::local(Arc::new(store), Env::system());
+    /// let names = BTreeSet::from([b"sales".to_vec()]);
+    /// let request = IdempotencyKey::new("order-7")?.request(b"ada");
+    /// let step = entities.transaction(names.clone(), &CallOptions::default()).await?;
+    /// step.store_reply(&names, &request, b"sold".to_vec()).await?;
+    /// step.commit().await?;
+    /// assert_eq!(entities.stored_reply(&names, &request).await?.unwrap(), b"sold");
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`CommandReused`](DbaError::CommandReused) if one of the entities has seen the key with a different request, and
+    /// [`Limit`](DbaError::Limit) for a reply of more than 1 MiB. Drop the transaction then.
+    pub async fn store_reply(
+        &self,
+        names: &BTreeSet<Vec<u8>>,
+        request: &IdempotentRequest,
+        reply: Vec<u8>,
+    ) -> Result<()> {
+        let mut reply = Some(Bytes(reply));
+        for name in names {
+            // Only the lowest name gets the reply.
+            let (request, reply) = (request.clone(), reply.take());
+            let command = Command::Key(KeyCommand::StoreReply { request, reply });
+            match self.open.run(&name.as_slice().into(), command).await {
+                Ok(answer) => answer.take::<()>()?,
+                // The transaction has failed, perhaps in an earlier command. Its commit reports the first error.
+                Err(_) => break,
+            }
+        }
+        Ok(())
+    }
+}

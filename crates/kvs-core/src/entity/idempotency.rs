@@ -1,0 +1,318 @@
+//! Idempotency keys that callers choose, and the replies that are stored under them.
+//!
+//! A [`CommandId`](super::CommandId) contains its creation time, so an entity can evict [results](super::history) early and
+//! still refuse a late retry. An [`IdempotencyKey`] is any text, and a forgotten one looks like a new one. So its reply is kept
+//! for a whole window of time, however many others follow, and only the garbage collector deletes it.
+//!
+//! The rows are written in the same batch as the command's own. They sort at the end of the command results, and share their
+//! treatment: they outlast the entity's deletion, and are neither copied nor dumped.
+//!
+//! | clustering key | value |
+//! |---|---|
+//! | `00 FF 01`, hash of the key | `01`, expiry time, digest of the request, reply |
+//! | `00 FF 02`, expiry time, hash of the key | empty |
+//!
+//! [`store`] and [`reclaim`] expect the caller to hold the entity's lock.
+//!
+//! ```
+//! use std::sync::Arc;
+//! use kvs_core::entity::{Rows, idempotency};
+//! use kvs_core::{IdempotencyKey, RowKind, Store};
+//!
+//! # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+//! let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"orders");
+//! let key = IdempotencyKey::new("order-7")?;
+//! idempotency::store(&rows, &key.request(b"two tickets"), b"row 12", 0).await?;
+//!
+//! assert_eq!(idempotency::find(&rows, &key.request(b"two tickets")).await?.unwrap(), b"row 12");
+//! assert!(idempotency::find(&rows, &key.request(b"ten tickets")).await.is_err());
+//! # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+//! ```
+
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use super::{Rows, history};
+use crate::batch::Batch;
+use crate::codec::Bytes;
+use crate::error::{DbaError, Result};
+use crate::limits::{LimitError, at_most};
+use crate::scan::Scan;
+
+/// The maximum size of a stored reply in bytes.
+pub const REPLY_BYTES_MAX: usize = 1 << 20;
+
+/// The key prefix of the replies.
+const REPLIES: [u8; 3] = [history::PREFIX, history::END, 0x01];
+/// The key prefix of the index that orders the replies by expiry time.
+const EXPIRIES: [u8; 3] = [history::PREFIX, history::END, 0x02];
+/// The first byte of a reply's row.
+const VERSION: u8 = 0x01;
+/// The number of replies that one [`reclaim`] deletes.
+const RECLAIM_MAX: usize = 500;
+
+/// A caller's name for one write. The write is applied once, however often it is sent with this key.
+///
+/// A retry with the same arguments returns the first reply. A write with other arguments fails with
+/// [`CommandReused`](DbaError::CommandReused). Each entity has its own keys, and remembers each one for at least its
+/// [window](Self::with_window). After that, the key counts as new.
+///
+/// Unlike a [`CommandId`](super::CommandId), a key can be derived from the application's data, such as a match number. It
+/// then also covers a retry after the application has restarted.
+///
+/// ```
+/// use std::time::Duration;
+/// use kvs_core::{CallOptions, IdempotencyKey};
+///
+/// let key = IdempotencyKey::new("match-7/ann")?.with_window(Duration::from_secs(86_400))?;
+/// let options = CallOptions::default().idempotency_key(key);
+/// assert!(IdempotencyKey::new("").is_err());
+/// # Ok::<(), kvs_core::DbaError>(())
+/// ```
+// One pointer, because the options of every call have space for a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdempotencyKey(Arc<KeyParts>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct KeyParts {
+    text: Bytes,
+    window_ms: u64,
+}
+
+impl IdempotencyKey {
+    /// The maximum length of a key in bytes.
+    pub const BYTES_MAX: usize = 255;
+    /// The default window: one hour.
+    pub const WINDOW_DEFAULT: Duration = Duration::from_secs(3_600);
+    /// The longest window: 30 days.
+    pub const WINDOW_MAX: Duration = Duration::from_secs(30 * 86_400);
+
+    /// Creates a key with the default window.
+    ///
+    /// # Errors
+    /// [`Limit`](DbaError::Limit) unless `text` has 1 to 255 bytes.
+    pub fn new(text: impl Into<Vec<u8>>) -> Result<Self> {
+        Self::checked(Bytes(text.into()), Self::WINDOW_DEFAULT)
+    }
+
+    /// Sets how long the key is remembered at least, counted from the first time that the write is applied.
+    ///
+    /// # Errors
+    /// [`Limit`](DbaError::Limit) for more than 30 days.
+    pub fn with_window(self, window: Duration) -> Result<Self> {
+        Self::checked(Arc::unwrap_or_clone(self.0).text, window)
+    }
+
+    /// Pairs the key with the `arguments` of a request, in any encoding that is the same for every retry.
+    pub fn request(&self, arguments: &[u8]) -> IdempotentRequest {
+        IdempotentRequest { key: KeyParts::clone(&self.0), digest: xxh3_64(arguments) }
+    }
+
+    fn checked(text: Bytes, window: Duration) -> Result<Self> {
+        let window_ms = u64::try_from(window.as_millis()).unwrap_or(u64::MAX);
+        let parts = KeyParts { text, window_ms };
+        parts.check()?;
+        Ok(Self(Arc::new(parts)))
+    }
+}
+
+impl KeyParts {
+    fn check(&self) -> Result<(), LimitError> {
+        if self.text.0.is_empty() {
+            let what = "length in bytes of an empty idempotency key";
+            return Err(LimitError { what, found: 0, limit: 1 });
+        }
+        let (length, length_max) = (self.text.0.len(), IdempotencyKey::BYTES_MAX);
+        at_most("length in bytes of an idempotency key", length, length_max)?;
+        let window = usize::try_from(self.window_ms.div_ceil(1_000)).unwrap_or(usize::MAX);
+        let window_max = IdempotencyKey::WINDOW_MAX.as_secs() as usize;
+        at_most("window in seconds of an idempotency key", window, window_max)
+    }
+}
+
+/// An [`IdempotencyKey`] with a digest of the request that it was sent with. See the [module](self) for an example.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdempotentRequest {
+    key: KeyParts,
+    digest: u64,
+}
+
+impl IdempotentRequest {
+    fn hash(&self) -> [u8; 16] {
+        xxh3_128(&self.key.text.0).to_be_bytes()
+    }
+}
+
+/// Returns the reply to an earlier attempt of `request`, if one is stored. The result doesn't depend on any clock.
+///
+/// # Errors
+/// [`CommandReused`](DbaError::CommandReused) if the key was used for a different request.
+pub async fn find(rows: &Rows, request: &IdempotentRequest) -> Result<Option<Vec<u8>>> {
+    Ok(read(rows, request).await?.map(|(_, reply)| reply))
+}
+
+/// Stores the reply to `request` until the key's window has passed, counted from `now_ms`.
+///
+/// # Errors
+/// Those of [`find`], and [`Limit`](DbaError::Limit) for a reply of more than [`REPLY_BYTES_MAX`] bytes.
+pub async fn store(
+    rows: &Rows,
+    request: &IdempotentRequest,
+    reply: &[u8],
+    now_ms: u64,
+) -> Result<()> {
+    let mut batch = Batch::new();
+    if let Some((expiry, _)) = read(rows, request).await? {
+        // The old index entry would reclaim the new reply too early.
+        batch = batch.delete(expiry_key(expiry, &request.hash()));
+    }
+    batch.extend(writes(request, reply, now_ms)?);
+    rows.write(batch).await
+}
+
+/// Returns the writes of [`store`], for a request that [`find`] didn't find.
+///
+/// # Errors
+/// [`Limit`](DbaError::Limit) for a reply of more than [`REPLY_BYTES_MAX`] bytes.
+pub fn writes(request: &IdempotentRequest, reply: &[u8], now_ms: u64) -> Result<Batch> {
+    at_most("length in bytes of a reply with an idempotency key", reply.len(), REPLY_BYTES_MAX)?;
+    let (hash, expiry) = (request.hash(), now_ms.saturating_add(request.key.window_ms));
+    let expiry = expiry.to_be_bytes();
+    let value = [&[VERSION][..], &expiry, &request.digest.to_be_bytes(), reply].concat();
+    Ok(Batch::new().put(reply_key(&hash), value).put(expiry_key(expiry, &hash), []))
+}
+
+/// Returns whether any reply's window had passed before `now_ms`.
+pub async fn has_expired(rows: &Rows, now_ms: u64) -> Result<bool> {
+    Ok(!rows.scan(&expired(now_ms).limit(1)).await?.is_empty())
+}
+
+/// Deletes a page of the replies whose windows had passed before `now_ms`. Returns whether more may remain.
+pub async fn reclaim(rows: &Rows, now_ms: u64) -> Result<bool> {
+    let page = rows.scan(&expired(now_ms).limit(RECLAIM_MAX)).await?;
+    let mut batch = Batch::new();
+    for row in page.rows() {
+        let hash = row.clustering.get(EXPIRIES.len() + size_of::<u64>()..).unwrap_or_default();
+        batch = batch.delete(reply_key(hash)).delete(row.clustering);
+    }
+    if !batch.is_empty() {
+        rows.write(batch).await?;
+    }
+    Ok(page.resume.is_some())
+}
+
+/// Reads the encoded expiry time and the reply that are stored for `request`.
+async fn read(rows: &Rows, request: &IdempotentRequest) -> Result<Option<([u8; 8], Vec<u8>)>> {
+    // The request may come from another process.
+    request.key.check()?;
+    let Some(value) = rows.get(reply_key(&request.hash())).await? else { return Ok(None) };
+    let parts = value.strip_prefix(&[VERSION]).and_then(|rest| {
+        let (expiry, rest) = rest.split_first_chunk()?;
+        let (digest, reply) = rest.split_first_chunk()?;
+        Some((*expiry, u64::from_be_bytes(*digest), reply))
+    });
+    match parts {
+        Some((expiry, digest, reply)) if digest == request.digest => {
+            Ok(Some((expiry, reply.to_vec())))
+        }
+        Some(_) => Err(DbaError::CommandReused {
+            id: format!("\"{}\"", request.key.text.0.escape_ascii()),
+            name: rows.name().escape_ascii().to_string(),
+        }),
+        None => Err(DbaError::decode("stored reply", "it is truncated or has an unknown version")),
+    }
+}
+
+fn reply_key(hash: &[u8]) -> Vec<u8> {
+    [&REPLIES[..], hash].concat()
+}
+
+fn expiry_key(expiry: [u8; 8], hash: &[u8]) -> Vec<u8> {
+    [&EXPIRIES[..], &expiry, hash].concat()
+}
+
+fn expired(now_ms: u64) -> Scan {
+    let end = expiry_key(now_ms.to_be_bytes(), &[]);
+    Scan::range((Bound::Included(EXPIRIES.to_vec()), Bound::Excluded(end)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::stored_key::RowKind;
+    use crate::store::Store;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    fn rows() -> Rows {
+        Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), b"orders")
+    }
+
+    fn request(text: impl Into<Vec<u8>>) -> IdempotentRequest {
+        IdempotencyKey::new(text).unwrap().request(b"")
+    }
+
+    #[test]
+    fn the_rows_and_the_request_keep_their_format() {
+        // XXH3-128 and XXH3-64 of the empty string, from the reference implementation.
+        let hash = 0x99aa_06d3_0147_98d8_6001_c324_468d_497f_u128.to_be_bytes();
+        let digest = 0x2d06_8005_38d3_94c2_u64.to_be_bytes();
+        let mut empty = request("k");
+        empty.key.text.0.clear();
+        let expiry = [0, 0, 0, 0, 0, 0x36, 0xee, 0x81];
+        let expected = Batch::new()
+            .put([&[0, 0xff, 1][..], &hash].concat(), [&[1][..], &expiry, &digest, b"ok"].concat())
+            .put([&[0, 0xff, 2][..], &expiry, &hash].concat(), []);
+        assert_eq!(writes(&empty, b"ok", 1).unwrap(), expected);
+
+        let request = IdempotentRequest { digest: 7, ..request("k") };
+        assert_eq!(postcard::to_stdvec(&request).unwrap(), [1, b'k', 0x80, 0xdd, 0xdb, 1, 7]);
+    }
+
+    #[tokio::test]
+    async fn replies_stay_for_their_window_and_then_go_in_pages() {
+        let rows = rows();
+        for n in 0..=RECLAIM_MAX {
+            store(&rows, &request(n.to_string()), b"old", 0).await.unwrap();
+        }
+        store(&rows, &request("new"), b"new", 1).await.unwrap();
+        assert!(!has_expired(&rows, HOUR_MS).await.unwrap());
+
+        assert!(reclaim(&rows, HOUR_MS + 1).await.unwrap());
+        assert!(!reclaim(&rows, HOUR_MS + 1).await.unwrap());
+        assert_eq!(find(&rows, &request("0")).await.unwrap(), None);
+        assert_eq!(find(&rows, &request("new")).await.unwrap().unwrap(), b"new");
+        assert_eq!(rows.scan(&Scan::all()).await.unwrap().len(), 2);
+    }
+
+    #[tokio::test]
+    async fn storing_a_reply_again_restarts_its_window() {
+        let rows = rows();
+        for now_ms in [0, HOUR_MS, HOUR_MS] {
+            store(&rows, &request("k"), b"ok", now_ms).await.unwrap();
+        }
+        reclaim(&rows, 2 * HOUR_MS).await.unwrap();
+        assert!(find(&rows, &request("k")).await.unwrap().is_some());
+        reclaim(&rows, 2 * HOUR_MS + 1).await.unwrap();
+        assert!(rows.scan(&Scan::all()).await.unwrap().is_empty());
+    }
+
+    #[test]
+    fn keys_windows_and_replies_have_limits() {
+        let key = IdempotencyKey::new([b'k'; IdempotencyKey::BYTES_MAX]).unwrap();
+        let key = key.with_window(IdempotencyKey::WINDOW_MAX).unwrap();
+        writes(&key.request(b""), &vec![0; REPLY_BYTES_MAX], 0).unwrap();
+        for error in [
+            IdempotencyKey::new("").unwrap_err(),
+            IdempotencyKey::new([b'k'; IdempotencyKey::BYTES_MAX + 1]).unwrap_err(),
+            writes(&key.request(b""), &vec![0; REPLY_BYTES_MAX + 1], 0).unwrap_err(),
+            key.with_window(Duration::MAX).unwrap_err(),
+        ] {
+            assert!(matches!(error, DbaError::Limit(_)), "{error}");
+        }
+    }
+}
