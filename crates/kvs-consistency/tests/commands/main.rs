@@ -5,6 +5,7 @@
 mod equivalence;
 mod expiry;
 mod hash;
+mod idempotency;
 mod older_nodes;
 mod pages;
 mod refused;

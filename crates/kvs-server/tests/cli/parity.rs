@@ -59,6 +59,27 @@ fn entity_commands_match() {
 }
 
 #[test]
+fn a_command_with_an_id_is_applied_once() {
+    let both = Both::new();
+    for (command, expected) in [
+        ("feed add f a --id k", Some("1\n")),
+        ("feed add f a --id k --id-window 2h", Some("1\n")),
+        ("feed add f b --id k", None),
+        ("feed add f b --id-window 2h", None),
+        ("feed len f", Some("1\n")),
+        ("leaderboard add l ann 2 --id k", Some("2\n")),
+        ("leaderboard add l ann 2 --id k", Some("2\n")),
+    ] {
+        for run in both.run(&command.split(' ').collect::<Vec<_>>()) {
+            match expected {
+                Some(text) => assert_eq!(run.done().text(), text, "{command}"),
+                None => assert!(run.text().is_empty() && !run.err.is_empty(), "{command}"),
+            }
+        }
+    }
+}
+
+#[test]
 fn the_demo_matches() {
     let both = Both::new();
     let without_timings = |run: Ended| -> Vec<Value> {

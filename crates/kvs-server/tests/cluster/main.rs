@@ -30,6 +30,7 @@ mod entities;
 mod failures;
 mod football;
 mod history;
+mod idempotency;
 mod interrupted;
 mod join_errors;
 mod libraries;

@@ -2,6 +2,7 @@
 
 mod api;
 mod connections;
+mod idempotency;
 mod refusals;
 
 use std::path::PathBuf;

@@ -10,6 +10,7 @@ mod files;
 mod ft;
 #[cfg(feature = "search")]
 mod ft_grammar;
+mod idempotency;
 mod keyspace;
 mod lifecycle;
 mod limits;

@@ -1,0 +1,107 @@
+//! `ID text` on writes and on `EXEC`.
+
+use kvs::cluster::Level;
+
+use super::*;
+
+const REUSED: &str = "-ERR command id \"a\" on ";
+
+/// Sends each list of requests, and asserts how the replies start. `+OK` and `+QUEUED` are left out.
+async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
+    for (requests, expected) in cases {
+        let replies = raw.replies_to(&format!("{}\r\n", requests.replace("; ", "\r\n"))).await;
+        let replies = replies.replace("+OK\r\n", "").replace("+QUEUED\r\n", "");
+        assert!(replies.replace("\r\n", " ").starts_with(expected), "{requests}: {replies}");
+    }
+}
+
+/// Runs `cases` on an embedded store and on a node.
+async fn assert_everywhere(cases: &[(&str, &str)]) {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_in(directory.path()).await;
+    for kvs in [Kvs::memory(), node.clone()] {
+        let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+        assert_replies(&mut Raw::connect(&listening).await, cases).await;
+    }
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_with_an_id_is_applied_once() {
+    let too_long = format!("FEED.ADD f x ID {}", "k".repeat(256));
+    assert_everywhere(&[
+        ("FEED.ADD f x ID a; FEED.ADD f x; FEED.ADD f x id a", ":1 :2 :1 "),
+        ("FEED.ADD f y ID a", REUSED),
+        ("FEED.ADD f x RAW ID b; FEED.ADD f x ID b RAW", ":3 :3 "),
+        // The entry may be any word.
+        (
+            "FEED.ADD f ID; FEED.ADD f ID RAW; FEED.ADD f ID ID ID; FEED.ADD f ID ID ID",
+            ":4 :5 :6 :6 ",
+        ),
+        ("FEED.GET f 6", "$2 ID "),
+        ("FEED.ADD f x ID", "-ERR syntax error"),
+        ("FEED.ADD f x ID c ID d", "-ERR syntax error"),
+        ("FEED.ADD f x ID \"\"", "-ERR length in bytes of an empty idempotency key"),
+        (&too_long, "-ERR length in bytes of an idempotency key is 256, the limit is 255"),
+        ("FEED.LEN f; DEL f; FEED.ADD f x ID a; EXISTS f", ":6 :1 :1 :0 "),
+        ("LEADERBOARD.ADD b ann 2 ID a; LEADERBOARD.ADD b ann 1", "$1 2 $1 3 "),
+        ("LEADERBOARD.ADD b ann 2 ID a; LEADERBOARD.SCORE b ann", "$1 2 $1 3 "),
+        ("LEADERBOARD.SET b ann 2 ID a", REUSED),
+    ])
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_with_an_id_is_applied_once() {
+    assert_everywhere(&[
+        ("MULTI; INCR {t}n; FEED.ADD {t}f x; EXEC ID a", "*2 :1 :1 "),
+        ("MULTI; incr {t}n; FEED.ADD {t}f x; EXEC ID a", "*2 :1 :1 "),
+        ("MULTI; INCR {t}n; FEED.ADD {t}f y; EXEC ID a", REUSED),
+        ("MULTI; INCR {t}n; EXEC ID a", REUSED),
+        ("MULTI; INCR {t}a; INCR {t}n; EXEC ID a", REUSED),
+        ("GET {t}n; EXISTS {t}a", "$1 1 :0 "),
+        // A failed `WATCH` doesn't use up the id, and doesn't hide the first reply.
+        ("WATCH {t}n; INCR {t}n; MULTI; INCR {t}n; EXEC ID b", ":2 *-1 "),
+        ("MULTI; INCR {t}n; EXEC ID b", "*1 :3 "),
+        ("WATCH {t}n; INCR {t}n; MULTI; INCR {t}n; EXEC ID b", ":4 *1 :3 "),
+        // The commands may have ids of their own.
+        ("MULTI; FEED.ADD {t}f x ID c; FEED.ADD {t}f x ID c; EXEC", "*2 :2 :2 "),
+        ("MULTI; FEED.ADD {t}f x ID c; FEED.ADD {t}f y ID c; EXEC", "*2 :2 -ERR command id"),
+        ("MULTI; PING; EXEC ID d", "*1 +PONG "),
+        ("MULTI; INCR {t}n; EXEC ID", "-EXECABORT "),
+        ("EXEC ID e", "-ERR EXEC without MULTI"),
+        ("GET {t}n", "$1 4 "),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_stored_reply_is_never_sent_in_another_protocol() {
+    let listening = start(server(None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    assert_replies(&mut raw, &[("MULTI; GET n; EXEC ID a", "*1 $-1 ")]).await;
+    raw.replies_to("HELLO 3\r\n").await;
+    assert_replies(&mut raw, &[("MULTI; GET n; EXEC ID a", REUSED)]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ids_need_feature_level_2_and_flushall_forgets_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
+    config.node.level = Level::BASE;
+    let kvs = Kvs::cluster(config).await.unwrap();
+    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let mut raw = Raw::connect(&listening).await;
+    for requests in ["FEED.ADD f x ID a\r\n", "MULTI\r\nFEED.ADD f x\r\nEXEC ID a\r\n"] {
+        let replies = raw.replies_to(requests).await;
+        assert!(replies.contains("before `kvs ring upgrade`"), "{replies}");
+    }
+    let cases = [
+        ("EXISTS f; RING.UPGRADE", ":0 "),
+        ("FEED.ADD f x ID a", ":1 "),
+        ("FLUSHALL", ""),
+        ("FEED.ADD f y ID a; FEED.LEN f", ":1 :1 "),
+    ];
+    assert_replies(&mut raw, &cases).await;
+    kvs.shutdown().await;
+}
