@@ -158,7 +158,7 @@ async fn a_transaction_with_a_key_commits_once() {
 
 #[tokio::test]
 async fn only_a_single_write_can_be_wrapped() {
-    let Setup { entities, .. } = Setup::new(true);
+    let Setup { entities, .. } = Setup::new(false);
     let wrap = |command: Command| {
         let command = Bytes(command.to_bytes().unwrap());
         let request = IdempotencyKey::new("a").unwrap().request(&command.0);
