@@ -6,7 +6,7 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
-use super::ranks::{Counts, Writing};
+use super::ranks::{CountedRows, Counts, CountsUpdate};
 use super::{Changes, HeaderCache, header};
 use crate::batch::Batch;
 use crate::dba::Dba;
@@ -14,7 +14,7 @@ use crate::env::Clock;
 use crate::error::Result;
 use crate::heads::Heads;
 use crate::key::Key;
-use crate::lock::Locks;
+use crate::lock::{Held, Locks};
 use crate::options::CallOptions;
 use crate::page::Page;
 use crate::rank::Ranks;
@@ -29,7 +29,7 @@ const LONGEST: usize = 256;
 pub(super) struct CachedRows {
     rows: Arc<dyn Dba>,
     headers: HeaderCache,
-    counts: Counts,
+    counts: Arc<Counts>,
     locks: Arc<Locks>,
     changes: Arc<Changes>,
     clock: Arc<dyn Clock>,
@@ -38,7 +38,7 @@ pub(super) struct CachedRows {
 impl CachedRows {
     /// Wraps `rows`. Writers must hold the entity's lock in `locks`.
     pub(super) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>, clock: Arc<dyn Clock>) -> Self {
-        let counts = Counts::new(rows.clone(), locks.clone());
+        let counts = Counts::new(Arc::default());
         let headers = HeaderCache::new(BYTES_MAX, LONGEST);
         Self { rows, headers, counts, locks, changes: Arc::default(), clock }
     }
@@ -56,7 +56,7 @@ impl CachedRows {
     /// Writes to the entity `name`, whose lock the caller holds.
     pub(super) async fn write(&self, name: &Arc<[u8]>, writes: Batch) -> Result<()> {
         let header = header_in(&writes).map(|header| header.map(<[u8]>::to_vec));
-        let counting = self.counts.writing(name, &writes).await;
+        let counting = self.counts.prepare(&*self.rows, name, &writes).await;
         let options = CallOptions::default();
         let mut writing = self.rows.write_with(name, writes, &options);
         let first_poll = poll_fn(|context| Poll::Ready(writing.as_mut().poll(context))).await;
@@ -69,7 +69,7 @@ impl CachedRows {
             }
         };
         if let (Some(counting), Ok(())) = (counting, &result) {
-            counting.finish();
+            counting.apply();
         }
         self.wrote(name, header.as_ref().map(Option::as_deref), &result);
         result
@@ -77,7 +77,7 @@ impl CachedRows {
 
     /// Like `write`, without waiting. Returns `None`, having written nothing, if that is not possible.
     pub(super) fn try_write_locked(&self, name: &[u8], writes: &Batch) -> Option<Result<()>> {
-        if self.counts.has(name) {
+        if self.counts.is_changed_by(name, writes) {
             return None;
         }
         let result = self.rows.try_write(name, writes)?;
@@ -99,14 +99,14 @@ impl CachedRows {
     pub(super) async fn write_all(&self, writes: Vec<(Arc<[u8]>, Batch)>) -> Result<()> {
         let mut countings = Vec::new();
         for (name, batch) in &writes {
-            countings.extend(self.counts.writing(name, batch).await);
+            countings.extend(self.counts.prepare(&*self.rows, name, batch).await);
             self.headers.forget(name);
         }
         let names: Vec<_> = writes.iter().map(|(name, _)| name.clone()).collect();
         let written = self.rows.write_all_with(writes, &CallOptions::default()).await;
         names.iter().for_each(|name| self.changes.notify(name));
         written?;
-        countings.into_iter().for_each(Writing::finish);
+        countings.into_iter().for_each(CountsUpdate::apply);
         Ok(())
     }
 
@@ -176,11 +176,22 @@ impl Dba for CachedRows {
     }
 
     fn ranks(&self) -> Option<&dyn Ranks> {
-        Some(&self.counts)
+        Some(self)
     }
 
     fn changes(&self) -> Option<&Arc<Changes>> {
         Some(&self.changes)
+    }
+}
+
+#[async_trait]
+impl CountedRows for CachedRows {
+    fn counts(&self, _name: &[u8]) -> Option<Arc<Counts>> {
+        Some(self.counts.clone())
+    }
+
+    async fn lock_to_load(&self, name: &Arc<[u8]>, options: &CallOptions) -> Result<Option<Held>> {
+        self.locks.lock_with(name, options).await.map(Some)
     }
 }
 

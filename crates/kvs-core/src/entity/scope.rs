@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 
+use super::ranks::RankedWrites;
 use super::write_buffer::{self, WriteBuffer};
 use crate::batch::Batch;
 use crate::dba::Dba;
@@ -15,7 +16,7 @@ use crate::limits;
 use crate::options::CallOptions;
 use crate::page::Page;
 use crate::rank::Ranks;
-use crate::scan::{ContainsKey, Order, Range, ResumeToken, Scan, is_empty};
+use crate::scan::{Order, Range, ResumeToken, Scan, is_empty};
 use crate::stream;
 
 /// The rows of one entity as its running command sees them: the committed rows, overlaid with the command's own writes.
@@ -24,12 +25,21 @@ pub struct Scope {
     name: Arc<[u8]>,
     rows: Arc<dyn Dba>,
     written: Mutex<WriteBuffer>,
+    /// Locked before `written`, if both are held.
+    ranked_writes: Mutex<RankedWrites>,
+    holds_lock: bool,
 }
 
 impl Scope {
-    /// Creates a scope for the entity `name` over the committed `rows`.
+    /// Creates a scope for the entity `name` over the committed `rows`. The caller holds the entity's lock.
     pub fn new(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
-        Self { name: name.into(), rows, written: Mutex::default() }
+        let (written, ranked_writes) = Default::default();
+        Self { name: name.into(), rows, written, ranked_writes, holds_lock: true }
+    }
+
+    /// Creates a scope for a caller that doesn't hold the entity's lock, and will discard the writes.
+    pub fn dry_run(name: impl Into<Arc<[u8]>>, rows: Arc<dyn Dba>) -> Self {
+        Self { holds_lock: false, ..Self::new(name, rows) }
     }
 
     /// Creates a scope with initial uncommitted writes, by clustering key, with `None` for a delete.
@@ -38,11 +48,13 @@ impl Scope {
         rows: Arc<dyn Dba>,
         written: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     ) -> Self {
-        Self { name: name.into(), rows, written: Mutex::new(WriteBuffer::over(written)) }
+        Self { written: Mutex::new(WriteBuffer::over(written)), ..Self::new(name, rows) }
     }
 
     /// Adds the writes [taken](Self::take) from a nested scope.
     pub fn add(&self, writes: Batch) {
+        let mut ranked_writes = self.ranked_writes();
+        ranked_writes.note(&writes);
         self.written().write(writes);
     }
 
@@ -65,6 +77,7 @@ impl Scope {
 
     /// Takes the buffered writes as one batch, and leaves the scope empty.
     pub fn take(&self) -> Batch {
+        *self.ranked_writes() = RankedWrites::default();
         std::mem::take(&mut *self.written()).into_batch()
     }
 
@@ -76,6 +89,15 @@ impl Scope {
     /// Locks the write buffer.
     pub(super) fn written(&self) -> MutexGuard<'_, WriteBuffer> {
         self.written.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn ranked_writes(&self) -> MutexGuard<'_, RankedWrites> {
+        self.ranked_writes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the scope's user holds the entity's lock.
+    pub(super) fn holds_lock(&self) -> bool {
+        self.holds_lock
     }
 
     fn check_name(&self, partition: &[u8]) -> Result<()> {
@@ -105,21 +127,21 @@ impl Dba for Scope {
         key.check()?;
         limits::check_value(&value)?;
         self.check_name(key.partition())?;
-        self.written().write(Batch::new().put(key.clustering(), value));
+        self.add(Batch::new().put(key.clustering(), value));
         Ok(())
     }
 
     async fn delete_with(&self, key: &Key, _: &CallOptions) -> Result<()> {
         key.check()?;
         self.check_name(key.partition())?;
-        self.written().write(Batch::new().delete(key.clustering()));
+        self.add(Batch::new().delete(key.clustering()));
         Ok(())
     }
 
     async fn write_with(&self, partition: &[u8], batch: Batch, _: &CallOptions) -> Result<()> {
         batch.check()?;
         self.check_name(partition)?;
-        self.written().write(batch);
+        self.add(batch);
         Ok(())
     }
 
@@ -162,13 +184,15 @@ pub fn lay_over(
     Ok(merge(page, &rows, range, scan))
 }
 
-/// Overlays buffered writes on a committed page of `range`.
+/// Overlays buffered writes on a committed page of `range`, which must not be empty.
 fn merge(committed: Page, written: &write_buffer::Rows, range: Range, scan: &Scan) -> Page {
     let order = scan.ordering();
-    let covered = covered(&committed, range, order);
+    let mut over = written.range(covered(&committed, range, order)).peekable();
+    if over.peek().is_none() {
+        return committed;
+    }
     let mut rows: BTreeMap<&[u8], Option<&[u8]>> =
         committed.rows().map(|row| (row.clustering, Some(row.value))).collect();
-    let over = written.iter().filter(|(key, _)| covered.contains_key(key));
     rows.extend(over.map(|(key, value)| (key.as_slice(), value.as_deref())));
 
     let live = rows.into_iter().filter_map(|(clustering, value)| Some((clustering, value?)));

@@ -1,6 +1,7 @@
 //! The buffer of a command's uncommitted writes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use crate::batch::{Batch, Op};
 
@@ -63,16 +64,16 @@ impl WriteBuffer {
         }
     }
 
-    /// Returns the buffered keys that start with `prefix`, without it, each with whether it is a put.
-    pub(super) fn under(&self, prefix: &[u8]) -> BTreeMap<Vec<u8>, bool> {
-        let found = |key: &[u8], is_put| Some((key.strip_prefix(prefix)?.to_vec(), is_put));
+    /// Returns the buffered keys that start with `prefix`, without it.
+    pub(super) fn under(&self, prefix: &[u8]) -> BTreeSet<Vec<u8>> {
+        let suffix = |key: &[u8]| key.strip_prefix(prefix).map(<[u8]>::to_vec);
         match self {
             Self::Once(batch) => {
-                let ops = batch.ops().iter();
-                ops.filter_map(|op| found(op.clustering(), op.value().is_some())).collect()
+                batch.ops().iter().filter_map(|op| suffix(op.clustering())).collect()
             }
             Self::Rows { rows, .. } => {
-                rows.iter().filter_map(|(key, value)| found(key, value.is_some())).collect()
+                let from = rows.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded));
+                from.map_while(|(key, _)| suffix(key)).collect()
             }
         }
     }

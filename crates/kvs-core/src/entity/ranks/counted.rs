@@ -1,30 +1,89 @@
-//! Answers rank queries from the in-memory indexes.
+//! Answers rank queries from the in-memory indexes, and loads them on demand.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 
-use super::counts::{Counts, lock};
-use super::index::{FEW, Index, Needs, Rank, Selected, Unread, take};
+use super::cache::{SharedIndex, lock};
+use super::counts::Counts;
+use super::index::{Index, Needs, Rank, Selected, Unread, take};
 use super::keys::Keys;
-use super::scanned::{between, edge};
-use super::{Part, Ranks};
+use super::scanned::{PAGE, Scanned, between, edge};
+use super::{Part, Ranks, stored};
+use crate::dba::Dba;
 use crate::error::Result;
-use crate::scan::Order;
+use crate::lock::Held;
+use crate::options::CallOptions;
+use crate::scan::{Order, Scan};
 
-impl Counts {
-    fn learn(&self, part: Part<'_>, index: &Mutex<Index>, block: &Unread, keys: Keys) {
-        if !lock(index).learn(block, keys) {
-            self.forget_one(part.name);
+/// Entity rows whose writer keeps [`Counts`]. Such rows implement [`Ranks`], and should return themselves from
+/// `Dba::ranks`.
+#[async_trait]
+pub trait CountedRows: Dba {
+    /// Returns the counts that see every write to the entity `name`. Without them, a query [scans](Scanned).
+    fn counts(&self, name: &[u8]) -> Option<Arc<Counts>>;
+
+    /// Locks the entity, so that a query outside a command can load an index. Without the lock, the query scans.
+    async fn lock_to_load(&self, name: &Arc<[u8]>, options: &CallOptions) -> Result<Option<Held>>;
+}
+
+/// An index, with what a query needs to read and cache its blocks.
+struct Loaded<'a> {
+    rows: &'a dyn Dba,
+    part: Part<'a>,
+    counts: Arc<Counts>,
+    index: SharedIndex,
+}
+
+impl<'a> Loaded<'a> {
+    /// Returns the index of `part`, loaded far enough for `needs`, or `None` if the query has to scan.
+    async fn new(
+        rows: &'a impl CountedRows,
+        part: Part<'a>,
+        needs: Needs<'_>,
+    ) -> Result<Option<Self>> {
+        let Some(counts) = rows.counts(part.name) else { return Ok(None) };
+        let cached = || counts.cache.get(counts.group, part.name, part.prefix);
+        let is_enough = |index: &SharedIndex| {
+            let index = lock(index);
+            index.has(needs) && index.unread_for(needs).is_none()
+        };
+        if let Some(index) = cached().filter(is_enough) {
+            return Ok(Some(Self { rows, part, counts, index }));
         }
+        let _guard = match part.in_turn {
+            true => None,
+            false => match rows.lock_to_load(&part.name.into(), part.options).await? {
+                None => return Ok(None),
+                guard => guard,
+            },
+        };
+        // Boxed, because most queries hit the cache and should have a small future.
+        let index = Box::pin(load(rows, part, cached(), needs)).await?;
+        counts.cache.insert(counts.group, part.name, part.prefix, &index);
+        Ok(Some(Self { rows, part, counts, index }))
+    }
+
+    /// Reads a block, passes its keys to `query`, and caches them.
+    async fn read<T>(&self, block: &Unread, query: impl FnOnce(&Keys) -> T + Send) -> Result<T> {
+        let keys = read(self.rows, self.part, block).await?;
+        let result = query(&keys);
+        let is_valid = lock(&self.index).learn(block, keys);
+        match is_valid {
+            true => self.counts.cache.weigh(self.counts.group, self.part.name, &self.index),
+            false => self.counts.forget_one(self.part.name),
+        }
+        Ok(result)
     }
 }
 
 #[async_trait]
-impl Ranks for Counts {
+impl<T: CountedRows> Ranks for T {
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64> {
-        let index = self.index(part, Needs::Key(key)).await?;
-        let rank = lock(&index).rank(key, is_there);
+        let Some(loaded) = Loaded::new(self, part, Needs::Key(key)).await? else {
+            return Scanned(self).rank(part, key, is_there).await;
+        };
+        let rank = lock(&loaded.index).rank(key, is_there);
         match rank {
             Rank::Exact(before) => Ok(before),
             Rank::AtLeast(mut before, from) => {
@@ -33,32 +92,32 @@ impl Ranks for Counts {
                     true
                 };
                 let range = between(part, &from, Some(key));
-                self.scanned().each(part, range, Order::Ascending, FEW, count).await?;
+                Scanned(self).each(part, range, Order::Ascending, PAGE, count).await?;
                 Ok(before)
             }
             Rank::InBlock(block) => {
-                let keys = self.read(part, &block).await?;
-                let before = block.before + keys.before(key) as u64;
-                self.learn(part, &index, &block, keys);
-                Ok(before)
+                let within = loaded.read(&block, |keys| keys.before(key)).await?;
+                Ok(block.before + within as u64)
             }
         }
     }
 
     async fn select(&self, part: Part<'_>, position: u64) -> Result<Option<Vec<u8>>> {
-        let index = self.index(part, Needs::Keys(position.saturating_add(1))).await?;
-        let selected = lock(&index).select(position);
+        let needs = Needs::Keys(position.saturating_add(1));
+        let Some(loaded) = Loaded::new(self, part, needs).await? else {
+            return Scanned(self).select(part, position).await;
+        };
+        let selected = lock(&loaded.index).select(position);
         let block = match selected {
             None => return Ok(None),
             Some(Selected::Key(key)) => return Ok(Some(key)),
             Some(Selected::In(block)) => block,
         };
-        let keys = self.read(part, &block).await?;
         let within = usize::try_from(position.saturating_sub(block.before)).unwrap_or(usize::MAX);
         // If a concurrent writer removed keys, the last key is off by at most that many positions.
-        let selected = keys.get(within).or_else(|| keys.from(0).next_back()).map(<[u8]>::to_vec);
-        self.learn(part, &index, &block, keys);
-        Ok(selected)
+        let select =
+            |keys: &Keys| keys.get(within).or_else(|| keys.from(0).next_back()).map(<[u8]>::to_vec);
+        loaded.read(&block, select).await
     }
 
     async fn beyond(
@@ -70,17 +129,17 @@ impl Ranks for Counts {
     ) -> Result<Vec<Vec<u8>>> {
         let (mut found, mut edge) = (Vec::new(), edge(key, order));
         while found.len() < n {
-            let index = self.index(part, Needs::Key(&edge)).await?;
+            let Some(loaded) = Loaded::new(self, part, Needs::Key(&edge)).await? else {
+                return Scanned(self).beyond(part, key, order, n).await;
+            };
             let (unread, until) = {
-                let index = lock(&index);
+                let index = lock(&loaded.index);
                 let unread = index.beyond(&edge, order, n, &mut found);
                 (unread, index.until().map(<[u8]>::to_vec))
             };
             let end = match unread {
                 Some(block) => {
-                    let keys = self.read(part, &block).await?;
-                    take(&keys, &edge, order, n, &mut found);
-                    self.learn(part, &index, &block, keys);
+                    loaded.read(&block, |keys| take(keys, &edge, order, n, &mut found)).await?;
                     if order == Order::Ascending { block.end } else { Some(block.start) }
                 }
                 None if order == Order::Ascending => until,
@@ -91,4 +150,73 @@ impl Ranks for Counts {
         }
         Ok(found)
     }
+}
+
+/// Loads an index far enough for `needs`. The caller holds the entity's lock.
+async fn load(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    cached: Option<SharedIndex>,
+    needs: Needs<'_>,
+) -> Result<SharedIndex> {
+    let mut index = match cached {
+        Some(index) => index,
+        None => new_index(part, stored::blocks(rows, part).await?),
+    };
+    let unread = lock(&index).unread_for(needs);
+    if let Some(block) = unread {
+        let keys = read(rows, part, &block).await?;
+        if !lock(&index).learn(&block, keys) {
+            // The stored counts disagree with the rows, so count from scratch.
+            index = new_index(part, Vec::new());
+        }
+    }
+    while !lock(&index).has(needs) {
+        count_next_page(rows, part, &index).await?;
+    }
+    Ok(index)
+}
+
+/// Reads the current keys of a block.
+async fn read(rows: &dyn Dba, part: Part<'_>, block: &Unread) -> Result<Keys> {
+    let mut keys = Keys::default();
+    let add = |key: &[u8], _: &[u8]| {
+        keys.push(key);
+        true
+    };
+    let range = between(part, &block.start, block.end.as_deref());
+    Scanned(rows).each(part, range, Order::Ascending, PAGE, add).await?;
+    Ok(keys)
+}
+
+/// Adds the next page of rows to the index.
+async fn count_next_page(rows: &dyn Dba, part: Part<'_>, index: &SharedIndex) -> Result<()> {
+    if let Some(by) = part.by {
+        let sorted = Scanned(rows).sorted(part, by).await?;
+        let mut index = lock(index);
+        sorted.iter().for_each(|key| index.push(key));
+        index.counted(None);
+        return Ok(());
+    }
+    let from = lock(index).until().unwrap_or_default().to_vec();
+    let scan = Scan::range(between(part, &from, None)).limit(PAGE);
+    let page = rows.scan_with(part.name, &scan, part.options).await?;
+    let mut index = lock(index);
+    let keys = page.rows().map(|row| row.clustering.get(part.prefix.len()..).unwrap_or_default());
+    keys.for_each(|key| index.push(key));
+    let last = page.last().filter(|_| page.resume.is_some());
+    index.counted(last.map(|last| {
+        // The immediate successor.
+        [last.clustering.get(part.prefix.len()..).unwrap_or_default(), &[0]].concat()
+    }));
+    Ok(())
+}
+
+/// Creates an index of `part` from its stored blocks, or an empty one if there are none.
+fn new_index(part: Part<'_>, blocks: Vec<stored::Block>) -> SharedIndex {
+    let mut index = Index::new(part.prefix, part.by);
+    for block in blocks {
+        index.push_block(block.start.0, block.count as usize);
+    }
+    Arc::new(Mutex::new(index))
 }

@@ -3,6 +3,7 @@
 use super::By;
 use super::fingerprints::{Fingerprints, common};
 use super::keys::Keys;
+use super::sums::Sums;
 use crate::scan::Order;
 
 /// The maximum size of a block that holds keys or fingerprints.
@@ -26,7 +27,7 @@ const KNOWN_BYTES_MAX: usize = 128 << 10;
 const BLOCK_BYTES: usize = 96;
 
 /// The maximum number of rows read to rank a key among those with the same fingerprint.
-pub(super) const FEW: usize = 16;
+const EQUAL_MAX: usize = 255;
 
 /// The keys that share a prefix, without that prefix, in *blocks* of about 400 consecutive keys.
 ///
@@ -41,7 +42,7 @@ pub(super) struct Index {
     /// Each block's lower bound. The first is empty.
     starts: Vec<Box<[u8]>>,
     /// Each block's key count.
-    counts: Vec<u32>,
+    counts: Sums,
     blocks: Vec<Block>,
     /// The size at which a count-only block is too slow to read.
     counted_max: usize,
@@ -55,8 +56,6 @@ pub(super) struct Index {
     changes: u64,
     /// Whether a write is in progress, so that a concurrent read may or may not include it.
     pub(super) is_writing: bool,
-    /// Whether the index was queried since the last idle sweep.
-    pub(super) is_used: bool,
 }
 
 struct Block {
@@ -108,12 +107,14 @@ pub(super) enum Selected {
 
 impl Index {
     pub(super) fn new(prefix: &[u8], by: Option<By>) -> Self {
+        let mut counts = Sums::default();
+        counts.insert(0);
         Self {
             prefix: prefix.to_vec(),
             by,
             until: Some(Vec::new()),
             starts: vec![Box::default()],
-            counts: vec![0],
+            counts,
             blocks: vec![Block::known(Keys::default())],
             counted_max: KEYS_COUNTED_MAX,
             pushed: 0,
@@ -122,7 +123,6 @@ impl Index {
             hand: 0,
             changes: 0,
             is_writing: false,
-            is_used: true,
         }
     }
 
@@ -140,7 +140,7 @@ impl Index {
     pub(super) fn unread_for(&self, needs: Needs<'_>) -> Option<Unread> {
         let at = match needs {
             Needs::Key(key) => self.block_of(key),
-            Needs::Keys(keys) => self.block_at(keys.checked_sub(1)?).0,
+            Needs::Keys(keys) => self.counts.find(keys.checked_sub(1)?).0,
         };
         let Content::Counted(keys) = self.content(at)? else { return None };
         (at == 0 || *keys > KEYS_MAX).then(|| self.unread(at))
@@ -265,7 +265,7 @@ impl Index {
                 match fingerprints.around(start, key) {
                     (lower, 0) => Rank::Exact(before + lower as u64),
                     (lower, 1) if is_there => Rank::Exact(before + lower as u64),
-                    (lower, equal) if equal <= FEW => {
+                    (lower, equal) if equal <= EQUAL_MAX => {
                         Rank::AtLeast(before + lower as u64, fingerprints.lower_bound(start, key))
                     }
                     _ => Rank::InBlock(self.unread(at)),
@@ -277,7 +277,7 @@ impl Index {
 
     /// Looks up the key at rank `position`, if there is one.
     pub(super) fn select(&self, position: u64) -> Option<Selected> {
-        let (at, before) = self.block_at(position);
+        let (at, before) = self.counts.find(position);
         Some(match self.content(at)? {
             Content::Known(keys) => {
                 let within = usize::try_from(position - before).ok()?;
@@ -326,7 +326,7 @@ impl Index {
         }
         let mut parts = Vec::new();
         while keys.len() > KEYS_MAX {
-            let upper = keys.split_off(keys.len() - KEYS_FILLED);
+            let upper = keys.split_off(last_block(&keys));
             parts.push((separator(keys.last(), upper.first()), upper));
         }
         self.change(at, |_, content| *content = Content::Known(keys));
@@ -340,13 +340,19 @@ impl Index {
     /// Compresses blocks to fingerprints until the full keys fit their budget. The first and last blocks are exempt:
     /// the first is queried most, and both can receive keys outside the fingerprinted range.
     fn compress_blocks(&mut self) {
+        let known_bytes = |at| self.content(at).map_or(0, |content| content.bytes().0);
+        let exempt = known_bytes(0) + known_bytes(self.blocks.len().saturating_sub(1));
+        let budget = KNOWN_BYTES_MAX.max(exempt);
         for _ in 0..self.blocks.len() {
-            if self.known_bytes <= KNOWN_BYTES_MAX || self.by.is_some() {
+            if self.known_bytes <= budget || self.by.is_some() {
                 return;
             }
             self.hand = if self.hand + 2 < self.blocks.len() { self.hand + 1 } else { 1 };
             if self.hand + 1 >= self.blocks.len() {
                 return;
+            }
+            if !matches!(self.content(self.hand), Some(Content::Known(_))) {
+                continue;
             }
             self.change(self.hand, |start, content| {
                 if let Content::Known(keys) = content {
@@ -362,29 +368,16 @@ impl Index {
         self.starts.partition_point(|start| **start <= *key).saturating_sub(1)
     }
 
-    /// Returns the block that contains rank `position`, and the number of keys before that block.
-    fn block_at(&self, position: u64) -> (usize, u64) {
-        let (mut at, mut before) = (0, 0);
-        for count in &self.counts {
-            if position < before + u64::from(*count) {
-                break;
-            }
-            (at, before) = (at + 1, before + u64::from(*count));
-        }
-        (at, before)
-    }
-
     fn content(&self, at: usize) -> Option<&Content> {
         self.blocks.get(at).map(|block| &block.content)
     }
 
     fn count(&self, at: usize) -> usize {
-        self.counts.get(at).map_or(0, |count| *count as usize)
+        self.counts.get(at)
     }
 
     fn before(&self, at: usize) -> u64 {
-        // An in-memory index never has more than `u32::MAX` keys.
-        self.counts.iter().take(at).sum::<u32>().into()
+        self.counts.before(at)
     }
 
     fn unread(&self, at: usize) -> Unread {
@@ -402,12 +395,13 @@ impl Index {
         at: usize,
         change: impl FnOnce(&[u8], &mut Content) -> T,
     ) -> T {
-        let parts = (self.starts.get(at), self.counts.get_mut(at), self.blocks.get_mut(at));
-        let (Some(start), Some(count), Some(block)) = parts else { return T::default() };
+        let Some((start, block)) = self.starts.get(at).zip(self.blocks.get_mut(at)) else {
+            return T::default();
+        };
         let before = block.content.bytes();
         let changed = change(start, &mut block.content);
         let after = block.content.bytes();
-        *count = block.content.len() as u32;
+        self.counts.set(at, block.content.len());
         self.changes += 1;
         block.changed = self.changes;
         self.known_bytes = self.known_bytes + after.0 - before.0;
@@ -417,7 +411,7 @@ impl Index {
 
     fn add_block(&mut self, at: usize, start: Vec<u8>, content: Content) {
         self.starts.insert(at, start.into());
-        self.counts.insert(at, 0);
+        self.counts.insert(at);
         self.blocks.insert(at, Block::known(Keys::default()));
         self.change(at, |_, empty| *empty = content);
     }
@@ -493,6 +487,21 @@ impl Content {
             (_, upper) => *self = Self::Counted(self.len() + upper.len()),
         }
     }
+}
+
+/// Returns where the last block starts among more than [`KEYS_MAX`] keys.
+///
+/// Tied scores give keys a long common prefix, and fingerprints distinguish such keys only in a block that holds nothing
+/// else. So a block starts where a run of ties ends, if there is such a place.
+fn last_block(keys: &Keys) -> usize {
+    /// The number of bytes that the keys in a run share beyond those at its boundary.
+    const TIE_BYTES: usize = 4;
+    let key = |at: usize| keys.get(at).unwrap_or_default();
+    let shared = |at: usize| common(key(at - 1), key(at));
+    let usual = keys.len() - KEYS_FILLED;
+    let boundary =
+        (keys.len() - KEYS_MAX..keys.len() - KEYS_MERGED / 2).min_by_key(|at| shared(*at));
+    boundary.filter(|at| shared(*at) + TIE_BYTES <= shared(usual)).unwrap_or(usual)
 }
 
 /// Appends `keys` from `edge` on, or in descending order those before it, until `found` has `n`.

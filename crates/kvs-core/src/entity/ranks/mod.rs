@@ -1,7 +1,7 @@
-//! Rank and select queries over an entity's rows.
+//! Rank and select queries over an entity's rows. Data types use them through [`Ranking`].
 //!
 //! An ordered store finds a row quickly, but must scan to count the rows before it. An entity's only writer can keep
-//! counts in memory instead. [`LocalEntities`](super::LocalEntities) sees every batch, and tracks the number of keys in
+//! counts in memory instead. An embedded store, or a bucket's owner, sees every batch, and tracks the number of keys in
 //! each *block* of about 400 consecutive keys. It caches the full keys of recently read blocks. For the others it keeps
 //! a fingerprint of just over one byte per key, which nearly always gives a key's position in its block. The total is
 //! about two bytes per row.
@@ -11,20 +11,28 @@
 //! memory pressure and after a failed write. It is also dropped after five to ten idle minutes, unless building it
 //! scanned more than 4,096 rows without stored counts.
 
+mod cache;
+mod changes;
 mod counted;
 mod counts;
 mod fingerprints;
 mod index;
 mod keys;
+mod ranking;
 mod scanned;
 mod scope;
 mod stored;
+mod sums;
 #[cfg(test)]
 mod tests;
 mod ticker;
 
 use crate::rank::{By, Part, Ranks};
 
-pub(super) use counts::{Counts, Writing};
+pub use cache::RankCache;
+pub use counted::CountedRows;
+pub use counts::{Counts, CountsUpdate};
+pub use ranking::Ranking;
 pub use scanned::Scanned;
+pub(super) use scope::RankedWrites;
 pub use stored::with_counts;

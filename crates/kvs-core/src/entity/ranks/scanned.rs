@@ -111,6 +111,7 @@ impl Ranks for Scanned<'_> {
             return Ok(usize::try_from(position).ok().and_then(|at| sorted.into_iter().nth(at)));
         }
         let (start, mut before) = self.skip(part, |_, before| before <= position).await?;
+        let page = usize::try_from(position - before).unwrap_or(PAGE).saturating_add(1);
         let mut selected = None;
         let visit = |key: &[u8], _: &[u8]| {
             if before == position {
@@ -119,7 +120,7 @@ impl Ranks for Scanned<'_> {
             before += 1;
             selected.is_none()
         };
-        self.each(part, between(part, &start, None), Order::Ascending, PAGE, visit).await?;
+        self.each(part, between(part, &start, None), Order::Ascending, page, visit).await?;
         Ok(selected)
     }
 

@@ -1,12 +1,38 @@
 //! Rank queries that include a running command's uncommitted writes.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
 use async_trait::async_trait;
 
+use super::changes::{Changes, Merged};
 use super::{Part, Ranks, Scanned};
+use crate::batch::Batch;
 use crate::entity::{self, Scope};
 use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::scan::Order;
+
+/// A scope's changes to the rankings that it has queried, by prefix. Each written row is compared with the committed
+/// one only once, however many queries follow.
+#[derive(Default)]
+pub(in crate::entity) struct RankedWrites(BTreeMap<Vec<u8>, Tracked>);
+
+struct Tracked {
+    changes: Arc<Changes>,
+    /// The written keys that `changes` doesn't reflect yet.
+    unchecked: BTreeSet<Vec<u8>>,
+}
+
+impl RankedWrites {
+    /// Records a write to the scope.
+    pub(in crate::entity) fn note(&mut self, writes: &Batch) {
+        for (prefix, tracked) in &mut self.0 {
+            let keys = writes.ops().iter().filter_map(|op| op.clustering().strip_prefix(&**prefix));
+            tracked.unchecked.extend(keys.map(<[u8]>::to_vec));
+        }
+    }
+}
 
 impl Scope {
     fn committed(&self) -> Result<&dyn Ranks> {
@@ -19,55 +45,57 @@ impl Scope {
         part.by.is_some() && !self.written().under(part.prefix).is_empty()
     }
 
-    /// Returns the keys that the command has inserted (`true`) or removed (`false`), in order.
-    async fn changed(&self, part: Part<'_>) -> Result<Vec<(Vec<u8>, bool)>> {
-        let written = self.written().under(part.prefix);
-        let mut changed = Vec::with_capacity(written.len());
-        for (key, is_put) in written {
-            let row = Key::new(part.name, [part.prefix, &key].concat());
-            let was_there = self.rows().get_with(&row, part.options).await?.is_some();
-            if was_there != is_put {
-                changed.push((key, is_put));
-            }
+    /// Returns the keys that the command has inserted or removed, or `None` if it has written nothing.
+    async fn changes_to(&self, part: Part<'_>) -> Result<Option<Arc<Changes>>> {
+        if self.written().is_empty() {
+            return Ok(None);
         }
-        Ok(changed)
+        let unchecked = {
+            let mut ranked = self.ranked_writes();
+            let tracked = ranked.0.entry(part.prefix.to_vec()).or_insert_with(|| Tracked {
+                changes: Arc::default(),
+                unchecked: self.written().under(part.prefix),
+            });
+            tracked.unchecked.clone()
+        };
+        for key in unchecked {
+            let row = Key::new(part.name, [part.prefix, &key].concat());
+            let was_present = self.rows().get_with(&row, part.options).await?.is_some();
+            let mut ranked = self.ranked_writes();
+            let Some(tracked) = ranked.0.get_mut(part.prefix) else { break };
+            let is_present = self.written().get(row.clustering()).map(|value| value.is_some());
+            let changes = Arc::make_mut(&mut tracked.changes);
+            changes.set(&key, was_present, is_present.unwrap_or(was_present));
+            tracked.unchecked.remove(&key);
+        }
+        Ok(self.ranked_writes().0.get(part.prefix).map(|tracked| tracked.changes.clone()))
     }
 }
 
 #[async_trait]
 impl Ranks for Scope {
     async fn rank(&self, part: Part<'_>, key: &[u8], is_there: bool) -> Result<u64> {
-        let part = Part { in_turn: true, ..part };
+        let part = Part { in_turn: part.in_turn || self.holds_lock(), ..part };
         if self.has_custom_sorted_writes(part) {
             return Scanned(self).rank(part, key, is_there).await;
         }
-        let changed = self.changed(part).await?;
-        let is_there = is_there && changed.iter().all(|(other, _)| other != key);
-        let mut rank = self.committed()?.rank(part, key, is_there).await?;
-        for (_, is_put) in changed.iter().take_while(|(other, _)| **other < *key) {
-            rank = if *is_put { rank.saturating_add(1) } else { rank.saturating_sub(1) };
+        let base = self.committed()?;
+        match self.changes_to(part).await? {
+            Some(changes) => Merged { base, changes: &changes }.rank(part, key, is_there).await,
+            None => base.rank(part, key, is_there).await,
         }
-        Ok(rank)
     }
 
     async fn select(&self, part: Part<'_>, position: u64) -> Result<Option<Vec<u8>>> {
-        let part = Part { in_turn: true, ..part };
+        let part = Part { in_turn: part.in_turn || self.holds_lock(), ..part };
         if self.has_custom_sorted_writes(part) {
             return Scanned(self).select(part, position).await;
         }
-        let committed = self.committed()?;
-        // The corresponding rank among the committed rows.
-        let mut position = position;
-        for (key, is_put) in self.changed(part).await? {
-            let before = committed.rank(part, &key, !is_put).await?;
-            match (before.cmp(&position), is_put) {
-                (std::cmp::Ordering::Greater, _) => break,
-                (std::cmp::Ordering::Equal, true) => return Ok(Some(key)),
-                (std::cmp::Ordering::Less, true) => position = position.saturating_sub(1),
-                (_, false) => position = position.saturating_add(1),
-            }
+        let base = self.committed()?;
+        match self.changes_to(part).await? {
+            Some(changes) => Merged { base, changes: &changes }.select(part, position).await,
+            None => base.select(part, position).await,
         }
-        committed.select(part, position).await
     }
 
     async fn beyond(
@@ -77,10 +105,14 @@ impl Ranks for Scope {
         order: Order,
         n: usize,
     ) -> Result<Vec<Vec<u8>>> {
-        let part = Part { in_turn: true, ..part };
-        if self.written().under(part.prefix).is_empty() {
-            return self.committed()?.beyond(part, key, order, n).await;
+        let part = Part { in_turn: part.in_turn || self.holds_lock(), ..part };
+        if self.has_custom_sorted_writes(part) {
+            return Scanned(self).beyond(part, key, order, n).await;
         }
-        Scanned(self).beyond(part, key, order, n).await
+        let base = self.committed()?;
+        match self.changes_to(part).await? {
+            Some(changes) => Merged { base, changes: &changes }.beyond(part, key, order, n).await,
+            None => base.beyond(part, key, order, n).await,
+        }
     }
 }

@@ -15,13 +15,16 @@ use super::scanned::{PAGE, Scanned, between};
 use crate::batch::Batch;
 use crate::codec::{Bytes, Value};
 use crate::dba::Dba;
-use crate::entity;
 use crate::error::{DbaError, Result};
 use crate::key::Key;
 use crate::scan::Order;
 
 /// The maximum number of changes in the journal.
 const CHANGES_MAX: usize = 32;
+/// No counts are created for up to this many keys, which one page of a scan returns.
+const UNCOUNTED_MAX: u64 = 1_000;
+/// One checkpoint stops splitting blocks once it has scanned this many rows. The next checkpoints continue.
+const SCANNED_MAX: u64 = 32_768;
 /// A block with more keys is split at the next checkpoint…
 const KEYS_MAX: u64 = 4_096;
 /// …unless it holds at most 1/`BLOCKS` of all keys. This keeps the number of blocks to about a thousand at most.
@@ -96,8 +99,8 @@ pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>>
 /// Adds the updates of the [stored counts](Part::counts) of `part` to `writes`. `len` is the row count after the
 /// writes. The caller must hold the entity's lock.
 ///
-/// Missing counts are built by scanning the rows once, but only in a store with [cached ranks](crate::entity::ranks()).
-/// Elsewhere a command may not have the time.
+/// Counts are created once there are more than 1,000 rows. If there are far more by then, they start as one large
+/// block, and this and later calls each split off a bounded part.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -118,16 +121,18 @@ pub(super) async fn blocks(rows: &dyn Dba, part: Part<'_>) -> Result<Vec<Block>>
 /// Any error from reading `rows`. Nothing was written.
 pub async fn with_counts(rows: &dyn Dba, part: Part<'_>, writes: Batch, len: u64) -> Result<Batch> {
     let Some(counts) = part.counts else { return Ok(writes) };
-    if len == 0 {
-        return Ok(writes.delete(counts).delete(Journal::key(counts)));
+    let journal = Journal::read(rows, part, counts).await?;
+    match journal {
+        None if len <= UNCOUNTED_MAX => return Ok(writes),
+        Some(_) if len == 0 => return Ok(writes.delete(counts).delete(Journal::key(counts))),
+        _ => {}
     }
     let changes: Vec<Change<'_>> = writes
         .ops()
         .iter()
         .filter_map(|op| Some((op.clustering().strip_prefix(part.prefix)?, op.value().is_some())))
         .collect();
-    let (writes, journal) = match Journal::read(rows, part, counts).await? {
-        None if entity::ranks(rows).is_none() => return Ok(writes),
+    let (writes, journal) = match journal {
         Some(mut journal) if journal.len.saturating_add(changes.len()) <= CHANGES_MAX => {
             changes.into_iter().try_for_each(|change| journal.push(change))?;
             (writes, journal)
@@ -156,12 +161,15 @@ async fn checkpoint(
     }
     let most = KEYS_MAX.max(len / BLOCKS);
     let mut blocks = Vec::<Block>::with_capacity(stored.len());
+    let mut budget = SCANNED_MAX;
     for block in stored {
         match blocks.last_mut() {
             Some(last) if last.count.saturating_add(block.count) <= most / 2 => {
                 last.count += block.count
             }
-            _ if block.count > most => blocks.extend(split(rows, part, block, most).await?),
+            _ if block.count > most && budget > 0 => {
+                blocks.extend(split(rows, part, block, most, &mut budget).await?);
+            }
             _ => blocks.push(block),
         }
     }
@@ -169,19 +177,27 @@ async fn checkpoint(
     blocks.to_bytes()
 }
 
-/// Splits blocks of `most / 2` keys off the front of `rest`, until at most `most` keys remain.
-async fn split(rows: &dyn Dba, part: Part<'_>, mut rest: Block, most: u64) -> Result<Vec<Block>> {
+/// Splits blocks of `most / 2` keys off the front of `rest`, until at most `most` keys remain or the scanned rows have
+/// used up `budget`.
+async fn split(
+    rows: &dyn Dba,
+    part: Part<'_>,
+    mut rest: Block,
+    most: u64,
+    budget: &mut u64,
+) -> Result<Vec<Block>> {
     let range = between(part, &rest.start.0, None);
     let (mut blocks, mut count, mut last) = (Vec::new(), 0, Vec::new());
     let visit = |key: &[u8], _: &[u8]| {
         if count == most / 2 {
             let start = std::mem::replace(&mut rest.start, Bytes(separator(&last, key)));
             blocks.push(Block { start, count });
+            *budget = budget.saturating_sub(count);
             rest.count -= std::mem::take(&mut count);
         }
         count += 1;
         key.clone_into(&mut last);
-        rest.count > most
+        rest.count > most && *budget > 0
     };
     Scanned(rows).each(part, range, Order::Ascending, PAGE, visit).await?;
     blocks.push(rest);

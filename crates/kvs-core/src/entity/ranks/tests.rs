@@ -1,4 +1,5 @@
 use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use proptest::prelude::*;
@@ -9,7 +10,7 @@ use super::*;
 use crate::batch::Batch;
 use crate::dba::Dba;
 use crate::entity::EntityStore;
-use crate::entity::{self, LocalEntities};
+use crate::entity::{self, LocalEntities, Rows};
 use crate::error::DbaError;
 use crate::format::stored_key::RowKind;
 use crate::options::CallOptions;
@@ -235,4 +236,115 @@ fn counting_continues_after_removals() {
     index.counted(None);
     assert!(index.select(5_000).is_some());
     assert!(matches!(index.rank(&key(19_999), true), Rank::Exact(10_099)));
+}
+
+/// Applies `keys` as toggles to a ranking and its model, and compares all queries before the ranking is written.
+async fn toggle(rows: &Rows, prefix: u8, keys: &[Vec<u8>], model: &mut BTreeSet<Vec<u8>>) {
+    let mut ranking = Ranking::new(rows, vec![prefix], model.len() as u64);
+    for key in keys {
+        if model.remove(key) {
+            ranking.remove(key);
+        } else {
+            model.insert(key.clone());
+            ranking.insert(key);
+        }
+    }
+    let sorted: Vec<_> = model.iter().cloned().collect();
+    assert_eq!(ranking.page(0..u64::MAX, Order::Ascending).await.unwrap(), sorted);
+    for key in keys.iter().take(6) {
+        let at = sorted.partition_point(|other| other < key);
+        let rank = at as u64;
+        assert_eq!(ranking.count_before(key).await.unwrap(), rank);
+        if model.contains(key) {
+            assert_eq!(ranking.rank(key).await.unwrap(), rank);
+        }
+        assert_eq!(ranking.select(rank).await.unwrap().as_ref(), sorted.get(at));
+        let above: Vec<_> = sorted[..at].iter().rev().take(3).cloned().collect();
+        assert_eq!(ranking.beyond(key, Order::Descending, 3).await.unwrap(), above);
+        let page = ranking.page(rank.saturating_sub(3)..rank, Order::Descending).await;
+        assert_eq!(page.unwrap(), above);
+        let after = rank + u64::from(model.contains(key));
+        let ranks = ranking.ranks_of((Bound::Excluded(key.clone()), Bound::Unbounded)).await;
+        assert_eq!(ranks.unwrap(), after..sorted.len() as u64);
+        let inverted = (Bound::Included(key.clone()), Bound::Excluded(vec![0]));
+        assert_eq!(ranking.ranks_of(inverted).await.unwrap(), rank..rank);
+    }
+    let mut batch = Batch::new();
+    assert_eq!(ranking.finish(&mut batch).await.unwrap(), model.len() as u64);
+    rows.write(batch).await.unwrap();
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(8))]
+
+    /// Two rankings of one entity change several times per command, with and without counts in memory.
+    #[test]
+    fn rankings_are_those_of_sets(
+        first in prop::collection::vec(key(), 0..3_000),
+        commands in prop::collection::vec(prop::collection::vec(key(), 1..30), 1..12),
+    ) {
+        block_on(async {
+            let bare: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
+            let (store, options) = (LocalEntities::new(bare.clone()), CallOptions::default());
+            let mut models = [BTreeSet::new(), BTreeSet::new()];
+            for keys in [&first].into_iter().chain(&commands) {
+                let [one, other] = &mut models;
+                let command = entity::run(&store, NAME, &options, |scope| async move {
+                    let rows = Rows::new(scope, NAME);
+                    toggle(&rows, 0x10, keys, one).await;
+                    toggle(&rows, 0x11, &keys[keys.len() / 3..], other).await;
+                    toggle(&rows, 0x10, &keys[..keys.len() / 4], one).await;
+                    Ok::<_, DbaError>(())
+                });
+                command.await.unwrap();
+                for (prefix, model) in (0x10..).zip(&mut models) {
+                    // Toggling each key twice writes nothing.
+                    let twice = [&keys[..], &keys[..]].concat();
+                    toggle(&Rows::new(bare.clone(), NAME), prefix, &twice, model).await;
+                    toggle(&Rows::new(store.rows(), NAME), prefix, &twice, model).await;
+                }
+            }
+        });
+    }
+}
+
+/// Rows that are loaded without counts get them over several writes, none of which scans them all.
+#[test]
+fn missing_counts_are_built_in_steps() {
+    const LEN: u32 = 100_000;
+    block_on(async {
+        let rows = Rows::new(Arc::new(Store::memory().rows(RowKind::Entity)), NAME);
+        let row = |n: u32| [PREFIX, &n.to_be_bytes()].concat();
+        for first in (0..LEN).step_by(10_000) {
+            let batch = (first..first + 10_000).fold(Batch::new(), |it, n| it.put(row(n), []));
+            rows.write(batch).await.unwrap();
+        }
+        let options = CallOptions::default();
+        let part = Part { counts: Some(&[0x10]), ..part(&options) };
+        let mut largest = Vec::new();
+        for len in (LEN..).step_by(40).take(4) {
+            let (mut ranking, mut batch) =
+                (Ranking::new(&rows, vec![0x10], len.into()), Batch::new());
+            (len..len + 40).for_each(|n| ranking.insert(&n.to_be_bytes()));
+            let len = ranking.finish(&mut batch).await.unwrap();
+            rows.write(batch).await.unwrap();
+            let blocks = stored::blocks(rows.dba(), part).await.unwrap();
+            assert_eq!(blocks.iter().map(|block| block.count).sum::<u64>(), len);
+            largest.extend(blocks.iter().map(|block| block.count).max());
+        }
+        assert!(largest[0] > 60_000 && largest[3] <= 4_096, "{largest:?}");
+    });
+}
+
+#[test]
+fn blocks_start_where_ties_end() {
+    let key = |n: u32| [u64::from(n / 700) << 48, u64::from(n).wrapping_mul(0x9E37_79B9_7F4A_7C15)];
+    let mut sorted: Vec<_> = (0..70_000).map(|n| key(n).map(u64::to_be_bytes).concat()).collect();
+    sorted.sort_unstable();
+    let (mut index, mut keys) = (Index::new(PREFIX, None), Keys::default());
+    index.push_block(Vec::new(), sorted.len());
+    sorted.iter().for_each(|key| keys.push(key));
+    assert!(index.learn(&index.unread_for(Needs::Keys(1)).unwrap(), keys));
+    let exact = sorted.iter().filter(|key| matches!(index.rank(key, true), Rank::Exact(_))).count();
+    assert!(exact * 10 > 9 * sorted.len(), "{exact} ranks need no read");
 }
