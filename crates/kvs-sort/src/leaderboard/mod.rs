@@ -1,7 +1,6 @@
 //! The leaderboard.
 
 mod command;
-mod entries;
 mod error;
 mod queries;
 mod ranking;

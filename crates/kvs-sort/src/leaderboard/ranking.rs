@@ -1,9 +1,9 @@
 //! One interface to all representations of a ranking.
 
 use kvs_core::Order::Ascending;
+use kvs_core::entity::Ranking as Entries;
 use kvs_core::{Batch, DbaError, Result};
 
-use super::entries::Entries;
 use super::state::Representation;
 use crate::skip_list::SkipList;
 
@@ -28,19 +28,23 @@ pub(super) enum Ranking<'a> {
         nodes: SkipList<'a>,
         entries: Entries<'a>,
         migrated: Vec<u8>,
+        /// Whether the index rows have stored counts, which earlier releases don't keep during a migration.
+        is_counted: bool,
     },
 }
 
 impl<'a> Ranking<'a> {
-    /// Migrates the next entries of a leaderboard with `len` entries, if a migration is in progress.
-    pub(super) async fn migrate_step(self, len: u64) -> Result<Self> {
-        let Self::Migrating { mut nodes, mut entries, migrated } = self else { return Ok(self) };
+    /// Migrates the next entries, if a migration is in progress.
+    pub(super) async fn migrate_step(self) -> Result<Self> {
+        let Self::Migrating { mut nodes, mut entries, migrated, is_counted } = self else {
+            return Ok(self);
+        };
         let next = nodes.beyond(&migrated, Ascending, MIGRATED_PER_WRITE).await?;
         let next = next.ok_or_else(|| corrupt("the skip list is inconsistent"))?;
         next.iter().for_each(|key| entries.insert(key));
         Ok(match next.into_iter().nth(MIGRATED_PER_WRITE - 1) {
-            Some(migrated) => Self::Migrating { nodes, entries, migrated },
-            None => Self::IndexRows { entries: entries.of(len), has_nodes: len > 0 },
+            Some(migrated) => Self::Migrating { nodes, entries, migrated, is_counted },
+            None => Self::IndexRows { has_nodes: !entries.is_empty(), entries },
         })
     }
 
@@ -49,7 +53,7 @@ impl<'a> Ranking<'a> {
         match self {
             Self::SkipList(nodes) => expect_changed(nodes.insert(key).await?)?,
             Self::IndexRows { entries, .. } | Self::Derived { entries, .. } => entries.insert(key),
-            Self::Migrating { nodes, entries, migrated } => {
+            Self::Migrating { nodes, entries, migrated, .. } => {
                 expect_changed(nodes.insert(key).await?)?;
                 if *key <= **migrated {
                     entries.insert(key);
@@ -64,7 +68,7 @@ impl<'a> Ranking<'a> {
         match self {
             Self::SkipList(nodes) => expect_changed(nodes.remove(key).await?)?,
             Self::IndexRows { entries, .. } | Self::Derived { entries, .. } => entries.remove(key),
-            Self::Migrating { nodes, entries, migrated } => {
+            Self::Migrating { nodes, entries, migrated, .. } => {
                 expect_changed(nodes.remove(key).await?)?;
                 if *key <= **migrated {
                     entries.remove(key);
@@ -76,25 +80,29 @@ impl<'a> Ranking<'a> {
 
     /// Returns the buffered writes and the resulting representation.
     pub(super) async fn finish(self) -> Result<(Batch, Representation)> {
-        Ok(match self {
+        let mut writes = Batch::new();
+        let representation = match self {
             Self::SkipList(nodes) => {
                 let (writes, shape) = nodes.finish()?;
-                (writes, Representation::SkipList(shape))
+                return Ok((writes, Representation::SkipList(shape)));
             }
             Self::IndexRows { entries, has_nodes } => {
-                let (writes, len) = entries.finish().await?;
-                (writes, Representation::IndexRows { len, has_nodes })
+                Representation::IndexRows { len: entries.finish(&mut writes).await?, has_nodes }
             }
             Self::Derived { entries, has_nodes } => {
-                let (writes, len) = entries.finish().await?;
-                (writes, Representation::Derived { len, has_nodes })
+                Representation::Derived { len: entries.len(), has_nodes }
             }
-            Self::Migrating { nodes, mut entries, migrated } => {
-                let (mut writes, shape) = nodes.finish()?;
-                writes.extend(entries.take());
-                (writes, Representation::Migrating(shape, migrated))
+            Self::Migrating { nodes, entries, migrated, is_counted } => {
+                let (node_writes, shape) = nodes.finish()?;
+                writes.extend(node_writes);
+                let len = entries.finish(&mut writes).await?;
+                match is_counted {
+                    true => Representation::MigratingCounted(shape, migrated, len),
+                    false => Representation::Migrating(shape, migrated),
+                }
             }
-        })
+        };
+        Ok((writes, representation))
     }
 
     /// Returns the number of entries before the one with this sort key.
@@ -142,6 +150,6 @@ fn expect_changed(changed: bool) -> Result<()> {
     if changed { Ok(()) } else { Err(corrupt("the ranking doesn't match the scores")) }
 }
 
-fn corrupt(detail: &str) -> DbaError {
+pub(super) fn corrupt(detail: &str) -> DbaError {
     DbaError::decode("leaderboard", detail)
 }

@@ -1,24 +1,20 @@
 //! A leaderboard's header and row keys.
 
 use kvs_core::codec::Initial;
-use kvs_core::entity::header;
-use kvs_core::{Result, Schema, Value, Versioned};
+use kvs_core::entity::{Ranking as Entries, Rows, header};
+use kvs_core::{Order, Result, Schema, Value, Versioned};
 use serde::{Deserialize, Serialize};
 
-use super::entries::Entries;
-use super::ranking::Ranking;
+use super::ranking::{Ranking, corrupt};
 use super::standing::key;
 use crate::generation::Generation;
 use crate::skip_list::{Shape, SkipList};
-use kvs_core::entity::Rows;
 
 /// The byte after the generation in a member row's key.
 const MEMBERS: u8 = 0x00;
 /// The byte after the generation in a skip list node's key.
 const NODES: u8 = 0x01;
-/// The byte after the generation in an index row's key.
-const INDEX_ROWS: u8 = 0x02;
-/// The size of that byte.
+/// The size of that byte. Index rows have `0x02` there.
 pub(super) const KIND_BYTES: usize = 1;
 
 /// The state in a leaderboard's header.
@@ -42,7 +38,8 @@ pub(super) enum Representation {
         /// Whether unused skip list nodes remain.
         has_nodes: bool,
     },
-    /// As a skip list whose entries up to this key also have index rows. Each write migrates some more.
+    /// As a skip list whose entries up to this key also have index rows, without stored counts. Earlier releases
+    /// migrate this way.
     Migrating(Shape, Vec<u8>),
     /// The ranking is not stored: the leaderboard is small enough for the store to sort its scores in memory.
     Derived {
@@ -51,6 +48,9 @@ pub(super) enum Representation {
         /// Whether unused skip list nodes remain.
         has_nodes: bool,
     },
+    /// As a skip list whose entries up to this key also have index rows, with the number of those rows. Each write
+    /// migrates and counts some more.
+    MigratingCounted(Shape, Vec<u8>, u64),
 }
 
 /// The maximum number of entries without a stored ranking at the start of a write.
@@ -63,7 +63,9 @@ impl Representation {
     /// Returns the number of entries.
     pub(super) fn len(&self) -> u64 {
         match self {
-            Self::SkipList(shape) | Self::Migrating(shape, _) => shape.len(),
+            Self::SkipList(shape)
+            | Self::Migrating(shape, _)
+            | Self::MigratingCounted(shape, ..) => shape.len(),
             Self::IndexRows { len, .. } | Self::Derived { len, .. } => *len,
         }
     }
@@ -117,11 +119,25 @@ impl Schema for StateV2 {
     }
 }
 
-impl Schema for State {
+/// The state of a leaderboard that has stored counts only after its migration. It has the same fields as the current
+/// version.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StateV3(State);
+
+impl Schema for StateV3 {
     const VERSION: u32 = 3;
     type Previous = StateV2;
 
     fn migrate(StateV2(state): StateV2) -> Self {
+        Self(state)
+    }
+}
+
+impl Schema for State {
+    const VERSION: u32 = 4;
+    type Previous = StateV3;
+
+    fn migrate(StateV3(state): StateV3) -> Self {
         state
     }
 }
@@ -134,7 +150,10 @@ impl State {
                 kind,
                 &StateV1 { generation: self.generation.clone(), representation },
             ),
-            Representation::IndexRows { .. } => header::encode(kind, &Versioned(self.clone())),
+            Representation::IndexRows { .. } => {
+                header::encode(kind, &Versioned(StateV3(self.clone())))
+            }
+            Representation::MigratingCounted(..) => header::encode(kind, &Versioned(self.clone())),
             _ => header::encode(kind, &Versioned(StateV2(self.clone()))),
         };
         // An empty leaderboard is deleted after its cleanup, so it loses its TTL now instead of at an arbitrary time.
@@ -175,13 +194,21 @@ impl State {
                 Ranking::IndexRows { entries: self.entries(rows, *len), has_nodes: *has_nodes }
             }
             Representation::Derived { len, has_nodes } => {
-                let entries = Entries::new(rows, self.prefix(MEMBERS), Some(sort_key), *len);
+                let entries = Entries::derived(rows, self.prefix(MEMBERS), sort_key, *len);
                 Ranking::Derived { entries, has_nodes: *has_nodes }
             }
             Representation::Migrating(shape, migrated) => Ranking::Migrating {
                 nodes: nodes(*shape),
+                // One write adds at most 1,000 entries, which is too few for stored counts to be created.
                 entries: self.entries(rows, 0),
                 migrated: migrated.clone(),
+                is_counted: false,
+            },
+            Representation::MigratingCounted(shape, migrated, len) => Ranking::Migrating {
+                nodes: nodes(*shape),
+                entries: self.entries(rows, *len),
+                migrated: migrated.clone(),
+                is_counted: true,
             },
         }
     }
@@ -196,16 +223,22 @@ impl State {
             Representation::SkipList(_) if len <= DERIVED_MAX => {
                 Representation::Derived { len, has_nodes: len > 0 }
             }
-            Representation::SkipList(shape) => Representation::Migrating(*shape, Vec::new()),
+            Representation::SkipList(shape) => {
+                Representation::MigratingCounted(*shape, Vec::new(), 0)
+            }
+            Representation::Migrating(shape, migrated) => {
+                let counted = self.count_up_to(rows, *shape, migrated).await?;
+                Representation::MigratingCounted(*shape, migrated.clone(), counted)
+            }
             representation => representation.clone(),
         };
         match (Self { representation, ..self.clone() }).ranking(rows) {
             Ranking::Derived { entries: scores, has_nodes } if len > DERIVED_MAX => {
                 let mut entries = self.entries(rows, 0);
-                scores.all().await?.iter().for_each(|line| entries.insert(line));
+                scores.scan_all().await?.iter().for_each(|line| entries.insert(line));
                 Ok(Ranking::IndexRows { entries, has_nodes })
             }
-            order => order.migrate_step(len).await,
+            order => order.migrate_step().await,
         }
     }
 
@@ -220,7 +253,7 @@ impl State {
             Ranking::Derived { entries, has_nodes: false } => {
                 let mut nodes =
                     Ranking::SkipList(SkipList::new(rows, self.nodes(), Shape::new(random)));
-                for line in entries.all().await? {
+                for line in entries.scan_all().await? {
                     nodes.insert(&line).await?;
                 }
                 Ok(nodes)
@@ -229,8 +262,19 @@ impl State {
         }
     }
 
+    /// Returns the number of skip list entries up to and including `key`, which need not exist.
+    async fn count_up_to(&self, rows: &Rows, shape: Shape, key: &[u8]) -> Result<u64> {
+        let mut nodes = SkipList::new(rows, self.nodes(), shape);
+        let count = match nodes.beyond(key, Order::Ascending, 1).await?.as_deref() {
+            Some([next, ..]) => nodes.rank(next).await?,
+            Some([]) => Some(shape.len()),
+            None => None,
+        };
+        count.ok_or_else(|| corrupt("the skip list is inconsistent"))
+    }
+
     fn entries<'a>(&self, rows: &'a Rows, len: u64) -> Entries<'a> {
-        Entries::new(rows, self.prefix(INDEX_ROWS), None, len)
+        Entries::new(rows, self.generation.prefix(), len)
     }
 }
 

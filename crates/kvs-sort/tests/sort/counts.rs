@@ -142,3 +142,26 @@ fn an_emptied_leaderboard_leaves_no_counts() {
         assert!(rows.scan(b"name", &Scan::all()).await.unwrap().is_empty());
     });
 }
+
+#[test]
+fn reads_after_writes_in_a_transaction_use_the_counts() {
+    block_on(async {
+        let rows = rows();
+        load(&rows, MEMBERS, |n| n).await;
+        let observed = Observed::new(rows);
+        let (store, options) = (LocalEntities::new(observed.clone()), CallOptions::default());
+        board(store.rows()).top(10).await.unwrap();
+        observed.take();
+        let transaction = async |board: Leaderboard<u32>| {
+            for member in 0..200 {
+                board.set(&member, f64::from(MEMBERS + member)).await?;
+                assert_eq!(board.top(3).await?[0].member, member);
+                assert_eq!(board.rank(&0).await?, Some(u64::from(member) + 1));
+            }
+            Ok::<_, LeaderboardError>(())
+        };
+        entity::run(&store, *b"name", &options, |it| transaction(board(it))).await.unwrap();
+        let [gets, scans, ..] = observed.take();
+        assert!(gets < 2_500 && scans < 10, "{gets} rows read, {scans} scans");
+    });
+}

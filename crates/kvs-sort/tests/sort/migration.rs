@@ -1,9 +1,12 @@
 //! Migration of leaderboards between skip lists and index rows.
 
+use std::sync::Arc;
+
 use kvs_core::entity::header;
-use kvs_core::{Dba, Scan};
+use kvs_core::{Dba, Key, Scan};
 use kvs_sort::{CLEANUP_ROWS_MAX, Leaderboard};
 
+use crate::observed::Observed;
 use crate::{all, block_on, counted, rows};
 
 const MEMBERS: u32 = 3_000;
@@ -102,5 +105,66 @@ fn a_restored_leaderboard_gets_a_skip_list() {
             (Some(1), Some(500))
         );
         assert_eq!(here.top(3).await.unwrap().len(), 3);
+    });
+}
+
+/// Returns a store with a skip list, in which member `n` has rank `members - n`.
+async fn skip_list(members: u32) -> Arc<dyn Dba> {
+    let (rows, scores) = (rows(), Vec::from_iter((0..members).map(|n| (n, f64::from(n)))));
+    for some in scores.chunks(1_000) {
+        Leaderboard::<u32>::new(rows.clone(), "name").set_all(some).await.unwrap();
+    }
+    rows
+}
+
+async fn header_of(rows: &dyn Dba) -> Vec<u8> {
+    rows.get(&Key::new("name", header::CLUSTERING)).await.unwrap().unwrap()
+}
+
+/// The offsets of the state's version and of the representation's tag in a header.
+const VERSION: usize = 14;
+const TAG: usize = 18;
+
+#[test]
+fn no_step_of_a_migration_scans_the_leaderboard() {
+    block_on(async {
+        let observed = Observed::new(skip_list(20_000).await);
+        for step in 0..=40 {
+            let board = Leaderboard::<u32>::new(counted(observed.clone()), "name");
+            board.set(&step, f64::from(step) + 0.5).await.unwrap();
+            assert_eq!(board.rank(&7_000).await.unwrap(), Some(13_000));
+            let [_, _, scanned, ..] = observed.take();
+            assert!(scanned < 9_000, "{scanned} rows in step {step}");
+            assert_eq!(header_of(&*observed).await[VERSION], if step < 40 { 4 } else { 3 });
+        }
+    });
+}
+
+/// Earlier releases migrate without stored counts.
+#[test]
+fn a_migration_of_version_2_is_continued() {
+    block_on(async {
+        let rows = skip_list(MEMBERS).await;
+        let board = || Leaderboard::<u32>::new(counted(rows.clone()), "name");
+        board().set(&0, 0.5).await.unwrap();
+        let mut older = header_of(&*rows).await;
+        // The format of version 4 is pinned here: it ends with the number of index rows.
+        assert_eq!((older[VERSION], older[TAG]), (4, 4));
+        assert_eq!(older.split_off(older.len() - 2), [0xF4, 0x03]);
+        (older[VERSION], older[TAG]) = (2, 2);
+        rows.put(&Key::new("name", header::CLUSTERING), older).await.unwrap();
+
+        // A store without counts keeps the older format.
+        Leaderboard::<u32>::new(rows.clone(), "name").remove(&(MEMBERS - 1)).await.unwrap();
+        assert_eq!(header_of(&*rows).await[VERSION], 2);
+        for member in 1..=6 {
+            board().set(&member, f64::from(member) + 0.5).await.unwrap();
+        }
+        assert_eq!(header_of(&*rows).await[VERSION], 3);
+        assert_eq!(board().len().await.unwrap(), u64::from(MEMBERS) - 1);
+        for member in (0..MEMBERS - 1).step_by(333) {
+            let rank = u64::from(MEMBERS - 1 - member);
+            assert_eq!(board().rank(&member).await.unwrap(), Some(rank));
+        }
     });
 }
