@@ -99,6 +99,11 @@ impl Logs {
         self.driver.throttle.set(bytes);
     }
 
+    /// Returns the memory of this node's rank counts, in bytes.
+    pub fn rank_bytes(&self) -> usize {
+        self.driver.buckets.ranks.bytes()
+    }
+
     /// Returns this node's entity store.
     pub fn entities(&self) -> Arc<dyn EntityStore> {
         Arc::new(self.entities.clone())

@@ -184,6 +184,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
         "Size of the entries in this node's entity logs. The budget is 128 MiB.",
     ),
     (
+        "kvs_entity_ranks_size_bytes",
+        Gauge,
+        "Memory of the rank counts of the boards that this node owns. The budget is 64 MiB.",
+    ),
+    (
         "kvs_entity_logs_in_doubt",
         Gauge,
         "Entity logs that may have lost entries and are catching up from other replicas.",

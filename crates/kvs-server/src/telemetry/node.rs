@@ -127,5 +127,6 @@ fn entities(node: &Node) {
     gauge!("kvs_entity_buckets").set(logs.buckets_open() as f64);
     gauge!("kvs_entity_logs_out_of_sync").set(logs.buckets_out_of_sync() as f64);
     gauge!("kvs_entity_logs_size_bytes").set(logs.held_bytes() as f64);
+    gauge!("kvs_entity_ranks_size_bytes").set(logs.rank_bytes() as f64);
     gauge!("kvs_entity_buckets_unserved").set(logs.buckets_unserved() as f64);
 }

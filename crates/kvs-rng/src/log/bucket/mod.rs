@@ -1,6 +1,7 @@
 //! The in-memory state of one bucket's log: its state machine, and its in-flight writes and requests.
 
 mod checkpoint;
+mod counts;
 mod overlay;
 mod unlogged;
 mod usage;
@@ -23,6 +24,7 @@ use crate::log::disk::format::Head;
 use crate::log::disk::writes::Writes;
 use crate::log::entry::{Epoch, Position};
 use crate::watch_cell::WatchCell;
+use counts::OwnerCounts;
 
 pub(crate) use checkpoint::Checkpoint;
 pub(crate) use overlay::Overlay;
@@ -40,6 +42,7 @@ pub(crate) struct BucketLog {
     is_majority: AtomicBool,
     /// A lock-free copy of [`Core::commits_by_writing`].
     is_idle: AtomicBool,
+    counts: OwnerCounts,
     /// The hash of the last entity whose lock was contended.
     contended: AtomicU64,
     /// The number of commands that are waiting for a lock or an outcome.
@@ -183,6 +186,7 @@ impl BucketLog {
             progress: WatchCell::new(progress),
             is_majority: AtomicBool::new(false),
             is_idle: AtomicBool::new(false),
+            counts: OwnerCounts::default(),
             contended: AtomicU64::new(0),
             commands: AtomicUsize::new(0),
             last_probe: tokio::sync::Mutex::default(),
@@ -227,6 +231,7 @@ impl BucketLog {
 
     pub(crate) fn set_role(&self, role: Role) {
         self.progress.update(|progress| progress.role = role);
+        self.counts.clear();
     }
 }
 

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-use kvs_core::Result;
 use kvs_core::entity::{HeaderCache, header};
+use kvs_core::scan::is_empty;
+use kvs_core::{Order, Range, Result};
 
 use crate::log::disk::writes::{Writes, Written};
 
@@ -72,18 +73,46 @@ impl Overlay {
         Some(self.entities.get(entity)?.get(clustering)?.1.clone())
     }
 
-    /// Returns all of an entity's rows in the overlay.
-    pub(crate) fn of(&self, entity: &[u8]) -> Written {
-        let rows = self.entities.get(entity).into_iter().flatten();
-        rows.map(|(key, (_, value))| (key.clone(), value.clone())).collect()
+    /// Returns the entity's rows that can affect the first `limit` rows of `range` in `order`.
+    pub(crate) fn page(&self, entity: &[u8], range: Range, order: Order, limit: usize) -> Written {
+        let mut page = Written::new();
+        let Some(rows) = self.entities.get(entity).filter(|_| !is_empty(&range)) else {
+            return page;
+        };
+        let (mut rows, mut puts) = (rows.range(range), 0);
+        // One more put than fits, so that the merged page gets a resume token.
+        while puts <= limit
+            && let Some((key, (_, value))) =
+                if order == Order::Ascending { rows.next() } else { rows.next_back() }
+        {
+            puts += usize::from(value.is_some());
+            page.insert(key.clone(), value.clone());
+        }
+        page
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Bound;
+
     use kvs_core::Batch;
 
     use super::*;
+
+    #[test]
+    fn a_page_copies_only_the_rows_that_it_may_need() {
+        let mut overlay = Overlay::default();
+        let batch = (0..100).fold(Batch::new(), |batch, n| batch.put([n], [])).delete([11]);
+        overlay.add(1, &Writes::new(b"e", &batch).unwrap()).unwrap();
+        let page = |start: u8, end: u8, order| {
+            let range = (Bound::Included(vec![start]), Bound::Excluded(vec![end]));
+            overlay.page(b"e", range, order, 2).into_keys().flatten().collect::<Vec<_>>()
+        };
+        assert_eq!(page(10, 50, Order::Ascending), [10, 11, 12, 13]);
+        assert_eq!(page(10, 50, Order::Descending), [47, 48, 49]);
+        assert!(page(50, 10, Order::Ascending).is_empty());
+    }
 
     #[test]
     fn a_later_write_outlasts_an_earlier_one() {
@@ -96,7 +125,6 @@ mod tests {
         assert_eq!(overlay.get(b"f", b"b"), None);
         overlay.drop_to(1, &headers).unwrap();
         assert_eq!((overlay.get(b"e", b"a"), overlay.get(b"e", b"b")), (None, Some(None)));
-        assert_eq!(overlay.of(b"e").len(), 1);
         overlay.drop_to(2, &headers).unwrap();
         assert!(overlay.entities.is_empty());
     }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kvs_core::entity::HeaderCache;
+use kvs_core::entity::{HeaderCache, Locks, RankCache};
 use kvs_core::store::StoredRows;
 use kvs_core::{DbaError, Order, Result};
 use tokio::sync::OnceCell;
@@ -41,6 +41,10 @@ pub(crate) struct Buckets {
     /// Committed entity headers. **Invariant:** no log entry writes to an entity after its cached header. Appending
     /// such an entry first evicts the header, and both eviction and insertion hold the bucket's lock.
     pub(crate) headers: HeaderCache,
+    /// The rank counts of the buckets that this node owns.
+    pub(crate) ranks: Arc<RankCache>,
+    /// The locks of entities.
+    pub(crate) locks: Arc<Locks>,
     /// Indexed by bucket number.
     pub(crate) open: Mutex<Vec<Slot>>,
 }

@@ -85,6 +85,8 @@ impl Driver {
             leases,
             usage: NodeUsage::new(&limits),
             headers: HeaderCache::new(HEADERS_BYTES_MAX, HEADER_BYTES_MAX),
+            ranks: Arc::default(),
+            locks: Arc::default(),
             open: std::sync::Mutex::default(),
         };
         // With leases, a take-over has to wait for them to expire, so slow owners are left alone.

@@ -11,6 +11,7 @@ use kvs_core::{Batch, DbaError, Outcome, Result};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::counts::PendingCounts;
 use super::{CommandGuard, CommandSlot, Entities, await_outcome, view};
 use crate::hash::Bucket;
 use crate::log::bucket::{BucketLog, Completion, State};
@@ -94,6 +95,7 @@ impl Entities {
             lock,
             other_locks,
             participants,
+            counts,
             ..
         } = guard;
         let first = Participant { bucket, epoch, applied, _slot };
@@ -118,7 +120,7 @@ impl Entities {
         if parts.is_empty() {
             return Ok(());
         }
-        let outcomes = self.submit_atomically(&parts, payloads)?;
+        let outcomes = self.submit_atomically(&parts, payloads, counts)?;
         writes.iter().for_each(|(name, _)| self.watches.changed(name));
         drop((lock, other_locks));
         let answers = outcomes.into_iter().zip(parts.values()).map(|(outcome, part)| async move {
@@ -157,6 +159,7 @@ impl Entities {
         &self,
         parts: &BTreeMap<Bucket, Participant>,
         payloads: BTreeMap<Bucket, Writes>,
+        counts: PendingCounts,
     ) -> Result<Vec<oneshot::Receiver<Result<Completion, Outcome>>>> {
         let mut states: Vec<_> = parts.values().map(|part| (part, part.bucket.lock())).collect();
         self.driver.check_writes()?;
@@ -166,14 +169,18 @@ impl Entities {
             }
             self.check_capacity(state, payload.size())?;
         }
-        let (mut changes, mut outcomes) = (Vec::new(), Vec::new());
+        let (mut changes, mut outcomes, mut is_appended) = (Vec::new(), Vec::new(), true);
         for ((part, state), payload) in states.iter_mut().zip(payloads.into_values()) {
-            let (ticket, outcome) = state.wait(payload.size());
+            let (before, (ticket, outcome)) = (state.last, state.wait(payload.size()));
             state.deferred = Some(Vec::new());
             let event = Event::Submit { ticket, payloads: vec![payload] };
             self.driver.step_locked(&part.bucket, state, event, Vec::new());
             changes.extend(state.deferred.take().unwrap_or_default());
             outcomes.push(outcome);
+            is_appended &= state.last > before;
+        }
+        if is_appended {
+            counts.apply();
         }
         self.driver.write(Work::Changes(changes));
         Ok(outcomes)

@@ -1,6 +1,7 @@
 //! Executes entity commands in the order of their bucket's log.
 
 mod change_log;
+mod counts;
 mod cross_bucket;
 mod flush;
 mod gc_scan;
@@ -39,6 +40,7 @@ use crate::log::driver::{Driver, MAJORITY_TIMEOUT};
 use crate::log::entry::{Epoch, Payload};
 use crate::log::error;
 use change_log::ChangeLogNames;
+use counts::PendingCounts;
 use cross_bucket::Participant;
 use single_replica::WriteGroup;
 use snapshot::SnapshotRows;
@@ -78,6 +80,8 @@ struct CommandGuard {
     until: Instant,
     session: Option<Session>,
     _slot: CommandSlot,
+    /// Declared before the locks, so that it is dropped while they are held.
+    counts: PendingCounts,
     lock: Held,
     /// The locks of a transaction's other entities.
     other_locks: Vec<Held>,
@@ -103,6 +107,7 @@ impl CommandGuard {
             until,
             session: options.session.clone(),
             _slot: slot,
+            counts: PendingCounts::default(),
             lock,
             other_locks: Vec::new(),
             participants: Vec::new(),
@@ -140,7 +145,8 @@ impl Entities {
     pub(crate) fn new(driver: Arc<Driver>, syncs: bool) -> Self {
         // Start at a random number, so that watch versions from different owners don't collide.
         let watches = Arc::new(Watches::starting_at(driver.env.random.next_u64()));
-        let (locks, change_logs, group) = Default::default();
+        let locks = driver.buckets.locks.clone();
+        let (change_logs, group) = Default::default();
         Self { driver, locks, watches, change_logs, group, syncs }
     }
 
@@ -163,7 +169,26 @@ impl Entities {
 
     /// Submits a command. Polling the future releases the entity's lock, and yields the outcome after advancing the
     /// session.
-    fn dispatch(&self, name: Arc<[u8]>, guard: Box<CommandGuard>, writes: Batch) -> Committing {
+    fn dispatch(&self, name: Arc<[u8]>, mut guard: Box<CommandGuard>, writes: Batch) -> Committing {
+        let Some(counts) = counts::changed_by(&guard.bucket, &name, &writes) else {
+            return self.dispatch_prepared(name, guard, writes);
+        };
+        let (this, bucket) = (self.clone(), Some(guard.bucket.clone()));
+        Box::pin(async move {
+            let rows = TailRows { bucket, ..this.tail() };
+            let update = counts.prepare(&rows, &name, &writes).await;
+            guard.counts = update.into();
+            this.dispatch_prepared(name, guard, writes).await
+        })
+    }
+
+    /// Like [`dispatch`](Self::dispatch), once the guard has the command's count updates.
+    fn dispatch_prepared(
+        &self,
+        name: Arc<[u8]>,
+        guard: Box<CommandGuard>,
+        writes: Batch,
+    ) -> Committing {
         match self.can_bypass_log(&guard, &writes) {
             true => self.submit_direct(name, guard, writes),
             false => Box::pin(self.clone().submit_logged(name, guard, writes)),
@@ -189,12 +214,14 @@ impl Entities {
         mut writes: Vec<(Arc<[u8]>, Batch)>,
         result: Vec<u8>,
     ) -> Result<()> {
-        let (name, command, guard) = unpack(turn)?;
+        let (name, command, mut guard) = unpack(turn)?;
         if let Some(id) = command {
             history::record_among(&self.tail(), &name, id, result, &mut writes).await?;
         }
         writes.retain(|(_, batch)| !batch.is_empty());
         check_transaction(&writes)?;
+        let counts = self.prepare_counts(&writes).await;
+        guard.counts = counts;
         if !guard.participants.is_empty() {
             return self.append_cross_bucket(*guard, &writes).await;
         }
@@ -235,7 +262,16 @@ impl Entities {
 
     async fn append(&self, guard: Box<CommandGuard>, payload: Option<Writes>) -> Result<()> {
         let CommandGuard {
-            bucket, epoch, applied, until, session, _slot, lock, other_locks, ..
+            bucket,
+            epoch,
+            applied,
+            until,
+            session,
+            _slot,
+            lock,
+            other_locks,
+            counts,
+            ..
         } = *guard;
         let (read, outcome) = {
             let mut state = bucket.lock();
@@ -243,7 +279,7 @@ impl Entities {
                 return Err(error::lost(Outcome::NotApplied));
             }
             if payload.is_some() {
-                self.driver.check_writes()?;
+                self.driver.check_writes().inspect_err(|_| counts.cancel())?;
             }
             if payload.is_none() && state.core.confirms_alone(state.last) {
                 self.driver.counters.confirmed();
@@ -254,7 +290,7 @@ impl Entities {
             }
             let size = payload.as_ref().map_or(0, Payload::size);
             if payload.is_some() {
-                self.check_capacity(&state, size)?;
+                self.check_capacity(&state, size).inspect_err(|_| counts.cancel())?;
             }
             let (ticket, outcome) = state.wait(size);
             let event = match payload.clone() {
@@ -264,11 +300,14 @@ impl Entities {
             };
             let read = state.last;
             self.driver.step_locked(&bucket, &mut state, event, Vec::new());
+            if state.last > read {
+                counts.apply();
+            }
             (read, outcome)
         };
         let changed = payload.iter().flat_map(Writes::parts).filter_map(|part| part.entity().ok());
         changed.for_each(|name| self.watches.changed(name));
-        drop((payload, lock, other_locks));
+        drop((payload, counts, lock, other_locks));
         let seen = match await_outcome(&bucket, outcome, until).await? {
             Completion::Done(position) => position.seq,
             Completion::Confirmed => {

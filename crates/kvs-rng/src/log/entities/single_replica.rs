@@ -198,6 +198,7 @@ impl Entities {
         for header in writes.ops().iter().filter(|op| *op.clustering() == header::CLUSTERING) {
             buckets.headers.keep(name, header.value());
         }
+        guard.counts.apply();
         guard.bucket.progress.update(|progress| progress.applied = position.seq);
         self.watches.changed(name);
         self.driver.notifier.committed(name);

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kvs_core::entity::{Scope, header};
+use kvs_core::entity::{CountedRows, Counts, Held, Ranks, header, lay_over};
 use kvs_core::limits::check_partition;
-use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Page, Result, Scan};
+use kvs_core::{Batch, CallOptions, Dba, DbaError, Key, Page, Result, Scan, stream};
 
+use crate::layout::Level;
 use crate::log::bucket::BucketLog;
 use crate::log::disk::rows;
 use crate::log::driver::Driver;
@@ -104,6 +105,12 @@ impl TailRows {
         CommittedRows { driver: self.driver.clone() }
     }
 
+    /// Returns the log of the entity's bucket if it is open.
+    pub(super) fn open_bucket(&self, name: &[u8]) -> Option<Arc<BucketLog>> {
+        let lookup = || self.driver.buckets.get(self.driver.layouts.current()?.bucket_of(name));
+        self.bucket.clone().or_else(lookup)
+    }
+
     async fn bucket_of(&self, name: &[u8]) -> Result<Arc<BucketLog>> {
         match &self.bucket {
             Some(bucket) => Ok(bucket.clone()),
@@ -149,12 +156,32 @@ impl Dba for TailRows {
         scan: &Scan,
         options: &CallOptions,
     ) -> Result<Page> {
-        let bucket = self.bucket_of(partition).await?;
-        let over = bucket.lock().overlay.of(partition);
-        if over.is_empty() {
-            return self.committed().scan_with(partition, scan, options).await;
-        }
-        let committed = Arc::new(self.committed());
-        Scope::over(partition, committed, over).scan_with(partition, scan, options).await
+        let bucket = &self.bucket_of(partition).await?;
+        stream::filled(scan, |scan| async move {
+            let (range, order, limit) = (scan.remaining()?, scan.ordering(), scan.page_rows());
+            // Read the overlay first: a write leaves it only after it is stored.
+            let over = bucket.lock().overlay.page(partition, range, order, limit);
+            let page = self.committed().scan_with(partition, &scan, options).await?;
+            if over.is_empty() { Ok(page) } else { lay_over(page, &scan, |_| Ok(over)) }
+        })
+        .await
+    }
+
+    /// Below feature level 2 there are no counts, so leaderboards keep the skip lists that older nodes read.
+    fn ranks(&self) -> Option<&dyn Ranks> {
+        let layout = self.driver.layouts.current()?;
+        if layout.level() >= Level::V2 { Some(self) } else { None }
+    }
+}
+
+#[async_trait]
+impl CountedRows for TailRows {
+    fn counts(&self, name: &[u8]) -> Option<Arc<Counts>> {
+        self.open_bucket(name)?.counts_to_query(&self.driver.buckets.ranks)
+    }
+
+    /// Never waits, because a local read must not queue behind commands or open transactions.
+    async fn lock_to_load(&self, name: &Arc<[u8]>, _: &CallOptions) -> Result<Option<Held>> {
+        Ok(self.driver.buckets.locks.try_lock(name))
     }
 }

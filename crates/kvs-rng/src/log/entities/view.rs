@@ -4,6 +4,10 @@
 //! committed entries that may be unapplied. That is harmless if they are applied already, because a write replaces
 //! whole rows. The result is valid if no write to the entity was committed during the query.
 //!
+//! If the owner has no uncommitted write to the entity, the end of its log is the committed state. The query then reads
+//! what a command would, and can use the owner's header cache and rank counts. Its result is valid if no write to the
+//! entity was appended during the query.
+//!
 //! A log index (`seq`) is enough to identify a position, because at most one entry is ever committed at each index.
 
 use std::sync::Arc;
@@ -14,7 +18,7 @@ use kvs_core::session::Reached;
 use kvs_core::{CallOptions, Consistency, Dba, Key, Result, Session};
 use tokio::time::{Instant, timeout_at};
 
-use super::tail::{CommittedRows, stored};
+use super::tail::{CommittedRows, TailRows, stored};
 use crate::hash::Bucket;
 use crate::layout::Layout;
 use crate::log::bucket::{BucketLog, State};
@@ -60,6 +64,9 @@ pub(crate) async fn begin(
         return Ok(None);
     }
     let Some(at_least) = at_least(options, &bucket) else { return Ok(None) };
+    if let Some(view) = of_tail(driver, &bucket, name, at_least, options) {
+        return Ok(Some(view));
+    }
     let until = Instant::now() + options.deadline.map_or(WAIT, |deadline| deadline.min(WAIT));
     loop {
         let (_, seen) = bucket.progress.seen();
@@ -91,6 +98,38 @@ pub(crate) async fn begin(
             return Ok(None);
         }
     }
+}
+
+/// Returns a view of the end of the log, if this node is the owner and that is the entity's committed state.
+fn of_tail(
+    driver: &Arc<Driver>,
+    bucket: &Arc<BucketLog>,
+    name: &[u8],
+    at_least: u64,
+    options: &CallOptions,
+) -> Option<View> {
+    let (epoch, seq) = {
+        let state = bucket.lock();
+        let (epoch, log) = (bucket.now().serving()?, state.core.log());
+        // On a single replica, an uncommitted write invalidates either kind of view, and this one is cheaper.
+        let is_committed =
+            state.core.is_alone() || is_untouched(bucket, &state, name, log.commit, u64::MAX);
+        (is_committed && log.doubt.is_none() && log.commit >= at_least)
+            .then_some((epoch, log.commit))?
+    };
+    let rows = Arc::new(TailRows { driver: driver.clone(), bucket: Some(bucket.clone()) });
+    let (bucket, name, session) = (bucket.clone(), name.to_vec(), options.session.clone());
+    Some(View::new(rows, move || {
+        let is_unchanged = {
+            let state = bucket.lock();
+            state.core.serving() == Some(epoch)
+                && is_untouched(&bucket, &state, &name, seq, u64::MAX)
+        };
+        if let Some(session) = session.filter(|_| is_unchanged) {
+            advance(&session, bucket.id, seq);
+        }
+        is_unchanged
+    }))
 }
 
 /// See [`EntityStore::header`](kvs_core::EntityStore::header). This works only with a single voter, where every

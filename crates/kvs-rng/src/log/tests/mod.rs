@@ -17,6 +17,7 @@ mod leases;
 mod messages;
 mod names;
 mod participation;
+mod ranks;
 mod rebalance;
 mod sessions;
 mod single_replica;
