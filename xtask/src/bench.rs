@@ -42,6 +42,12 @@ pub(crate) enum Suite {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
+    /// Leaderboards and sorted sets, compared with Kvrocks and Valkey if they are installed.
+    Boards {
+        /// Arguments for `kvs-bench boards`, such as `--members` and `--quick`.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
+        args: Vec<OsString>,
+    },
     /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
     Move {
         /// Arguments for `kvs-bench move`, such as `--json`.
@@ -70,6 +76,7 @@ pub(crate) fn run(suite: Suite) -> Result {
         Suite::Entities { args } => ("entities", args),
         Suite::Server { args } => ("server", args),
         Suite::Scale { args } => ("scale", args),
+        Suite::Boards { args } => ("boards", args),
         Suite::Move { args } => ("move", args),
         Suite::Search { args } => ("search", args),
         Suite::RingPlacement { args } => ("ring-placement", args),

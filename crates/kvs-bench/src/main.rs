@@ -10,6 +10,7 @@
 //! | `entities` | feeds on three nodes | etcd puts and Redis streams |
 //! | `server` | one server, command by command | Redis |
 //! | `scale` | one server with 1, 10 and 50 million keys | Kvrocks |
+//! | `boards` | scores and ranks, on one node and on three | Kvrocks and Valkey |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
 //! | `search` | full-text indexes | plain tantivy |
 //! | `ring-placement` | the balance of a ring, and the data moved by a change | none: the results are computed |
@@ -50,6 +51,8 @@ enum Command {
     Server(cluster::server::Settings),
     /// One server with millions of keys, compared with Kvrocks.
     Scale(cluster::scale::Settings),
+    /// Leaderboards and sorted sets, compared with Kvrocks and Valkey.
+    Boards(cluster::boards::Settings),
     /// Rebalancing to a third node, compared with a copy into raw RocksDB.
     Move(cluster::rebalance::Settings),
     /// Full-text indexes, compared with plain tantivy.
@@ -81,6 +84,7 @@ fn main() -> ExitCode {
         Command::Entities(settings) => cluster::entities::run(&settings),
         Command::Server(settings) => cluster::server::run(&settings),
         Command::Scale(settings) => cluster::scale::run(&settings),
+        Command::Boards(settings) => cluster::boards::run(&settings),
         Command::Move(settings) => cluster::rebalance::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),

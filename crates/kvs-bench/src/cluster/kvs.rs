@@ -1,6 +1,7 @@
 //! The `kvs` clusters under test: server processes, optionally with one node embedded in this process.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,8 +10,9 @@ use kvs::{ClusterConfig, Dba, Key, Kvs};
 use tempfile::TempDir;
 
 use super::load::{Client, Target};
+use super::metrics::Metrics;
 use super::node::{Addresses, Node, SINGLE_NODE, THREE_REPLICAS};
-use super::process::{Server, free_address};
+use super::process::{self, Server, free_address};
 use super::resp::Resp;
 use crate::Result;
 use crate::measure::now;
@@ -66,7 +68,21 @@ impl Processes {
         Self::with(nodes, durability, &[]).await
     }
 
+    /// Starts three nodes from another `kvs` binary.
+    pub(super) async fn of_program(program: &Path) -> Result<Self> {
+        Ok(Self::with_program(program, 3, Durability::Interval, &[]).await?.0)
+    }
+
     async fn with(nodes: usize, durability: Durability, flags: &[&str]) -> Result<(Self, String)> {
+        Self::with_program(&process::kvs()?, nodes, durability, flags).await
+    }
+
+    async fn with_program(
+        program: &Path,
+        nodes: usize,
+        durability: Durability,
+        flags: &[&str],
+    ) -> Result<(Self, String)> {
         let durability = match durability {
             Durability::Interval => "interval",
             Durability::Always => "always",
@@ -78,7 +94,7 @@ impl Processes {
         for _ in 0..nodes {
             let given: &[&str] = if founder.is_none() { &founding } else { &[] };
             let flags = [&["--durability", durability], flags, given].concat();
-            let node = Node::start(Addresses::free()?, founder, &flags).await?;
+            let node = Node::start_program(program, Addresses::free()?, founder, &flags).await?;
             founder = founder.or(Some(node.addresses.rpc));
             processes.resp.push(node.addresses.resp);
             processes.nodes.push(node);
@@ -105,6 +121,15 @@ impl Processes {
     /// Returns the total CPU time of all servers.
     pub(super) fn cpu_seconds(&self) -> Result<f64> {
         self.servers().map(Server::cpu_seconds).sum()
+    }
+
+    /// Returns the value of a metric on each server.
+    pub(super) async fn metric(&self, name: &str) -> Result<Vec<f64>> {
+        let mut values = Vec::new();
+        for node in &self.nodes {
+            values.push(Metrics::of(node.addresses.http).await?.sum(name, ""));
+        }
+        Ok(values)
     }
 
     fn servers(&self) -> impl Iterator<Item = &Server> {

@@ -5,6 +5,7 @@
 //! flight.
 
 pub(crate) mod bare;
+pub(crate) mod boards;
 mod counters;
 pub(crate) mod entities;
 mod etcd;

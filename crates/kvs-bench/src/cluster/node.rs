@@ -1,6 +1,7 @@
 //! One `kvs` server process with a temporary data directory.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -37,9 +38,19 @@ impl Node {
         member: Option<SocketAddr>,
         flags: &[&str],
     ) -> Result<Self> {
+        Self::start_program(&process::kvs()?, addresses, member, flags).await
+    }
+
+    /// Like [`start`](Self::start), with this `kvs` binary.
+    pub(super) async fn start_program(
+        program: &Path,
+        addresses: Addresses,
+        member: Option<SocketAddr>,
+        flags: &[&str],
+    ) -> Result<Self> {
         let directory = tempfile::tempdir()?;
         let Addresses { rpc, resp, http } = addresses;
-        let mut command = Command::new(process::kvs()?);
+        let mut command = Command::new(program);
         command.arg("serve").arg("--data-dir").arg(directory.path());
         command.args(["--node-name", &rpc.to_string(), "--rpc-addr", &rpc.to_string()]);
         command.args(["--resp-addr", &resp.to_string(), "--http-addr", &http.to_string()]);

@@ -24,21 +24,31 @@ fn is_installed(program: &str) -> bool {
 
 /// The running processes of another system.
 pub(super) struct Peer {
-    _servers: Vec<Server>,
+    servers: Vec<Server>,
     _directory: TempDir,
     addresses: Vec<SocketAddr>,
+}
+
+impl Peer {
+    fn cpu_seconds(&self) -> Result<f64> {
+        self.servers.iter().map(Server::cpu_seconds).sum()
+    }
 }
 
 /// A three-node etcd cluster, which syncs each put.
 pub(super) struct EtcdCluster(Peer);
 
-/// A Redis server that syncs once a second.
+/// A Redis or Valkey server that syncs once a second.
 pub(super) struct RedisServer(Peer);
 
 /// A Kvrocks server.
 pub(super) struct Kvrocks(Peer);
 
 impl Kvrocks {
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+        self.0.cpu_seconds()
+    }
+
     pub(super) fn address(&self) -> Result<SocketAddr> {
         Ok(*self.0.addresses.first().ok_or("no address")?)
     }
@@ -51,6 +61,10 @@ impl EtcdCluster {
 }
 
 impl RedisServer {
+    pub(super) fn cpu_seconds(&self) -> Result<f64> {
+        self.0.cpu_seconds()
+    }
+
     pub(super) fn clients(&self) -> Resp {
         Resp::redis(self.0.addresses.clone())
     }
@@ -92,22 +106,31 @@ pub(super) async fn etcd() -> Result<Option<EtcdCluster>> {
     let starts = starts.map(|(command, (_, client, _))| Server::start(command, *client));
     let servers = futures_util::future::try_join_all(starts).await?;
     let addresses = nodes.iter().map(|(_, client, _)| *client).collect();
-    Ok(Some(EtcdCluster(Peer { _servers: servers, _directory: directory, addresses })))
+    Ok(Some(EtcdCluster(Peer { servers, _directory: directory, addresses })))
 }
 
 /// Starts Redis, if it is installed.
 pub(super) async fn redis() -> Result<Option<RedisServer>> {
-    if !is_installed("redis-server") {
+    redis_server("redis-server").await
+}
+
+/// Starts Valkey, if it is installed.
+pub(super) async fn valkey() -> Result<Option<RedisServer>> {
+    redis_server("valkey-server").await
+}
+
+async fn redis_server(program: &str) -> Result<Option<RedisServer>> {
+    if !is_installed(program) {
         return Ok(None);
     }
     let (directory, address) = (tempfile::tempdir()?, free_address()?);
-    let mut command = Command::new("redis-server");
+    let mut command = Command::new(program);
     command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string()]);
     command.args(["--appendonly", "yes", "--appendfsync", "everysec", "--save", ""]);
     command.arg("--dir").arg(directory.path());
     let server = Server::start(&mut command, address).await?;
-    let (_servers, addresses) = (vec![server], vec![address]);
-    Ok(Some(RedisServer(Peer { _servers, _directory: directory, addresses })))
+    let (servers, addresses) = (vec![server], vec![address]);
+    Ok(Some(RedisServer(Peer { servers, _directory: directory, addresses })))
 }
 
 /// Starts Kvrocks, if it is installed, with the cache size, compression and number of threads that kvs has.
@@ -122,6 +145,6 @@ pub(super) async fn kvrocks() -> Result<Option<Kvrocks>> {
     command.args(["--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"]);
     command.args(["--workers", &cores.to_string(), "--dir"]).arg(directory.path());
     let server = Server::start(&mut command, address).await?;
-    let (_servers, addresses) = (vec![server], vec![address]);
-    Ok(Some(Kvrocks(Peer { _servers, _directory: directory, addresses })))
+    let (servers, addresses) = (vec![server], vec![address]);
+    Ok(Some(Kvrocks(Peer { servers, _directory: directory, addresses })))
 }

@@ -2,10 +2,12 @@
 //! over the replies.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -19,6 +21,8 @@ pub(super) type Words = &'static [&'static str];
 pub(super) const KEY: &str = "{key}";
 /// A placeholder for a number below [`KEYS`] that changes with each command.
 pub(super) const NUMBER: &str = "{number}";
+/// A placeholder for a random number of twelve digits that changes with each command.
+pub(super) const RANDOM_NUMBER: &str = "{random number}";
 /// A placeholder for a constant 100-byte value.
 pub(super) const VALUE: &str = "{value}";
 /// A placeholder for a random 100-byte value that changes with each command.
@@ -34,6 +38,14 @@ const STEP: u64 = 61_803;
 const PRIME: u64 = 99_991;
 /// The number of digits in a key.
 const DIGITS: usize = 12;
+/// The number of keys with that many digits.
+pub(super) const KEY_SPACE: u64 = 1_000_000_000_000;
+/// The distance between consecutive [`scattered`] keys. It is coprime to [`KEY_SPACE`], so no key repeats.
+const KEY_STEP: u128 = 618_033_988_749;
+/// The number of clients in [`send`].
+const CLIENTS: usize = 50;
+/// Commands in each of their pipelines.
+const PIPELINE: usize = 16;
 
 /// A connection that repeatedly sends one pipeline and waits for its replies.
 pub(super) struct Connection {
@@ -43,6 +55,8 @@ pub(super) struct Connection {
     keys: Vec<usize>,
     /// The offsets at which numbers end.
     numbers: Vec<usize>,
+    /// The offsets at which random numbers end.
+    random_numbers: Vec<usize>,
     /// The offsets at which random values end.
     random_values: Vec<usize>,
     commands: u64,
@@ -61,13 +75,13 @@ impl Connection {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let (mut requests, mut keys, mut numbers) = (Vec::new(), Vec::new(), Vec::new());
-        let mut random_values = Vec::new();
+        let (mut random_numbers, mut random_values) = (Vec::new(), Vec::new());
         for _ in 0..commands {
             requests.extend(format!("*{}\r\n", words.len()).into_bytes());
             for word in words {
                 let content = match *word {
-                    KEY => format!("key:{:0DIGITS$}", 0),
-                    NUMBER => "0".repeat(DIGITS),
+                    KEY => key_text(0),
+                    NUMBER | RANDOM_NUMBER => "0".repeat(DIGITS),
                     VALUE | RANDOM_VALUE => ".".repeat(VALUE_BYTES),
                     word => word.to_owned(),
                 };
@@ -75,6 +89,7 @@ impl Connection {
                 match *word {
                     KEY => keys.push(requests.len()),
                     NUMBER => numbers.push(requests.len()),
+                    RANDOM_NUMBER => random_numbers.push(requests.len()),
                     RANDOM_VALUE => random_values.push(requests.len()),
                     _ => {}
                 }
@@ -83,7 +98,17 @@ impl Connection {
         }
         let commands = u64::try_from(commands)?;
         let replies = Vec::new();
-        Ok(Self { stream, requests, keys, numbers, random_values, commands, replies, sequence })
+        Ok(Self {
+            stream,
+            requests,
+            keys,
+            numbers,
+            random_numbers,
+            random_values,
+            commands,
+            replies,
+            sequence,
+        })
     }
 
     /// Sends the pipeline once and waits for the replies.
@@ -112,6 +137,10 @@ impl Connection {
             let number = NUMBERS.fetch_add(STEP, Ordering::Relaxed) % PRIME;
             write_digits(&mut self.requests, *end, number);
         }
+        for end in &self.random_numbers {
+            static NUMBERS: AtomicU64 = AtomicU64::new(0);
+            write_digits(&mut self.requests, *end, mix(NUMBERS.fetch_add(1, Ordering::Relaxed)));
+        }
         self.stream.write_all(&self.requests).await?;
         let (mut missing, mut reply_bytes) = (self.commands, 0);
         while missing > 0 {
@@ -124,6 +153,16 @@ impl Connection {
         }
         Ok(reply_bytes)
     }
+}
+
+/// Returns the key with this numeric part.
+pub(super) fn key_text(number: u64) -> String {
+    format!("key:{number:0DIGITS$}")
+}
+
+/// Returns the numeric part of the `n`-th key in a scattered order.
+pub(super) fn scattered(n: u64) -> u64 {
+    (u128::from(n) * KEY_STEP % u128::from(KEY_SPACE)) as u64
 }
 
 /// Hashes `n` with two rounds of multiplicative hashing.
@@ -199,6 +238,29 @@ pub(super) async fn run(address: SocketAddr, load: Load<'_>) -> Result<Speed> {
         commands += client.await??;
     }
     Ok(Speed::new(commands, start.elapsed()))
+}
+
+/// Sends a command for each of `numbers`, rounded up to whole pipelines. Returns the rate and the bytes of all replies.
+pub(super) async fn send(
+    address: SocketAddr,
+    words: &[&str],
+    numbers: Range<u64>,
+    key: impl Fn(u64) -> u64,
+) -> Result<(Speed, u64)> {
+    let open = |_| Connection::open(address, words, PIPELINE, Arc::default());
+    let mut connections = try_join_all((0..CLIENTS).map(open)).await?;
+    let (next, start) = (AtomicU64::new(numbers.start), now());
+    let client = async |connection: &mut Connection| -> Result<u64> {
+        let mut reply_bytes = 0;
+        while next.load(Ordering::Relaxed) < numbers.end {
+            let next_key = || key(next.fetch_add(1, Ordering::Relaxed));
+            reply_bytes += connection.round_with(next_key).await?;
+        }
+        Ok(reply_bytes)
+    };
+    let reply_bytes = try_join_all(connections.iter_mut().map(&client)).await?;
+    let speed = Speed::new(next.load(Ordering::Relaxed) - numbers.start, start.elapsed());
+    Ok((speed, reply_bytes.into_iter().sum()))
 }
 
 #[cfg(test)]

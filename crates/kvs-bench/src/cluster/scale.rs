@@ -5,18 +5,14 @@
 //! the other down. Both have a block cache of 256 MiB and compress with LZ4.
 
 use std::net::SocketAddr;
-use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use clap::{Args, ValueEnum, value_parser};
-use futures_util::future::try_join_all;
 use tokio::runtime::Builder;
 
-use super::pipeline::{Connection, KEY, RANDOM_VALUE, VALUE, VALUE_BYTES, mix};
+use super::pipeline::{KEY, KEY_SPACE, RANDOM_VALUE, VALUE, VALUE_BYTES, mix, scattered, send};
 use super::{kvs, peers};
 use crate::Result;
-use crate::measure::{Speed, now};
+use crate::measure::Speed;
 use crate::report::Report;
 
 /// Options of the benchmark.
@@ -60,15 +56,8 @@ impl Values {
     }
 }
 
-const CLIENTS: usize = 50;
-/// Commands in each client's pipeline.
-const PIPELINE: usize = 16;
 /// The ratio to Kvrocks that `SET` and `GET` should reach on RocksDB.
 const GOAL: f64 = 0.9;
-/// Keys have twelve digits.
-const KEY_SPACE: u64 = 1_000_000_000_000;
-/// The distance between consecutive keys. It is coprime to [`KEY_SPACE`], so no key repeats.
-const KEY_STEP: u128 = 618_033_988_749;
 
 /// The rates of one server at one size.
 struct Rates {
@@ -134,44 +123,16 @@ impl Server {
     async fn grow_to(&mut self, size: u64, gets: u64) -> Result<Rates> {
         let (set, get) = (["SET", KEY, self.value], ["GET", KEY]);
         let measured_from = (size - size / 5).max(self.keys);
-        self.send(&set, self.keys..measured_from, key).await?;
-        let (set, _) = self.send(&set, measured_from..size, key).await?;
+        send(self.address, &set, self.keys..measured_from, scattered).await?;
+        let (set, _) = send(self.address, &set, measured_from..size, scattered).await?;
         self.keys = size;
 
-        let (gets, existing) = (gets.min(size), |n| key(mix(n) % size));
-        self.send(&get, 0..gets, existing).await?;
-        let (get, reply_bytes) = self.send(&get, gets..2 * gets, existing).await?;
+        let (gets, existing) = (gets.min(size), |n| scattered(mix(n) % size));
+        send(self.address, &get, 0..gets, existing).await?;
+        let (get, reply_bytes) = send(self.address, &get, gets..2 * gets, existing).await?;
         if reply_bytes < get.operations() * VALUE_BYTES as u64 {
             return Err("GET did not find the keys that were set".into());
         }
         Ok(Rates { set, get })
     }
-
-    /// Sends a command for each of `numbers`, rounded up to whole pipelines. Returns the rate and the bytes of all replies.
-    async fn send(
-        &self,
-        words: &[&str],
-        numbers: Range<u64>,
-        key: impl Fn(u64) -> u64,
-    ) -> Result<(Speed, u64)> {
-        let open = |_| Connection::open(self.address, words, PIPELINE, Arc::default());
-        let mut connections = try_join_all((0..CLIENTS).map(open)).await?;
-        let (next, start) = (AtomicU64::new(numbers.start), now());
-        let client = async |connection: &mut Connection| -> Result<u64> {
-            let mut reply_bytes = 0;
-            while next.load(Ordering::Relaxed) < numbers.end {
-                let next_key = || key(next.fetch_add(1, Ordering::Relaxed));
-                reply_bytes += connection.round_with(next_key).await?;
-            }
-            Ok(reply_bytes)
-        };
-        let reply_bytes = try_join_all(connections.iter_mut().map(&client)).await?;
-        let speed = Speed::new(next.load(Ordering::Relaxed) - numbers.start, start.elapsed());
-        Ok((speed, reply_bytes.into_iter().sum()))
-    }
-}
-
-/// Returns the numeric part of the `n`-th key.
-fn key(n: u64) -> u64 {
-    (u128::from(n) * KEY_STEP % u128::from(KEY_SPACE)) as u64
 }
