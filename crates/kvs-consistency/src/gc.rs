@@ -137,7 +137,7 @@ async fn clean_up(
 ) -> Result<bool, Failure> {
     // A dry run needs neither the entity's lock nor the ownership of its bucket.
     let (dry_run, options) =
-        (Arc::new(Scope::new(name.clone(), store.rows())), CallOptions::default());
+        (Arc::new(Scope::dry_run(name.clone(), store.rows())), CallOptions::default());
     cleanup.clone().apply(dry_run.clone(), name, &options, env).await?;
     let has_garbage = !dry_run.take().is_empty();
     let mut has_more = has_garbage;

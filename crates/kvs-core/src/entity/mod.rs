@@ -86,7 +86,7 @@ pub use history::RESULTS_KEPT;
 pub use hooks::{changes, lock, ranks};
 pub use local::{Loading, LocalEntities};
 pub use names::{EntityName, Gone, KeyCount, Names, Place, Survey};
-pub use ranks::{Scanned, with_counts};
+pub use ranks::{CountedRows, Counts, CountsUpdate, RankCache, Ranking, Scanned, with_counts};
 pub use rows::{Rows, within};
 pub use scope::{Scope, lay_over};
 pub use view::View;
