@@ -9,6 +9,8 @@
 //!
 //! All go through the entity's lock and the replicated log, like any other write. The walk keeps no state that a restart
 //! or a failover could lose.
+//!
+//! The same walk lets the [`Courier`] find the entities that have entries for a feed.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -22,6 +24,7 @@ use kvs_core::{CallOptions, EntityStore};
 use tokio::task::yield_now;
 
 use crate::execute;
+use crate::outbox::Courier;
 use crate::registry::{Command, DataType, Failure};
 
 /// Roughly how long the walk searches before it pauses.
@@ -38,6 +41,7 @@ const CONCURRENCY: usize = 32;
 /// Collects garbage for as long as the store exists. `pause` waits between the steps.
 pub(crate) async fn run<P>(
     store: Weak<dyn EntityStore>,
+    courier: Courier,
     env: Env,
     pause: impl Fn(Duration) -> P + Send + Sync,
 ) where
@@ -46,10 +50,14 @@ pub(crate) async fn run<P>(
     let (mut cursor, mut delay) = (Place::default(), WALK_INTERVAL);
     while pause(delay).await.is_ok() {
         let Some(store) = store.upgrade() else { return };
+        for (name, data_type) in courier.due(env.clock.now_ms()) {
+            let _no_restore = store.unloaded().await;
+            courier.visit(&*store, &name, data_type, &env).await.ok();
+        }
         let started = env.clock.monotonic();
         let elapsed = || env.clock.monotonic().saturating_sub(started);
         let (found_garbage, next) = loop {
-            match step(&*store, &cursor, &env).await {
+            match step(&*store, &courier, &cursor, &env).await {
                 (false, Some(next)) if elapsed() < TIME_SLICE => {
                     cursor = next;
                     yield_now().await;
@@ -89,7 +97,7 @@ pub(crate) async fn run<P>(
 pub async fn collect_garbage(store: &dyn EntityStore, env: &Env) {
     let mut next = Some(Place::default());
     while let Some(cursor) = next {
-        (_, next) = step(store, &cursor, env).await;
+        (_, next) = step(store, &Courier::default(), &cursor, env).await;
     }
 }
 
@@ -97,6 +105,7 @@ pub async fn collect_garbage(store: &dyn EntityStore, env: &Env) {
 /// the next walk.
 pub(crate) async fn step(
     store: &dyn EntityStore,
+    courier: &Courier,
     cursor: &Place,
     env: &Env,
 ) -> (bool, Option<Place>) {
@@ -110,12 +119,17 @@ pub(crate) async fn step(
         }
     };
     let gone = gone.into_iter().map(|name| (name, None));
-    let live = live.into_iter().filter_map(|EntityName { name, kind }| {
-        Some((name, (DataType::named(&kind)?.lifecycle)(LifecycleStep::Cleanup)))
-    });
+    let live = live.into_iter().map(|EntityName { name, kind }| (name, Some(kind)));
     let entities: Vec<_> = gone.chain(live).collect();
-    let results = iter(entities).map(|(name, cleanup)| async move {
-        let name = Arc::from(name);
+    let results = iter(entities).map(|(name, kind)| async move {
+        let (name, data_type) = (Arc::from(name), kind.as_deref().and_then(DataType::named));
+        if kind.is_some() && data_type.is_none() {
+            return false;
+        }
+        if let Some(data_type) = data_type {
+            courier.visit(store, &name, data_type, env).await.ok();
+        }
+        let cleanup = data_type.and_then(|it| (it.lifecycle)(LifecycleStep::Cleanup));
         let is_cleaned = match cleanup {
             Some(cleanup) => clean_up(store, &name, cleanup, env).await.unwrap_or(false),
             None => false,

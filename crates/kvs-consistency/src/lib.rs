@@ -12,7 +12,7 @@
 //!   writes. [`apply`] is the step that calls the data type. Only the owner runs a command, and the other replicas
 //!   receive the rows that it wrote. A command may therefore read the clock or draw random numbers.
 //! - An [`Answer`] is the reply: a value or a [`Failure`].
-//! - The typed handles ([`Feed`], [`SortedSet`], [`Leaderboard`], [`Table`], [`Hash`](struct@Hash), [`Register`] and
+//! - The typed handles ([`Feed`], [`SortedSet`], [`Leaderboard`], [`Board`], [`Table`], [`Hash`](struct@Hash), [`Register`] and
 //!   [`Files`](kvs_core::file::Files)) encode the application's values into commands and decode the replies. They come
 //!   from an [`Executor`], which is local or remote.
 //!
@@ -70,6 +70,7 @@ mod gc;
 mod handles;
 mod keyspace;
 mod limits;
+mod outbox;
 mod protocol;
 mod registry;
 mod reply;

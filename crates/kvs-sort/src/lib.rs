@@ -8,6 +8,8 @@
 //! - [`Leaderboard`]: members ordered by score, with ranks, the top entries and a member's neighbours.
 //! - [`Table`](table::Table): records with a primary key and secondary indexes.
 //!
+//! The module [`board`] adds competition rules to leaderboards: columns, tie rules and periods.
+//!
 //! ```
 //! use std::sync::Arc;
 //! use futures_util::TryStreamExt;
@@ -158,6 +160,7 @@
 //! rows of earlier generations in bounded steps. Deleting or expiring a whole entity works the same for all types; see
 //! [`kvs_core::entity::lifecycle`].
 
+pub mod board;
 mod generation;
 mod leaderboard;
 mod skip_list;

@@ -4,6 +4,7 @@ use kvs_consistency::RegisterError;
 use kvs_core::file::FileError;
 use kvs_core::{DbaError, Outcome};
 use kvs_sort::LeaderboardError;
+use kvs_sort::board::BoardError;
 use kvs_sort::table::TableError;
 use thiserror::Error;
 
@@ -21,6 +22,10 @@ pub enum Error {
     /// A leaderboard operation failed.
     #[error(transparent)]
     Leaderboard(#[from] LeaderboardError),
+
+    /// An operation on a declared board failed.
+    #[error(transparent)]
+    Board(#[from] BoardError),
 
     /// A table operation failed.
     #[error(transparent)]
@@ -80,6 +85,7 @@ impl Error {
         match self {
             Self::Dba(error) => error.outcome(),
             Self::Leaderboard(error) => error.outcome(),
+            Self::Board(error) => error.outcome(),
             Self::Table(error) => error.outcome(),
             Self::Register(error) => error.outcome(),
             Self::File(error) => error.outcome(),
@@ -101,6 +107,7 @@ impl Error {
         match self {
             Self::Dba(error) => error.is_conflict(),
             Self::Leaderboard(error) => error.is_conflict(),
+            Self::Board(error) => error.is_conflict(),
             Self::Table(error) => error.is_conflict(),
             Self::Register(error) => error.is_conflict(),
             Self::File(error) => error.is_conflict(),
@@ -113,6 +120,7 @@ impl Error {
         match self {
             Self::Dba(error) => error.is_retryable(),
             Self::Leaderboard(error) => error.is_retryable(),
+            Self::Board(error) => error.is_retryable(),
             Self::Table(error) => error.is_retryable(),
             Self::Register(error) => error.is_retryable(),
             Self::File(error) => error.is_retryable(),

@@ -4,7 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_consistency::{Executor, Feed, Hash, Leaderboard, Register, SortedSet, Table, Transaction};
+use kvs_consistency::{
+    Board, Executor, Feed, Hash, Leaderboard, Register, SortedSet, Table, Transaction,
+};
 use kvs_core::codec::Record;
 use kvs_core::engine::Engine;
 use kvs_core::engine::memory::Memory;
@@ -15,6 +17,7 @@ use kvs_core::{
     BoxStream, CallOptions, CommandId, Compact, Dba, Durability, Iterate, Key, Ready, RowKind,
     Store, Value,
 };
+use kvs_sort::board::{Rules, Score};
 use kvs_sort::table::Indexes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -307,6 +310,24 @@ impl Kvs {
         M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
     {
         self.entities.leaderboard(id)
+    }
+
+    /// Declares the board `id`: a leaderboard with columns, tie rules and periods. Its members have type `M`, and its scores
+    /// type `S`. Declaring the same rules again just returns the handle. See [`board`](crate::board) for an example.
+    ///
+    /// # Errors
+    /// Fails with [`Refused`](crate::BoardError::Refused) if the rules are invalid, or differ from the stored ones.
+    pub async fn board<M, S>(&self, id: impl Into<Vec<u8>>, rules: &Rules) -> Result<Board<M, S>>
+    where
+        M: Serialize + DeserializeOwned + Send + Sync + 'static,
+        S: Score,
+    {
+        Ok(self.entities.board(id, rules).await?)
+    }
+
+    /// Returns a handle to the board `id` without declaring it.
+    pub fn existing_board<M, S>(&self, id: impl Into<Vec<u8>>) -> Board<M, S> {
+        self.entities.existing_board(id)
     }
 
     /// Opens the table `id`, with keys of type `K`, records of type `V` and at least the given indexes. Creates the

@@ -29,6 +29,7 @@
 //! | feeds | append-only numbered entries, read newest first | [`Kvs::feed`] |
 //! | sorted sets | distinct elements in order | [`Kvs::sorted`] |
 //! | leaderboards | members ordered by score, with ranks | [`Kvs::leaderboard`] |
+//! | declared boards | leaderboards with columns, tie rules and periods | [`Kvs::board`] |
 //! | tables | records with a primary key and secondary indexes | [`Kvs::table`] |
 //! | hashes | maps from field names to values, as in Redis | [`Kvs::hash`] |
 //! | registers | linearizable values: compare-and-set, counters | [`Kvs::register`], [`Kvs::increment`] |
@@ -58,6 +59,7 @@
 //! `URL` is the repository's URL, or `file://` followed by the path of a local clone.
 
 pub mod archive;
+pub mod board;
 
 mod bulk;
 #[cfg(any(feature = "cluster", feature = "client"))]
@@ -106,6 +108,7 @@ pub mod search;
 mod transact;
 mod versions;
 
+pub use crate::board::{Board, BoardError};
 #[cfg(feature = "cluster")]
 pub use crate::cluster::ClusterConfig;
 pub use crate::error::{Error, Result};

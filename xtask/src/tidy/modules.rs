@@ -143,14 +143,19 @@ pub(super) const COMMANDS: &[Layer] = &[
         &["protocol", "registry", "reply", "changelog", "transaction"],
     ),
     module(
+        "outbox",
+        "delivers the feed entries that entities have committed to, such as the closings of boards",
+        &["registry", "reply", "execute"],
+    ),
+    module(
         "gc",
         "garbage collection of the rows that entities leave behind",
-        &["protocol", "registry", "execute"],
+        &["protocol", "registry", "execute", "outbox"],
     ),
     module(
         "routing",
         "sends each command to the entity's owner",
-        &["protocol", "registry", "reply", "command", "transaction", "execute", "gc"],
+        &["protocol", "registry", "reply", "command", "transaction", "execute", "outbox", "gc"],
     ),
     module(
         "executor",
@@ -165,7 +170,7 @@ pub(super) const COMMANDS: &[Layer] = &[
     module(
         "handles",
         "the typed handles, one per data type; deletion and expiry, with their fallbacks for feature level 1",
-        &["limits", "protocol", "registry", "command", "routing", "executor"],
+        &["limits", "protocol", "registry", "command", "outbox", "routing", "executor"],
     ),
 ];
 

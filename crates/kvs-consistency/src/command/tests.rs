@@ -10,7 +10,9 @@ use kvs_core::codec::Bytes;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::Place;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
+use kvs_core::entity::outbox::Receipt;
 use kvs_feed::{Eid, FeedCommand};
+use kvs_sort::board::{self, BoardCommand, Period, Query, RankStyle};
 use kvs_sort::table::{Digest, Find, Indexes, Replacement, TableCommand, TableKey};
 use kvs_sort::{LeaderboardCommand, SortedCommand, Standing};
 use proptest::prelude::*;
@@ -307,9 +309,49 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
     ]
 }
 
+/// Like [`fixture`], for declared boards.
+fn board_fixture() -> Vec<(Command, Vec<u8>)> {
+    let (member, period, ranks) = (|| OrderedBytes(vec![9]), None, RankStyle::Shared);
+    let read = |query| BoardCommand::Read { period, ranks, query, is_after_roll: false };
+    let rules = board::Rules::new([board::Column::float("p").low_first()]).limit(5);
+    let score = || vec![board::Number::Int(-2)];
+    let submissions = vec![board::Submission::new(member(), score()).data("d")];
+    let (min, max) = (Bound::Included(score()), Bound::Unbounded);
+    let commands: [(_, &[u8]); _] = [
+        (BoardCommand::Declare { rules }, b"\0\x01\x01p\x01\x01\0\x01\0\x03UTC\x0A\x01\x05"),
+        (
+            BoardCommand::Submit { period, mode: board::Mode::Best, ranks, submissions },
+            &[1, 0, 2, 1, 1, 1, 9, 1, 0, 3, 1, 1, b'd'],
+        ),
+        (BoardCommand::Remove { period, member: member() }, &[2, 0, 1, 9]),
+        (BoardCommand::Clear { period: Some(Period::DAY) }, b"\x03\x01\x03day"),
+        (BoardCommand::CloseSeason { period: Period::season(3) }, b"\x04\x08season:3"),
+        (BoardCommand::Roll, &[5]),
+        (BoardCommand::ConfirmOpen { periods: vec![Period::DAY] }, b"\x0A\x01\x03day"),
+        (BoardCommand::Cleanup, &[6]),
+        (BoardCommand::Outbox(Some(Receipt::Refused([b'i'; 16]))), b"\x07\x01\x01iiiiiiiiiiiiiiii"),
+        (BoardCommand::Info { is_after_roll: true }, &[8, 1]),
+        (read(Query::Page { rank: 2, limit: 3 }), &[9, 0, 1, 0, 2, 3, 0]),
+        (
+            read(Query::Around { member: member(), n: 3, is_filled: true }),
+            &[9, 0, 1, 1, 1, 9, 3, 1, 0],
+        ),
+        (read(Query::Among { members: vec![member()] }), &[9, 0, 1, 2, 1, 1, 9, 0]),
+        (
+            read(Query::Range { min, max, offset: 2, limit: 3 }),
+            &[9, 0, 1, 3, 1, 1, 0, 3, 0, 2, 3, 0],
+        ),
+        (
+            read(Query::TopPercent { percent: 0.5, offset: 2, limit: 3 }),
+            &[9, 0, 1, 4, 0, 0, 0, 0, 0, 0, 0xE0, 0x3F, 2, 3, 0],
+        ),
+    ];
+    commands.map(|(command, bytes)| (Command::Board(command), [&[1, 22], bytes].concat())).into()
+}
+
 #[test]
 fn wire_format_is_stable() {
-    for (command, bytes) in fixture() {
+    for (command, bytes) in fixture().into_iter().chain(board_fixture()) {
         assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
         assert_eq!(Command::from_bytes(&bytes).unwrap(), command);
         let is_listing = matches!(command, Command::Names { .. } | Command::Count { .. });

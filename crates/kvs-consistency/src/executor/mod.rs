@@ -186,6 +186,10 @@ impl Entities for Executor {
         self.0.read_throttle()
     }
 
+    fn is_transaction(&self) -> bool {
+        self.0.is_transaction()
+    }
+
     fn changes(&self) -> Option<Arc<Changes>> {
         self.0.changes()
     }
@@ -213,6 +217,7 @@ mod tests {
 
     use super::Executor;
     use crate::gc::step;
+    use crate::outbox::Courier;
 
     #[tokio::test]
     async fn cleared_entities_are_cleaned_up() {
@@ -237,11 +242,14 @@ mod tests {
         board.clear().await.unwrap();
         table.clear().await.unwrap();
 
-        assert_eq!(step(&*store, &Place::default(), &env).await, (true, None));
+        assert_eq!(step(&*store, &Courier::default(), &Place::default(), &env).await, (true, None));
         for (name, expected) in [("feed", 3), ("set", 0), ("board", 0), ("table", 1)] {
             let left = rows.scan(name.as_bytes(), &Scan::all()).await.unwrap();
             assert_eq!(left.len(), expected, "{name}");
         }
-        assert_eq!(step(&*store, &Place::default(), &env).await, (false, None));
+        assert_eq!(
+            step(&*store, &Courier::default(), &Place::default(), &env).await,
+            (false, None)
+        );
     }
 }

@@ -190,4 +190,8 @@ impl Entities for Handles {
         command.check()?;
         open.run(name, command).await
     }
+
+    fn is_transaction(&self) -> bool {
+        true
+    }
 }

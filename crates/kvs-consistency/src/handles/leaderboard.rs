@@ -2,11 +2,12 @@
 
 use std::marker::PhantomData;
 
+use futures_util::FutureExt;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
-use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
-use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing};
+use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value, stream};
+use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing, board};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -28,6 +29,9 @@ impl Executor {
 ///
 /// Writes to one board are applied one at a time. Different boards don't wait for each other. A rank lookup costs about
 /// the same for a thousand members as for a million.
+///
+/// On a declared [`Board`](super::Board), this handle uses the first column of the first period. Its writes keep the other
+/// columns, and update all open periods.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -162,7 +166,10 @@ where
     /// [`standings`](Self::standings) for more.
     pub async fn top(&self, n: usize) -> Result<Vec<Standing<M>>> {
         if let Some(board) = self.rows::<M>() {
-            return board.top(n).await;
+            match board.top(n).await {
+                Err(error) if is_declared(&error) => {}
+                top => return top,
+            }
         }
         let entries: Entries =
             self.run(LeaderboardCommand::From { rank: 1, limit: checked_limit(n)? }).await?;
@@ -173,13 +180,14 @@ where
     /// On a cluster `n` is at most [`AROUND_MAX`](crate::AROUND_MAX).
     pub async fn around(&self, member: &Q, n: usize) -> Result<Vec<Standing<M>>> {
         let member = OrderedBytes::new(member)?;
-        let entries: Entries = match self.rows() {
-            Some(board) => board.around(&member, n).await?,
-            None => {
-                let n = u32::try_from(n).unwrap_or(u32::MAX);
-                self.run(LeaderboardCommand::Around { member, n }).await?
+        if let Some(board) = self.rows() {
+            match board.around(&member, n).await {
+                Err(error) if is_declared(&error) => {}
+                entries => return entries?.into_iter().map(decode).collect(),
             }
-        };
+        }
+        let n = u32::try_from(n).unwrap_or(u32::MAX);
+        let entries: Entries = self.run(LeaderboardCommand::Around { member, n }).await?;
         entries.into_iter().map(decode).collect()
     }
 
@@ -200,10 +208,19 @@ where
 
     /// Streams the entries starting at `rank`, a page at a time.
     pub fn standings_from(&self, rank: u64) -> BoxStream<'static, Standing<M>> {
-        if let Some(board) = self.rows::<M>() {
-            return board.standings_from(rank);
-        }
         let entity = self.entity.clone();
+        let Some(board) = self.rows::<M>() else { return Self::queried(entity, rank) };
+        let standings = async move {
+            match board.len().await {
+                Err(error) if is_declared(&error) => Self::queried(entity, rank),
+                _ => board.standings_from(rank),
+            }
+        };
+        Box::pin(standings.flatten_stream())
+    }
+
+    /// Streams the entries starting at `rank`, with one query for each page.
+    fn queried(entity: Entity, rank: u64) -> BoxStream<'static, Standing<M>> {
         stream::lazy_pages((Cursor::From(rank), Paging::FIRST), move |(cursor, mut paging)| {
             let entity = entity.clone();
             Box::pin(async move {
@@ -242,12 +259,20 @@ where
     /// # Errors
     /// Fails on a cluster below feature level 2.
     pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
-        self.entity.expire(LeaderboardCommand::TYPE, expiry, condition).await
+        match self.entity.expire(LeaderboardCommand::TYPE, expiry, condition).await {
+            Err(error) if is_declared(&error) => {
+                self.entity.expire(board::TYPE, expiry, condition).await
+            }
+            changed => changed,
+        }
     }
 
     /// Returns the leaderboard's TTL, or `None` if it doesn't exist.
     pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
-        self.entity.lifetime(Some(LeaderboardCommand::TYPE)).await
+        match self.entity.lifetime(Some(LeaderboardCommand::TYPE)).await {
+            Err(error) if is_declared(&error) => self.entity.lifetime(Some(board::TYPE)).await,
+            lifetime => lifetime,
+        }
     }
 
     /// Deletes the rows of cleared members and returns their number.
@@ -278,6 +303,11 @@ where
     async fn run<A: Value>(&self, command: LeaderboardCommand) -> Result<A, Failure> {
         self.entity.run(Command::Leaderboard(command)).await
     }
+}
+
+/// Returns whether `error` means that the name belongs to a declared board.
+fn is_declared(error: &DbaError) -> bool {
+    matches!(error, DbaError::WrongType { found, .. } if found == board::TYPE)
 }
 
 fn decode<M: DeserializeOwned>(entry: Standing<OrderedBytes>) -> Result<Standing<M>> {

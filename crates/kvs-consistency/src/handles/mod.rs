@@ -1,5 +1,6 @@
 //! Typed handles, which encode an application's values into commands and decode the replies.
 
+mod board;
 mod directories;
 mod feed;
 mod hash;
@@ -13,6 +14,7 @@ mod table;
 mod tests;
 mod watch;
 
+pub use board::{Board, Submit};
 pub use feed::Feed;
 pub use hash::Hash;
 pub use leaderboard::Leaderboard;

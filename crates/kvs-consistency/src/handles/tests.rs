@@ -13,6 +13,7 @@ use kvs_core::env::{Env, ManualClock};
 use kvs_core::file::{Files, source};
 use kvs_core::{CallOptions, Dba, DbaError, Key, RowKind, Scan, Store};
 use kvs_feed::Eid;
+use kvs_sort::board::{Mode, Rules};
 use kvs_sort::table::Indexes;
 use serde_json::{Value as Json, json};
 
@@ -71,6 +72,10 @@ impl Fixture {
                     let scores: Vec<_> = each().map(|n| (n, -(n as f64))).collect();
                     kvs.leaderboard::<u64>(name).set_all(&scores).await.unwrap();
                 }
+                "board" => {
+                    let board = kvs.board::<u64, i64>(name, &Rules::default()).await.unwrap();
+                    board.submit_all(Mode::Set, each().map(|n| (n, n as i64))).await.unwrap();
+                }
                 "table" => {
                     let table = kvs.table(name, &Indexes::new().on(["n"])).await.unwrap();
                     let records: Vec<_> = each().map(|n| (n, json!({ "n": n }))).collect();
@@ -112,7 +117,17 @@ impl Fixture {
                 }
                 standings.iter().map(|standing| standing.member).collect()
             }
-            "table" if kvs.type_of(name).await.unwrap().is_none() => Vec::new(),
+            "board" | "table" if kvs.type_of(name).await.unwrap().is_none() => Vec::new(),
+            "board" => {
+                let (board, mut entries) = (kvs.existing_board::<u64, i64>(name), Vec::new());
+                for rank in (1..=board.len().await.unwrap()).step_by(1_000) {
+                    entries.extend(board.page(rank, 1_000).await.unwrap().entries);
+                }
+                if let Some(last) = entries.last() {
+                    assert_eq!(board.get(&last.member).await.unwrap().as_ref(), Some(last));
+                }
+                entries.iter().map(|entry| entry.member).collect()
+            }
             "table" => {
                 let table = kvs.existing_table::<u64, Json>(name);
                 assert_eq!(table.verify().await.unwrap().problems, [""; 0]);

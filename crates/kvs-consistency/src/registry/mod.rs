@@ -8,6 +8,7 @@
 
 mod dispatch;
 mod failure;
+mod feed;
 mod wire_error;
 
 use futures_util::future::BoxFuture;
@@ -20,6 +21,7 @@ use crate::protocol::{KeyCommand, LeaseCommand, LedgerCommand, Several, Together
 use dispatch::registry;
 pub use failure::Failure;
 pub(crate) use failure::may_be_unsupported;
+pub(crate) use feed::FeedPage;
 pub(crate) use wire_error::WireError;
 
 registry! {
@@ -99,6 +101,8 @@ registry! {
     Flush,
     /// Deletes, expires or overwrites an entity of any type. Needs feature level 2.
     Key(KeyCommand),
+    /// A command on a declared board. Needs feature level 2.
+    Board: kvs_sort::board::BoardCommand {},
 }
 
 /// The descriptor of a data type, used by type-independent code.

@@ -8,8 +8,9 @@ use kvs_core::entity::{self, Changes};
 use kvs_core::{CallOptions, Dba, Result};
 
 use super::throttle::ReadThrottle;
+use crate::outbox::Sender;
 use crate::protocol::transaction::Unchanged;
-use crate::registry::Command;
+use crate::registry::{Command, Failure};
 use crate::reply::Answer;
 use crate::transaction::OpenTransaction;
 
@@ -92,5 +93,22 @@ pub trait Entities: Send + Sync + 'static {
     /// Returns the limit on concurrent reads of waiters, if they compete with other commands for the transport.
     fn read_throttle(&self) -> Option<&ReadThrottle> {
         None
+    }
+
+    /// Returns whether the commands belong to an open transaction, which fails if one names any other entity.
+    fn is_transaction(&self) -> bool {
+        false
+    }
+}
+
+#[async_trait]
+impl Sender for Arc<dyn Entities> {
+    async fn send(
+        &self,
+        name: &Arc<[u8]>,
+        command: Command,
+        options: &CallOptions,
+    ) -> Result<Answer, Failure> {
+        Ok(self.run(name, command, options).await?)
     }
 }

@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 use super::entities::Entities;
 use crate::execute;
 use crate::gc;
+use crate::outbox::Courier;
 use crate::protocol::transaction::Unchanged;
 use crate::registry::Command;
 use crate::reply::Answer;
@@ -37,7 +38,8 @@ impl Local {
     pub(crate) fn start_gc(&self) {
         let mut gc = self.gc.lock().unwrap_or_else(PoisonError::into_inner);
         if gc.as_ref().is_none_or(Background::is_over) && Handle::try_current().is_ok() {
-            let task = gc::run(Arc::downgrade(&self.store), self.env.clone(), after);
+            let task =
+                gc::run(Arc::downgrade(&self.store), Courier::default(), self.env.clone(), after);
             *gc = Some(Background::run(task));
         }
     }

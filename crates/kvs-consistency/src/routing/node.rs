@@ -19,6 +19,7 @@ use super::region::EntityRegion;
 use super::throttle::ReadThrottle;
 use crate::execute;
 use crate::gc;
+use crate::outbox::Courier;
 use crate::protocol::batch::{BYTES_MAX, COMMANDS_MAX, CONCURRENCY, Several};
 use crate::protocol::lease::LeaseCommand;
 use crate::protocol::transaction::Unchanged;
@@ -56,7 +57,8 @@ impl NodeEntities {
             sleep(pause).await;
             Ok(())
         };
-        let gc = gc::run(Arc::downgrade(&store), env.clone(), pause);
+        let owners: Arc<dyn Entities> = Arc::new(region.clone());
+        let gc = gc::run(Arc::downgrade(&store), Courier::new(owners), env.clone(), pause);
         let acquiring = Semaphore::new(ACQUIRING_MAX);
         Self {
             region,

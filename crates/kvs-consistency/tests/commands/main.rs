@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod board;
 mod equivalence;
 mod expiry;
 mod hash;

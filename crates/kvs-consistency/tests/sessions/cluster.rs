@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use kvs_consistency::{EntityHandler, Executor, NodeEntities, REGION};
 use kvs_core::Store;
-use kvs_core::env::Env;
+use kvs_core::env::{Env, ManualClock};
 use kvs_rng::coordinator::{Layouts, PeerError, Peers};
 use kvs_rng::hash::Hashing;
 use kvs_rng::identity::{ClusterId, Incarnation, NodeId};
@@ -24,6 +24,7 @@ pub(crate) struct Cluster {
     ids: Vec<NodeId>,
     entities: Vec<Executor>,
     pub(crate) env: Env,
+    pub(crate) clock: Arc<ManualClock>,
 }
 
 struct Links {
@@ -98,7 +99,7 @@ impl Cluster {
     }
 
     pub(crate) async fn at_level(nodes: u16, seed: u64, level: Level) -> Arc<Self> {
-        let (env, _) = Env::manual(1_700_000_000_000, seed);
+        let (env, clock) = Env::manual(1_700_000_000_000, seed);
         let ids: Vec<_> = (0..nodes).map(|_| NodeId::new(&env)).collect();
         let member = |n: u16| {
             let address = ([127, 0, 0, 1], 4000 + n).into();
@@ -131,7 +132,7 @@ impl Cluster {
             let near = NodeEntities::new(region, logs.entities(), env.clone());
             entities.push(Executor::remote(Arc::new(near)));
         }
-        Arc::new(Self { links, ids, entities, env })
+        Arc::new(Self { links, ids, entities, env, clock })
     }
 
     /// Returns an executor that routes commands from one node.

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod batches;
+mod boards;
 mod cluster;
 mod gc;
 mod replies;

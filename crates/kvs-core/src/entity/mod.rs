@@ -55,6 +55,7 @@ pub mod lifecycle;
 mod local;
 mod names;
 pub mod operation;
+pub mod outbox;
 mod ranks;
 mod rows;
 mod scope;

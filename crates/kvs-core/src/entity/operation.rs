@@ -50,6 +50,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::lifecycle::RowLayout;
+use super::outbox::Receipt;
 use super::{EntityStore, Rows, header};
 use crate::batch::Batch;
 use crate::codec::Value;
@@ -160,7 +161,7 @@ pub enum Since {
     Level2,
 }
 
-/// An optional command of a type that removes items faster than it deletes their rows.
+/// An optional command that type-independent code runs, mostly in the background.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LifecycleStep {
@@ -170,6 +171,9 @@ pub enum LifecycleStep {
     /// Deletes a bounded number of rows of removed items. Replies with their number and whether more remain.
     /// The garbage collector runs it.
     Cleanup,
+    /// Records the receipt for the last entry of the entity's [outbox](super::outbox), if there is one, and replies with
+    /// the [`Outbox`](super::outbox::Outbox). The garbage collector's walk runs it.
+    Outbox(Option<Receipt>),
 }
 
 /// The entity that a command runs on.

@@ -10,12 +10,14 @@ use kvs_core::limits::at_most;
 use serde::{Deserialize, Serialize};
 
 use super::{Leaderboard, LeaderboardError, Standing};
-use crate::CLEANUP_ROWS_MAX;
+use crate::{CLEANUP_ROWS_MAX, board};
 
 /// The maximum number of entries on each side in the reply to [`LeaderboardCommand::Around`].
 pub const AROUND_MAX: usize = 4_096;
 
 /// A leaderboard command or query. Members are encoded as [ordered bytes](kvs_core::codec::ordered).
+///
+/// On a [declared board](crate::board), these commands use the first column of the first period.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum LeaderboardCommand {
@@ -101,29 +103,29 @@ impl LeaderboardCommand {
         }
     }
 
-    async fn run(self, context: Context<'_>) -> Result<Output, LeaderboardError> {
+    async fn run(&self, context: Context<'_>) -> Result<Output, LeaderboardError> {
         let Context { rows, name, options, env, .. } = context;
         let board = Leaderboard::<OrderedBytes>::new(rows, name).with(options.clone());
         let board = board.with_random(env.random.clone());
-        Ok(match self {
-            Self::Set { member, score } => Output::new(board.set(&member, score).await?),
-            Self::SetAll { scores } => Output::new(board.set_all(&scores).await?),
-            Self::Add { member, delta } => Output::new(board.add(&member, delta).await?),
-            Self::Remove { member } => Output::new(board.remove(&member).await?),
+        Ok(match *self {
+            Self::Set { ref member, score } => Output::new(board.set(member, score).await?),
+            Self::SetAll { ref scores } => Output::new(board.set_all(scores).await?),
+            Self::Add { ref member, delta } => Output::new(board.add(member, delta).await?),
+            Self::Remove { ref member } => Output::new(board.remove(member).await?),
             Self::Clear => Output::new(board.clear().await?),
             Self::Cleanup => Output::new(board.cleanup(CLEANUP_ROWS_MAX).await?),
-            Self::Score { member } => Output::new(board.score(&member).await?),
-            Self::Rank { member } => Output::new(board.rank(&member).await?),
-            Self::Around { member, n } => {
+            Self::Score { ref member } => Output::new(board.score(member).await?),
+            Self::Rank { ref member } => Output::new(board.rank(member).await?),
+            Self::Around { ref member, n } => {
                 let n = n as usize;
                 at_most("entries around a member", n, AROUND_MAX).map_err(DbaError::from)?;
-                Output::new(board.around(&member, n).await?)
+                Output::new(board.around(member, n).await?)
             }
             Self::From { rank, limit } => {
                 Output::new(from_rank(&board, rank, page_items(limit)).await?)
             }
-            Self::Below { line, limit } => {
-                Output::new(board.below(&line, page_items(limit)).await?)
+            Self::Below { ref line, limit } => {
+                Output::new(board.below(line, page_items(limit)).await?)
             }
             Self::Len => Output::new(board.len().await?),
         })
@@ -159,7 +161,14 @@ impl Operation for LeaderboardCommand {
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output, LeaderboardError> {
-        Box::pin(self.run(context)).await
+        match Box::pin(self.run(context.clone())).await {
+            Err(LeaderboardError::Dba(DbaError::WrongType { found, .. }))
+                if found == board::TYPE =>
+            {
+                Ok(Box::pin(board::plain::apply(self, context)).await?)
+            }
+            result => result,
+        }
     }
 }
 

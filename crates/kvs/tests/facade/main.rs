@@ -5,6 +5,7 @@
 mod archives;
 #[cfg(feature = "cluster")]
 mod backups;
+mod boards;
 #[cfg(feature = "cluster")]
 mod clocks;
 #[cfg(feature = "cluster")]

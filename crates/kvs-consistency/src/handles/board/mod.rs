@@ -1,0 +1,235 @@
+//! Declared boards.
+
+mod read;
+mod submit;
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use kvs_core::codec::Json;
+use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
+use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
+use kvs_core::{CallOptions, Value};
+use kvs_sort::board::{
+    BoardCommand, BoardError, BoardInfo, BoardRefusal, Closing, Column, Number, Period, PeriodInfo,
+    RankStyle, Rules, Score, TYPE, closings_feed,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::Feed;
+use crate::executor::{Entity, Executor};
+use crate::outbox;
+use crate::registry::{Command, DataType, Failure};
+pub use submit::Submit;
+
+type Result<T> = std::result::Result<T, BoardError>;
+
+impl Executor {
+    /// [Declares](Board::declare) the board `name`, with members of type `M` and scores of type `S`.
+    pub async fn board<M, S>(&self, name: impl Into<Vec<u8>>, rules: &Rules) -> Result<Board<M, S>>
+    where
+        M: Serialize + DeserializeOwned + Send + Sync + 'static,
+        S: Score,
+    {
+        let board = self.existing_board(name);
+        board.declare(rules).await?;
+        Ok(board)
+    }
+
+    /// Returns a handle to the board `name` without declaring it.
+    pub fn existing_board<M, S>(&self, name: impl Into<Vec<u8>>) -> Board<M, S> {
+        let (executor, entity) = (self.clone(), self.entity(name));
+        Board { executor, entity, period: None, ranks: RankStyle::Position, types: PhantomData }
+    }
+}
+
+/// A leaderboard with [`Rules`]: columns, a tie rule, periods and a size limit.
+///
+/// Members have type `M`, and scores type `S`: `i64`, `f64`, a tuple of them, or any other [`Score`]. The default types
+/// suit every board with string members.
+///
+/// A write updates all open periods atomically. A query reads one snapshot of one period, which is the first in the
+/// rules unless the handle [names another](Self::period). On a cluster, boards need feature level 2.
+///
+/// ```
+/// # use std::sync::Arc;
+/// # use kvs_consistency::Executor;
+/// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+/// use kvs_sort::board::{Column, Cycle, Period, Rules};
+///
+/// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+/// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+/// # let kvs = Executor::local(Arc::new(store), Env::system());
+/// let rules = Rules::new([Column::int("points"), Column::int("goals")]).periods([Cycle::Season]);
+/// let league = kvs.board::<String, (i64, i64)>("league", &rules).await?;
+/// league.add("Leeds", (3, 1)).await?;
+/// assert_eq!(league.add("Arsenal", (3, 4)).data("ARS").await?.rank, Some(1));
+///
+/// league.close_season().await?;
+/// let champions = league.period(Period::season(1)).top(1).await?;
+/// assert_eq!(champions.entries[0].member, "Arsenal");
+/// assert_eq!(league.closings().len().await?, 1);
+/// # Ok::<(), kvs_sort::board::BoardError>(()) }).unwrap();
+/// ```
+pub struct Board<M = String, S = Vec<Number>> {
+    executor: Executor,
+    entity: Entity,
+    period: Option<Period>,
+    ranks: RankStyle,
+    types: PhantomData<fn() -> (M, S)>,
+}
+
+impl<M, S> Clone for Board<M, S> {
+    fn clone(&self) -> Self {
+        Self { executor: self.executor.clone(), entity: self.entity.clone(), ..*self }
+    }
+}
+
+impl<M, S> Board<M, S>
+where
+    M: Serialize + DeserializeOwned + Send + Sync + 'static,
+    S: Score,
+{
+    /// Returns the handle with options for its calls; see [`Feed::with`].
+    #[must_use]
+    pub fn with(self, options: CallOptions) -> Self {
+        Self { entity: self.entity.with(options), ..self }
+    }
+
+    /// Returns a handle that reads this period. Its writes still update all open periods, but are refused unless this
+    /// period is among them.
+    #[must_use]
+    pub fn period(&self, period: Period) -> Self {
+        Self { period: Some(period), ..self.clone() }
+    }
+
+    /// Returns a handle whose replies have ranks of this style.
+    #[must_use]
+    pub fn ranks(&self, ranks: RankStyle) -> Self {
+        Self { ranks, ..self.clone() }
+    }
+
+    /// Creates the board, unless it exists with the same rules. Returns whether it is new.
+    ///
+    /// # Errors
+    /// [`Refused`](BoardError::Refused) if the rules are invalid, don't match `S` or differ from the stored ones, or if
+    /// an undeclared leaderboard with members has the name.
+    pub async fn declare(&self, rules: &Rules) -> Result<bool> {
+        let zeros: Vec<_> = rules.columns.iter().map(Column::zero).collect();
+        if !zeros.is_empty() && S::from_columns(&zeros).is_none() {
+            let problem =
+                format!("the type {} doesn't match the columns", std::any::type_name::<S>());
+            return Err(self.refused(BoardRefusal::Invalid { problem }));
+        }
+        self.run(BoardCommand::Declare { rules: rules.clone() }).await
+    }
+
+    /// Returns the rules and the readable periods, or `None` if the board is not declared.
+    pub async fn info(&self) -> Result<Option<BoardInfo>> {
+        match self.query(|is_after_roll| BoardCommand::Info { is_after_roll }).await {
+            Err(BoardError::Refused { reason: BoardRefusal::NotDeclared, .. }) => Ok(None),
+            info => info.map(Some),
+        }
+    }
+
+    /// Removes a member and its data from all open periods. Returns whether any of them had the member.
+    pub async fn remove<Q: KeyOf<M> + Sync + ?Sized>(&self, member: &Q) -> Result<bool> {
+        let member = OrderedBytes::new(member)?;
+        self.write(BoardCommand::Remove { period: self.period, member }).await
+    }
+
+    /// Removes all members from all open periods, in one small write. Returns how many the handle's period had. The
+    /// rules and the closed periods stay.
+    pub async fn clear(&self) -> Result<u64> {
+        self.write(BoardCommand::Clear { period: self.period }).await
+    }
+
+    /// Closes the open season, opens the next one, and returns the closed one.
+    ///
+    /// To make a retry safe, name the season: `board.period(Period::season(3)).close_season()` is refused once season 3
+    /// is closed. The [closing](Self::closings) is normally in the feed when this returns. After a failure, or in a
+    /// transaction, it follows in the background.
+    pub async fn close_season(&self) -> Result<PeriodInfo> {
+        let period = self.period.unwrap_or(Period::SEASON);
+        let closed = self.write(BoardCommand::CloseSeason { period }).await?;
+        if !self.executor.router().is_transaction() {
+            self.publish_closings().await.ok();
+        }
+        Ok(closed)
+    }
+
+    /// Returns the feed that gets exactly one entry for each closed period. Its name is the board's, followed by
+    /// `/closings`.
+    pub fn closings(&self) -> Feed<Json<Closing>> {
+        self.executor.feed(closings_feed(self.entity.name()))
+    }
+
+    /// Closes the periods that have ended, and adds all pending closings to the feed now. The store does the same in the
+    /// background, so this is for tests and for programs that exit soon.
+    ///
+    /// # Errors
+    /// [`WrongType`](kvs_core::DbaError::WrongType) if a key of another type has the feed's name. The closings wait until
+    /// that key is deleted.
+    pub async fn publish_closings(&self) -> Result<()> {
+        let (entity, router) = (self.entity.without_command(), self.executor.router());
+        let Some(data_type) = DataType::named(TYPE) else { return Ok(()) };
+        let name = Arc::from(entity.name());
+        let delivered = outbox::deliver(&router, &name, data_type, entity.options()).await;
+        delivered.map(drop).map_err(|failure| self.error(failure))
+    }
+
+    /// Changes when the whole board expires, with its rules and all periods. Returns `false` if it doesn't exist or
+    /// `condition` isn't met. See [`Executor::expire`].
+    pub async fn expire(&self, expiry: Expiry, condition: ExpiryCondition) -> Result<bool> {
+        Ok(self.entity.expire(TYPE, expiry, condition).await?)
+    }
+
+    /// Returns the board's TTL, or `None` if it doesn't exist.
+    pub async fn lifetime(&self) -> Result<Option<Lifetime>> {
+        Ok(self.entity.lifetime(Some(TYPE)).await?)
+    }
+
+    async fn run<A: Value>(&self, command: BoardCommand) -> Result<A> {
+        self.entity.run(Command::Board(command)).await.map_err(|failure| self.error(failure))
+    }
+
+    /// Runs a write, whose reply may be a refusal.
+    async fn write<A>(&self, command: BoardCommand) -> Result<A>
+    where
+        A: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        let reply: std::result::Result<A, BoardRefusal> = self.run(command).await?;
+        reply.map_err(|reason| self.refused(reason))
+    }
+
+    /// Runs a query. If a period has ended, stores the rollover first, so that no later call sees that period open.
+    async fn query<A>(&self, query: impl Fn(bool) -> BoardCommand) -> Result<A>
+    where
+        A: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        if let Some(reply) = self.run::<Option<A>>(query(false)).await? {
+            return Ok(reply);
+        }
+        // While the store refuses writes, readers keep seeing the period that has ended.
+        self.entity.without_command().run::<()>(Command::Board(BoardCommand::Roll)).await.ok();
+        let reply = self.run::<Option<A>>(query(true)).await?;
+        reply.ok_or_else(|| self.error(Failure::invalid_command("the query got no reply")))
+    }
+
+    fn error(&self, failure: Failure) -> BoardError {
+        if let Failure::Refused(refusal) = &failure
+            && let Some(reason) = refusal.decode()
+        {
+            return self.refused(reason);
+        }
+        BoardError::Dba(failure.into())
+    }
+
+    fn refused(&self, reason: BoardRefusal) -> BoardError {
+        BoardError::Refused {
+            name: String::from_utf8_lossy(self.entity.name()).into_owned(),
+            reason,
+        }
+    }
+}

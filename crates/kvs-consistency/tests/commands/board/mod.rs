@@ -1,0 +1,132 @@
+//! Declared boards.
+
+mod model;
+mod periods;
+mod rules;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::TryStreamExt;
+use kvs_consistency::{Executor, collect_garbage};
+use kvs_core::entity::LocalEntities;
+use kvs_core::env::{Clock, Env, Random, SeededRandom};
+use kvs_core::{EntityStore, RowKind, Scan, Store};
+use kvs_sort::board::{BoardError, BoardRefusal, Closing, Column, Cycle, Page, Rules};
+
+use crate::Owner;
+
+const HOUR: u64 = 3_600_000;
+const DAY: u64 = 24 * HOUR;
+/// Friday, 2024-03-29 00:00 UTC. Clocks in Europe went forward on the following Sunday, at 01:00 UTC.
+const FRIDAY: u64 = 1_711_670_400_000;
+
+/// A clock that can jump in both directions.
+struct JumpingClock(AtomicU64);
+
+impl Clock for JumpingClock {
+    fn now_ms(&self) -> u64 {
+        self.0.load(Ordering::SeqCst)
+    }
+
+    fn monotonic(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+/// A store that is reached through encoded commands, and has no background tasks.
+struct Fixture {
+    kvs: Executor,
+    store: Arc<dyn EntityStore>,
+    env: Env,
+    clock: Arc<JumpingClock>,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        Self::with_random(Arc::new(SeededRandom::new(7)))
+    }
+
+    fn with_random(random: Arc<dyn Random>) -> Self {
+        let clock = Arc::new(JumpingClock(FRIDAY.into()));
+        let env = Env { clock: clock.clone(), random };
+        let rows = Arc::new(Store::memory().rows(RowKind::Entity));
+        let store: Arc<dyn EntityStore> =
+            Arc::new(LocalEntities::new(rows).with_clock(clock.clone()));
+        let kvs = Executor::remote(Arc::new(Owner { store: store.clone(), env: env.clone() }));
+        Self { kvs, store, env, clock }
+    }
+
+    fn set_clock(&self, now_ms: u64) {
+        self.clock.0.store(now_ms, Ordering::SeqCst);
+    }
+
+    /// Runs one walk of the background task.
+    async fn walk(&self) {
+        collect_garbage(&*self.store, &self.env).await;
+    }
+
+    /// Returns the rows of the board `b`.
+    async fn rows(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let page = self.store.rows().scan(b"b", &Scan::all().limit(10_000)).await.unwrap();
+        page.rows().map(|row| (row.clustering.to_vec(), row.value.to_vec())).collect()
+    }
+
+    /// Returns the closings of the board `b`, oldest first.
+    async fn closings(&self) -> Vec<Closing> {
+        let all = self.kvs.existing_board::<String, i64>("b").closings().all(None);
+        let mut all: Vec<_> = all.map_ok(|entry| entry.value.0).try_collect().await.unwrap();
+        all.reverse();
+        all
+    }
+}
+
+fn refusal<T: std::fmt::Debug>(result: Result<T, BoardError>) -> BoardRefusal {
+    match result {
+        Err(BoardError::Refused { reason, .. }) => reason,
+        other => panic!("not refused: {other:?}"),
+    }
+}
+
+fn members<S>(page: Page<String, S>) -> Vec<String> {
+    page.entries.into_iter().map(|entry| entry.member).collect()
+}
+
+#[tokio::test]
+async fn the_stored_format_is_pinned() {
+    struct Zeros;
+
+    impl Random for Zeros {
+        fn fill(&self, bytes: &mut [u8]) {
+            bytes.fill(0);
+        }
+    }
+
+    let f = Fixture::with_random(Arc::new(Zeros));
+    f.set_clock(5);
+    let rules = Rules::new([Column::int("p")]).periods([Cycle::Season]);
+    let board = f.kvs.board::<u8, i64>("b", &rules).await.unwrap();
+    board.set(&7_u8, 3).data("d").await.unwrap();
+    board.close_season().await.unwrap();
+
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let rows = f.rows().await;
+    let rows: Vec<_> =
+        rows.iter().map(|(key, value)| format!("{}={}", hex(key), hex(value))).collect();
+    let (season, head) = ("81 0000000000000000 04 00000001", "7ffffffffffffffc 0000000000000001");
+    let (declaration, series) = ("01 0170 00 00 00 0104 03555443 0a 00", "01 01 02 040200000500");
+    for row in [
+        format!("= 0105626f617264 0101 00 00 {declaration} {series} 01 01 00"),
+        format!("{season} = 0101 04010001050105"),
+        format!("{season} 00000000 00 07 = {head} 64"),
+        format!("{season} 00000000 01 02 {head} 07 ="),
+    ] {
+        assert!(rows.contains(&row.replace(' ', "")), "{row} is not in {rows:#?}");
+    }
+    let closing = f.kvs.feed::<String>("b/closings").head().await.unwrap().unwrap().value;
+    assert_eq!(
+        closing,
+        r#"{"board":"b","period":"season:1","members":1,"starts_ms":5,"ends_ms":5}"#
+    );
+}

@@ -1,0 +1,309 @@
+//! Board commands.
+
+use std::ops::Bound;
+
+use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::Collection;
+use kvs_core::entity::lifecycle::RowLayout;
+use kvs_core::entity::operation::{
+    Access, Context, LifecycleStep, Operation, OperationError, Output,
+};
+use kvs_core::entity::outbox::{Outbox, Receipt};
+use kvs_core::limits::at_most;
+use kvs_core::{DbaError, Value};
+use serde::{Deserialize, Serialize};
+
+use super::read::Reader;
+use super::standings::Standings;
+use super::state::{Board, State};
+use super::write::SubmitOptions;
+use super::{
+    BoardInfo, BoardRefusal, DATA_BYTES_MAX, ENTRIES_MAX, Mode, Number, Page, Period, RankStyle,
+    Rules,
+};
+use crate::Cleaned;
+
+/// A member's new score, for a submit of many members.
+///
+/// ```
+/// use kvs_sort::board::Submission;
+///
+/// let lap = Submission::new("ann".to_owned(), 81_250).data("replay/7");
+/// assert_eq!(lap.data.as_deref(), Some(&b"replay/7"[..]));
+/// ```
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Submission<M = String, S = Vec<Number>> {
+    /// The member.
+    pub member: M,
+    /// The score, or the increments.
+    pub score: S,
+    /// The entry's new data. `None` keeps the stored data, and empty data removes it.
+    pub data: Option<Vec<u8>>,
+}
+
+impl<M, S> Submission<M, S> {
+    /// Creates a submission without data.
+    pub fn new(member: M, score: S) -> Self {
+        Self { member, score, data: None }
+    }
+
+    /// Sets the entry's data.
+    #[must_use]
+    pub fn data(self, data: impl Into<Vec<u8>>) -> Self {
+        Self { data: Some(data.into()), ..self }
+    }
+}
+
+impl<M, S> From<(M, S)> for Submission<M, S> {
+    fn from((member, score): (M, S)) -> Self {
+        Self::new(member, score)
+    }
+}
+
+/// Selects entries of a period.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Query {
+    /// The entries from a position on.
+    Page {
+        /// The first position; 1 is the best.
+        rank: u64,
+        /// The maximum number of entries.
+        limit: u32,
+    },
+    /// A member's entry and its neighbours.
+    Around {
+        /// The member in the middle.
+        member: OrderedBytes,
+        /// The number of entries on each side.
+        n: u32,
+        /// Whether entries that one side lacks are added to the other.
+        is_filled: bool,
+    },
+    /// The entries of these members.
+    Among {
+        /// The members.
+        members: Vec<OrderedBytes>,
+    },
+    /// The entries between two scores. A bound may omit trailing columns.
+    Range {
+        /// The bound with the lower first column.
+        min: Bound<Vec<Number>>,
+        /// The bound with the higher first column.
+        max: Bound<Vec<Number>>,
+        /// The number of entries to skip.
+        offset: u64,
+        /// The maximum number of entries.
+        limit: u32,
+    },
+    /// The best entries, by their share of all members.
+    TopPercent {
+        /// The share, from 0 to 100.
+        percent: f64,
+        /// The number of entries to skip.
+        offset: u64,
+        /// The maximum number of entries.
+        limit: u32,
+    },
+}
+
+/// A command or query on a declared board. Members are encoded as [ordered bytes](kvs_core::codec::ordered).
+///
+/// A `period` of `None` stands for the board's first open period. A write applies to all open periods, and is refused
+/// unless the one that it names is among them. Its reply is a `Result<_, BoardRefusal>`, so that a refusal for a closed
+/// period commits the rollover that closed it.
+///
+/// A query replies with an `Option`. `None` means that a rollover is due: send [`Roll`](Self::Roll), and repeat the
+/// query with `is_after_roll`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum BoardCommand {
+    /// Creates the board, unless it exists with these rules. Returns whether it is new (a plain `bool`).
+    Declare {
+        /// The rules.
+        rules: Rules,
+    },
+    /// Submits scores atomically. Returns a list with one [`Submitted`](super::Submitted) for each.
+    Submit {
+        /// The period that the reply leads with.
+        period: Option<Period>,
+        /// How the scores combine with the stored ones.
+        mode: Mode,
+        /// The style of the ranks in the reply.
+        ranks: RankStyle,
+        /// The scores, in the order in which they apply.
+        submissions: Vec<Submission<OrderedBytes>>,
+    },
+    /// Removes a member. Returns whether it had an entry.
+    Remove {
+        /// The period that must be open.
+        period: Option<Period>,
+        /// The member.
+        member: OrderedBytes,
+    },
+    /// Removes all members. Returns their number (`u64`).
+    Clear {
+        /// The period whose members are counted.
+        period: Option<Period>,
+    },
+    /// Closes the open season. Returns its [`PeriodInfo`](super::PeriodInfo).
+    CloseSeason {
+        /// The season.
+        period: Period,
+    },
+    /// Stores the rollovers that are due. Returns a plain `()`.
+    Roll,
+    /// Runs one step of garbage collection. Returns a plain [`Cleaned`].
+    Cleanup,
+    /// Like `Roll`, and then runs [`LifecycleStep::Outbox`].
+    Outbox(Option<Receipt>),
+    /// Returns the [`BoardInfo`].
+    Info {
+        /// Whether to answer even if a rollover is due.
+        is_after_roll: bool,
+    },
+    /// Returns a [`Page`].
+    Read {
+        /// The period to read.
+        period: Option<Period>,
+        /// The style of the ranks.
+        ranks: RankStyle,
+        /// The entries to read.
+        query: Query,
+        /// Whether to answer even if a rollover is due.
+        is_after_roll: bool,
+    },
+    /// Fails with a [conflict](DbaError::is_conflict) unless the header has these periods as open. Returns a plain `()`.
+    ///
+    /// The owner runs the commands of a remote transaction again at its commit. This command follows a submit there, so
+    /// that the submit can't commit in other periods than it reported.
+    ConfirmOpen {
+        /// The periods.
+        periods: Vec<Period>,
+    },
+}
+
+impl BoardCommand {
+    async fn run(self, context: Context<'_>) -> Result<Output, OperationError> {
+        self.check()?;
+        let (env, rows) = (context.env, context.into_rows());
+        let now_ms = env.clock.now_ms();
+        if let Self::Declare { rules } = self {
+            return Ok(Output::new(Board::declare(&rows, rules, now_ms).await?));
+        }
+        let Some(mut board) = Board::load(&rows, now_ms).await? else {
+            return match self {
+                Self::Cleanup => Ok(Output::new(Cleaned::default())),
+                Self::Outbox(_) => Ok(Output::new(Outbox::default())),
+                _ => Err(BoardRefusal::NotDeclared.into()),
+            };
+        };
+        if self.access() == Access::Write && !matches!(self, Self::ConfirmOpen { .. }) {
+            board.roll().await?;
+        }
+        Ok(match self {
+            Self::Submit { period, mode, ranks, submissions } => {
+                let options = SubmitOptions { period, mode, ranks, is_partial: false };
+                written(board.submit(options, submissions).await)?
+            }
+            Self::Remove { period, member } => written(board.remove(period, &member.0).await)?,
+            Self::Clear { period } => written(board.clear(period).await)?,
+            Self::CloseSeason { period } => written(board.close_season(period).await)?,
+            Self::ConfirmOpen { periods }
+                if periods.iter().any(|period| board.open_period(Some(*period)).is_err()) =>
+            {
+                let name = rows.name().escape_ascii().to_string();
+                return Err(DbaError::Changed { name }.into());
+            }
+            Self::Declare { .. } | Self::Roll | Self::ConfirmOpen { .. } => Output::new(()),
+            Self::Cleanup => Output::new(board.cleanup().await?),
+            Self::Outbox(receipt) => Output::new(board.outbox(receipt, env).await?),
+            Self::Info { is_after_roll: false } if board.is_rollover_due() => {
+                Output::new(None::<BoardInfo>)
+            }
+            Self::Info { .. } => Output::new(Some(board.info().await?)),
+            Self::Read { is_after_roll: false, .. } if board.is_rollover_due() => {
+                Output::new(None::<Page<OrderedBytes>>)
+            }
+            Self::Read { period, ranks, query, .. } => {
+                let standings = Standings::new(&board, &board.readable_period(period).await?);
+                let reader = Reader { standings, ranks, with_data: board.header.state.has_data };
+                Output::new(Some(reader.run(query).await?))
+            }
+        })
+    }
+}
+
+/// Returns the reply to a write. A refusal for a closed period becomes part of it, because an error would discard the
+/// rollover, and an owner with a slower clock could then accept writes for that period again.
+fn written<T>(result: Result<T, OperationError>) -> Result<Output, OperationError>
+where
+    Result<T, BoardRefusal>: Value,
+{
+    let reply = match result {
+        Ok(value) => Ok(value),
+        Err(OperationError::Refused(refusal)) => match refusal.decode() {
+            Some(closed @ BoardRefusal::PeriodClosed { .. }) => Err(closed),
+            _ => return Err(OperationError::Refused(refusal)),
+        },
+        Err(error) => return Err(error),
+    };
+    Ok(Output::new(reply))
+}
+
+impl Operation for BoardCommand {
+    const TYPE: &'static str = super::TYPE;
+    const LAYOUT: Option<RowLayout> = Some(Collection::<State>::LAYOUT);
+    type Error = OperationError;
+
+    fn access(&self) -> Access {
+        match self {
+            Self::Info { .. } | Self::Read { .. } => Access::ReadSnapshot,
+            _ => Access::Write,
+        }
+    }
+
+    fn lifecycle(step: LifecycleStep) -> Option<Self> {
+        match step {
+            LifecycleStep::Cleanup => Some(Self::Cleanup),
+            LifecycleStep::Outbox(receipt) => Some(Self::Outbox(receipt)),
+            _ => None,
+        }
+    }
+
+    /// A declaration counts, because periods close and expire without any further command.
+    fn leaves_garbage(&self) -> bool {
+        matches!(
+            self,
+            Self::Declare { .. } | Self::Clear { .. } | Self::CloseSeason { .. } | Self::Roll
+        )
+    }
+
+    fn check(&self) -> kvs_core::Result<()> {
+        match self {
+            Self::Submit { submissions, .. } => {
+                at_most("members at once", submissions.len(), ENTRIES_MAX)?;
+                for data in submissions.iter().flat_map(|submission| &submission.data) {
+                    at_most("data length in bytes", data.len(), DATA_BYTES_MAX)?;
+                }
+            }
+            Self::Read { query, .. } => match query {
+                Query::Among { members } => at_most("members at once", members.len(), ENTRIES_MAX)?,
+                Query::Around { n, .. } => {
+                    at_most("entries around a member", *n as usize, ENTRIES_MAX / 2)?;
+                }
+                Query::Page { limit, .. }
+                | Query::Range { limit, .. }
+                | Query::TopPercent { limit, .. } => {
+                    at_most("entries in a page", *limit as usize, ENTRIES_MAX)?;
+                }
+            },
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn apply(self, context: Context<'_>) -> Result<Output, OperationError> {
+        Box::pin(self.run(context)).await
+    }
+}

@@ -1,0 +1,129 @@
+//! Errors of declared boards.
+
+use kvs_core::entity::operation::TypeError;
+use kvs_core::{DbaError, Outcome};
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::Period;
+
+/// The reason why a board refused a call. Nothing was changed, and a retry won't help.
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum BoardRefusal {
+    /// The rules or an argument are invalid.
+    #[error("{problem}")]
+    Invalid {
+        /// What is wrong.
+        problem: String,
+    },
+    /// The board exists with other rules.
+    #[error(
+        "the board is already declared with other rules ({rules}); delete it or use another name"
+    )]
+    AlreadyDeclared {
+        /// The stored rules.
+        rules: String,
+    },
+    /// The name belongs to an undeclared leaderboard that has members.
+    #[error("an undeclared leaderboard with members has this name; delete it or use another name")]
+    HasMembers,
+    /// The name doesn't exist, or belongs to an undeclared leaderboard.
+    #[error("the board is not declared; declare it first")]
+    NotDeclared,
+    /// A score has the wrong number of columns.
+    #[error("wrong number of columns: got {found}, the board has {expected}")]
+    ColumnCount {
+        /// The number of columns in the call.
+        found: usize,
+        /// The number of declared columns.
+        expected: usize,
+    },
+    /// A number doesn't fit its column.
+    #[error("column {column:?} takes {expected}, not {value}")]
+    InvalidScore {
+        /// The column's name.
+        column: Box<str>,
+        /// The refused number.
+        value: Box<str>,
+        /// What the column takes.
+        expected: Box<str>,
+    },
+    /// A sum is outside the range of its column's type.
+    #[error("the sum would overflow column {column:?}")]
+    Overflow {
+        /// The column's name.
+        column: String,
+    },
+    /// The board has no such period, or no longer has it.
+    #[error("unknown period {period}: {reason}")]
+    UnknownPeriod {
+        /// The period as the caller named it.
+        period: String,
+        /// Why the period is unknown.
+        reason: String,
+    },
+    /// A write named a closed period.
+    #[error("period {period} is closed")]
+    PeriodClosed {
+        /// The closed period.
+        period: Period,
+    },
+}
+
+impl BoardRefusal {
+    pub(super) fn invalid(problem: impl Into<String>) -> Self {
+        Self::Invalid { problem: problem.into() }
+    }
+
+    pub(super) fn unknown_period(period: impl ToString, reason: impl Into<String>) -> Self {
+        Self::UnknownPeriod { period: period.to_string(), reason: reason.into() }
+    }
+}
+
+impl TypeError for BoardRefusal {
+    const TYPE: &'static str = super::TYPE;
+}
+
+/// The error of a call on a declared board.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum BoardError {
+    /// The board refused the call. Nothing was changed, and a retry won't help.
+    #[error("board {name:?}: {reason}")]
+    Refused {
+        /// The board's name.
+        name: String,
+        /// The reason.
+        reason: BoardRefusal,
+    },
+
+    /// The store failed, or a size limit was exceeded.
+    #[error(transparent)]
+    Dba(#[from] DbaError),
+}
+
+impl BoardError {
+    /// Returns whether the call may have changed anything.
+    pub fn outcome(&self) -> Outcome {
+        match self {
+            Self::Refused { .. } => Outcome::NotApplied,
+            Self::Dba(error) => error.outcome(),
+        }
+    }
+
+    /// Returns whether this is a transaction [conflict](DbaError::is_conflict).
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Dba(error) if error.is_conflict())
+    }
+
+    /// Returns whether the same call may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::Dba(error) if error.is_retryable())
+    }
+}
+
+/// Quotes a caller's text for a message, and cuts it short.
+pub(super) fn quoted(text: &str) -> String {
+    format!("{:?}", text.chars().take(80).collect::<String>())
+}

@@ -1,0 +1,70 @@
+//! Declared boards: leaderboards with columns, tie rules, periods and a size limit.
+//!
+//! A board is declared with its [`Rules`], and then keeps one ranking for each open [`Period`]. This module has the
+//! rules, the commands and their replies. Applications use the handle `kvs::Board`; `docs/LEADERBOARDS.md` is its manual.
+//!
+//! ```
+//! use std::sync::Arc;
+//! use kvs_core::entity::{LocalEntities, operation};
+//! use kvs_core::env::Env;
+//! use kvs_core::{CallOptions, RowKind, Store};
+//! use kvs_sort::board::{BoardCommand, Column, Cycle, Rules};
+//!
+//! # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+//! let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+//! let (options, env) = (CallOptions::default(), Env::system());
+//! let rules = Rules::new([Column::int("lap_ms").low_first()]).periods([Cycle::Weekly]);
+//! let declare = BoardCommand::Declare { rules };
+//! let is_new: bool = operation::run(&store, b"laps", declare, &options, &env).await?;
+//! assert!(is_new);
+//! # Ok::<(), operation::OperationError>(()) }).unwrap();
+//! ```
+//!
+//! # Order
+//! An entry's sort key is its columns, then the tie breaker, then the member. Each column takes eight bytes that sort
+//! best first. The tie breaker is the board's sequence number at the entry's last change, so it needs no clock.
+//!
+//! # Periods
+//! Each period has its own key prefix, and the header names the open ones. A rollover changes the header and writes one
+//! summary row. The first command that finds a period's end time passed stores the rollover, and a query asks its caller
+//! to do that first. The open period therefore only moves forward, whatever the next owner's clock says.
+//!
+//! The header also records which closings have not reached the board's feed yet. They leave through the
+//! [outbox](kvs_core::entity::outbox), because the feed may have another owner.
+
+mod calendar;
+mod closing;
+mod command;
+mod error;
+mod period;
+pub(crate) mod plain;
+mod read;
+mod reply;
+mod rules;
+mod score;
+mod standings;
+mod state;
+mod write;
+
+pub use closing::{Closing, closings_feed};
+pub use command::{BoardCommand, Query, Submission};
+pub use error::{BoardError, BoardRefusal};
+pub use period::Period;
+pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted};
+pub use rules::{Column, ColumnType, Cycle, Direction, Mode, RankStyle, Rules, Ties};
+pub use score::{Number, Score};
+
+/// The type name in a board's header.
+pub const TYPE: &str = "board";
+/// The maximum number of columns.
+pub const COLUMNS_MAX: usize = 8;
+/// The longest member, in bytes of its ordered encoding. That of a string is two bytes longer than the string.
+pub const MEMBER_BYTES_MAX: usize = 900;
+/// The maximum size of an entry's data, in bytes.
+pub const DATA_BYTES_MAX: usize = 4 << 10;
+/// The maximum number of entries in a page, and of members in a call.
+pub const ENTRIES_MAX: usize = 1_000;
+/// The maximum of a submit's members times the board's open periods, so that its writes fit into one batch.
+pub const UPDATES_MAX: usize = 2_000;
+/// The maximum of [`Rules::keep`](Rules#structfield.keep).
+pub const KEEP_MAX: u32 = 1_000;

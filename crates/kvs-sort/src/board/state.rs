@@ -1,0 +1,297 @@
+//! A board's header, its row keys, and the rollover of its periods.
+
+use kvs_core::entity::operation::OperationError;
+use kvs_core::entity::outbox::Outgoing;
+use kvs_core::entity::{Collection, CollectionState, Rows, lifecycle};
+use kvs_core::limits::check_partition;
+use kvs_core::{Batch, DbaError, Result, Value};
+use serde::{Deserialize, Serialize};
+
+use super::calendar::{CLOCK_MS_MAX, Calendar};
+use super::{BoardInfo, BoardRefusal, Cycle, Period, PeriodInfo, Rules, closings_feed};
+use crate::Leaderboard;
+
+/// The state in a board's header.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct State {
+    pub(super) rules: Rules,
+    /// One for each of the rules' periods, in their order.
+    pub(super) series: Vec<Series>,
+    /// The sequence number of the last submission.
+    pub(super) sequence: u64,
+    /// Whether any entry ever had data. If not, a page needs no member rows.
+    pub(super) has_data: bool,
+    /// The closing that is on its way to the feed.
+    pub(super) outgoing: Option<Outgoing>,
+}
+
+impl CollectionState for State {
+    const TYPE: &'static str = super::TYPE;
+    const TAG: u8 = 0x81;
+    const EXISTS_WHEN_EMPTY: bool = true;
+}
+
+/// The periods of one kind.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Series {
+    /// The index of the period in which the board was declared.
+    pub(super) first: u32,
+    /// The index of the first period whose closing has not entered the outbox.
+    pub(super) unpublished: u32,
+    pub(super) open: Summary,
+}
+
+/// One period. The header holds the summaries of open periods, and each closed one has its own row.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Summary {
+    pub(super) cycle: Cycle,
+    pub(super) index: u32,
+    /// How often the period was cleared. The number is part of its row keys.
+    pub(super) clears: u32,
+    pub(super) len: u64,
+    pub(super) starts_ms: u64,
+    pub(super) ends_ms: Option<u64>,
+}
+
+impl Summary {
+    fn empty(cycle: Cycle, index: u32, starts_ms: u64, ends_ms: Option<u64>) -> Self {
+        Self { cycle, index, clears: 0, len: 0, starts_ms, ends_ms }
+    }
+
+    fn of_calendar(cycle: Cycle, calendar: &Calendar, index: u32) -> Result<Self> {
+        Ok(Self::empty(cycle, index, calendar.start_ms(index)?, Some(calendar.end_ms(index)?)))
+    }
+
+    fn has_ended(&self, now_ms: u64) -> bool {
+        self.ends_ms.is_some_and(|ends_ms| ends_ms <= now_ms)
+    }
+}
+
+/// A declared board, as one command sees it.
+pub(super) struct Board<'a> {
+    pub(super) rows: &'a Rows,
+    pub(super) header: Collection<State>,
+    now_ms: u64,
+}
+
+impl<'a> Board<'a> {
+    /// Reads the header. Returns `None` if the name is free or belongs to an undeclared leaderboard.
+    pub(super) async fn load(rows: &'a Rows, now_ms: u64) -> Result<Option<Self>> {
+        let header = match Collection::load(rows).await {
+            Err(DbaError::WrongType { found, .. }) if found == Leaderboard::<()>::TYPE => None,
+            header => header?,
+        };
+        Ok(header.map(|header| Self { rows, header, now_ms: now_ms.min(CLOCK_MS_MAX) }))
+    }
+
+    /// Creates the board, unless it exists with the same rules. Returns whether it is new.
+    pub(super) async fn declare(
+        rows: &'a Rows,
+        rules: Rules,
+        now_ms: u64,
+    ) -> Result<bool, OperationError> {
+        let rules = rules.normalized()?;
+        if let Some(board) = Self::load(rows, now_ms).await? {
+            if *board.rules() == rules {
+                return Ok(false);
+            }
+            return Err(BoardRefusal::AlreadyDeclared { rules: board.rules().to_string() }.into());
+        }
+        if rules.periods != [Cycle::AllTime]
+            && check_partition(&closings_feed(rows.name())).is_err()
+        {
+            return Err(BoardRefusal::invalid("the name is too long for a feed of closings").into());
+        }
+        if rows.header().await?.is_some() {
+            if !Leaderboard::<()>::new(rows.buffered().0, rows.name()).is_empty().await? {
+                return Err(BoardRefusal::HasMembers.into());
+            }
+            lifecycle::delete(rows).await?;
+        }
+
+        let now_ms = now_ms.min(CLOCK_MS_MAX);
+        let mut header = Collection::<State>::new(rows.random());
+        for &cycle in &rules.periods {
+            let open = match Calendar::new(cycle, &rules.zone)? {
+                Some(calendar) => {
+                    Summary::of_calendar(cycle, &calendar, calendar.index_at(now_ms)?)?
+                }
+                None => Summary::empty(cycle, u32::from(cycle == Cycle::Season), now_ms, None),
+            };
+            header.state.series.push(Series { first: open.index, unpublished: open.index, open });
+        }
+        header.state.rules = rules;
+        header.commit(rows, Batch::new()).await?;
+        Ok(true)
+    }
+
+    pub(super) fn rules(&self) -> &Rules {
+        &self.header.state.rules
+    }
+
+    pub(super) fn series(&self) -> &[Series] {
+        &self.header.state.series
+    }
+
+    /// Returns the key of a period's summary row, which is the prefix of the period's other rows.
+    pub(super) fn period_key(&self, cycle: Cycle, index: u32) -> Vec<u8> {
+        let [a, b, c, d] = index.to_be_bytes();
+        self.header.key(&[cycle as u8, a, b, c, d])
+    }
+
+    /// Returns the prefix of a period's member rows and ranking.
+    pub(super) fn entries_key(&self, period: &Summary) -> Vec<u8> {
+        let mut key = self.period_key(period.cycle, period.index);
+        key.extend(period.clears.to_be_bytes());
+        key
+    }
+
+    /// Returns whether the end time of an open period has passed.
+    pub(super) fn is_rollover_due(&self) -> bool {
+        self.series().iter().any(|series| series.open.has_ended(self.now_ms))
+    }
+
+    /// Opens the periods that the clock has reached, in memory. Returns the summary rows of those that it closed.
+    pub(super) fn advance(&mut self) -> Result<Batch> {
+        let mut batch = Batch::new();
+        while let Some(Series { open, .. }) =
+            self.series().iter().copied().find(|series| series.open.has_ended(self.now_ms))
+        {
+            let Some(calendar) = Calendar::new(open.cycle, &self.rules().zone)? else { break };
+            // The stored end time holds, even if this node's zone data differs from that of the node that stored it.
+            let index = calendar.index_at(self.now_ms)?.max(open.index.saturating_add(1));
+            let mut next = Summary::of_calendar(open.cycle, &calendar, index)?;
+            if index - 1 == open.index {
+                next.starts_ms = open.ends_ms.unwrap_or(next.starts_ms);
+            }
+            batch = self.replace_open(open, next, batch)?;
+        }
+        Ok(batch)
+    }
+
+    /// Stores the rollovers that are due.
+    pub(super) async fn roll(&mut self) -> Result<()> {
+        let summaries = self.advance()?;
+        if summaries.is_empty() { Ok(()) } else { self.commit(summaries).await }
+    }
+
+    /// Closes the open season and opens the next one. Returns the closed season.
+    pub(super) async fn close_season(
+        &mut self,
+        period: Period,
+    ) -> Result<PeriodInfo, OperationError> {
+        if period.cycle() != Cycle::Season {
+            let problem = format!("only a season can be closed by hand, not {period}");
+            return Err(BoardRefusal::invalid(problem).into());
+        }
+        let open = self.open_period(Some(period))?;
+        let index = open.index.checked_add(1);
+        let index = index.ok_or_else(|| BoardRefusal::invalid("the board has no more seasons"))?;
+        let ends_ms = self.now_ms.max(open.starts_ms);
+        let closed = Summary { ends_ms: Some(ends_ms), ..open };
+        let next = Summary::empty(Cycle::Season, index, ends_ms, None);
+        let batch = self.replace_open(closed, next, Batch::new())?;
+        self.commit(batch).await?;
+        Ok(self.describe(&closed))
+    }
+
+    /// Makes `next` the open period of its kind, and adds the summary row of `closed` to `batch`.
+    fn replace_open(&mut self, closed: Summary, next: Summary, batch: Batch) -> Result<Batch> {
+        for series in &mut self.header.state.series {
+            if series.open.cycle == next.cycle {
+                series.open = next;
+            }
+        }
+        Ok(batch.put(self.period_key(closed.cycle, closed.index), closed.to_bytes()?))
+    }
+
+    /// Writes `batch` and the header.
+    pub(super) async fn commit(&self, batch: Batch) -> Result<()> {
+        self.header.commit(self.rows, batch).await
+    }
+
+    /// Returns the series of a period that has started, and the period's index. `None` stands for the board's first
+    /// open period.
+    fn locate(&self, period: Option<Period>) -> Result<(&Series, u32), BoardRefusal> {
+        let Some(period) = period else {
+            let series = self.series().first().ok_or(BoardRefusal::NotDeclared)?;
+            return Ok((series, series.open.index));
+        };
+        let unknown = |reason: String| BoardRefusal::unknown_period(period, reason);
+        let Some(series) = self.series().iter().find(|it| it.open.cycle == period.cycle()) else {
+            let declared: Vec<_> = self.rules().periods.iter().map(Cycle::to_string).collect();
+            return Err(unknown(format!("the board has only {}", declared.join(", "))));
+        };
+        let open = || Period::at(period.cycle(), series.open.index);
+        match period.index(series.open.index) {
+            Some(index) if index > series.open.index => {
+                Err(unknown(format!("it has not started; the open period is {}", open())))
+            }
+            Some(index) if index > 0 || period.cycle() != Cycle::Season => Ok((series, index)),
+            _ => Err(unknown(format!("it never existed; the open period is {}", open()))),
+        }
+    }
+
+    /// Returns the period that a write names, which must be open.
+    pub(super) fn open_period(&self, period: Option<Period>) -> Result<Summary, BoardRefusal> {
+        match self.locate(period)? {
+            (series, index) if index == series.open.index => Ok(series.open),
+            (series, index) => {
+                Err(BoardRefusal::PeriodClosed { period: Period::at(series.open.cycle, index) })
+            }
+        }
+    }
+
+    /// Returns the period that a query names, which must be open or retained.
+    pub(super) async fn readable_period(
+        &self,
+        period: Option<Period>,
+    ) -> Result<Summary, OperationError> {
+        let (series, index) = self.locate(period)?;
+        if index < self.first_retained(series) {
+            let reason = format!("the board keeps only the last {} closed ones", self.rules().keep);
+            let period = Period::at(series.open.cycle, index);
+            return Err(BoardRefusal::unknown_period(period, reason).into());
+        }
+        Ok(self.summary(series, index).await?)
+    }
+
+    /// Returns the index of the oldest readable period.
+    pub(super) fn first_retained(&self, series: &Series) -> u32 {
+        series.open.index.saturating_sub(self.rules().keep)
+    }
+
+    /// Reads a period's summary. A calendar period that passed without a command has no row, and is empty.
+    pub(super) async fn summary(&self, series: &Series, index: u32) -> Result<Summary> {
+        let cycle = series.open.cycle;
+        if index == series.open.index {
+            return Ok(series.open);
+        }
+        if let Some(row) = self.rows.get(self.period_key(cycle, index)).await? {
+            return Summary::from_bytes(&row);
+        }
+        match Calendar::new(cycle, &self.rules().zone)? {
+            Some(calendar) => Summary::of_calendar(cycle, &calendar, index),
+            None => Err(DbaError::decode("board", format!("season {index} has no summary row"))),
+        }
+    }
+
+    pub(super) fn describe(&self, period: &Summary) -> PeriodInfo {
+        let &Summary { cycle, index, len, starts_ms, ends_ms, .. } = period;
+        let is_closed =
+            self.series().iter().any(|it| it.open.cycle == cycle && it.open.index > index);
+        PeriodInfo { id: Period::at(cycle, index), members: len, starts_ms, ends_ms, is_closed }
+    }
+
+    /// Returns the rules and all readable periods since the declaration.
+    pub(super) async fn info(&self) -> Result<BoardInfo> {
+        let mut periods = Vec::new();
+        for series in self.series() {
+            for index in (self.first_retained(series).max(series.first)..=series.open.index).rev() {
+                periods.push(self.describe(&self.summary(series, index).await?));
+            }
+        }
+        let closings = closings_feed(self.rows.name());
+        Ok(BoardInfo { rules: self.rules().clone(), periods, closings })
+    }
+}
