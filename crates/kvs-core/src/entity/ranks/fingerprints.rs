@@ -18,6 +18,8 @@ pub(super) struct Fingerprints {
     /// The first key's number, and its distance to the last key's.
     base: u64,
     width: u64,
+    /// The number of keys added since the range was chosen.
+    added: usize,
     /// The number of fingerprints in each bucket.
     buckets: [u8; BUCKETS],
     /// The fingerprints' lower bytes, grouped by bucket.
@@ -32,8 +34,14 @@ impl Fingerprints {
         let base = number(first, common);
         let width = number(last, common).saturating_sub(base);
         let lower = Vec::with_capacity(keys.len());
-        let mut this = Self { common, base, width, buckets: [0; BUCKETS], lower };
-        keys.from(0).all(|key| this.insert(start, key)).then_some(this)
+        let mut this = Self { common, base, width, added: 0, buckets: [0; BUCKETS], lower };
+        let is_complete = keys.from(0).all(|key| this.insert(start, key));
+        is_complete.then_some(Self { added: 0, ..this })
+    }
+
+    /// Returns the number of keys added since the block was compressed.
+    pub(super) fn added(&self) -> usize {
+        self.added
     }
 
     pub(super) fn len(&self) -> usize {
@@ -67,6 +75,7 @@ impl Fingerprints {
             return false;
         };
         *count += 1;
+        self.added += 1;
         if self.lower.len() == self.lower.capacity() {
             self.lower.reserve_exact(16);
         }

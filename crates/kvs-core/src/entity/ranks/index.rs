@@ -26,8 +26,9 @@ const KNOWN_BYTES_MAX: usize = 128 << 10;
 /// The memory of a block besides its keys, in bytes.
 const BLOCK_BYTES: usize = 96;
 
-/// The maximum number of rows read to rank a key among those with the same fingerprint.
-const EQUAL_MAX: usize = 255;
+/// A key is ranked among those with the same fingerprint by reading them. If there are more than this, and more than
+/// this were added to the block, the whole block is read again, which may give better fingerprints.
+const FEW: usize = 16;
 
 /// The keys that share a prefix, without that prefix, in *blocks* of about 400 consecutive keys.
 ///
@@ -265,7 +266,7 @@ impl Index {
                 match fingerprints.around(start, key) {
                     (lower, 0) => Rank::Exact(before + lower as u64),
                     (lower, 1) if is_there => Rank::Exact(before + lower as u64),
-                    (lower, equal) if equal <= EQUAL_MAX => {
+                    (lower, equal) if equal.min(fingerprints.added()) <= FEW => {
                         Rank::AtLeast(before + lower as u64, fingerprints.lower_bound(start, key))
                     }
                     _ => Rank::InBlock(self.unread(at)),
@@ -327,7 +328,10 @@ impl Index {
         let mut parts = Vec::new();
         while keys.len() > KEYS_MAX {
             let upper = keys.split_off(last_block(&keys));
-            parts.push((separator(keys.last(), upper.first()), upper));
+            // Fingerprints skip only the prefix that the keys share with the block's start.
+            let shared = upper.first().iter().take(common(upper.first(), upper.last()));
+            let start = separator(keys.last(), upper.first()).max(shared.copied().collect());
+            parts.push((start, upper));
         }
         self.change(at, |_, content| *content = Content::Known(keys));
         for (start, upper) in parts {

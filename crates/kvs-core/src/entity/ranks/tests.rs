@@ -338,7 +338,8 @@ fn missing_counts_are_built_in_steps() {
 
 #[test]
 fn blocks_start_where_ties_end() {
-    let key = |n: u32| [u64::from(n / 700) << 48, u64::from(n).wrapping_mul(0x9E37_79B9_7F4A_7C15)];
+    let key =
+        |n: u32| [u64::from(n / 700) << 48, 7, u64::from(n).wrapping_mul(0x9E37_79B9_7F4A_7C15)];
     let mut sorted: Vec<_> = (0..70_000).map(|n| key(n).map(u64::to_be_bytes).concat()).collect();
     sorted.sort_unstable();
     let (mut index, mut keys) = (Index::new(PREFIX, None), Keys::default());
