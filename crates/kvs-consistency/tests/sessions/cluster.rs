@@ -29,11 +29,17 @@ pub(crate) struct Cluster {
 
 struct Links {
     nodes: Mutex<BTreeMap<NodeId, Logs>>,
-    layout: Arc<Layout>,
+    layout: Mutex<Arc<Layout>>,
     cut: Mutex<BTreeSet<NodeId>>,
     /// The nodes that gossip reports as down.
     down: Mutex<BTreeSet<NodeId>>,
     calls: Mutex<u64>,
+}
+
+impl Links {
+    fn layout(&self) -> Arc<Layout> {
+        self.layout.lock().unwrap().clone()
+    }
 }
 
 /// One node's view of the links.
@@ -82,7 +88,7 @@ impl Router {
 #[async_trait]
 impl Layouts for Router {
     fn current(&self) -> Option<Arc<Layout>> {
-        Some(self.links.layout.clone())
+        Some(self.links.layout())
     }
 
     async fn fetch_newer(&self, _: NodeId) {}
@@ -109,7 +115,7 @@ impl Cluster {
         let hashing = Hashing::new(32, 16).unwrap();
         let found = Layout::found(cluster, "t", hashing, VIRTUAL_NODES_DEFAULT, quorum, member(0));
         let join = |layout: Layout, n| layout.apply(&Change::Join(member(n))).unwrap();
-        let layout = Arc::new((1..nodes).fold(found.unwrap().with_level(level), join));
+        let layout = Mutex::new(Arc::new((1..nodes).fold(found.unwrap().with_level(level), join)));
         let (nodes, cut, calls) = (Mutex::default(), Mutex::default(), Mutex::default());
         let links = Arc::new(Links { nodes, layout, cut, down: Mutex::default(), calls });
         let mut entities = Vec::new();
@@ -135,6 +141,12 @@ impl Cluster {
         Arc::new(Self { links, ids, entities, env, clock })
     }
 
+    /// Raises the feature level on all nodes.
+    pub(crate) fn upgrade(&self) {
+        let upgraded = Layout::clone(&self.links.layout()).with_level(Level::LATEST);
+        *self.links.layout.lock().unwrap() = Arc::new(upgraded);
+    }
+
     /// Returns an executor that routes commands from one node.
     pub(crate) fn entities(&self, n: usize) -> &Executor {
         &self.entities[n]
@@ -146,14 +158,14 @@ impl Cluster {
 
     /// Returns the nodes in a name's preference list.
     pub(crate) fn replicas(&self, name: &str) -> Vec<usize> {
-        let layout = &self.links.layout;
+        let layout = self.links.layout();
         let replicas = layout.replicas(layout.bucket_of(name.as_bytes())).iter();
         replicas.map(|id| self.ids.iter().position(|it| it == id).unwrap()).collect()
     }
 
     /// Returns names that share a bucket.
     pub(crate) fn neighbours(&self, count: usize) -> Vec<String> {
-        let bucket = |name: &String| self.links.layout.bucket_of(name.as_bytes());
+        let bucket = |name: &String| self.links.layout().bucket_of(name.as_bytes());
         let first = bucket(&"0".to_owned());
         (0..).map(|n| n.to_string()).filter(|name| bucket(name) == first).take(count).collect()
     }

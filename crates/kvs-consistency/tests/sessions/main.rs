@@ -6,6 +6,7 @@ mod batches;
 mod boards;
 mod cluster;
 mod gc;
+mod leaderboards;
 mod replies;
 mod transactions;
 mod waiting;

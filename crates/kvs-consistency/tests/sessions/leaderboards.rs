@@ -1,0 +1,51 @@
+//! Leaderboards on a cluster that is upgraded.
+
+use kvs_consistency::collect_garbage;
+use kvs_core::Scan;
+use kvs_rng::layout::Level;
+
+use crate::cluster::Cluster;
+
+const NAME: &str = "cup";
+const MEMBERS: u32 = 3_000;
+
+/// Returns the number of skip list nodes and of index rows at a node.
+async fn nodes_and_index_rows(cluster: &Cluster, node: usize) -> [usize; 2] {
+    let rows = cluster.logs(node).entities().rows();
+    let count = async |kind: u8| {
+        let scan = Scan::prefix([0x10, 0x00, kind]).limit(10_000);
+        rows.scan(NAME.as_bytes(), &scan).await.unwrap().len()
+    };
+    [count(0x01).await, count(0x02).await]
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_skip_list_is_converted_after_the_upgrade_and_across_a_failover() {
+    let cluster = Cluster::at_level(3, 1, Level::BASE).await;
+    let replicas = cluster.replicas(NAME);
+    let board = cluster.entities(replicas[2]).leaderboard::<u32>(NAME);
+    for scores in Vec::from_iter((0..MEMBERS).map(|n| (n, f64::from(n)))).chunks(1_000) {
+        board.set_all(scores).await.unwrap();
+    }
+    let [nodes, index_rows] = nodes_and_index_rows(&cluster, replicas[0]).await;
+    assert!(nodes > 100 && index_rows == 0, "{nodes} nodes, {index_rows} index rows");
+
+    cluster.upgrade();
+    for step in 0..7 {
+        if step == 3 {
+            assert_eq!(nodes_and_index_rows(&cluster, replicas[0]).await[1], 1_500);
+            cluster.kill(replicas[0]);
+            while board.len().await.is_err() {}
+        }
+        board.add(&step, 0.5).await.unwrap();
+        for member in (0..MEMBERS).step_by(499) {
+            assert_eq!(board.rank(&member).await.unwrap(), Some(u64::from(MEMBERS - member)));
+        }
+    }
+
+    let has_counts = |node: &&usize| cluster.logs(**node).rank_bytes() > 0;
+    let owner = *replicas[1..].iter().find(has_counts).unwrap();
+    collect_garbage(&*cluster.logs(owner).entities(), &cluster.env).await;
+    assert_eq!(nodes_and_index_rows(&cluster, owner).await, [0, MEMBERS as usize]);
+    assert_eq!(board.at(1).await.unwrap().unwrap().member, MEMBERS - 1);
+}
