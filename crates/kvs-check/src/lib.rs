@@ -11,6 +11,7 @@
 //! - [`search`]: the search for a valid order. [`verdict`] is its result.
 //! - [`record`]: histories of many entities as JSON Lines, which [`check`] verifies.
 //! - [`session`]: the weaker guarantee for reads from any replica: reads are monotonic, and all clients see one order.
+//! - [`board`]: the ranks, scores and periods of a leaderboard.
 //!
 //! ```
 //! use kvs_check::history::{Operation, Outcome};
@@ -33,6 +34,7 @@
 //! assert!(linearizable(Counter::default(), &history, Limits::default()).is_violated());
 //! ```
 
+pub mod board;
 pub mod history;
 pub mod model;
 pub mod record;

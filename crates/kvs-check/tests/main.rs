@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod boards;
 mod counters;
 mod feeds;
 mod generate;

@@ -7,8 +7,12 @@ use std::time::Duration;
 
 use kvs_core::env::Clock;
 
-/// The start time of every simulation, in milliseconds since 1970 UTC.
-const EPOCH_MS: u64 = 1_700_000_000_000;
+/// The time zone in which a month ends during every simulation.
+pub(crate) const ZONE: &str = "America/Asuncion";
+/// The start of October 2023 in [`ZONE`], where daylight saving time skipped that midnight.
+const MONTH_END_MS: u64 = 1_696_132_800_000;
+/// The start time of every simulation, in milliseconds since 1970 UTC. The month ends while clients work.
+const EPOCH_MS: u64 = MONTH_END_MS - 13_000;
 
 /// A simulation's true time, in milliseconds since its start. Clones share it.
 #[derive(Clone, Debug, Default)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::{Either, join3, select};
+use futures_util::future::{Either, join, join3, select};
 use kvs_core::env::{Background, Env};
 use kvs_core::{Durability, Store};
 use kvs_rng::hash::Hashing;
@@ -15,6 +15,7 @@ use kvs_rng::node::{CollectionPace, Node, NodeConfig};
 use tokio::time::{sleep, timeout};
 
 use crate::backup;
+use crate::boards::BoardClient;
 use crate::client::Client;
 use crate::entities::{self, EntityClient};
 use crate::net::{PORT, Proxy, SimNetwork, address_of};
@@ -98,6 +99,9 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
     }
     let entities = entities::start(&node, node.env(), world.scenario.without)?;
     let probes = probes::run(world, index, &node, &entities);
+    let boards = |name: &str| {
+        BoardClient::new(world, &entities, index, &format!("{name} of node {index} start {start}"))
+    };
     let entities = |name: &str| {
         let name = format!("{name} of node {index} start {start}");
         EntityClient::new(world, entities.clone(), env.clone(), index, &name)
@@ -110,7 +114,7 @@ async fn start(world: &World, index: usize, machine: &Machine) -> turmoil::Resul
         entities: entities("operator"),
     };
     let operators = join3(backups.work(), admin_requests::carry_out(world, &node, index), probes);
-    match select(pin!(serve(world, index, start, &node, entities)), pin!(operators)).await {
+    match select(pin!(serve(world, index, start, &node, entities, boards)), pin!(operators)).await {
         Either::Left((ended, _)) => ended,
         Either::Right(_) => Ok(()),
     }
@@ -152,6 +156,7 @@ async fn serve(
     start: u64,
     node: &Node,
     entities: impl Fn(&str) -> EntityClient,
+    boards: impl Fn(&str) -> Option<BoardClient>,
 ) -> turmoil::Result {
     let mut clients = Vec::new();
     let (mut serves, mut read) = (false, 0);
@@ -167,6 +172,7 @@ async fn serve(
                         clients.push(Background::run(entities(&number.to_string()).work()));
                     }
                 }
+                clients.extend(boards("worker").map(|client| Background::run(client.work())));
             }
             Phase::Serving if !serves => {
                 entities("first caller").call_all().await;
@@ -174,7 +180,15 @@ async fn serve(
             }
             Phase::Reading(round) if round > read => {
                 let reader = Client::new(world, node.ring().clone(), index, start, usize::MAX);
-                reader.read_all(round).await;
+                let board_reader = boards(&format!("reader {round}"));
+                let read_boards = async {
+                    match board_reader {
+                        Some(reader) if round == ROUNDS => reader.read_all().await,
+                        Some(reader) => reader.retry_unknown().await,
+                        None => {}
+                    }
+                };
+                join(reader.read_all(round), read_boards).await;
                 let reader = entities(&format!("reader {round}"));
                 if round == 1 {
                     reader.retry_unknown().await;

@@ -24,6 +24,9 @@
 //!   nodes eventually agree;
 //! - a command is applied once, however often it is retried, by any client through any node.
 //!
+//! For [leaderboards](boards): every rank equals that of a sort, every idempotency key counts once, and every period closes
+//! once.
+//!
 //! A key with a TTL survives a compaction under a wrong clock. With one link cut, every node serves every key. A large
 //! bucket becomes available again even if its only majority first needs a slow snapshot transfer.
 //!
@@ -47,6 +50,7 @@ pub mod admin_requests;
 pub mod assigned_versions;
 pub mod backup;
 mod big_bucket;
+pub mod boards;
 mod changes;
 pub mod check;
 mod client;

@@ -60,6 +60,9 @@ fn main() -> ExitCode {
         if cli.verbose {
             done.world.history.operations().iter().for_each(|it| println!("  {it}"));
             done.world.calls.all().iter().for_each(|it| println!("  {it}"));
+            for (kind, history) in done.world.boards.histories() {
+                history.submits.iter().for_each(|it| println!("  {}: {it:?}", kind.name()));
+            }
         }
         if !done.violations.is_empty() {
             print_violations(&done, &cli);

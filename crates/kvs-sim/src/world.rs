@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::admin_requests::{Orders, TIME_PER_NODE};
 use crate::assigned_versions::Mints;
 use crate::backup::{Backups, copy_of};
+use crate::boards::Boards;
 use crate::clock::{SimClock, Time};
 use crate::disk::SimDisk;
 use crate::entities::{Calls, ENTITIES};
@@ -115,6 +116,8 @@ pub struct World {
     pub history: History,
     /// The entity calls.
     pub calls: Calls,
+    /// The calls to leaderboards.
+    pub boards: Boards,
     /// The versions assigned to writes.
     pub mints: Mints,
     /// The network links.
@@ -167,6 +170,7 @@ impl World {
             scenario: Arc::new(scenario),
             time,
             calls: Calls::new(history.clone()),
+            boards: Boards::default(),
             history,
             mints,
             links: Links::default(),
@@ -313,7 +317,8 @@ impl World {
         let operations = operations.iter().map(|operation| format!("{operation:?}"));
         let calls = self.calls.all();
         let calls = calls.iter().map(|call| format!("{call:?}"));
-        xxh3_64(operations.chain(calls).collect::<Vec<_>>().join("\n").as_bytes())
+        let boards = format!("{:?}", self.boards.histories());
+        xxh3_64(operations.chain(calls).chain([boards]).collect::<Vec<_>>().join("\n").as_bytes())
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {

@@ -1,5 +1,6 @@
 //! Runs seeded clusters under faults, and tests that the simulation detects violations.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use clap::ValueEnum;
@@ -28,15 +29,21 @@ fn many_clusters_are_correct_under_faults() {
 }
 
 fn assert_no_violations(seeds: RangeInclusive<u64>) {
-    let mut have_collected = 0;
+    let (mut have_collected, mut closed_kinds) = (0, BTreeSet::new());
     for seed in seeds {
         let run = run(Scenario::new(seed, None));
         let reports = run.world.reports();
         have_collected += usize::from(reports.values().any(|it| it.layout.has_collected()));
         assert!(run.violations.is_empty(), "seed {seed}: {}", report(&run));
         assert!(run.counts.done >= 100, "seed {seed}: nothing was done: {:?}", run.counts);
+        for history in run.world.boards.histories().into_values() {
+            let audited = history.audits.iter().filter(|audit| !audit.reads.is_empty());
+            closed_kinds
+                .extend(audited.flat_map(|audit| &audit.closings).map(|period| period.kind));
+        }
     }
     assert!(have_collected > 0, "no cluster ran tombstone GC");
+    assert_eq!(closed_kinds, ["month", "season"].into(), "the kinds of periods that have closed");
 }
 
 /// The first seed restores an old data directory. In the second, a node was down for longer than the logs reach.

@@ -120,7 +120,7 @@ pub(super) const LAYERS: &[Layer] = &[
     },
     Layer {
         name: "kvs-check",
-        holds: "checkers for recorded histories: linearizability and session order",
+        holds: "checkers for recorded histories: linearizability, session order and leaderboards",
         may_use: &[],
         behind: &[],
     },
@@ -131,6 +131,7 @@ pub(super) const LAYERS: &[Layer] = &[
             "kvs-core",
             "kvs-rng",
             "kvs-feed",
+            "kvs-sort",
             "kvs-sharding",
             "kvs-consistency",
             "kvs-check",

@@ -4,6 +4,7 @@ mod acknowledged;
 mod available;
 mod backups;
 mod batches;
+mod boards;
 mod converged;
 mod deleted;
 mod entities;
@@ -65,5 +66,6 @@ pub(crate) fn all(world: &World) -> Vec<Violation> {
     let calls = world.calls.all();
     violations.extend(backups::check(&world.backups.all(), &operations, &calls));
     violations.extend(entities::check(&calls, world.reports().len()));
+    violations.extend(boards::check(&world.boards));
     violations
 }

@@ -1,0 +1,80 @@
+//! The leaderboard workload, on an undeclared leaderboard and on a board with months and seasons.
+//!
+//! Every submit has an idempotency key, and any client may retry it through any node. A month ends while the faults are
+//! injected, at a [clock change](crate::clock). [`kvs_check::board`] explains the scores and checks the histories.
+
+mod client;
+mod read;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use kvs_check::board::{History, Period};
+use kvs_sort::board::{self, Cycle};
+
+pub(crate) use client::BoardClient;
+
+/// The number of members. Few, so that scores tie and every submit changes ranks.
+const MEMBERS: usize = 8;
+
+/// One of the two boards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Kind {
+    /// A leaderboard without a declaration.
+    Plain,
+    /// A declared board with periods.
+    Declared,
+}
+
+impl Kind {
+    /// Returns the board's name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Plain => "board/cup",
+            Self::Declared => "board/league",
+        }
+    }
+}
+
+/// The histories of the boards. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Boards(Arc<Mutex<Recorded>>);
+
+#[derive(Debug, Default)]
+struct Recorded {
+    histories: BTreeMap<Kind, History>,
+    /// The errors of the final reads that never succeeded.
+    unreadable: Vec<String>,
+}
+
+impl Boards {
+    /// Returns the history of each board that was used.
+    pub fn histories(&self) -> BTreeMap<Kind, History> {
+        self.lock().histories.clone()
+    }
+
+    /// Returns the errors of the final reads that never succeeded.
+    pub(crate) fn unreadable(&self) -> Vec<String> {
+        self.lock().unreadable.clone()
+    }
+
+    fn with_history<T>(&self, kind: Kind, access: impl FnOnce(&mut History) -> T) -> T {
+        access(self.lock().histories.entry(kind).or_default())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Recorded> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Converts a period for the checker. The digits of names like `month:2023-10` and `season:3` grow with time.
+fn period_of(period: board::Period) -> Period {
+    let digits: String = period.to_string().chars().filter(char::is_ascii_digit).collect();
+    let number = digits.parse().unwrap_or(0);
+    match period.cycle() {
+        Cycle::AllTime => Period::ALL_TIME,
+        Cycle::Season => Period { kind: "season", number },
+        _ => Period { kind: "month", number },
+    }
+}

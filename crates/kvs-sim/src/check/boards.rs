@@ -1,0 +1,15 @@
+//! On a leaderboard, every rank equals that of a sort, every id counts once, and every period closes once.
+
+use super::Violation;
+use crate::boards::Boards;
+
+pub(super) fn check(boards: &Boards) -> Vec<Violation> {
+    let unreadable = boards.unreadable().into_iter();
+    let mut violations: Vec<_> =
+        unreadable.map(|what| Violation::new("boards are readable", None, what)).collect();
+    for (kind, history) in boards.histories() {
+        let found = history.violations().into_iter().map(|what| format!("{}: {what}", kind.name()));
+        violations.extend(found.map(|what| Violation::new("boards are correct", None, what)));
+    }
+    violations
+}
