@@ -6,6 +6,7 @@ use std::fmt;
 use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
 
+use kvs::board::{BoardError, BoardRefusal};
 use kvs::client::ClientError;
 use kvs::{DbaError, FileError, LeaderboardError, Outcome, TableError};
 use serde::Serialize;
@@ -154,6 +155,9 @@ impl From<kvs::Error> for Failure {
             kvs::Error::Search(error @ kvs::search::SearchError::NoIndex) => {
                 Self::NotFound(error.to_string())
             }
+            kvs::Error::Board(
+                error @ BoardError::Refused { reason: BoardRefusal::NotDeclared, .. },
+            ) => Self::NotFound(error.to_string()),
             kvs::Error::Server(error) => Self::Server(error),
             error => Self::Store(error),
         }
@@ -168,6 +172,12 @@ impl From<DbaError> for Failure {
 
 impl From<LeaderboardError> for Failure {
     fn from(error: LeaderboardError) -> Self {
+        kvs::Error::from(error).into()
+    }
+}
+
+impl From<BoardError> for Failure {
+    fn from(error: BoardError) -> Self {
         kvs::Error::from(error).into()
     }
 }

@@ -2,8 +2,10 @@
 //!
 //! - [`error`]: failures and exit codes. [`output`]: plain and JSON output. [`signals`]: SIGTERM and SIGINT.
 //! - [`store`]: the flags that select and open an embedded store. [`limits`]: size limit errors for strings.
+//! - [`board`]: the arguments and replies of board commands.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
+pub(crate) mod board;
 pub(crate) mod encoding;
 pub(crate) mod error;
 pub(crate) mod id_window;

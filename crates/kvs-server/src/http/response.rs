@@ -8,6 +8,7 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::TryStreamExt;
+use kvs::board::{BoardError, BoardRefusal};
 use kvs::file::FileError;
 use kvs::{BoxStream, DbaError, LeaderboardError, Outcome, RegisterError, TableError};
 use serde::Serialize;
@@ -98,6 +99,15 @@ impl<E: Into<kvs::Error>> From<E> for ApiError {
             | (kvs::Error::Table(TableError::NoTable { .. }), _) => StatusCode::NOT_FOUND,
             #[cfg(feature = "search")]
             (kvs::Error::Search(kvs::search::SearchError::NoIndex), _) => StatusCode::NOT_FOUND,
+            (kvs::Error::Board(BoardError::Refused { reason, .. }), _) => match reason {
+                BoardRefusal::NotDeclared | BoardRefusal::UnknownPeriod { .. } => {
+                    StatusCode::NOT_FOUND
+                }
+                BoardRefusal::AlreadyDeclared { .. }
+                | BoardRefusal::HasMembers
+                | BoardRefusal::PeriodClosed { .. } => StatusCode::CONFLICT,
+                _ => generic.status,
+            },
             (kvs::Error::File(FileError::Replaced { .. }), _) => StatusCode::PRECONDITION_FAILED,
             (kvs::Error::File(FileError::Exists { .. } | FileError::Reserved { .. }), _)
             | (_, Some(DbaError::WrongType { .. })) => StatusCode::CONFLICT,
@@ -116,6 +126,7 @@ fn storage_error(error: &kvs::Error) -> Option<&DbaError> {
     match error {
         kvs::Error::Dba(error)
         | kvs::Error::Leaderboard(LeaderboardError::Dba(error))
+        | kvs::Error::Board(BoardError::Dba(error))
         | kvs::Error::Table(TableError::Dba(error))
         | kvs::Error::Register(RegisterError::Dba(error))
         | kvs::Error::File(FileError::Dba(error) | FileError::Upload(error)) => Some(error),

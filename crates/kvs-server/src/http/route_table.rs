@@ -3,8 +3,8 @@
 #[cfg(feature = "search")]
 use super::api::indexes;
 use super::api::{
-    archives, feeds, files, hashes, jobs, leaderboards, names, records, registers, ring, sorted,
-    tables,
+    archives, boards, feeds, files, hashes, jobs, leaderboards, names, records, registers, ring,
+    sorted, tables,
 };
 use super::route::{Parameter, Route};
 
@@ -24,8 +24,14 @@ const TYPED: Parameter = (
 
 /// Returns all routes. A test runs their examples in this order, so an example may depend on earlier ones.
 pub(super) fn routes() -> Vec<Route> {
-    let routes =
-        [ring_and_record_routes(), entity_routes(), search_routes(), file_routes(), job_routes()];
+    let routes = [
+        ring_and_record_routes(),
+        entity_routes(),
+        boards::routes(),
+        search_routes(),
+        file_routes(),
+        job_routes(),
+    ];
     routes.into_iter().flatten().collect()
 }
 

@@ -10,6 +10,7 @@
 )]
 
 mod bad_input;
+mod board;
 mod client;
 mod connect;
 mod demo;

@@ -43,7 +43,11 @@ fn entity_commands_match() {
                     leaderboard top l --json; leaderboard rank l ann; leaderboard rank l cyd; \
                     leaderboard around l ann -n 1; leaderboard set l ann inf; \
                     leaderboard remove l ann; leaderboard remove l ann; feed add l a; feed all s; \
-                    feed clear f";
+                    feed clear f; board declare b --columns laps:i64,millis:i64:low; \
+                    board best b ann 9007199254740993,5; board add b bob 1,2 --data Bob; \
+                    board top b --json; board among b bob cyd; board count b --min 2; \
+                    board set b ann 1; board set b ann nan,1; board top b --period week; \
+                    board declare b --columns laps:f64; board top l; leaderboard top b";
     for command in commands.split("; ") {
         let [local, remote] = both.run(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(

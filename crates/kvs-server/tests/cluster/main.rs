@@ -18,6 +18,7 @@
 mod audit;
 mod authentication;
 mod backup;
+mod boards;
 mod certificates;
 mod client;
 mod cluster;

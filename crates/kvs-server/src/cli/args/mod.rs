@@ -1,5 +1,6 @@
 //! Subcommands and flags, with a module per command group. The doc comments are the `--help` text.
 
+pub(crate) mod board;
 mod demo;
 mod dump;
 mod feed;
@@ -99,7 +100,7 @@ pub(crate) enum Command {
         /// Key of up to 1,024 bytes
         key: String,
     },
-    /// List feeds, sorted sets, leaderboards, tables, hashes, registers and directories, with their types
+    /// List feeds, sorted sets, leaderboards, boards, tables, hashes, registers and directories, with their types
     ///
     /// Names are sorted for an embedded store and unordered for a server. Records are not listed.
     Ls {
@@ -116,6 +117,9 @@ pub(crate) enum Command {
     /// Leaderboards: members ranked by score
     #[command(subcommand)]
     Leaderboard(LeaderboardCommand),
+    /// Boards: leaderboards with declared columns, tie rules and periods
+    #[command(subcommand)]
+    Board(board::BoardCommand),
     /// Tables: JSON records with secondary indexes
     #[command(subcommand)]
     Table(table::TableCommand),
@@ -171,9 +175,10 @@ pub(crate) enum Command {
     /// table, and the team's rank and neighbours in that table.
     ///
     /// Each team and each division has a feed of matches: team/<team> and division/<division>.
-    /// Each league table is a leaderboard, table/<division>/<season>. A score encodes the sort order:
-    /// 81.50320068 is 81 points (3 per win, 1 per draw), then 5,000 + goal difference in four digits,
-    /// then goals scored in four digits. Head-to-head tie-breaks and point deductions are not applied.
+    /// Each league table is a board, table/<division>/<season>, ranked by points (3 per win, 1 per draw),
+    /// goal difference and goals. Head-to-head tie-breaks and point deductions are not applied. Before
+    /// `kvs ring upgrade`, a table is a leaderboard whose score packs the three: 81.50320068 is 81 points,
+    /// then 5,000 + goal difference in four digits, then goals in four digits.
     ///
     /// A match's season comes from its season field. Without that field, seasons are inferred from the
     /// dates: they start in summer, after the longest break, or they are calendar years.
@@ -207,6 +212,7 @@ impl Command {
             Self::Feed(_) => "feed",
             Self::Sorted(_) => "sorted",
             Self::Leaderboard(_) => "leaderboard",
+            Self::Board(_) => "board",
             Self::Table(_) => "table",
             Self::Schema(_) => "schema",
             Self::File(_) => "file",
@@ -249,7 +255,8 @@ impl Command {
             Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Supports::Both,
             Self::Feed(FeedCommand::Watch { .. }) => Supports::Server,
             Self::Feed(_) | Self::Sorted(_) | Self::Leaderboard(_) => Supports::Both,
-            Self::Table(_)
+            Self::Board(_)
+            | Self::Table(_)
             | Self::Schema(_)
             | Self::Ls { .. }
             | Self::File(_)

@@ -1,5 +1,6 @@
 //! The implementations of the subcommands, with a module per command group.
 
+mod board;
 mod dump;
 mod feed;
 mod file;
@@ -40,6 +41,7 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
         Command::Feed(command) => feed::run(command, &target, out).await,
         Command::Sorted(command) => sorted::run(command, &target, out).await,
         Command::Leaderboard(command) => leaderboard::run(command, &target, out).await,
+        Command::Board(command) => board::run(command, &target, out).await,
         Command::Schema(command) => schema::run(command, &target, out).await,
         Command::Table(command) => table::run(command, &target, out).await,
         Command::File(command) => file::run(command, &target, out).await,

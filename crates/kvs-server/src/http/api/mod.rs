@@ -2,6 +2,7 @@
 //! applications.
 
 pub(super) mod archives;
+pub(super) mod boards;
 pub(super) mod feeds;
 pub(super) mod files;
 pub(super) mod hashes;

@@ -1,6 +1,7 @@
 //! Tests the HTTP port over real sockets.
 
 mod api;
+mod boards;
 mod connections;
 mod idempotency;
 mod refusals;

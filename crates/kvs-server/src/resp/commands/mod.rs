@@ -4,6 +4,7 @@
 //! how a row locates its keys, and [`registry`] lists the tables. To add a group, write its file and add one line to
 //! that list.
 
+mod board;
 mod connection;
 mod entity;
 mod feed;

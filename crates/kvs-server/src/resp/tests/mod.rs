@@ -2,6 +2,7 @@
 
 mod backpressure;
 mod blocking;
+mod boards;
 mod clients;
 mod differential;
 mod entities;

@@ -1,0 +1,172 @@
+//! Arguments of `kvs board`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use kvs::board::{Column, Cycle, Mode, Period, Ties};
+
+use super::IdArgs;
+use crate::common::board::query::{AROUND, ScoreRange, View};
+use crate::common::board::{Score, parse};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BoardCommand {
+    /// Declare a board's rules. Repeating the same rules changes nothing, and other rules are refused
+    ///
+    /// Example: kvs board declare laps --columns millis:i64:low --periods week,all --zone Europe/Vienna
+    Declare(Declaration),
+    /// Print a board's rules and readable periods
+    Info {
+        /// Board name
+        name: String,
+    },
+    /// Set a member's score and print its entry
+    Set(Submit),
+    /// Add to each column of a member's score (0 for a new member) and print its entry
+    Add(Submit),
+    /// Keep the better of SCORE and the member's stored score, and print its entry
+    Best(Submit),
+    /// Submit up to 1,000 scores atomically
+    ///
+    /// Each line of FILE is a JSON object such as {"member":"ann","score":[25,81.5],"data":"Ann"}.
+    Submit {
+        /// Board name
+        name: String,
+        /// set, add or best
+        mode: Mode,
+        /// File of JSON lines, or - for stdin
+        file: PathBuf,
+        #[command(flatten)]
+        options: SubmitOptions,
+    },
+    /// Print a page of the ranking, of a range of scores, or of the top percent
+    Top {
+        /// Board name
+        name: String,
+        /// Number of entries to print, up to 1,000
+        #[arg(short, default_value_t = 10)]
+        n: usize,
+        /// Position of the first entry within the selection
+        #[arg(long, value_name = "POSITION", default_value_t = 1)]
+        from: u64,
+        /// Select the best entries up to this share of the board
+        #[arg(long)]
+        percent: Option<f64>,
+        #[command(flatten)]
+        range: ScoreRange,
+        #[command(flatten)]
+        view: View,
+    },
+    /// Print the number of members, optionally within a range of scores
+    Count {
+        /// Board name
+        name: String,
+        #[command(flatten)]
+        range: ScoreRange,
+        /// Period to count, e.g. week or week:-1 [default: the first declared period]
+        #[arg(long)]
+        period: Option<Period>,
+    },
+    /// Print a member's rank, score and data
+    Get {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+        #[command(flatten)]
+        view: View,
+    },
+    /// Print a member and its neighbours in the ranking
+    Around {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+        /// Number of neighbours on each side, up to 500
+        #[arg(short, default_value_t = AROUND)]
+        n: usize,
+        /// Take more neighbours from one side if the other has too few
+        #[arg(long)]
+        fill: bool,
+        #[command(flatten)]
+        view: View,
+    },
+    /// Rank up to 1,000 members, such as a player's friends, among each other and in the board
+    Among {
+        /// Board name
+        name: String,
+        /// Member names
+        #[arg(required = true)]
+        members: Vec<String>,
+        #[command(flatten)]
+        view: View,
+    },
+    /// Remove a member from the open periods
+    Remove {
+        /// Board name
+        name: String,
+        /// Member name
+        member: String,
+    },
+    /// Remove all members from the open periods and print their number. The rules stay
+    Clear {
+        /// Board name
+        name: String,
+    },
+    /// Close a season and open the next one
+    Close {
+        /// Board name
+        name: String,
+        /// Number of the open season, which `kvs board info` prints
+        #[arg(value_parser = parse::season)]
+        season: Period,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Declaration {
+    /// Board name
+    pub(crate) name: String,
+    /// 1 to 8 columns, compared in this order, each as NAME:i64|f64:high|low
+    #[arg(long, required = true, value_delimiter = ',')]
+    pub(crate) columns: Vec<Column>,
+    /// Order of equal scores: first (who got there first), last or name [default: first]
+    #[arg(long, value_name = "RULE")]
+    pub(crate) ties: Option<Ties>,
+    /// Periods that each submit updates: all, day, week, month, season [default: all]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) periods: Vec<Cycle>,
+    /// IANA time zone of days, weeks and months [default: UTC]
+    #[arg(long)]
+    pub(crate) zone: Option<String>,
+    /// Number of closed periods of each kind that stay readable [default: 10]
+    #[arg(long, value_name = "N")]
+    pub(crate) keep: Option<u32>,
+    /// Keep only the best N members of each period
+    #[arg(long, value_name = "N")]
+    pub(crate) limit: Option<u64>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Submit {
+    /// Board name
+    pub(crate) name: String,
+    /// Member name of up to 898 bytes
+    pub(crate) member: String,
+    /// One number per column, separated by commas, e.g. 81,32,68
+    #[arg(allow_hyphen_values = true, value_parser = parse::score)]
+    pub(crate) score: Score,
+    /// Text of up to 4 KiB to store with the entry; an empty string removes the stored text
+    #[arg(long)]
+    pub(crate) data: Option<String>,
+    #[command(flatten)]
+    pub(crate) options: SubmitOptions,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SubmitOptions {
+    #[command(flatten)]
+    pub(crate) view: View,
+    #[command(flatten)]
+    pub(crate) id: IdArgs,
+}

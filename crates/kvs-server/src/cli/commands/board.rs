@@ -1,0 +1,214 @@
+//! `kvs board`: leaderboards with declared columns, periods and tie rules.
+
+use std::path::Path;
+
+use comfy_table::CellAlignment::{Left, Right};
+use kvs::board::{BoardError, BoardInfo, Mode, Page, PeriodInfo, Rules, Submission, Submitted};
+use kvs::limits::VALUE_BYTES_MAX;
+use serde_json::json;
+
+use crate::cli::args::board::{BoardCommand, Declaration, Submit, SubmitOptions};
+use crate::cli::input;
+use crate::cli::target::Target;
+use crate::common::board::parse::{self, JsonSubmission};
+use crate::common::board::query::{self, PageQuery};
+use crate::common::board::{self, Score, reply};
+use crate::common::error::{Failure, Result};
+use crate::common::output::Output;
+
+pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output) -> Result {
+    match command {
+        BoardCommand::Declare(declaration) => declare(declaration, target, out).await,
+        BoardCommand::Info { name } => {
+            let board = query::board(target.open().await?.entities(), &*name, None);
+            let undeclared = || Failure::not_found(format!("board {name:?} is not declared"));
+            print_info(board.info().await?.ok_or_else(undeclared)?, out)
+        }
+        BoardCommand::Set(args) => submit_one(Mode::Set, args, target, out).await,
+        BoardCommand::Add(args) => submit_one(Mode::Add, args, target, out).await,
+        BoardCommand::Best(args) => submit_one(Mode::Best, args, target, out).await,
+        BoardCommand::Submit { name, mode, file, options } => {
+            submit(name, mode, read_submissions(&file)?, options, target, out).await
+        }
+        BoardCommand::Top { name, n, from, percent, range, view } => {
+            let query = PageQuery::new(range, percent, from, n);
+            let query = query.map_err(|problem| Failure::Usage(problem.to_owned()))?;
+            let board = view.board(target.open().await?.entities(), &*name);
+            let (page, _next) = query.read(&board).await.map_err(reading(&name))?;
+            print_page(page, false, out)
+        }
+        BoardCommand::Count { name, range, period } => {
+            let board = query::board(target.open().await?.entities(), name, period);
+            let count = range.count(&board).await?;
+            out.line(count, &json!({ "count": count }))
+        }
+        BoardCommand::Get { name, member, view } => {
+            let board = view.board(target.open().await?.entities(), &*name);
+            let page = query::around(&board, &member, 0, false).await.map_err(reading(&name))?;
+            print_page(containing(page, &name, &member)?, false, out)
+        }
+        BoardCommand::Around { name, member, n, fill, view } => {
+            let board = view.board(target.open().await?.entities(), &*name);
+            let page = query::around(&board, &member, n, fill).await.map_err(reading(&name))?;
+            print_page(containing(page, &name, &member)?, false, out)
+        }
+        BoardCommand::Among { name, members, view } => {
+            let board = view.board(target.open().await?.entities(), &*name);
+            print_page(query::among(&board, &members).await.map_err(reading(&name))?, true, out)
+        }
+        BoardCommand::Remove { name, member } => {
+            let board = query::board(target.open().await?.entities(), &*name, None);
+            match board.remove(member.as_str()).await? {
+                true => out.quiet(&json!({ "removed": member })),
+                false => Err(no_member(&name, &member)),
+            }
+        }
+        BoardCommand::Clear { name } => {
+            let board = query::board(target.open().await?.entities(), name, None);
+            let removed = board.clear().await?;
+            out.line(removed, &json!({ "removed": removed }))
+        }
+        BoardCommand::Close { name, season } => {
+            let board = query::board(target.open().await?.entities(), name, Some(season));
+            out.quiet(&reply::period(&board.close_season().await?))
+        }
+    }
+}
+
+async fn declare(declaration: Declaration, target: &Target, out: &mut Output) -> Result {
+    let Declaration { name, columns, ties, periods, zone, keep, limit } = declaration;
+    let mut rules = Rules::new(columns);
+    rules.ties = ties.unwrap_or(rules.ties);
+    if !periods.is_empty() {
+        rules.periods = periods;
+    }
+    rules.zone = zone.unwrap_or(rules.zone);
+    rules.keep = keep.unwrap_or(rules.keep);
+    rules.limit = limit;
+    let board = query::board(target.open_or_create().await?.entities(), name, None);
+    out.quiet(&json!({ "created": board.declare(&rules).await? }))
+}
+
+async fn submit_one(mode: Mode, args: Submit, target: &Target, out: &mut Output) -> Result {
+    let Submit { name, member, score, data, options } = args;
+    let submission = parse::submission(member, score, data.map(String::into_bytes));
+    submit(name, mode, vec![submission], options, target, out).await
+}
+
+/// Submits scores, and prints each member's rank and stored score.
+async fn submit(
+    name: String,
+    mode: Mode,
+    submissions: Vec<Submission<String, Score>>,
+    SubmitOptions { view, id }: SubmitOptions,
+    target: &Target,
+    out: &mut Output,
+) -> Result {
+    let options = id.options()?;
+    let board = view.board(target.open().await?.entities(), name).with(options);
+    let members: Vec<_> = submissions.iter().map(|entry| entry.member.clone()).collect();
+    let results = board::submit(&board, mode, submissions).await?;
+    if out.is_json() {
+        return results.iter().try_for_each(|result| out.json(&reply::submitted(result)));
+    }
+    let rows = members.into_iter().zip(&results).map(|(member, result)| {
+        let rank = result.rank.map_or("-".to_owned(), |rank| rank.to_string());
+        let score = result.score.as_ref().map_or("-".to_owned(), joined);
+        [rank, member, score, change(result)]
+    });
+    out.columns(None, [Right, Left, Right, Left], rows)
+}
+
+/// Describes the effect of a submit on the member's entry.
+fn change(result: &Submitted<Score>) -> String {
+    match (result.rank, result.rank_before) {
+        (None, _) => "outside the size limit".to_owned(),
+        _ if !result.is_changed => "unchanged".to_owned(),
+        (_, None) => "new".to_owned(),
+        (_, Some(before)) => format!("was rank {before}"),
+    }
+}
+
+fn read_submissions(file: &Path) -> Result<Vec<Submission<String, Score>>> {
+    let bytes = input::bytes(file, VALUE_BYTES_MAX as u64)?;
+    let lines = serde_json::Deserializer::from_slice(&bytes).into_iter::<JsonSubmission>();
+    let invalid = |problem| Failure::Refused(format!("{}: {problem}", file.display()));
+    lines.map(|line| line.map(Into::into).map_err(invalid)).collect()
+}
+
+/// Returns `page`, the result of a lookup of `member`, unless it is empty.
+fn containing(page: Page<String, Score>, name: &str, member: &str) -> Result<Page<String, Score>> {
+    if page.entries.is_empty() { Err(no_member(name, member)) } else { Ok(page) }
+}
+
+fn no_member(name: &str, member: &str) -> Failure {
+    Failure::not_found(format!("board {name:?} has no member {member:?}"))
+}
+
+/// Returns a converter for the error of a read, which may have met members of another type.
+fn reading(name: &str) -> impl FnOnce(BoardError) -> Failure {
+    move |error| match error {
+        BoardError::Dba(error) => Failure::reading("board", name)(error),
+        error => error.into(),
+    }
+}
+
+/// Prints entries under the names of their columns. `with_list_rank` adds each entry's rank within the page's list.
+fn print_page(page: Page<String, Score>, with_list_rank: bool, out: &mut Output) -> Result {
+    if out.is_json() {
+        return page.entries.into_iter().try_for_each(|entry| out.json(&reply::entry(entry)));
+    }
+    let with_data = page.entries.iter().any(|entry| !entry.data.is_empty());
+    let mut columns = Vec::from_iter(with_list_rank.then_some(("list", Right)));
+    columns.extend([("rank", Right), ("member", Left)]);
+    columns.extend(page.columns.iter().map(|name| (name.as_str(), Right)));
+    columns.extend(with_data.then_some(("data", Left)));
+    let (header, alignments): (Vec<_>, Vec<_>) =
+        columns.into_iter().map(|(title, alignment)| (title.to_owned(), alignment)).unzip();
+    let rows = page.entries.into_iter().map(|entry| {
+        let mut row = Vec::from_iter(with_list_rank.then(|| entry.list_rank.to_string()));
+        row.extend([entry.rank.to_string(), entry.member]);
+        row.extend(entry.score.iter().map(ToString::to_string));
+        row.extend(with_data.then(|| String::from_utf8_lossy(&entry.data).into_owned()));
+        row
+    });
+    out.table(Some(header), &alignments, rows)
+}
+
+fn print_info(info: BoardInfo, out: &mut Output) -> Result {
+    if out.is_json() {
+        return out.json(&reply::info(info));
+    }
+    let rules = &info.rules;
+    let fields = [
+        ("columns", joined(&rules.columns)),
+        ("ties", rules.ties.to_string()),
+        ("periods", joined(&rules.periods)),
+        ("zone", rules.zone.clone()),
+        ("keep", rules.keep.to_string()),
+        ("limit", rules.limit.map_or("none".to_owned(), |limit| limit.to_string())),
+        ("closings", String::from_utf8_lossy(&info.closings).into_owned()),
+    ];
+    out.columns(None, [Left, Left], fields.map(|(name, value)| [name.to_owned(), value]))?;
+    out.plain("")?;
+    let rows = info
+        .periods
+        .iter()
+        .map(|period| [period.id.to_string(), period.members.to_string(), state(period)]);
+    out.columns(Some(["period", "members", "state"]), [Left, Right, Left], rows)
+}
+
+fn state(period: &PeriodInfo) -> String {
+    let end =
+        period.ends_ms.and_then(|ms| jiff::Timestamp::from_millisecond(ms.try_into().ok()?).ok());
+    match end {
+        _ if period.is_closed => "closed".to_owned(),
+        Some(end) => format!("open until {end}"),
+        None => "open".to_owned(),
+    }
+}
+
+/// Joins `items` with commas, as the arguments of `kvs board` spell a list.
+fn joined<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
+}

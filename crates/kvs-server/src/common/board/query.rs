@@ -1,0 +1,144 @@
+//! Selects the period and the entries that a read returns. The doc comments of fields are the `--help` text.
+
+use std::ops::Bound;
+
+use clap::Args;
+use kvs::Board;
+use kvs::board::{BoardError, Page, Period, RankStyle};
+use kvs::entities::Executor;
+
+use super::{Score, parse};
+
+/// The default number of neighbours on each side of a member.
+pub(crate) const AROUND: usize = 2;
+
+/// Returns a handle to the board `name` in `period`, or in its first declared period.
+pub(crate) fn board(
+    entities: &Executor,
+    name: impl Into<Vec<u8>>,
+    period: Option<Period>,
+) -> Board {
+    let board: Board = entities.existing_board(name);
+    match period {
+        Some(period) => board.period(period),
+        None => board,
+    }
+}
+
+/// The period that a reply describes, and how to rank its ties.
+#[derive(Debug, Default, Args)]
+pub(crate) struct View {
+    /// Period: all, day, week, month, season, or a specific one such as week:-1 or day:2026-12-24. A write
+    /// updates all open periods, and is refused if this one is closed [default: the first declared period]
+    #[arg(long)]
+    pub(crate) period: Option<Period>,
+    /// Give equal scores the same rank: 1,1,3 instead of 1,2,3
+    #[arg(long)]
+    pub(crate) shared: bool,
+}
+
+impl View {
+    /// Returns a handle to the board `name` with this view.
+    pub(crate) fn board(self, entities: &Executor, name: impl Into<Vec<u8>>) -> Board {
+        let ranks = if self.shared { RankStyle::Shared } else { RankStyle::Position };
+        board(entities, name, self.period).ranks(ranks)
+    }
+}
+
+/// A range of scores.
+#[derive(Debug, Default, Args)]
+pub(crate) struct ScoreRange {
+    /// Lowest score, or its first columns; a leading ( excludes it
+    #[arg(long, value_name = "SCORE", allow_hyphen_values = true, value_parser = parse::min)]
+    pub(crate) min: Option<Bound<Score>>,
+    /// Highest score, or its first columns; a leading ( excludes it
+    #[arg(long, value_name = "SCORE", allow_hyphen_values = true, value_parser = parse::max)]
+    pub(crate) max: Option<Bound<Score>>,
+}
+
+impl ScoreRange {
+    /// Counts the entries in the range.
+    pub(crate) async fn count(self, board: &Board) -> Result<u64, BoardError> {
+        match self.bounds() {
+            Some(bounds) => board.count::<Score>(bounds).await,
+            None => board.len().await,
+        }
+    }
+
+    /// Returns the bounds, or `None` if neither was given.
+    fn bounds(self) -> Option<(Bound<Score>, Bound<Score>)> {
+        let Self { min, max } = self;
+        (min.is_some() || max.is_some())
+            .then(|| (min.unwrap_or(Bound::Unbounded), max.unwrap_or(Bound::Unbounded)))
+    }
+}
+
+/// A page of the whole board, of a range of scores, or of the top percent.
+pub(crate) struct PageQuery {
+    selection: Selection,
+    /// The position of the first entry within the selection, counting from 1.
+    from: u64,
+    limit: usize,
+}
+
+enum Selection {
+    All,
+    Range((Bound<Score>, Bound<Score>)),
+    TopPercent(f64),
+}
+
+impl PageQuery {
+    /// Checks that the options fit together.
+    pub(crate) fn new(
+        range: ScoreRange,
+        percent: Option<f64>,
+        from: u64,
+        limit: usize,
+    ) -> Result<Self, &'static str> {
+        let selection = match (range.bounds(), percent) {
+            _ if from == 0 => {
+                return Err("from must be at least 1, the position of the best entry");
+            }
+            (Some(_), Some(_)) => return Err("percent can't be combined with min or max"),
+            (Some(bounds), None) => Selection::Range(bounds),
+            (None, Some(percent)) => Selection::TopPercent(percent),
+            (None, None) => Selection::All,
+        };
+        Ok(Self { selection, from, limit })
+    }
+
+    /// Reads the page. Also returns the `from` of the next page, if there is one.
+    pub(crate) async fn read(
+        self,
+        board: &Board,
+    ) -> Result<(Page<String, Score>, Option<u64>), BoardError> {
+        let Self { selection, from, limit } = self;
+        let page = match selection {
+            Selection::All => board.page(from, limit).await?,
+            Selection::Range(bounds) => board.range::<Score>(bounds, from - 1, limit).await?,
+            Selection::TopPercent(percent) => board.top_percent(percent, from - 1, limit).await?,
+        };
+        let next = from.saturating_add(page.entries.len() as u64);
+        let next = (next <= page.total).then_some(next);
+        Ok((page, next))
+    }
+}
+
+/// Reads a member and `n` neighbours on each side. `fill` takes more from one side if the other has too few.
+pub(crate) async fn around(
+    board: &Board,
+    member: &str,
+    n: usize,
+    fill: bool,
+) -> Result<Page<String, Score>, BoardError> {
+    if fill { board.around_filled(member, n).await } else { board.around(member, n).await }
+}
+
+/// Ranks the given members, in one snapshot.
+pub(crate) async fn among(
+    board: &Board,
+    members: &[String],
+) -> Result<Page<String, Score>, BoardError> {
+    let members: Vec<&str> = members.iter().map(String::as_str).collect();
+    board.among(members).await
+}

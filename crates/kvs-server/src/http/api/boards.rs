@@ -1,0 +1,358 @@
+//! `/v1/boards`: boards with declared rules, whose members are strings.
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use kvs::board::{BoardError, Column, Page, Rules};
+use kvs::{Board, Kvs};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::common::board::parse::{self, JsonData, JsonScore, JsonSubmission};
+use crate::common::board::query::{self, PageQuery, ScoreRange, View};
+use crate::common::board::reply::{self, Tree};
+use crate::common::board::{self, Score};
+use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
+use crate::http::response::{ApiError, ApiResult, created, json, no_content};
+use crate::http::route::{Parameter, Route};
+
+/// The body of a declaration. [`info`] returns the rules in the same form.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Declaration {
+    columns: Vec<DeclaredColumn>,
+    ties: Option<String>,
+    periods: Option<Vec<String>>,
+    zone: Option<String>,
+    keep: Option<u32>,
+    limit: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DeclaredColumn {
+    name: String,
+    #[serde(rename = "type")]
+    kind: String,
+    order: Option<String>,
+}
+
+impl Declaration {
+    fn into_rules(self) -> Result<Rules, ApiError> {
+        let columns = self.columns.into_iter().map(|DeclaredColumn { name, kind, order }| {
+            let mut column = Column::int(name);
+            column.kind = parsed(&kind)?;
+            column.order = order.as_deref().map_or(Ok(column.order), parsed)?;
+            Ok(column)
+        });
+        let mut rules = Rules::new(columns.collect::<Result<Vec<_>, ApiError>>()?);
+        rules.ties = self.ties.as_deref().map_or(Ok(rules.ties), parsed)?;
+        if let Some(periods) = self.periods {
+            rules.periods = periods.iter().map(|cycle| parsed(cycle)).collect::<Result<_, _>>()?;
+        }
+        rules.zone = self.zone.unwrap_or(rules.zone);
+        rules.keep = self.keep.unwrap_or(rules.keep);
+        rules.limit = self.limit;
+        Ok(rules)
+    }
+}
+
+/// Declares a board.
+async fn declare(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    JsonBody(declaration): JsonBody<Declaration>,
+) -> ApiResult {
+    let rules = declaration.into_rules()?;
+    let is_created = query::board(kvs.entities(), name, None).declare(&rules).await?;
+    let body = json!({ "created": is_created });
+    if is_created { created(body) } else { json(body) }
+}
+
+/// Returns the rules and the readable periods.
+async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+    match query::board(kvs.entities(), &*name, None).info().await? {
+        Some(info) => json(reply::info(info)),
+        None => Err(ApiError::not_found(format!("the board {name:?} is not declared"))),
+    }
+}
+
+/// The body of a request that submits one score.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Submit {
+    mode: String,
+    score: JsonScore,
+    data: Option<JsonData>,
+}
+
+/// Submits the score of a member.
+async fn submit(
+    Store(kvs): Store,
+    Path((name, member)): Path<(String, String)>,
+    mut parameters: Parameters,
+    WriteOptions(options): WriteOptions,
+    JsonBody(Submit { mode, score, data }): JsonBody<Submit>,
+) -> ApiResult {
+    let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
+    let submissions = vec![JsonSubmission { member, score, data }.into()];
+    let results = board::submit(&board.with(options), parsed(&mode)?, submissions).await?;
+    respond(results.first().map_or(Tree::Null, reply::submitted), quoted)
+}
+
+/// The body of a request that submits several scores.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SubmitAll {
+    mode: String,
+    entries: Vec<JsonSubmission>,
+}
+
+/// Submits the scores of several members atomically.
+async fn submit_all(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+    WriteOptions(options): WriteOptions,
+    JsonBody(SubmitAll { mode, entries }): JsonBody<SubmitAll>,
+) -> ApiResult {
+    let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
+    let submissions = entries.into_iter().map(Into::into).collect();
+    let results = board::submit(&board.with(options), parsed(&mode)?, submissions).await?;
+    respond(Tree::Map(vec![("results", reply::list(&results, reply::submitted))]), quoted)
+}
+
+/// Returns a page of the ranking.
+async fn page(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult {
+    let target = Target::new(&kvs, name, &mut parameters)?;
+    let (range, percent) = (range(&mut parameters)?, parameters.parse("percent")?);
+    let (from, limit) = (parameters.parse("from")?.unwrap_or(1), parameters.limit()?);
+    let query = PageQuery::new(range, percent, from, limit).map_err(ApiError::bad_request)?;
+    let (page, next) = query.read(&target.board).await.map_err(|error| target.error(error))?;
+    target.respond(page, next)
+}
+
+/// Returns a member, and optionally its neighbours.
+async fn get(
+    Store(kvs): Store,
+    Path((name, member)): Path<(String, String)>,
+    mut parameters: Parameters,
+) -> ApiResult {
+    let target = Target::new(&kvs, name, &mut parameters)?;
+    let n = parameters.parse("around")?.unwrap_or(query::AROUND);
+    let page = query::around(&target.board, &member, n, parameters.flag("fill")?).await;
+    let page = page.map_err(|error| target.error(error))?;
+    if page.entries.is_empty() {
+        return Err(missing(&target.name, &member));
+    }
+    target.respond(page, None)
+}
+
+/// Ranks the members named in the query string.
+async fn among(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult {
+    let members: Vec<_> = std::iter::from_fn(|| parameters.take("member")).collect();
+    Target::new(&kvs, name, &mut parameters)?.among(&members).await
+}
+
+/// The body of a request that ranks more members than fit in a URL.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Members {
+    members: Vec<String>,
+}
+
+/// Ranks the members named in the body.
+async fn among_in_body(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+    JsonBody(Members { members }): JsonBody<Members>,
+) -> ApiResult {
+    Target::new(&kvs, name, &mut parameters)?.among(&members).await
+}
+
+/// Counts the members in a range of scores.
+async fn count(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult {
+    let board = query::board(kvs.entities(), name, parameters.parse("period")?);
+    let count = range(&mut parameters)?.count(&board).await?;
+    json(json!({ "count": count }))
+}
+
+/// Removes a member from the open periods.
+async fn remove(Store(kvs): Store, Path((name, member)): Path<(String, String)>) -> ApiResult {
+    match query::board(kvs.entities(), &*name, None).remove(member.as_str()).await? {
+        true => no_content(),
+        false => Err(missing(&name, &member)),
+    }
+}
+
+/// Removes all members from the open periods.
+async fn clear(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+    let removed = query::board(kvs.entities(), name, None).clear().await?;
+    json(json!({ "removed": removed }))
+}
+
+/// Closes a season.
+async fn close(Store(kvs): Store, Path((name, season)): Path<(String, String)>) -> ApiResult {
+    let season = parse::season(&season).map_err(ApiError::bad_request)?;
+    let closed = query::board(kvs.entities(), name, Some(season)).close_season().await?;
+    json(reply::period(&closed))
+}
+
+/// A board, with the parameters that submits and reads share.
+struct Target {
+    name: String,
+    board: Board,
+    /// Whether to return the columns of scores as strings.
+    quoted: bool,
+}
+
+impl Target {
+    fn new(kvs: &Kvs, name: String, parameters: &mut Parameters) -> Result<Self, ApiError> {
+        let view = View { period: parameters.parse("period")?, shared: parameters.flag("shared")? };
+        let board = view.board(kvs.entities(), &*name);
+        Ok(Self { name, board, quoted: parameters.flag("strings")? })
+    }
+
+    async fn among(self, members: &[String]) -> ApiResult {
+        let page = query::among(&self.board, members).await.map_err(|error| self.error(error))?;
+        self.respond(page, None)
+    }
+
+    fn respond(&self, page: Page<String, Score>, next: Option<u64>) -> ApiResult {
+        respond(reply::page(page, next), self.quoted)
+    }
+
+    /// Converts the error of a read, which may have met members of another type.
+    fn error(&self, error: BoardError) -> ApiError {
+        match error {
+            BoardError::Dba(error) => ApiError::reading("board", &self.name)(error),
+            error => error.into(),
+        }
+    }
+}
+
+fn respond(mut tree: Tree, quoted: bool) -> ApiResult {
+    if quoted {
+        tree.quote_scores();
+    }
+    json(tree)
+}
+
+fn range(parameters: &mut Parameters) -> Result<ScoreRange, ApiError> {
+    let min = parameters.take("min").map(|text| parse::min(&text)).transpose();
+    let max = parameters.take("max").map(|text| parse::max(&text)).transpose();
+    Ok(ScoreRange {
+        min: min.map_err(ApiError::bad_request)?,
+        max: max.map_err(ApiError::bad_request)?,
+    })
+}
+
+fn parsed<T: FromStr<Err: Display>>(text: &str) -> Result<T, ApiError> {
+    text.parse().map_err(|problem| ApiError::bad_request(format!("{problem}; nothing was done")))
+}
+
+fn missing(name: &str, member: &str) -> ApiError {
+    ApiError::not_found(format!("the board {name:?} has no member {member:?}"))
+}
+
+const PERIOD: Parameter = (
+    "period",
+    "string",
+    "all, day, week, month, season, or a specific one such as week:-1 or day:2026-12-24; default: the first declared",
+);
+const SHARED: Parameter =
+    ("shared", "boolean", "gives equal scores the same rank: 1,1,3 instead of 1,2,3");
+const STRINGS: Parameter = (
+    "strings",
+    "boolean",
+    "returns the columns of scores as strings, for clients that round integers above 2^53",
+);
+const MIN: Parameter =
+    ("min", "string", "the lowest score or its first columns, e.g. 70,30; a leading ( excludes it");
+const MAX: Parameter = ("max", "string", "the highest score, written like `min`");
+
+/// The example response of the routes that return entries.
+const EXAMPLE_PAGE: &str = r#"{"period":{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false},"columns":["points","seconds"],"total":2,"next":null,"entries":[{"rank":1,"member":"ann","score":[25,81.5],"data":"Ann","list_rank":1,"top_percent":50.0},{"rank":2,"member":"bob","score":[18,83.25],"data":null,"list_rank":2,"top_percent":100.0}]}"#;
+
+/// Returns the routes of boards. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::put("/v1/boards/{board}", "Declares a board. Repeating the same rules returns 200, and other rules 409", declare)
+            .example_url("/v1/boards/race")
+            .example_body(r#"{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":100}"#)
+            .example_response(201, r#"{"created":true}"#),
+        Route::post("/v1/boards/{board}/members/{member}", "Submits a score with the mode set, add or best, and returns the rank before and after", submit)
+            .with(&[PERIOD, SHARED, STRINGS])
+            .idempotent()
+            .example_url("/v1/boards/race/members/ann")
+            .example_body(r#"{"mode":"best","score":[25,81.5],"data":"Ann"}"#)
+            .example_response(200, r#"{"changed":true,"score":[25,81.5],"rank_before":null,"rank":1,"period":{"id":"season:1","members":1,"starts_ms":1,"ends_ms":null,"closed":false},"other_periods":[]}"#),
+        Route::post("/v1/boards/{board}/members", "Submits up to 1,000 scores atomically", submit_all)
+            .with(&[PERIOD, SHARED, STRINGS])
+            .idempotent()
+            .example_url("/v1/boards/race/members")
+            .example_body(r#"{"mode":"set","entries":[{"member":"bob","score":[18,83.25]}]}"#)
+            .example_response(200, r#"{"results":[{"changed":true,"score":[18,83.25],"rank_before":null,"rank":2,"period":{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false},"other_periods":[]}]}"#),
+        Route::get("/v1/boards/{board}", "Returns the rules, the readable periods and the name of the feed of closings", info)
+            .example_url("/v1/boards/race")
+            .example_response(200, r#"{"rules":{"columns":[{"name":"points","type":"i64","order":"high"},{"name":"seconds","type":"f64","order":"low"}],"ties":"first","periods":["season"],"zone":"Europe/Vienna","keep":4,"limit":100},"periods":[{"id":"season:1","members":2,"starts_ms":1,"ends_ms":null,"closed":false}],"closings":"race/closings"}"#),
+        Route::get("/v1/boards/{board}/members", "Returns a page of the ranking, of a range of scores, or of the top percent", page)
+            .with(&[
+                ("from", "integer", "position of the first entry within the selection; default 1"),
+                ("limit", "integer", "page size; default 100, maximum 1,000"),
+                MIN,
+                MAX,
+                ("percent", "number", "selects the best entries up to this share of the board"),
+                PERIOD,
+                SHARED,
+                STRINGS,
+            ])
+            .example_url("/v1/boards/race/members?limit=10")
+            .example_response(200, EXAMPLE_PAGE),
+        Route::get("/v1/boards/{board}/members/{member}", "Returns a member and its neighbours", get)
+            .with(&[
+                ("around", "integer", "number of neighbours on each side; default 2, maximum 500"),
+                ("fill", "boolean", "takes more neighbours from one side if the other has too few"),
+                PERIOD,
+                SHARED,
+                STRINGS,
+            ])
+            .example_url("/v1/boards/race/members/ann")
+            .example_response(200, EXAMPLE_PAGE),
+        Route::get("/v1/boards/{board}/among", "Ranks the given members, in the board and among each other", among)
+            .with(&[("member", "string", "a member to rank; repeatable"), PERIOD, SHARED, STRINGS])
+            .repeatable("member")
+            .example_url("/v1/boards/race/among?member=bob&member=ann")
+            .example_response(200, EXAMPLE_PAGE),
+        Route::post("/v1/boards/{board}/among", "Ranks up to 1,000 members that don't fit in a URL; changes nothing", among_in_body)
+            .with(&[PERIOD, SHARED, STRINGS])
+            .example_url("/v1/boards/race/among")
+            .example_body(r#"{"members":["bob","ann"]}"#)
+            .example_response(200, EXAMPLE_PAGE),
+        Route::get("/v1/boards/{board}/count", "Counts the members, optionally within a range of scores", count)
+            .with(&[MIN, MAX, PERIOD])
+            .example_url("/v1/boards/race/count?min=20")
+            .example_response(200, r#"{"count":1}"#),
+        Route::delete("/v1/boards/{board}/members/{member}", "Removes a member from the open periods", remove)
+            .example_url("/v1/boards/race/members/bob"),
+        Route::post("/v1/boards/{board}/seasons/{season}/close", "Closes the season with this number and opens the next one", close)
+            .example_url("/v1/boards/race/seasons/1/close")
+            .example_response(200, r#"{"id":"season:1","members":1,"starts_ms":1,"ends_ms":2,"closed":true}"#),
+        Route::delete("/v1/boards/{board}/members", "Removes all members from the open periods; the rules stay", clear)
+            .example_url("/v1/boards/race/members")
+            .example_response(200, r#"{"removed":0}"#),
+    ]
+}

@@ -1,0 +1,157 @@
+//! `BOARD.*` through a client library.
+
+use redis::Value as Reply;
+
+use super::*;
+
+/// A connection to a server with the board "race", in which bob and cid are tied.
+struct Race {
+    redis: MultiplexedConnection,
+    listening: Listening,
+}
+
+impl Race {
+    async fn start() -> Self {
+        let listening = start(server(None)).await;
+        let url = format!("redis://{}/?protocol=resp3", listening.address());
+        let mut race = Self { redis: client(&url).await.unwrap(), listening };
+        let declare = "BOARD.DECLARE race COLUMNS points:i64,seconds:f64:low PERIODS season,all";
+        assert_eq!((race.query(declare).await, race.query(declare).await), (json!(1), json!(0)));
+        race.query("BOARD.MSUBMIT race SET ENTRIES ann 10,1 cid 7,80.5 bob 7,80.5 dan -3,2").await;
+        race
+    }
+
+    /// Sends a request whose arguments are separated by spaces, and returns the reply as JSON.
+    async fn send(&mut self, request: &str) -> RedisResult<Value> {
+        let mut command = redis::Cmd::new();
+        command.arg(request.split(' ').collect::<Vec<_>>());
+        command.query_async(&mut self.redis).await.map(to_json)
+    }
+
+    async fn query(&mut self, request: &str) -> Value {
+        self.send(request).await.unwrap_or_else(|error| panic!("{request}: {error}"))
+    }
+
+    /// Returns the ranks and members of a page, such as `1 ann, 2 bob`.
+    async fn ranking(&mut self, request: &str) -> String {
+        let page = self.query(request).await;
+        let entries = page["entries"].as_array().unwrap().iter();
+        let entries =
+            entries.map(|it| format!("{} {}", it["rank"], it["member"].as_str().unwrap()));
+        entries.collect::<Vec<_>>().join(", ")
+    }
+}
+
+fn to_json(reply: Reply) -> Value {
+    let text = |reply| redis::from_redis_value::<String>(reply).unwrap();
+    match reply {
+        Reply::Nil => Value::Null,
+        Reply::Int(integer) => integer.into(),
+        Reply::Array(items) => items.into_iter().map(to_json).collect(),
+        Reply::Map(fields) => {
+            fields.into_iter().map(|(name, value)| (text(name), to_json(value))).collect()
+        }
+        reply => text(reply).into(),
+    }
+}
+
+#[tokio::test]
+async fn reads_select_entries() {
+    let mut race = Race::start().await;
+    for (request, expected) in [
+        ("BOARD.PAGE race", "1 ann, 2 cid, 3 bob, 4 dan"),
+        ("BOARD.PAGE race shared FROM 3", "2 bob, 4 dan"),
+        ("BOARD.PAGE race MIN -inf MAX (10 FROM 2 LIMIT 1", "3 bob"),
+        ("BOARD.PAGE race PERCENT 50 PERIOD all", "1 ann, 2 cid"),
+        ("BOARD.PAGE race FROM 18446744073709551615", ""),
+        ("BOARD.AROUND race dan COUNT 1", "3 bob, 4 dan"),
+        ("BOARD.AROUND race dan COUNT 1 FILL", "2 cid, 3 bob, 4 dan"),
+        ("BOARD.AROUND race nobody", ""),
+        ("BOARD.AMONG race SHARED MEMBERS dan SHARED bob", "2 bob, 4 dan"),
+    ] {
+        assert_eq!(race.ranking(request).await, expected, "{request}");
+    }
+    for (request, expected) in [
+        ("BOARD.COUNT race", json!(4)),
+        ("BOARD.COUNT race MIN 7 MAX +inf", json!(3)),
+        ("BOARD.GET race nobody", Value::Null),
+        ("BOARD.INFO none", Value::Null),
+        ("LEADERBOARD.SCORE race ann", json!("10")),
+        ("BOARD.REMOVE race ann", json!(1)),
+        ("BOARD.REMOVE race ann", json!(0)),
+    ] {
+        assert_eq!(race.query(request).await, expected, "{request}");
+    }
+    assert_eq!(race.query("BOARD.PAGE race LIMIT 2").await["next"], 3);
+    assert_eq!(race.query("BOARD.PAGE race LIMIT 2 FROM 2").await["next"], Value::Null);
+    assert_eq!(race.query("BOARD.CLOSE race 1").await["closed"], 1);
+    assert_eq!(race.ranking("BOARD.PAGE race").await, "");
+    assert_eq!(race.ranking("BOARD.PAGE race PERIOD season:-1 LIMIT 1").await, "1 cid");
+}
+
+#[tokio::test]
+async fn a_submit_reports_exact_columns_and_is_applied_once_per_id() {
+    let mut race = Race::start().await;
+    let submit = "BOARD.SUBMIT race ADD dan 9007199254740996,0.5 DATA Dan ID goal-1";
+    let result = race.query(submit).await;
+    let fields = ["changed", "score", "rank_before", "rank"].map(|field| result[field].clone());
+    assert_eq!(json!(fields), json!([1, ["9007199254740993", "2.5"], 4, 1]));
+    assert_eq!(result["period"]["members"], 4);
+    assert_eq!(result["other_periods"][0]["period"]["id"], "all");
+    assert_eq!(race.query(submit).await, result);
+    assert!(race.send("BOARD.SUBMIT race ADD dan 1,1 ID goal-1").await.is_err());
+    assert_eq!(race.query("BOARD.GET race dan").await["data"], "Dan");
+
+    let results = race.query("BOARD.MSUBMIT race BEST WITHDATA ENTRIES ID 8,1 x ann 5,0 y").await;
+    assert_eq!((&results[0]["rank"], &results[1]["changed"]), (&json!(3), &json!(0)));
+    assert_eq!(race.query("BOARD.GET race ID").await["data"], "x");
+}
+
+#[tokio::test]
+async fn a_transaction_reads_its_own_submits_in_resp2() {
+    let race = Race::start().await;
+    let mut raw = Raw::connect(&race.listening).await;
+    let requests = "MULTI\r\nBOARD.SUBMIT race SET eve 11,1\r\nFEED.ADD log eve\r\nBOARD.GET race eve\r\nEXEC\r\n";
+    let replies = raw.replies_to(requests).await;
+    let words: Vec<_> = replies.lines().filter(|line| !line.starts_with('$')).collect();
+    let entry = ":1 *12 rank :1 member eve score *2 11 1 data list_rank :1 top_percent 20";
+    assert!(words.join(" ").ends_with(entry), "{replies}");
+    raw.assert_reply("COMMAND GETKEYS BOARD.AMONG race MEMBERS a\r\n", "*1\r\n$4\r\nrace\r\n")
+        .await;
+}
+
+#[tokio::test]
+async fn bad_input_changes_nothing() {
+    let mut race = Race::start().await;
+    race.query("SET text hello").await;
+    let before = race.query("BOARD.PAGE race").await;
+    for (request, expected) in [
+        ("BOARD.SUBMIT race SET ann 1,nan", "seconds"),
+        ("BOARD.SUBMIT race SET ann 1,2,3", "column"),
+        ("BOARD.SUBMIT race ADD ann 9223372036854775807,0", "points"),
+        ("BOARD.SUBMIT race WORST ann 1,1", "WORST"),
+        ("BOARD.SUBMIT race SET ann 1,1 DATA", "syntax"),
+        ("BOARD.SUBMIT race SET ann 1,1 PERIOD day", "day"),
+        (&format!("BOARD.SUBMIT race SET {} 1,1", "m".repeat(899)), "the limit is 898"),
+        (&format!("BOARD.SUBMIT race SET ann 1,1 DATA {}", "d".repeat(4_097)), "4096"),
+        ("BOARD.MSUBMIT race SET ENTRIES eve 1,1 fay", "syntax"),
+        ("BOARD.MSUBMIT race SET ENTRIES eve 1,1 fay 1", "column"),
+        ("BOARD.MSUBMIT race SET eve 1,1 fay 1,1", "syntax"),
+        ("BOARD.AMONG race SHARED MEMBERS", "syntax"),
+        ("BOARD.PAGE race FROM 0", "at least 1"),
+        ("BOARD.PAGE race LIMIT 1001", "1000"),
+        ("BOARD.PAGE race PERCENT nan", "percent"),
+        ("BOARD.CLOSE race season", "number"),
+        ("BOARD.CLOSE race 2", "season:2"),
+        ("BOARD.DECLARE race COLUMNS points:i64", "already declared"),
+        ("BOARD.DECLARE new COLUMNS a:i64 PERIODS day ZONE Mars/Olympus", "Mars/Olympus"),
+        ("BOARD.DECLARE new TIES name", "column"),
+        ("BOARD.SUBMIT new SET ann 1", "declare"),
+        ("BOARD.PAGE text", "WRONGTYPE"),
+    ] {
+        let error = race.send(request).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{request}: {error}");
+    }
+    assert_eq!(race.query("BOARD.PAGE race").await, before);
+    assert_eq!(race.query("EXISTS new").await, 0);
+}
