@@ -47,6 +47,30 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "Saka" }).waitFor({ state: "detached" });
   await fits();
 
+  // A board shows its columns and periods, and keeps 64-bit integers exact.
+  const laps = `${address}v1/boards/laps%2F${width}`;
+  await find(`laps/${width}`);
+  await page.getByLabel("Columns").fill("coins, seconds:f64:low");
+  await page.getByLabel("Periods", { exact: true }).fill("season, all");
+  await page.getByRole("button", { name: "Declare" }).click();
+  await page.getByRole("heading", { name: `laps/${width}: a board` }).waitFor();
+  await fetch(`${laps}/members/bob`, { method: "POST", body: '{"mode":"set","score":[9007199254740992,1]}' });
+  await page.getByLabel("Member", { exact: true }).fill("ann");
+  await page.getByLabel("coins").fill("9007199254740993");
+  await page.getByLabel("seconds").fill("81.5");
+  await page.getByLabel("Data").fill("<b>Ann</b>");
+  await page.getByRole("button", { name: "Submit" }).click();
+  await page.getByRole("row", { name: /^1 ann 9007199254740993 81.5 <b>Ann<\/b>/ }).waitFor();
+  await fits();
+  await page.getByLabel("Only these members").fill("bob");
+  await page.getByRole("button", { name: "Show", exact: true }).click();
+  await page.getByRole("row", { name: /^1 2 bob/ }).waitFor();
+  await page.getByLabel("Only these members").fill("");
+  await page.getByRole("button", { name: "Close season 1" }).click();
+  await page.getByText("No entries.").waitFor();
+  await page.getByLabel("Period").selectOption("season:1");
+  await page.getByRole("row", { name: /^2 bob 9007199254740992/ }).waitFor();
+
   // Create a record.
   const key = `greeting ${width}`;
   await find(key);

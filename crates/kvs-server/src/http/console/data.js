@@ -1,6 +1,7 @@
 // The Data view: looks up a key and shows the entity or record with that name.
 
 import { get, orNull, path } from "./api.js";
+import { declaration } from "./board.js";
 import { LISTS } from "./lists.js";
 import { button, field, form, make, panel, table } from "./dom.js";
 import { loader } from "./loader.js";
@@ -58,7 +59,8 @@ export function show(view) {
     if (!opened || fresh.hasChildNodes() || !entity.is_empty || !record.is_empty) return;
     fresh.append(panel("This key does not exist",
       make("p", { class: "quiet" }, "Create it as a record, which accepts writes while any W replicas are up, or as a register, which is a Redis string (SET and GET)."),
-      editor("record", opened, null, reload(record)), editor("register", opened, null, reload(entity))));
+      editor("record", opened, null, reload(record)), editor("register", opened, null, reload(entity)),
+      make("p", { class: "quiet" }, "Or declare it as a board, which ranks members by 1 to 8 columns."), declaration(opened, reload(entity))));
   };
 
   const find = () => {

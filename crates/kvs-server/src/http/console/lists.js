@@ -1,6 +1,7 @@
-// Paginated views of feeds, leaderboards, sorted sets, hashes, tables and directories.
+// Paginated views of feeds, leaderboards, boards, sorted sets, hashes, tables and directories.
 
 import { get, path, post, put, remove, upload } from "./api.js";
+import { board } from "./board.js";
 import { button, bytes, field, form, make, removeButton, short, table, time } from "./dom.js";
 
 const PAGE = 50;
@@ -124,6 +125,7 @@ export const LISTS = {
   feed: ["a feed", feed],
   hash: ["a hash", hash],
   leaderboard: ["a leaderboard", leaderboard],
+  board: ["a board", board],
   sorted: ["a sorted set", sorted],
   table: ["a table", records],
   directory: ["a directory of files", directory],

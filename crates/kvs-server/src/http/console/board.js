@@ -1,0 +1,140 @@
+// The view of a board. Scores are strings in both directions, because JavaScript rounds integers above 2^53.
+
+import { get, path, post, put, remove } from "./api.js";
+import { button, field, form, make, removeButton, short, table, time } from "./dom.js";
+
+const PAGE = 50;
+/** The number of neighbours on each side of a single member. */
+const AROUND = 5;
+const TIES = { first: "who got there first", last: "who got there last", name: "name" };
+
+const option = (value, label = value) => make("option", { value }, label);
+/** Returns the comma-separated items of an input. */
+const items = (input) => input.value.split(",").map((item) => item.trim());
+const quiet = (...parts) => make("p", { class: "quiet" }, parts);
+const dataText = (data) => data === null ? "" : typeof data === "string" ? short(data) : `${data.length} bytes of binary data`;
+
+function describeRules({ columns, ties, periods, zone, limit }) {
+  const order = columns.map(({ name, order }) => `${name} (${order === "high" ? "highest" : "lowest"} first)`).join(", then ");
+  const has_calendar = periods.some((period) => !["all", "season"].includes(period));
+  return `Ranked by ${order}, then by ${TIES[ties]}.${has_calendar ? ` Periods use the time zone ${zone}.` : ""}${limit === null ? "" : ` Keeps the best ${limit}.`}`;
+}
+
+function describePeriod({ members, ends_ms, closed }, total) {
+  const end = ends_ms === null ? "" : ` The period ${closed ? "closed" : "ends"} ${time(ends_ms)}.`;
+  return `${total === members ? "" : `${total} of `}${members} ${members === 1 ? "member" : "members"}.${end}`;
+}
+
+function describeResult(member, { changed, rank, rank_before }) {
+  if (rank === null) return `${member} is outside the board's size limit.`;
+  if (!changed) return `Nothing changed: ${member} has rank ${rank}.`;
+  return `${member} has rank ${rank}${rank_before === null ? "" : `, and had rank ${rank_before}`}.`;
+}
+
+/** Creates a form that declares the board `name`, and then runs `then`. */
+export function declaration(name, then) {
+  const columns = make("input", { name: "columns", required: true, placeholder: "points:i64:high, seconds:f64:low" });
+  const ties = make("select", { name: "ties" }, Object.entries(TIES).map(([rule, label]) => option(rule, label)));
+  const periods = make("input", { name: "periods", required: true, value: "all", title: "Any of all, day, week, month and season" });
+  const zone = make("input", { name: "zone", required: true, value: "UTC" });
+  const keep = make("input", { name: "keep", type: "number", min: 0, required: true, value: 10 });
+  const limit = make("input", { name: "limit", type: "number", min: 1, placeholder: "none" });
+  const column = (text) => {
+    const [name, type = "i64", order] = text.split(":");
+    return { name, type, order };
+  };
+  return form(async () => {
+    await put(path("boards", name), JSON.stringify({
+      columns: items(columns).map(column), ties: ties.value, periods: items(periods), zone: zone.value,
+      keep: keep.valueAsNumber, limit: limit.value ? limit.valueAsNumber : null,
+    }));
+    await then();
+  }, field("Columns", columns), field("Ties go by", ties, false), field("Periods", periods, false), field("Time zone", zone, false),
+    field("Closed periods to keep", keep, false), field("Size limit", limit, false), make("button", { class: "main" }, "Declare"));
+}
+
+export async function board(name) {
+  const url = (...rest) => path("boards", name, ...rest);
+  const info = await get(url());
+  const { columns } = info.rules;
+
+  const period = make("select", { name: "period", onchange: () => filter.requestSubmit() });
+  const shared = make("input", { name: "shared", type: "checkbox", onchange: () => filter.requestSubmit() });
+  const [from, min, max, percent, near] = ["from", "min", "max", "percent", "near"].map((name) => make("input", { name, size: 8 }));
+  const friends = make("input", { name: "friends", placeholder: "names, separated by commas" });
+  const ranking = make("div", { tabindex: -1 });
+  const seasons = make("div", { class: "row" });
+
+  /** Lists the readable periods. An open one is selected by its kind, so that the view follows it to the next period. */
+  function showPeriods({ periods, closings }) {
+    const selected = period.value;
+    period.replaceChildren(...periods.map(({ id, closed }) => closed ? option(id) : option(id.split(":")[0], id === "all" ? "all time" : `${id} (open)`)));
+    if ([...period.options].some(({ value }) => value === selected)) period.value = selected;
+    const season = periods.find(({ id, closed }) => !closed && id.startsWith("season:"))?.id.split(":")[1];
+    seasons.replaceChildren(...[
+      season && button(`Close season ${season}`, async () => {
+        if (!confirm(`Close season ${season}? It can't be reopened.`)) return;
+        await post(url("seasons", season, "close"));
+        showPeriods(await get(url()));
+        await load();
+      }),
+      periods.some(({ closed }) => closed) && make("a", { href: `#data/${encodeURIComponent(closings)}` }, "Feed of closed periods"),
+    ].filter(Boolean));
+  }
+
+  /** Reads the page that the filter selects. Named members take precedence over a range. */
+  function read(position) {
+    const query = new URLSearchParams({ strings: true, period: period.value, shared: shared.checked });
+    if (friends.value) {
+      for (const member of items(friends)) query.append("member", member);
+      return get(`${url("among")}?${query}`);
+    }
+    if (near.value) return get(`${url("members", near.value)}?${query}&around=${AROUND}&fill`);
+    for (const input of [min, max, percent]) if (input.value) query.set(input.name, input.value);
+    return get(`${url("members")}?${query}&limit=${PAGE}&from=${encodeURIComponent(position)}`);
+  }
+
+  let last_load = 0;
+  async function load(position = from.value || 1) {
+    const [sequence, is_among] = [++last_load, friends.value !== ""];
+    const page = await read(position);
+    if (sequence !== last_load) return;
+    const has_data = page.entries.some(({ data }) => data !== null);
+    const is_open = !page.period.closed;
+    const titles = [is_among ? ["#In list"] : [], "#Rank", "Member", page.columns.map((column) => `#${column}`), has_data ? ["Data"] : [], is_open ? [""] : []];
+    const row = ({ list_rank, rank, member, score, data }) => [
+      ...is_among ? [String(list_rank)] : [], String(rank), short(member), ...score, ...has_data ? [dataText(data)] : [],
+      ...is_open ? [removeButton(member, () => remove(url("members", member)), () => load(position))] : []];
+    const pageButton = (label, position) => button(label, async () => {
+      await load(position);
+      ranking.focus({ preventScroll: true });
+      ranking.scrollIntoView();
+    });
+    ranking.replaceChildren(
+      quiet(describePeriod(page.period, page.total)),
+      page.entries.length ? table(titles.flat(), page.entries.map(row)) : quiet("No entries."),
+      make("div", { class: "row" }, position > 1 ? pageButton("First page", 1) : null, page.next ? pageButton("Next page", page.next) : null));
+  }
+
+  const filter = form(() => load(), field("Period", period, false), make("label", {}, shared, "Shared ranks"),
+    field("From position", from, false), field("Lowest score", min, false), field("Highest score", max, false), field("Top percent", percent, false),
+    field("Around member", near, false), field("Only these members", friends), make("button", {}, "Show"));
+
+  const member = make("input", { name: "member", required: true });
+  const score = columns.map((_, at) => make("input", { name: `column-${at}`, size: 8, required: true }));
+  const data = make("input", { name: "data", placeholder: "optional" });
+  const mode = make("select", { name: "mode" }, option("set", "Set"), option("add", "Add"), option("best", "Keep the best"));
+  const result = make("p", { role: "status" });
+  const submit = form(async () => {
+    result.textContent = "";
+    const body = { mode: mode.value, score: score.map(({ value }) => value), data: data.value || null };
+    const query = new URLSearchParams({ period: period.value });
+    result.textContent = describeResult(member.value, await post(`${url("members", member.value)}?${query}`, JSON.stringify(body)));
+    await load();
+  }, field("Member", member), columns.map(({ name }, at) => field(name, score[at], false)), field("Data", data, false),
+    field("Mode", mode, false), make("button", { class: "main" }, "Submit"));
+
+  showPeriods(info);
+  await load();
+  return [quiet(describeRules(info.rules)), submit, result, filter, ranking, seasons];
+}
