@@ -80,7 +80,7 @@ fn help_and_version_succeed() {
     for (command, answer) in [
         ("--help", "Exit codes: 0 success, 1 failure, 2 usage error, 3 not found."),
         ("help feed", "numbered entries, read newest first"),
-        ("demo --help", "81.50320068 is 81 points"),
+        ("demo --help", "goal difference and goals"),
         ("--version", concat!("kvs ", env!("CARGO_PKG_VERSION"))),
         ("--version --json", "kvs "),
     ] {

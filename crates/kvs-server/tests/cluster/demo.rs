@@ -34,4 +34,6 @@ fn the_demo_on_a_cluster_loads_once() {
     assert_eq!(kvs(&cluster, &["feed", "len", "division/Serie A"]), "1523\n");
     let rank = ["leaderboard", "rank", "table/English Premier League/2015/16", "Arsenal"];
     assert_eq!(kvs(&cluster, &rank), "2\n");
+    let entry = ["board", "get", "table/English Premier League/2015/16", "Arsenal", "--json"];
+    assert!(kvs(&cluster, &entry).contains(r#""score":[71.0,29,65]"#));
 }

@@ -26,6 +26,31 @@ fn a_ring_of_the_second_release_is_upgraded_and_grows() {
     upgrade_from(&release("KVS_SECOND_RELEASE"));
 }
 
+#[test]
+#[ignore = "`cargo xtask test --thorough` builds the release for it"]
+fn the_demo_works_before_during_and_after_an_upgrade() {
+    let mut cluster = Cluster::start_program(&release("KVS_SECOND_RELEASE"), 3);
+    let leader_after_demo = |cluster: &Cluster| {
+        let kvs = |words: &[&str]| stdout_of(cluster.command_line(words).output().unwrap());
+        assert!(kvs(&["demo"]).contains("Leicester City: rank 1 of 20"));
+        kvs(&["leaderboard", "top", "table/English Premier League/2015/16", "-n", "1"])
+    };
+    assert_eq!(leader_after_demo(&cluster), "1  Leicester City  81.50320068\n");
+    for n in 0..3 {
+        cluster[n].terminate();
+        cluster[n].program = env!("CARGO_BIN_EXE_kvs").into();
+        cluster[n].start();
+        cluster.wait_for_all();
+    }
+    assert_eq!(leader_after_demo(&cluster), "1  Leicester City  81.50320068\n");
+    until(|| "no upgrade".to_owned(), || upgrade(&cluster).status.success().then_some(()));
+    for address in cluster.resp_addrs() {
+        let is_upgraded = || Client::new(address).ring().ok().filter(|ring| ring["level"] == 2);
+        until(|| format!("{address} stays at level 1"), is_upgraded);
+    }
+    assert_eq!(leader_after_demo(&cluster), "1  Leicester City  81\n");
+}
+
 fn release(variable: &str) -> PathBuf {
     env::var_os(variable).expect("`cargo xtask test --thorough` sets it").into()
 }

@@ -21,6 +21,7 @@ use serde::Serialize;
 
 use super::catalog::Catalog;
 use super::file::{Matches, normalize};
+use super::league_board::LeagueBoard;
 use super::model::{Match, MatchId};
 use super::season::Season;
 use super::season_inference::Seasons;
@@ -181,7 +182,7 @@ impl Loader<'_> {
     /// Overwrites a league table, removing teams that are no longer in it.
     async fn set(&self, division: &str, season: Season, table: &Table) -> Result<()> {
         let register = self.entities.register::<Table>(standings::totals(division, season));
-        let board = self.entities.leaderboard(standings::name(division, season));
+        let board = LeagueBoard::new(self.entities, standings::name(division, season));
         let before = register.get().await?;
         for gone in before.iter().flat_map(Table::keys).filter(|team| !table.contains_key(*team)) {
             board.remove(gone).await?;
@@ -191,10 +192,7 @@ impl Loader<'_> {
         } else if before.as_ref() != Some(table) {
             register.set(table).await?;
         }
-        for (team, totals) in table {
-            board.set(team, totals.score()).await?;
-        }
-        Ok(())
+        board.write(table).await
     }
 
     /// Adds the matches that are not in a feed, and removes entries that a newer one replaces.

@@ -8,14 +8,15 @@
 //! |---|---|
 //! | `team/<team>` | feed of a team's matches |
 //! | `division/<division>` | feed of a division's matches |
-//! | `table/<division>/<season>` | leaderboard of the teams: see [`standings`] for the score |
+//! | `table/<division>/<season>` | board of the teams, by points, goal difference and goals |
 //! | `totals/<division>/<season>` | register with each team's wins, draws, losses and goals |
 //! | `teams`, `tables` | sorted sets of all teams and league tables |
 //! | `matches` | full-text index of all matches |
 //!
 //! - [`file`]: parses and validates a file of matches. [`model`]: the stored types. [`season`]: dates and seasons.
 //! - [`season_inference`]: assigns matches to seasons. [`warnings`]: notes about ambiguous data.
-//! - [`load`]: writes the feeds and league tables. [`standings`]: points and ranking.
+//! - [`load`]: writes the feeds and league tables. [`standings`]: computes the tables.
+//! - [`league_board`]: stores a table as a board.
 //! - `index`: builds the search index.
 //! - [`catalog`]: lists the teams and tables. [`selection`]: picks those to show. [`report`]: prints them.
 
@@ -23,6 +24,7 @@ mod catalog;
 mod file;
 #[cfg(feature = "search")]
 mod index;
+mod league_board;
 mod load;
 pub(crate) mod model;
 mod report;

@@ -65,7 +65,7 @@ struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    /// Combines a leaderboard standing with the totals that its score encodes.
+    /// Combines a leaderboard standing with the team's totals.
     fn of(standing: Standing<String>, selection: &'a Selection, table: &Table) -> Self {
         let Standing { rank, member: team, score: _ } = standing;
         let Selection { division, season, team: _ } = selection;

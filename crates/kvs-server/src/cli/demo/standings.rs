@@ -1,18 +1,4 @@
-//! Computes league tables and encodes their order as leaderboard scores.
-//!
-//! A table is sorted by points, then goal difference, then goals scored. A leaderboard sorts by a single number, so the
-//! score packs all three:
-//!
-//! ```text
-//!   81.50320068
-//!   ││ │   └─── goals scored: 68
-//!   ││ └─────── 5,000 + goal difference: 5,032 − 5,000 = +32
-//!   └┴───────── points: 81
-//! ```
-//!
-//! The leaderboard's `rank`, `top` and `around` then follow the league's order. An `f64` has 15 significant digits, so
-//! up to 9,999,999 points are exact. Goal difference is clamped to ±4,999 and goals to 9,999, far beyond any real
-//! season.
+//! Computes league tables from matches.
 
 use std::collections::BTreeMap;
 
@@ -21,9 +7,6 @@ use serde::{Deserialize, Serialize};
 use super::model::Match;
 use super::season::Season;
 use super::season_inference::Seasons;
-
-const DIFFERENCE_MAX: i64 = 4_999;
-const GOALS_MAX: i64 = 9_999;
 
 /// A team's results in a season.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,14 +42,6 @@ impl Totals {
     pub(crate) fn difference(&self) -> i64 {
         self.goals_for as i64 - self.goals_against as i64
     }
-
-    /// Returns the team's leaderboard score.
-    pub(crate) fn score(&self) -> f64 {
-        let difference = self.difference().clamp(-DIFFERENCE_MAX, DIFFERENCE_MAX);
-        let goals = (self.goals_for as i64).min(GOALS_MAX);
-        let digits = self.points() as i64 * 100_000_000 + (5_000 + difference) * 10_000 + goals;
-        digits as f64 / 1e8
-    }
 }
 
 /// A league table: the totals by team name.
@@ -90,7 +65,7 @@ pub(crate) fn tables(matches: &[Match], seasons: &Seasons) -> BTreeMap<Season, T
     tables
 }
 
-/// Returns the name of a table's leaderboard.
+/// Returns the name of a table's board.
 pub(crate) fn name(division: &str, season: Season) -> String {
     format!("table/{division}/{season}")
 }
@@ -103,43 +78,6 @@ pub(crate) fn totals(division: &str, season: Season) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn totals(won: u64, drawn: u64, goals_for: u64, goals_against: u64) -> Totals {
-        Totals { won, drawn, lost: 0, goals_for, goals_against }
-    }
-
-    #[test]
-    fn the_score_has_the_order_of_the_table() {
-        let leicester = totals(23, 12, 68, 36);
-        assert_eq!(leicester.score(), 81.50320068);
-        let best_first = [
-            totals(1_000_000, 0, 0, 0),
-            totals(23, 13, 0, 5_000),
-            totals(23, 12, 9_999, 0),
-            totals(23, 12, 5_002, 3),
-            totals(23, 12, 69, 36),
-            totals(23, 12, 69, 37),
-            leicester,
-            totals(23, 12, 100, 69),
-            totals(23, 12, 0, 4_999),
-            totals(23, 11, 9_999, 0),
-            totals(0, 1, 1, 1),
-            totals(0, 1, 0, 0),
-            totals(0, 0, 0, 0),
-            totals(0, 0, 0, 1),
-        ];
-        for pair in best_first.windows(2) {
-            let (better, worse) = (pair[0].score(), pair[1].score());
-            assert!(better > worse, "{pair:?}: {better} {worse}");
-            assert_eq!(better.trunc() as u64, pair[0].points());
-        }
-    }
-
-    #[test]
-    fn extreme_totals_are_clamped() {
-        assert_eq!(totals(1, 0, 20_000, 0).score(), 3.99999999);
-        assert_eq!(totals(1, 0, 0, 20_000).score(), 3.0001);
-    }
 
     #[test]
     fn matches_make_tables() {

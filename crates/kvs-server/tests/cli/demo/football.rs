@@ -162,7 +162,12 @@ fn feeds_and_leaderboards(store: &Store) {
     assert_eq!(kvs(&["feed", "len", "team/Leicester City"]).done().text(), "114\n");
     assert_eq!(kvs(&["sorted", "len", "teams"]).done().text(), "116\n");
     let top = kvs(&["leaderboard", "top", "table/English Premier League/2015/16", "-n", "1"]);
-    assert_eq!(top.done().text(), "1  Leicester City  81.50320068\n");
+    assert_eq!(top.done().text(), "1  Leicester City  81\n");
+    let top = kvs(&["board", "top", "table/English Premier League/2015/16", "-n", "1"]);
+    assert_eq!(
+        top.done().text(),
+        "rank  member          points  difference  goals\n   1  Leicester City      81          32     68\n"
+    );
     // Other commands use a different default data directory.
     store.run(["put", "key", "value"]).done();
     // The entries are matches, not strings.
