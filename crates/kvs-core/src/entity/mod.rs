@@ -75,6 +75,7 @@ use crate::codec::Value;
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
 use crate::key::Key;
+use crate::limits::BATCH_OPS_MAX;
 use crate::options::CallOptions;
 
 pub use crate::command_id::CommandId;
@@ -526,7 +527,8 @@ fn submit<T: Value>(
         return Ok((output, None));
     }
     let result = turn.command().map_or(Ok(Vec::new()), |_| output.to_bytes())?;
-    let submitted = if writes.is_empty() || beside.is_empty() {
+    // A command may write more rows than one batch holds, up to the limit of a transaction.
+    let submitted = if writes.is_empty() || (beside.is_empty() && writes.len() <= BATCH_OPS_MAX) {
         store.submit(turn, writes, result)
     } else {
         let all = iter::once((turn.name.clone(), writes)).chain(beside);
