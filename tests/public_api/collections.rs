@@ -11,3 +11,10 @@ mod hash {
 mod register {
     use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 }
+
+mod zset {
+    use kvs_collections::zset::{
+        AddCondition, Added, MEMBER_BYTES_MAX, MEMBERS_AT_ONCE_MAX, NotANumber, RemovedRange,
+        ScoredMember, ZRange, ZSetCommand, ZSetPage,
+    };
+}

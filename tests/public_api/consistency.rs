@@ -11,8 +11,8 @@ mod root {
         LedgerCommand, Lifetime, Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX,
         REGION, ReadThrottle, Register, RegisterChange, RegisterCommand, RegisterError, Registers,
         Several, SortedCommand, SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow,
-        Together, Transaction, Unchanged, Waiter, Watched, WholeCommand, apply, collect_garbage,
-        execute, start,
+        Together, Transaction, Unchanged, Waiter, Watched, WholeCommand, ZSet, apply,
+        collect_garbage, execute, start,
     };
 
     methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }

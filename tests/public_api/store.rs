@@ -10,7 +10,7 @@ mod root {
         Kvs, Leaderboard, LeaderboardError, Lifetime, Options, Order, OrderedBytes, Outcome, Raw,
         Record, RecordPage, RecordPlace, RecordRow, Register, RegisterError, Registers, Result,
         Scan, Schema, Session, SortedSet, Standing, Table, TableError, TableInfo, TableQuery,
-        TableRow, Transaction, Value, Versioned, collections,
+        TableRow, Transaction, Value, Versioned, ZSet, collections,
     };
 
     variants! { Backend { RocksDb, Fjall, LevelDb, Fs, .. } }

@@ -1,4 +1,5 @@
-//! Redis-style data types over any `kvs` store: [registers](register), which back Redis strings, and [hashes](hash).
+//! Redis-style data types over any `kvs` store: [registers](register), which back Redis strings, [hashes](hash) and
+//! [sorted sets](zset).
 //!
 //! Each type is an enum of commands that implements [`Operation`](kvs_core::entity::operation::Operation), plus the row
 //! layout behind it. Fields and values are plain bytes. The crate depends only on `kvs-core`, so it can be used alone:
@@ -33,13 +34,14 @@
 //! # Ok::<(), kvs_collections::RegisterError>(()) }).unwrap();
 //! ```
 //!
-//! Applications usually use the typed handles `kvs::Register` and `kvs::Hash`. They send the same commands, also work on
-//! a cluster, and come with the garbage collector that deletes the rows of expired hashes.
+//! Applications usually use the typed handles `kvs::Register`, `kvs::Hash` and `kvs::ZSet`. They send the same commands,
+//! also work on a cluster, and come with the garbage collector that deletes the rows of expired keys.
 
 mod error;
 pub mod hash;
 mod integers;
 pub mod register;
+pub mod zset;
 
 pub use error::RegisterError;
 pub use integers::Integers;

@@ -383,6 +383,21 @@ impl Kvs {
         self.entities.hash(id)
     }
 
+    /// Returns a handle to the Redis sorted set `id`. Its members are returned as `M`, usually `String` or `Vec<u8>`.
+    ///
+    /// ```
+    /// # use kvs::{Kvs, Order};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// let kvs = Kvs::memory();
+    /// let jobs = kvs.zset::<String>("jobs");
+    /// jobs.add_all([("later", 20.0), ("soon", 10.0)]).await?;
+    /// assert_eq!(jobs.pop(1, Order::Ascending).await?, [("soon".to_owned(), 10.0)]);
+    /// # Ok::<(), kvs::Error>(()) }).unwrap();
+    /// ```
+    pub fn zset<M>(&self, id: impl Into<Vec<u8>>) -> crate::ZSet<M> {
+        self.entities.zset(id)
+    }
+
     /// Returns a handle to the register `id`: a single linearizable value of type `T`.
     ///
     /// Registers are entities, not records: [`get`](Self::get) and [`put`](Self::put) with the same name neither read

@@ -32,6 +32,7 @@
 //! | declared boards | leaderboards with columns, tie rules and periods | [`Kvs::board`] |
 //! | tables | records with a primary key and secondary indexes | [`Kvs::table`] |
 //! | hashes | maps from field names to values, as in Redis | [`Kvs::hash`] |
+//! | Redis sorted sets | members ordered by score, as with `ZADD` | [`Kvs::zset`] |
 //! | registers | linearizable values: compare-and-set, counters | [`Kvs::register`], [`Kvs::increment`] |
 //! | transactions | atomic changes to several entities | [`Kvs::transact`], [`Kvs::transaction`] |
 //! | files | large blobs, stored in chunks and grouped in directories | [`Kvs::files`] |
@@ -95,7 +96,7 @@ pub mod entities {
     pub use kvs_core::codec::Bytes;
     pub use kvs_core::entity::idempotency::IdempotentRequest;
     pub use kvs_core::entity::operation;
-    pub use kvs_core::entity::{Changed, Changes, Names, Place};
+    pub use kvs_core::entity::{Changed, Changes, Held, Locks, Names, Place};
 }
 
 mod error;
@@ -115,11 +116,12 @@ pub use crate::error::{Error, Result};
 pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};
 
-/// The commands of registers and hashes, on plain bytes. [`Register`] and [`Hash`](struct@Hash) are their typed handles.
+/// The commands of registers, hashes and Redis sorted sets, on plain bytes. [`Register`], [`Hash`](struct@Hash) and
+/// [`ZSet`] are their typed handles.
 pub use kvs_collections as collections;
 pub use kvs_consistency::{
     Condition, Counter, Expiry, ExpiryCondition, Feed, Hash, Leaderboard, Lifetime, Register,
-    RegisterError, Registers, SortedSet, Table, TableQuery, TableRow, Transaction,
+    RegisterError, Registers, SortedSet, Table, TableQuery, TableRow, Transaction, ZSet,
 };
 pub use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
 pub use kvs_core::codec::{Initial, Json, JsonRecord, Raw, Record};

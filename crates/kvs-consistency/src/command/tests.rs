@@ -6,6 +6,7 @@ use std::time::Duration;
 use kvs_collections::Integers;
 use kvs_collections::hash::HashCommand;
 use kvs_collections::register::{Condition, RegisterCommand};
+use kvs_collections::zset::{AddCondition, ZRange, ZSetCommand};
 use kvs_core::codec::Bytes;
 use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::Place;
@@ -349,9 +350,44 @@ fn board_fixture() -> Vec<(Command, Vec<u8>)> {
     commands.map(|(command, bytes)| (Command::Board(command), [&[1, 22], bytes].concat())).into()
 }
 
+/// Like [`fixture`], for Redis sorted sets.
+fn zset_fixture() -> [(Command, Vec<u8>); 13] {
+    let (member, is_reversed) = (|| Bytes(vec![b'm']), true);
+    let condition = AddCondition { may_lower: false, ..AddCondition::default() };
+    let range = ZRange::Lex(Bound::Included(member()), Bound::Unbounded);
+    let commands: [(_, &[u8]); 13] = [
+        (ZSetCommand::Len, &[0]),
+        (ZSetCommand::Scores { members: vec![member()] }, &[1, 1, 1, b'm']),
+        (ZSetCommand::Rank { member: member(), is_reversed }, &[2, 1, b'm', 1]),
+        (
+            ZSetCommand::Count { range: ZRange::scores(..0.5) },
+            &[3, 1, 0, 2, 0, 0, 0, 0, 0, 0, 0xE0, 0x3F],
+        ),
+        (
+            ZSetCommand::Range { range, is_reversed, offset: 300, limit: 16 },
+            &[4, 2, 1, 1, b'm', 0, 1, 0xAC, 2, 16],
+        ),
+        (ZSetCommand::Scan { from: 300, limit: 16 }, &[5, 0xAC, 2, 16]),
+        (ZSetCommand::Sample { count: 16, is_distinct: true }, &[6, 16, 1]),
+        (
+            ZSetCommand::Add { members: vec![(member(), 0.5)], condition },
+            &[7, 1, 1, b'm', 0, 0, 0, 0, 0, 0, 0xE0, 0x3F, 1, 1, 0],
+        ),
+        (
+            ZSetCommand::Increment { member: member(), by: 0.5, condition },
+            &[8, 1, b'm', 0, 0, 0, 0, 0, 0, 0xE0, 0x3F, 1, 1, 0],
+        ),
+        (ZSetCommand::Remove { members: vec![member()] }, &[9, 1, 1, b'm']),
+        (ZSetCommand::RemoveRange { range: ZRange::ALL }, &[10, 0, 0, 1]),
+        (ZSetCommand::RemoveRest { rest: (member(), member()) }, &[11, 1, b'm', 1, b'm']),
+        (ZSetCommand::Pop { count: 16, is_reversed }, &[12, 16, 1]),
+    ];
+    commands.map(|(command, bytes)| (Command::ZSet(command), [&[1, 23], bytes].concat()))
+}
+
 #[test]
 fn wire_format_is_stable() {
-    for (command, bytes) in fixture().into_iter().chain(board_fixture()) {
+    for (command, bytes) in fixture().into_iter().chain(board_fixture()).chain(zset_fixture()) {
         assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
         assert_eq!(Command::from_bytes(&bytes).unwrap(), command);
         let is_listing = matches!(command, Command::Names { .. } | Command::Count { .. });

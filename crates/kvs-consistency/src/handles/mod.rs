@@ -13,6 +13,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod watch;
+mod zset;
 
 pub use board::{Board, Submit};
 pub use feed::Feed;
@@ -22,3 +23,4 @@ pub use register::{Counter, Register};
 pub use registers::Registers;
 pub use sorted::SortedSet;
 pub use table::{Table, TableQuery, TableRow};
+pub use zset::ZSet;

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use kvs_collections::register::Condition;
+use kvs_collections::zset::ZRange;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::{LocalEntities, header};
 use kvs_core::env::{Env, ManualClock};
 use kvs_core::file::{Files, source};
-use kvs_core::{CallOptions, Dba, DbaError, Key, RowKind, Scan, Store};
+use kvs_core::{CallOptions, Dba, DbaError, Key, Order, RowKind, Scan, Store};
 use kvs_feed::Eid;
 use kvs_sort::board::{Mode, Rules};
 use kvs_sort::table::Indexes;
@@ -85,6 +86,10 @@ impl Fixture {
                     let fields = each().map(|n| (n.to_string(), n));
                     kvs.hash::<u64>(name).put_all(fields).await.unwrap();
                 }
+                "zset" => {
+                    let members = each().map(|n| (n.to_string(), n as f64));
+                    kvs.zset::<String>(name).add_all(members).await.unwrap();
+                }
                 "register" => {
                     let all = [self.items(kind, name).await, items.to_vec()].concat();
                     let register = kvs.register::<Vec<u64>>(name);
@@ -134,6 +139,14 @@ impl Fixture {
                 table.find(["n"]).stream().map_ok(|row| row.key).try_collect().await.unwrap()
             }
             "hash" => kvs.hash::<u64>(name).all().map_ok(|(_, n)| n).try_collect().await.unwrap(),
+            "zset" => {
+                let set = kvs.zset::<String>(name);
+                let members = set.range(ZRange::ALL, Order::Ascending).await.unwrap();
+                if let Some((last, _)) = members.last() {
+                    assert_eq!(set.rank(&**last, Order::Descending).await.unwrap(), Some(0));
+                }
+                members.iter().map(|(member, _)| member.parse().unwrap()).collect()
+            }
             "register" => kvs.register(name).get().await.unwrap().unwrap_or_default(),
             "directory" => {
                 let files = self.files(name).list("").await.unwrap();

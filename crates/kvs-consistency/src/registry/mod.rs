@@ -103,6 +103,8 @@ registry! {
     Key(KeyCommand),
     /// A command on a declared board. Needs feature level 2.
     Board: kvs_sort::board::BoardCommand {},
+    /// A command on a Redis sorted set.
+    ZSet: kvs_collections::zset::ZSetCommand { is_replaced_by_set: true },
 }
 
 /// The descriptor of a data type, used by type-independent code.

@@ -13,6 +13,7 @@ mod refused;
 mod schema_upgrade;
 mod table;
 mod watching;
+mod zset;
 
 use std::sync::Arc;
 

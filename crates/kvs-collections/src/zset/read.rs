@@ -1,0 +1,168 @@
+//! The queries of a sorted set.
+
+use std::collections::BTreeMap;
+use std::ops::{Bound, Range};
+
+use kvs_core::codec::Bytes;
+use kvs_core::entity::operation::PAGE_ITEMS_MAX;
+use kvs_core::entity::within;
+use kvs_core::limits::{PAGE_ROWS_MAX, VALUE_BYTES_MAX, at_most};
+use kvs_core::{Order, Result, Scan};
+use serde::{Deserialize, Serialize};
+
+use super::rows::{Entry, MemberId, MemberRow, cursor_bytes};
+use super::{MEMBERS, ScoredMember, ZSet};
+
+/// The maximum size of a reply, including [`OVERHEAD_BYTES`] per member.
+const REPLY_BYTES_MAX: usize = VALUE_BYTES_MAX;
+/// The memory that a member of a reply needs in addition to its bytes.
+const OVERHEAD_BYTES: usize = 32;
+const REPLY: &str = "size in bytes of a reply with these members";
+/// The number of entries that are read at a time.
+const CHUNK: u64 = 4_096;
+/// A scan returns a set of up to this many members in one page and in order, as Redis does.
+const SMALL_SET: u64 = 128;
+
+/// A page of a scan over a sorted set.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ZSetPage {
+    /// The members with their scores.
+    pub members: Vec<ScoredMember>,
+    /// The cursor of the next page; `None` on the last page.
+    pub next: Option<u64>,
+}
+
+/// The members of a reply, within the size limit.
+#[derive(Default)]
+struct Reply {
+    members: Vec<ScoredMember>,
+    bytes: usize,
+}
+
+impl Reply {
+    fn has_capacity_for(&self, member: &[u8]) -> bool {
+        self.bytes + member.len() + OVERHEAD_BYTES <= REPLY_BYTES_MAX
+    }
+
+    fn push(&mut self, member: Vec<u8>, score: f64) -> Result<()> {
+        self.bytes += member.len() + OVERHEAD_BYTES;
+        at_most(REPLY, self.bytes, REPLY_BYTES_MAX)?;
+        self.members.push((Bytes(member), score));
+        Ok(())
+    }
+}
+
+/// Returns the number of ranks.
+pub(super) fn count(ranks: &Range<u64>) -> usize {
+    usize::try_from(ranks.end.saturating_sub(ranks.start)).unwrap_or(usize::MAX)
+}
+
+/// Splits up to `n` ranks off the front of `ranks`, or off the back if `is_reversed`.
+pub(super) fn split_off(ranks: &mut Range<u64>, n: u64, is_reversed: bool) -> Range<u64> {
+    let n = n.min(ranks.end.saturating_sub(ranks.start));
+    if is_reversed {
+        ranks.end -= n;
+        ranks.end..ranks.end + n
+    } else {
+        ranks.start += n;
+        ranks.start - n..ranks.start
+    }
+}
+
+impl ZSet<'_> {
+    pub(super) async fn scores(&self, members: &[Bytes]) -> Result<Vec<Option<f64>>> {
+        let mut scores = Vec::with_capacity(members.len());
+        for Bytes(member) in members {
+            scores.push(self.row(&MemberId::of(member)).await?.map(|row| row.score));
+        }
+        Ok(scores)
+    }
+
+    pub(super) async fn rank(&self, member: &[u8], is_reversed: bool) -> Result<Option<u64>> {
+        let id = MemberId::of(member);
+        let Some(row) = self.row(&id).await? else { return Ok(None) };
+        let rank = self.ranking.rank(&id.entry_key(&row)).await?;
+        Ok(Some(if is_reversed { self.len().saturating_sub(rank + 1) } else { rank }))
+    }
+
+    /// Returns the entries at `ranks`. The caller bounds their number.
+    pub(super) async fn entries(&self, ranks: Range<u64>, is_reversed: bool) -> Result<Vec<Entry>> {
+        if ranks.is_empty() {
+            return Ok(Vec::new());
+        }
+        let order = if is_reversed { Order::Descending } else { Order::Ascending };
+        self.ranking.page(ranks, order).await?.into_iter().map(Entry::decode).collect()
+    }
+
+    /// Returns the members at `ranks`. Fails without reading if there are too many for a reply.
+    pub(super) async fn members(
+        &self,
+        mut ranks: Range<u64>,
+        is_reversed: bool,
+    ) -> Result<Vec<ScoredMember>> {
+        at_most(REPLY, count(&ranks).saturating_mul(OVERHEAD_BYTES), REPLY_BYTES_MAX)?;
+        let mut reply = Reply::default();
+        while !ranks.is_empty() {
+            let chunk = split_off(&mut ranks, CHUNK, is_reversed);
+            for entry in self.entries(chunk, is_reversed).await? {
+                reply.push(self.member(&entry).await?, entry.score)?;
+            }
+        }
+        Ok(reply.members)
+    }
+
+    /// Returns random members, each with the same probability.
+    pub(super) async fn sample(&self, count: u64, is_distinct: bool) -> Result<Vec<ScoredMember>> {
+        let len = self.len();
+        if len == 0 || (is_distinct && count >= len) {
+            return self.members(0..len, false).await;
+        }
+        let wanted = usize::try_from(count).unwrap_or(usize::MAX);
+        at_most("number of random members", wanted, PAGE_ITEMS_MAX as usize)?;
+        // A Fisher-Yates shuffle of all ranks that stores only the positions that it has changed.
+        let (mut moved, mut reply) = (BTreeMap::new(), Reply::default());
+        for drawn in 0..count {
+            let rank = if is_distinct {
+                let position = drawn + self.rows.random() % (len - drawn);
+                let displaced = moved.get(&drawn).copied().unwrap_or(drawn);
+                moved.insert(position, displaced).unwrap_or(position)
+            } else {
+                self.rows.random() % len
+            };
+            let entry = self.entry_at(rank).await?;
+            reply.push(self.member(&entry).await?, entry.score)?;
+        }
+        Ok(reply.members)
+    }
+
+    /// Returns a page in cursor order. Members with the same cursor stay on one page, so a page may exceed `limit`.
+    pub(super) async fn scan(&self, from: u64, limit: usize) -> Result<ZSetPage> {
+        if self.len() <= SMALL_SET
+            // Long members may not fit one reply. Any other failure recurs below.
+            && let Ok(members) = self.members(0..self.len(), false).await
+        {
+            return Ok(ZSetPage { members, next: None });
+        }
+        let prefix = self.header.key(&[MEMBERS]);
+        let range = within(&prefix, (Bound::Included(cursor_bytes(from).into()), Bound::Unbounded));
+        let mut next = Some(Scan::range(range).limit(limit.saturating_add(1).min(PAGE_ROWS_MAX)));
+        let (mut reply, mut last) = (Reply::default(), None);
+        while let Some(scan) = next {
+            let page = self.rows.scan(&scan).await?;
+            for row in page.rows() {
+                let key = row.clustering.get(prefix.len()..).unwrap_or_default();
+                let (cursor, id) = MemberId::read_row_key(key)?;
+                let row = MemberRow::decode(row.value.to_vec())?;
+                let member = id.into_member(&row.tail);
+                let is_full = reply.members.len() >= limit || !reply.has_capacity_for(&member);
+                if is_full && last.is_some_and(|last| last != cursor) {
+                    return Ok(ZSetPage { members: reply.members, next: Some(cursor) });
+                }
+                reply.push(member, row.score)?;
+                last = Some(cursor);
+            }
+            next = page.resume.map(|token| scan.resume(token));
+        }
+        Ok(ZSetPage { members: reply.members, next: None })
+    }
+}
