@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::cargo::{Metadata, cargo};
 use crate::releases::{self, RELEASES};
-use crate::setup::{self, libraries};
+use crate::setup::{self, libraries, redis};
 use crate::sh::{self, Error, Result};
 
 /// The flag that includes the slow tests, which are otherwise ignored.
@@ -24,14 +24,17 @@ pub(crate) fn run(args: &[OsString]) -> Result {
             test.env(seed, "1");
         }
     }
-    let skipped = match libraries::ready(&metadata) {
-        Ok(dir) => {
-            test.env(libraries::DIR_VARIABLE, dir);
-            None
+    let mut skipped = Vec::new();
+    for (tests, variable, path) in [
+        ("the tests in tests/libraries", libraries::DIR_VARIABLE, libraries::ready(&metadata)),
+        ("the comparisons with Redis", redis::SERVER_VARIABLE, redis::ready(&metadata)),
+    ] {
+        match path {
+            Ok(path) => _ = test.env(variable, path),
+            Err(Error::Message(why)) => skipped.push((tests, why)),
+            Err(Error::Exit(_)) => skipped.push((tests, "see above".to_owned())),
         }
-        Err(Error::Message(why)) => Some(why),
-        Err(Error::Exit(_)) => Some("see above".to_owned()),
-    };
+    }
     let is_given = |word: &str| args.iter().any(|arg| arg == word);
     // Earlier releases take long to build, and only the server's tests need them.
     if is_given(THOROUGH) && (is_given("kvs-server") || !is_given("-p")) {
@@ -45,10 +48,8 @@ pub(crate) fn run(args: &[OsString]) -> Result {
             sh::run(&mut Command::new(example))?;
         }
     }
-    if let Some(why) = skipped {
-        eprintln!(
-            "skipped the tests in tests/libraries, because their dependencies could not be installed: {why}"
-        );
+    for (tests, why) in skipped {
+        eprintln!("skipped {tests}, because their dependencies could not be installed: {why}");
     }
     Ok(())
 }

@@ -12,6 +12,7 @@ mod apt;
 mod cxx;
 mod libclang;
 pub(crate) mod libraries;
+pub(crate) mod redis;
 pub(crate) mod rocksdb;
 
 const MANUAL_INSTALL: &str = "\

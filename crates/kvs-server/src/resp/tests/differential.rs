@@ -2,7 +2,7 @@
 
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
-use std::{io, thread};
+use std::{env, io, thread};
 
 use super::*;
 
@@ -20,7 +20,9 @@ impl Redis {
         let address = free.local_addr().unwrap();
         drop(free);
         let directory = tempfile::tempdir().unwrap();
-        let started = Command::new("redis-server")
+        // `cargo xtask test` sets the variable.
+        let binary = env::var_os("TEST_REDIS_SERVER").unwrap_or_else(|| "redis-server".into());
+        let started = Command::new(binary)
             .args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""])
             .arg("--dir")
             .arg(directory.path())
@@ -55,7 +57,7 @@ impl Drop for Redis {
 }
 
 /// Strips the key's type, which this server appends to Redis' `WRONGTYPE` message.
-fn as_in_redis(replies: String) -> String {
+pub(super) fn as_in_redis(replies: String) -> String {
     let lines = replies.split_inclusive("\r\n").map(|line| match line.split_once(": ") {
         Some((text, _)) if text.starts_with("-WRONGTYPE") => format!("{text}\r\n"),
         _ => line.to_owned(),
