@@ -69,9 +69,14 @@ impl Reply {
 
     #[cfg(any(feature = "search", test))]
     pub(crate) fn double(&mut self, number: f64) {
+        self.double_text(&number.to_string());
+    }
+
+    /// Writes a double that is already formatted.
+    pub(crate) fn double_text(&mut self, number: &str) {
         match self.protocol {
-            Protocol::Resp2 => self.bulk(number.to_string()),
-            Protocol::Resp3 => self.line(b',', &number.to_string()),
+            Protocol::Resp2 => self.bulk(number),
+            Protocol::Resp3 => self.line(b',', number),
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use kvs::Kvs;
+use kvs::entities::Locks;
 use kvs::env::{Env, open_files_max};
 use tokio::sync::watch;
 
@@ -55,6 +56,8 @@ pub(crate) struct Server {
     pub(crate) clients_max: usize,
     /// Forwards transactions to the nodes that own their keys. Unset without a cluster.
     pub(crate) exec_router: OnceLock<ExecRouter>,
+    /// For each key, the clients that are blocked in a pop, in order.
+    pub(crate) pop_queues: Arc<Locks>,
     /// Becomes `true` at shutdown, which interrupts blocking commands.
     pub(crate) stop: watch::Sender<bool>,
     started: Duration,
@@ -106,6 +109,7 @@ impl Server {
             unauthenticated_max: clients_max / 2,
             clients_max,
             exec_router: OnceLock::new(),
+            pop_queues: Arc::default(),
             stop: watch::Sender::new(false),
             started: env.clock.monotonic(),
             clients: Mutex::default(),

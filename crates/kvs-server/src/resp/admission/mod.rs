@@ -126,8 +126,10 @@ impl Admission {
         }
         let written = match (command.filter(|_| client.authenticated), &client.transaction) {
             (Some(command), Some(queue)) if command.name == "EXEC" => Some(queue.bytes()),
+            // It would keep its reservation while it waits.
+            (Some(command), None) if command.is_blocking() => None,
             (Some(command), None) if command.has(Flag::Write) => Some(bytes),
-            (Some(command), None) if command.has(Flag::ReadOnly) && !command.is_blocking() => {
+            (Some(command), None) if command.has(Flag::ReadOnly) => {
                 return self.begin_read(command, request);
             }
             _ => None,

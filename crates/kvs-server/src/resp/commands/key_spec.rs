@@ -101,6 +101,11 @@ impl KeySpec {
         Self { find_keys: FindKeys::Range { last_key, step, limit: 0 }, ..self }
     }
 
+    /// Treats the spec's argument as `numkeys`, followed by that many keys.
+    pub(crate) const fn counted(self) -> Self {
+        Self { find_keys: FindKeys::KeyNum, ..self }
+    }
+
     /// Makes the flags depend on the request.
     pub(crate) const fn variable_flags(self, flags: FlagsOfRequest) -> Self {
         Self { variable_flags: Some(flags), ..self }
@@ -147,11 +152,6 @@ impl KeySpec {
     /// Splits the remaining arguments into `parts` equal parts, and extends the spec to the first.
     pub(crate) const fn first_part(self, parts: usize) -> Self {
         Self { find_keys: FindKeys::Range { last_key: -1, step: 1, limit: parts }, ..self }
-    }
-
-    /// Treats the spec's argument as `numkeys`, followed by that many keys.
-    pub(crate) const fn counted(self) -> Self {
-        Self { find_keys: FindKeys::KeyNum, ..self }
     }
 }
 

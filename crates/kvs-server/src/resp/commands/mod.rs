@@ -32,6 +32,7 @@ mod table;
 mod tests;
 mod transaction;
 mod util;
+mod zset;
 
 use std::future::ready;
 use std::sync::atomic::Ordering;

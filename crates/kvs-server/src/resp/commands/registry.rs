@@ -34,6 +34,10 @@ const GROUPS: &[Group] = &[
     super::string::modify::COMMANDS,
     super::table::COMMANDS,
     super::transaction::COMMANDS,
+    super::zset::COMMANDS,
+    super::zset::combine::COMMANDS,
+    super::zset::pop::COMMANDS,
+    super::zset::range::COMMANDS,
 ];
 
 static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(|| {

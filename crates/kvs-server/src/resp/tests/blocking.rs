@@ -12,7 +12,7 @@ use crate::resp::connection::serve;
 /// Less than the timeout of `FEED.WATCH`, so that no test passes by reaching that.
 const BEFORE_TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn until_blocked(server: &Server, clients: u64) {
+pub(super) async fn until_blocked(server: &Server, clients: u64) {
     let reached = async {
         while server.blocked_clients() != clients {
             sleep(Duration::from_millis(1)).await;
@@ -21,7 +21,7 @@ async fn until_blocked(server: &Server, clients: u64) {
     timeout(BEFORE_TIMEOUT, reached).await.unwrap();
 }
 
-async fn listening(server: Server) -> (Arc<Server>, Listening) {
+pub(super) async fn listening(server: Server) -> (Arc<Server>, Listening) {
     let server = Arc::new(server);
     (server.clone(), listen("127.0.0.1:0".parse().unwrap(), server).await.unwrap())
 }

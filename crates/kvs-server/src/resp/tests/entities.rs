@@ -98,7 +98,7 @@ async fn conditional_sets_and_counters() {
     assert_errors(redis, &["SET k v NX XX", "SET k v GET GET", "SET k v 7"], "ERR syntax error")
         .await;
     assert_errors(redis, &["SET k v EX 9 PX 9", "SET k v KEEPTTL EX 9"], "ERR syntax error").await;
-    assert_errors(redis, &["ZADD k 1 a"], "ERR ZADD is not supported; nothing was changed").await;
+    assert_errors(redis, &["SADD k a"], "ERR SADD is not supported; nothing was changed").await;
     assert_errors(redis, &["INCR", "INCRBY n", "DECR a b"], "ERR wrong number of arguments").await;
 }
 

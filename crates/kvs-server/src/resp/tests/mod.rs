@@ -25,6 +25,7 @@ mod search;
 mod shutdown;
 mod transactions;
 mod wire;
+mod zset;
 
 use std::path::Path;
 use std::sync::Arc;

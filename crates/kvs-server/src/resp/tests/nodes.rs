@@ -9,10 +9,10 @@ use super::*;
 /// The polling interval.
 const PAUSE: Duration = Duration::from_millis(10);
 /// With this many hash tags, both nodes own some, except for one chance in a million.
-const GROUPS: usize = 20;
+pub(super) const GROUPS: usize = 20;
 
 /// Starts two nodes, and waits until they are connected and the rebalance has finished.
-async fn start_two_nodes(directory: &Path, quorum: Quorum) -> [Kvs; 2] {
+pub(super) async fn start_two_nodes(directory: &Path, quorum: Quorum) -> [Kvs; 2] {
     let config =
         |name: &str| ClusterConfig::new(directory.join(name), "127.0.0.1:0".parse().unwrap());
     let mut founding = config("founder");
@@ -38,7 +38,7 @@ async fn start_two_nodes(directory: &Path, quorum: Quorum) -> [Kvs; 2] {
 }
 
 /// Waits until the bucket of every hash tag has an owner.
-async fn wait_for_owners(raw: &mut Raw) {
+pub(super) async fn wait_for_owners(raw: &mut Raw) {
     for n in 0..GROUPS {
         let owned = async {
             while !raw.replies_to(&format!("DEL {{{n}}}\r\n")).await.starts_with(':') {

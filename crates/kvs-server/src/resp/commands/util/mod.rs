@@ -2,5 +2,7 @@
 
 pub(super) mod args;
 pub(super) mod collect;
+pub(super) mod float;
 pub(super) mod glob;
 pub(super) mod multi_key;
+pub(super) mod pop;
