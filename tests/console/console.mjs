@@ -70,6 +70,19 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByText("No entries.").waitFor();
   await page.getByLabel("Period").selectOption("season:1");
   await page.getByRole("row", { name: /^2 bob 9007199254740992/ }).waitFor();
+  await fits();
+
+  // Edit a Redis sorted set.
+  await fetch(`${address}v1/zsets/sprints%2F${width}/ann`, { method: "PUT", body: JSON.stringify({ score: 61.5 }) });
+  await find(`sprints/${width}`);
+  await page.getByRole("heading", { name: `sprints/${width}: a Redis sorted set` }).waitFor();
+  await page.getByLabel("Member").fill("bob");
+  await page.getByLabel("Score").fill("59.25");
+  await page.getByRole("button", { name: "Set" }).click();
+  await page.getByRole("cell", { name: "59.25" }).waitFor();
+  await page.getByRole("button", { name: "Remove ann" }).click();
+  await page.getByRole("cell", { name: "61.5" }).waitFor({ state: "detached" });
+  await fits();
 
   // Create a record.
   const key = `greeting ${width}`;

@@ -4,7 +4,7 @@
 use super::api::indexes;
 use super::api::{
     archives, boards, feeds, files, hashes, jobs, leaderboards, names, records, registers, ring,
-    sorted, tables,
+    sorted, tables, zsets,
 };
 use super::route::{Parameter, Route};
 
@@ -136,6 +136,16 @@ fn entity_routes() -> Vec<Route> {
             .example_response(200, r#"{"fields":[{"field":"name","value":"Saka"}],"next":null}"#),
         Route::delete("/v1/hashes/{hash}", "Deletes a hash", hashes::clear)
             .example_url("/v1/hashes/player%2F7"),
+        Route::put("/v1/zsets/{zset}/{member}", "Sets a score in a Redis sorted set and returns whether the member is new", zsets::put)
+            .example_url("/v1/zsets/sprints/ann")
+            .example_body(r#"{"score":61.5}"#)
+            .example_response(200, r#"{"added":true}"#),
+        Route::get("/v1/zsets/{zset}", "Returns a page of members, from the lowest score", zsets::list)
+            .with(&[("from", "integer", "the rank to start at; the first is 0"), LIMIT])
+            .example_url("/v1/zsets/sprints")
+            .example_response(200, r#"{"members":[{"rank":0,"member":"ann","score":61.5}],"next":null}"#),
+        Route::delete("/v1/zsets/{zset}/{member}", "Removes a member", zsets::remove)
+            .example_url("/v1/zsets/sprints/ann"),
         Route::post("/v1/feeds/{feed}", "Appends an entry and returns its ID", feeds::add)
             .idempotent()
             .example_url("/v1/feeds/match%2F7")

@@ -16,3 +16,4 @@ pub(super) mod registers;
 pub(super) mod ring;
 pub(super) mod sorted;
 pub(super) mod tables;
+pub(super) mod zsets;

@@ -81,6 +81,22 @@ async function hash(name) {
   return [set, list.element];
 }
 
+async function zset(name) {
+  const list = pages(["#Rank", "Member", "#Score", ""], async (query) => {
+    const { members, next } = await get(path("zsets", name) + query);
+    return { items: members, next: from(next) };
+  }, ({ rank, member, score }) => [String(rank), member === null ? binaryPreview() : short(member), String(score),
+    member ? removeButton(member, () => remove(path("zsets", name, member)), () => list.load()) : ""]);
+  const member = make("input", { name: "member", required: true });
+  const score = make("input", { name: "score", type: "number", step: "any", required: true });
+  const set = form(async () => {
+    await put(path("zsets", name, member.value), JSON.stringify({ score: Number(score.value) }));
+    await list.load();
+  }, field("Member", member), field("Score", score, false), make("button", { class: "main" }, "Set"));
+  await list.load();
+  return [set, list.element];
+}
+
 async function records(name) {
   const list = pages(["Key", "Record"], async (query) => {
     const { records, more } = await get(`${path("tables", name)}/records${query}`);
@@ -127,6 +143,7 @@ export const LISTS = {
   leaderboard: ["a leaderboard", leaderboard],
   board: ["a board", board],
   sorted: ["a sorted set", sorted],
+  zset: ["a Redis sorted set", zset],
   table: ["a table", records],
   directory: ["a directory of files", directory],
 };
