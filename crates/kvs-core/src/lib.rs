@@ -53,6 +53,7 @@ mod command_id;
 mod data_dir;
 mod error;
 mod heads;
+mod idempotency_key;
 mod key;
 mod lock;
 mod notify;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::command_id::CommandId;
-use crate::entity::idempotency::IdempotencyKey;
 use crate::env::Clock;
+use crate::idempotency_key::IdempotencyKey;
 use crate::session::Session;
 
 /// The consistency level of a read.

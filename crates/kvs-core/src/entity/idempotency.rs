@@ -30,18 +30,16 @@
 //! ```
 
 use std::ops::Bound;
-use std::sync::Arc;
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Rows, history};
 use crate::batch::Batch;
-use crate::codec::Bytes;
 use crate::error::{DbaError, Result};
-use crate::limits::{LimitError, at_most};
+use crate::limits::at_most;
 use crate::scan::Scan;
+
+pub use crate::idempotency_key::{IdempotencyKey, IdempotentRequest};
 
 /// The maximum size of a stored reply in bytes.
 pub const REPLY_BYTES_MAX: usize = 1 << 20;
@@ -54,98 +52,6 @@ const EXPIRIES: [u8; 3] = [history::PREFIX, history::END, 0x02];
 const VERSION: u8 = 0x01;
 /// The number of replies that one [`reclaim`] deletes.
 const RECLAIM_MAX: usize = 500;
-
-/// A caller's name for one write. The write is applied once, however often it is sent with this key.
-///
-/// A retry with the same arguments returns the first reply. A write with other arguments fails with
-/// [`CommandReused`](DbaError::CommandReused). Each entity has its own keys, and remembers each one for at least its
-/// [window](Self::with_window). After that, the key counts as new.
-///
-/// Unlike a [`CommandId`](super::CommandId), a key can be derived from the application's data, such as a match number. It
-/// then also covers a retry after the application has restarted.
-///
-/// ```
-/// use std::time::Duration;
-/// use kvs_core::{CallOptions, IdempotencyKey};
-///
-/// let key = IdempotencyKey::new("match-7/ann")?.with_window(Duration::from_secs(86_400))?;
-/// let options = CallOptions::default().idempotency_key(key);
-/// assert!(IdempotencyKey::new("").is_err());
-/// # Ok::<(), kvs_core::DbaError>(())
-/// ```
-// One pointer, because the options of every call have space for a key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IdempotencyKey(Arc<KeyParts>);
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct KeyParts {
-    text: Bytes,
-    window_ms: u64,
-}
-
-impl IdempotencyKey {
-    /// The maximum length of a key in bytes.
-    pub const BYTES_MAX: usize = 255;
-    /// The default window: one hour.
-    pub const WINDOW_DEFAULT: Duration = Duration::from_secs(3_600);
-    /// The longest window: 30 days.
-    pub const WINDOW_MAX: Duration = Duration::from_secs(30 * 86_400);
-
-    /// Creates a key with the default window.
-    ///
-    /// # Errors
-    /// [`Limit`](DbaError::Limit) unless `text` has 1 to 255 bytes.
-    pub fn new(text: impl Into<Vec<u8>>) -> Result<Self> {
-        Self::checked(Bytes(text.into()), Self::WINDOW_DEFAULT)
-    }
-
-    /// Sets how long the key is remembered at least, counted from the first time that the write is applied.
-    ///
-    /// # Errors
-    /// [`Limit`](DbaError::Limit) for more than 30 days.
-    pub fn with_window(self, window: Duration) -> Result<Self> {
-        Self::checked(Arc::unwrap_or_clone(self.0).text, window)
-    }
-
-    /// Pairs the key with the `arguments` of a request, in any encoding that is the same for every retry.
-    pub fn request(&self, arguments: &[u8]) -> IdempotentRequest {
-        IdempotentRequest { key: KeyParts::clone(&self.0), digest: xxh3_64(arguments) }
-    }
-
-    fn checked(text: Bytes, window: Duration) -> Result<Self> {
-        let window_ms = u64::try_from(window.as_millis()).unwrap_or(u64::MAX);
-        let parts = KeyParts { text, window_ms };
-        parts.check()?;
-        Ok(Self(Arc::new(parts)))
-    }
-}
-
-impl KeyParts {
-    fn check(&self) -> Result<(), LimitError> {
-        if self.text.0.is_empty() {
-            let what = "length in bytes of an empty idempotency key";
-            return Err(LimitError { what, found: 0, limit: 1 });
-        }
-        let (length, length_max) = (self.text.0.len(), IdempotencyKey::BYTES_MAX);
-        at_most("length in bytes of an idempotency key", length, length_max)?;
-        let window = usize::try_from(self.window_ms.div_ceil(1_000)).unwrap_or(usize::MAX);
-        let window_max = IdempotencyKey::WINDOW_MAX.as_secs() as usize;
-        at_most("window in seconds of an idempotency key", window, window_max)
-    }
-}
-
-/// An [`IdempotencyKey`] with a digest of the request that it was sent with. See the [module](self) for an example.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IdempotentRequest {
-    key: KeyParts,
-    digest: u64,
-}
-
-impl IdempotentRequest {
-    fn hash(&self) -> [u8; 16] {
-        xxh3_128(&self.key.text.0).to_be_bytes()
-    }
-}
 
 /// Returns the reply to an earlier attempt of `request`, if one is stored. The result doesn't depend on any clock.
 ///
@@ -168,7 +74,7 @@ pub async fn store(
     let mut batch = Batch::new();
     if let Some((expiry, _)) = read(rows, request).await? {
         // The old index entry would reclaim the new reply too early.
-        batch = batch.delete(expiry_key(expiry, &request.hash()));
+        batch = batch.delete(expiry_key(expiry, &hash(request)));
     }
     batch.extend(writes(request, reply, now_ms)?);
     rows.write(batch).await
@@ -180,7 +86,7 @@ pub async fn store(
 /// [`Limit`](DbaError::Limit) for a reply of more than [`REPLY_BYTES_MAX`] bytes.
 pub fn writes(request: &IdempotentRequest, reply: &[u8], now_ms: u64) -> Result<Batch> {
     at_most("length in bytes of a reply with an idempotency key", reply.len(), REPLY_BYTES_MAX)?;
-    let (hash, expiry) = (request.hash(), now_ms.saturating_add(request.key.window_ms));
+    let (hash, expiry) = (hash(request), now_ms.saturating_add(request.key.window_ms));
     let expiry = expiry.to_be_bytes();
     let value = [&[VERSION][..], &expiry, &request.digest.to_be_bytes(), reply].concat();
     Ok(Batch::new().put(reply_key(&hash), value).put(expiry_key(expiry, &hash), []))
@@ -209,7 +115,7 @@ pub async fn reclaim(rows: &Rows, now_ms: u64) -> Result<bool> {
 async fn read(rows: &Rows, request: &IdempotentRequest) -> Result<Option<([u8; 8], Vec<u8>)>> {
     // The request may come from another process.
     request.key.check()?;
-    let Some(value) = rows.get(reply_key(&request.hash())).await? else { return Ok(None) };
+    let Some(value) = rows.get(reply_key(&hash(request))).await? else { return Ok(None) };
     let parts = value.strip_prefix(&[VERSION]).and_then(|rest| {
         let (expiry, rest) = rest.split_first_chunk()?;
         let (digest, reply) = rest.split_first_chunk()?;
@@ -227,6 +133,10 @@ async fn read(rows: &Rows, request: &IdempotentRequest) -> Result<Option<([u8; 8
     }
 }
 
+fn hash(request: &IdempotentRequest) -> [u8; 16] {
+    xxh3_128(&request.key.text.0).to_be_bytes()
+}
+
 fn reply_key(hash: &[u8]) -> Vec<u8> {
     [&REPLIES[..], hash].concat()
 }
@@ -242,6 +152,9 @@ fn expired(now_ms: u64) -> Scan {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
     use super::*;
     use crate::format::stored_key::RowKind;
     use crate::store::Store;

@@ -1,0 +1,98 @@
+//! The keys that callers choose to make a write idempotent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::codec::Bytes;
+use crate::error::Result;
+use crate::limits::{LimitError, at_most};
+
+/// A caller's name for one write. The write is applied once, however often it is sent with this key.
+///
+/// A retry with the same arguments returns the first reply. A write with other arguments fails with
+/// [`CommandReused`](crate::DbaError::CommandReused). Each entity has its own keys, and remembers each one for at least its
+/// [window](Self::with_window). After that, the key counts as new.
+///
+/// Unlike a [`CommandId`](crate::CommandId), a key can be derived from the application's data, such as a match number. It
+/// then also covers a retry after the application has restarted.
+///
+/// ```
+/// use std::time::Duration;
+/// use kvs_core::{CallOptions, IdempotencyKey};
+///
+/// let key = IdempotencyKey::new("match-7/ann")?.with_window(Duration::from_secs(86_400))?;
+/// let options = CallOptions::default().idempotency_key(key);
+/// assert!(IdempotencyKey::new("").is_err());
+/// # Ok::<(), kvs_core::DbaError>(())
+/// ```
+// One pointer, because the options of every call have space for a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdempotencyKey(Arc<KeyParts>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyParts {
+    pub(crate) text: Bytes,
+    pub(crate) window_ms: u64,
+}
+
+impl IdempotencyKey {
+    /// The maximum length of a key in bytes.
+    pub const BYTES_MAX: usize = 255;
+    /// The default window: one hour.
+    pub const WINDOW_DEFAULT: Duration = Duration::from_secs(3_600);
+    /// The longest window: 30 days.
+    pub const WINDOW_MAX: Duration = Duration::from_secs(30 * 86_400);
+
+    /// Creates a key with the default window.
+    ///
+    /// # Errors
+    /// [`Limit`](crate::DbaError::Limit) unless `text` has 1 to 255 bytes.
+    pub fn new(text: impl Into<Vec<u8>>) -> Result<Self> {
+        Self::checked(Bytes(text.into()), Self::WINDOW_DEFAULT)
+    }
+
+    /// Sets how long the key is remembered at least, counted from the first time that the write is applied.
+    ///
+    /// # Errors
+    /// [`Limit`](crate::DbaError::Limit) for more than 30 days.
+    pub fn with_window(self, window: Duration) -> Result<Self> {
+        Self::checked(Arc::unwrap_or_clone(self.0).text, window)
+    }
+
+    /// Pairs the key with the `arguments` of a request, in any encoding that is the same for every retry.
+    pub fn request(&self, arguments: &[u8]) -> IdempotentRequest {
+        IdempotentRequest { key: KeyParts::clone(&self.0), digest: xxh3_64(arguments) }
+    }
+
+    fn checked(text: Bytes, window: Duration) -> Result<Self> {
+        let window_ms = u64::try_from(window.as_millis()).unwrap_or(u64::MAX);
+        let parts = KeyParts { text, window_ms };
+        parts.check()?;
+        Ok(Self(Arc::new(parts)))
+    }
+}
+
+impl KeyParts {
+    pub(crate) fn check(&self) -> Result<(), LimitError> {
+        if self.text.0.is_empty() {
+            let what = "length in bytes of an empty idempotency key";
+            return Err(LimitError { what, found: 0, limit: 1 });
+        }
+        let (length, length_max) = (self.text.0.len(), IdempotencyKey::BYTES_MAX);
+        at_most("length in bytes of an idempotency key", length, length_max)?;
+        let window = usize::try_from(self.window_ms.div_ceil(1_000)).unwrap_or(usize::MAX);
+        let window_max = IdempotencyKey::WINDOW_MAX.as_secs() as usize;
+        at_most("window in seconds of an idempotency key", window, window_max)
+    }
+}
+
+/// An [`IdempotencyKey`] with a digest of the request that it was sent with. See
+/// [`idempotency`](crate::entity::idempotency) for an example.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdempotentRequest {
+    pub(crate) key: KeyParts,
+    pub(crate) digest: u64,
+}
