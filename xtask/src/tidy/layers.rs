@@ -45,7 +45,7 @@ pub(super) const LAYERS: &[Layer] = &[
     },
     Layer {
         name: "kvs-collections",
-        holds: "registers and hashes with TTLs, over any store",
+        holds: "registers, hashes and Redis sorted sets, over any store",
         may_use: &["kvs-core"],
         behind: &[],
     },
