@@ -180,10 +180,10 @@ impl Shared {
         for node in nodes {
             match (before.get(node), now.get(node)) {
                 (Some(seen), None) => {
-                    tracing::info!(us = %self.node, %node, address = %seen.address, "seems down");
+                    tracing::info!(us = %self.node, %node, address = %seen.address, "gossip reports a peer as down");
                 }
                 (None, Some(seen)) => {
-                    tracing::info!(us = %self.node, %node, address = %seen.address, "seems up");
+                    tracing::info!(us = %self.node, %node, address = %seen.address, "gossip reports a peer as up");
                 }
                 (Some(before), Some(now)) if before.incarnation != now.incarnation => {
                     tracing::info!(us = %self.node, %node, address = %now.address, "was restarted");

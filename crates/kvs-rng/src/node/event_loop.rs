@@ -51,7 +51,7 @@ pub(super) async fn run(
             }
             let others = layout.members().values().filter(|member| member.id != node);
             membership.add_seeds(others.map(|member| member.address).collect());
-            tracing::info!(%node, version = layout.version(), members = layout.members().len(), level = %layout.level(), "layout");
+            tracing::info!(%node, version = layout.version(), members = layout.members().len(), level = %layout.level(), "applied a new layout");
             if let Some(warning) = layout.warning() {
                 tracing::warn!(%node, "{warning}");
             }

@@ -206,7 +206,8 @@ fn a_backup_without_snapshots_blocks_writes_until_it_is_interrupted() {
     let file = cluster.directory().join("all.zip").display().to_string();
     let refused = cluster.command_line(&["dump", "save", &file]).output().unwrap();
     let error = String::from_utf8_lossy(&refused.stderr);
-    assert!(error.contains("somebody, through n2, saves") && error.contains("--online"), "{error}");
+    assert!(error.contains("somebody, through n2, is already backing up"), "{error}");
+    assert!(error.contains("--online"), "{error}");
     stdout_of(cluster.command_line(&["dump", "save", &file, "--online"]).output().unwrap());
     writes();
 }
