@@ -27,7 +27,7 @@ pub struct Saver {
 /// The error message for a blocked write.
 impl fmt::Display for Saver {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(to, "the ring is read-only while {} saves it", self.name)
+        write!(to, "the ring is read-only while {} backs it up", self.name)
     }
 }
 

@@ -41,7 +41,7 @@ async fn writes_are_blocked_until_the_backup_resumes_them() {
     all_write(&machines).await;
     let [a, b, c] = [0, 1, 2].map(|n| machines[n].node());
     a.stop_writes(7, "a backup").await.unwrap();
-    assert_read_only(&machines, "a backup, through node 0, saves").await;
+    assert_read_only(&machines, "a backup, through node 0, backs").await;
     // A retry, as after a lost reply.
     a.stop_writes(7, "a backup").await.unwrap();
     let error = b.stop_writes(8, "another one").await.unwrap_err();

@@ -28,7 +28,7 @@ fn invalid_first_layouts_are_rejected() {
     };
     assert!(found("", 128, "1,1,1", node(1)).contains("1 to 255 bytes"));
     assert!(found("c", 0, "1,1,1", node(1)).contains("must be 1 to 1024"));
-    assert!(found("c", 1025, "1,1,1", node(1)).contains("1025 virtual nodes"));
+    assert!(found("c", 1025, "1,1,1", node(1)).contains("not 1025"));
     assert!(found("c", 128, "3,4,1", node(1)).contains("W must be 1 to N"));
     assert!(found("c", 128, "1,1,1", member(1, "", 0)).contains("weight must be 1 to 1000"));
 }
