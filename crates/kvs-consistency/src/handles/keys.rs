@@ -59,7 +59,7 @@ impl Executor {
     ///
     /// assert!(kvs.expire("today", Expiry::Never, ExpiryCondition::IfAny, &options).await?);
     /// assert!(kvs.lifetime("today", &options).await?.is_some_and(|it| it.left.is_none()));
-    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
     /// ```
     ///
     /// # Errors
