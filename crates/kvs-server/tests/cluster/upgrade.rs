@@ -33,11 +33,14 @@ fn release(variable: &str) -> PathBuf {
 /// Reads hashes of many buckets through a new node. An owner of the first release doesn't know hashes, and the error must
 /// say so.
 fn assert_hashes_work_or_name_the_upgrade(address: SocketAddr) {
+    // `Client` panics on a refusal.
+    let redis = redis::Client::open(format!("redis://{address}")).unwrap();
     for n in 0..32 {
-        let len = || Client::new(address).send::<u64>(cmd("HLEN").arg(format!("hash/{n}")));
+        let len =
+            || cmd("HLEN").arg(format!("hash/{n}")).query::<u64>(&mut redis.get_connection()?);
         let is_clear = || match len() {
             Ok(len) => len == 0,
-            Err(failure) => failure.text.contains("upgrade all nodes first"),
+            Err(error) => error.to_string().contains("upgrade all nodes first"),
         };
         until(|| format!("{:?}", len()), || is_clear().then_some(()));
     }
