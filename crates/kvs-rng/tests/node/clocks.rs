@@ -62,7 +62,7 @@ async fn a_clock_that_is_a_year_ahead_causes_no_damage() {
     let said = std::fs::read_to_string(log.path()).unwrap();
     let line = said.lines().find(|line| line.contains("a timestamp from the future"));
     let line = line.expect("the log says so");
-    let wrong = format!("minter={}", machines[2].node().id());
+    let wrong = format!("writer={}", machines[2].node().id());
     assert!(line.contains(&wrong) && line.contains("ahead of this node's system clock"), "{line}");
     let warning = "clock skew: the member's system clock is 315";
     until("the skew is logged", async || {
