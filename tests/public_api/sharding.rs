@@ -21,7 +21,7 @@ mod root {
     methods! { Failure { of_store } }
     variants! { Handled<String> { Now, Later, Failed } }
     trait_items! { Handler {
-        type Message, type Reply, type State, activate, handle, only_reads, keep,
+        type Message, type Reply, type State, activate, handle, only_reads, is_idempotent, keep,
     } }
     methods! { LocalSharding { new, start::<kvs_consistency::EntityHandler> } }
     methods! { Region<String, String> {

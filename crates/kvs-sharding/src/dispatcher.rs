@@ -49,6 +49,12 @@ impl<H: Handler> Dispatcher<H> {
         decode_message(message).is_ok_and(|message| self.handler.only_reads(&message))
     }
 
+    /// Returns whether an encoded message is idempotent.
+    #[cfg(feature = "cluster")]
+    pub(crate) fn is_idempotent(&self, message: &[u8]) -> bool {
+        decode_message(message).is_ok_and(|message| self.handler.is_idempotent(&message))
+    }
+
     #[cfg(feature = "cluster")]
     pub(crate) fn hand_over(&self, shard: u32) {
         self.mailboxes.hand_over(shard);

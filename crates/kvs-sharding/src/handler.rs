@@ -53,6 +53,12 @@ pub trait Handler: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether handling the message twice has the same effect and reply as handling it once. After a lost
+    /// response, such a message is retried even without a command id. The default is [`only_reads`](Self::only_reads).
+    fn is_idempotent(&self, message: &Self::Message) -> bool {
+        self.only_reads(message)
+    }
+
     /// Returns how long an idle entity's state stays in memory. It is dropped within 1.5 times that, or immediately for
     /// zero. The default is [`KEEP`].
     fn keep(&self) -> Duration {

@@ -38,6 +38,11 @@ impl Command {
         Ok((command, Some(request)))
     }
 
+    /// Returns whether the command is safe to retry without a command id: it is a query, or has an idempotency key.
+    pub(crate) fn is_idempotent(&self) -> bool {
+        self.is_query() || matches!(self, Self::Key(KeyCommand::Idempotent { .. }))
+    }
+
     /// Returns whether the command is a write that is complete in itself, unlike a step of an upload or a restore.
     fn takes_key(&self) -> bool {
         match self {

@@ -105,7 +105,7 @@ impl Transaction {
     ///
     /// # Errors
     /// [`CommandReused`](DbaError::CommandReused) if one of the entities has seen the key with a different request, and
-    /// [`Limit`](DbaError::Limit) for a reply of more than 1 MiB. Drop the transaction then.
+    /// [`Limit`](DbaError::Limit) for a reply of more than 15 MiB. Drop the transaction then.
     pub async fn store_reply(
         &self,
         names: &BTreeSet<Vec<u8>>,

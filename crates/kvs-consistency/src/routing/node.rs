@@ -413,7 +413,7 @@ fn is_safe_to_retry(error: &DbaError, command: &Command, options: &CallOptions) 
     match kvs_sharding::Failure::of_store(error) {
         None => false,
         Some(kvs_sharding::Failure::Unknown { .. }) => {
-            options.command.is_some() || command.is_query()
+            options.command.is_some() || command.is_idempotent()
         }
         Some(_) => true,
     }

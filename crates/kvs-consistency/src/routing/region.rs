@@ -110,6 +110,11 @@ impl Handler for EntityHandler {
         Command::from_bytes(command).is_ok_and(|command| command.is_query())
     }
 
+    fn is_idempotent(&self, Raw(message): &Raw) -> bool {
+        let (command, _) = session::command(message);
+        Command::from_bytes(command).is_ok_and(|command| command.is_idempotent())
+    }
+
     fn keep(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }

@@ -36,13 +36,13 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::{Rows, history};
 use crate::batch::Batch;
 use crate::error::{DbaError, Result};
-use crate::limits::at_most;
+use crate::limits::{BATCH_BYTES_MAX, at_most};
 use crate::scan::Scan;
 
 pub use crate::idempotency_key::{IdempotencyKey, IdempotentRequest};
 
-/// The maximum size of a stored reply in bytes.
-pub const REPLY_BYTES_MAX: usize = 1 << 20;
+/// The maximum size of a stored reply in bytes, which leaves 1 MiB of a batch for the command's own writes.
+pub const REPLY_BYTES_MAX: usize = BATCH_BYTES_MAX - (1 << 20);
 
 /// The key prefix of the replies.
 const REPLIES: [u8; 3] = [history::PREFIX, history::END, 0x01];

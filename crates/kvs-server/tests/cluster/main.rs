@@ -42,6 +42,7 @@ mod membership;
 mod node;
 mod open_files;
 mod partitions;
+mod pops;
 mod rejoin;
 #[cfg(feature = "search")]
 mod search;

@@ -111,7 +111,7 @@ impl<H: Handler> Router<H> {
                     Attempt::Retry(cause) => {
                         let is_safe = cause.outcome() == Outcome::NotApplied
                             || call.command.is_some()
-                            || self.dispatcher.only_reads(bytes);
+                            || self.dispatcher.is_idempotent(bytes);
                         (cause, is_safe && back_off.pause().await)
                     }
                     Attempt::RetryBriefly(cause) => {

@@ -11,7 +11,7 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 use kvs::cluster::Node;
 use kvs::entities::{Executor, Held, Waiter};
 use kvs::limits::at_most;
-use kvs::{CallOptions, CommandId, DbaError};
+use kvs::{CallOptions, CommandId, DbaError, IdempotencyKey};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
@@ -23,6 +23,8 @@ use crate::resp::server::Server;
 const KEYS_MAX: usize = 1_024;
 /// The delay before a length is read again after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// How long the reply of a pop is stored for a retry: a call's deadline, plus the clock skew that a ring allows.
+const REPLY_WINDOW: Duration = Duration::from_secs(180);
 
 /// A request to remove items from a key of one data type.
 pub(crate) trait Pop: Sync {
@@ -54,9 +56,9 @@ pub(crate) async fn first<P: Pop>(
     pop: &P,
 ) -> Result<Popped<P>, DbaError> {
     for key in keys {
-        let options = options(call);
-        // A pop with an id writes its result, and polling an empty key shouldn't.
-        if options.command.is_some() && P::is_empty(call.entities(), key).await? {
+        let options = options(call)?;
+        // A pop with an idempotency key writes its reply, and polling an empty key shouldn't.
+        if options.idempotency_key.is_some() && P::is_empty(call.entities(), key).await? {
             continue;
         }
         if let Some(items) = pop.pop(call.entities(), key, options).await? {
@@ -90,7 +92,7 @@ pub(crate) async fn blocking<P: Pop + 'static>(
         let left = timeout.saturating_sub(started.elapsed());
         let Some(key) = call.block(left, next_key).await.flatten() else { return Ok(None) };
         // A pop is never cancelled, because it may already have removed its items.
-        match pop.pop(call.entities(), &key, options(call)).await {
+        match pop.pop(call.entities(), &key, options(call)?).await {
             Ok(Some(items)) => return Ok(Some((key.to_vec(), items))),
             // Another client was faster.
             Ok(None) | Err(DbaError::WrongType { .. }) => {}
@@ -99,14 +101,15 @@ pub(crate) async fn blocking<P: Pop + 'static>(
     }
 }
 
-/// Returns the options of one pop. Between nodes it gets a command id, so that it is retried if its reply is lost, and then
-/// returns the same items.
-fn options(call: &Call) -> CallOptions {
+/// Returns the options of one pop. Between nodes it gets an idempotency key, so that it is retried if its reply is lost, and
+/// then returns the same items. Unlike the result of a command id, the stored reply doesn't stay behind a deleted queue.
+fn options(call: &Call) -> Result<CallOptions, DbaError> {
     let layout = call.server.kvs.node().and_then(Node::layout);
     if call.transaction.is_none() && layout.is_some_and(|layout| layout.members().len() > 1) {
-        call.options().command(CommandId::new(&call.server.env))
+        let key = IdempotencyKey::new(CommandId::new(&call.server.env).as_bytes())?;
+        Ok(call.options().idempotency_key(key.with_window(REPLY_WINDOW)?))
     } else {
-        call.options()
+        Ok(call.options())
     }
 }
 
