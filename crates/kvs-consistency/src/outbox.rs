@@ -84,7 +84,12 @@ impl Courier {
                 Some(sender) => &**sender,
                 None => &local,
             };
-            outbox = deliver(sender, name, data_type, &options).await?;
+            outbox = deliver(sender, name, data_type, &options).await.inspect_err(|error| {
+                if error.is_refusal() {
+                    let key = name.escape_ascii();
+                    tracing::warn!(%key, %error, "can't add an entry to the key's feed; will retry");
+                }
+            })?;
         }
         let mut timers = self.timers();
         if let Some(due_ms) = outbox.due_ms.filter(|_| timers.len() < TIMERS_MAX) {
