@@ -65,13 +65,17 @@ pub(crate) enum Step {
     Once(IdempotentRequest),
 }
 
-/// Executes one command in its own transaction, and returns its reply.
+/// Iterates over the keys that a request names.
+pub(crate) fn keys(request: &Request) -> impl Iterator<Item = &Vec<u8>> {
+    let command = request.first().and_then(|name| find(name));
+    command.into_iter().flat_map(|command| command.keys(request))
+}
+
+/// Executes one command in its own transaction, and returns its reply. The request must name a key.
 pub(crate) async fn single(call: &Call, request: Request) -> Vec<u8> {
-    let keys = request.first().and_then(|name| find(name));
-    let keys = keys.into_iter().flat_map(|command| command.keys(&request));
     let batch = Batch {
         is_resp3: call.reply.protocol == Protocol::Resp3,
-        keys: keys.cloned().map(Bytes).collect(),
+        keys: keys(&request).cloned().map(Bytes).collect(),
         unchanged: Vec::new(),
         steps: vec![Step::Next(request.into_iter().map(Bytes).collect())],
     };

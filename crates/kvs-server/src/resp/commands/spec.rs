@@ -118,7 +118,8 @@ macro_rules! run_atomic {
     ($function:path) => {
         $crate::resp::commands::Handler::Async(|mut call, request| {
             Box::pin(async move {
-                if call.transaction.is_none() {
+                // A request without keys is malformed. It gets no transaction, so `single` would recurse.
+                if call.transaction.is_none() && $crate::resp::exec::keys(&request).next().is_some() {
                     return $crate::resp::exec::single(&call, request).await;
                 }
                 let result = $function(&mut call, request).await;

@@ -257,6 +257,8 @@ async fn huge_counts_are_served_or_refused_at_once() {
         (format!("ZSCAN z 0 COUNT {huge}"), "*2\r\n$1\r\n0\r\n*4\r\n$1\r\nb\r\n$1\r\n1\r\n"),
         ("ZSCAN z 0 MATCH a".to_owned(), "*2\r\n$1\r\n0\r\n*2\r\n$1\r\na\r\n"),
         (format!("ZUNION {huge} z"), "-ERR syntax error"),
+        ("ZINTERCARD 0 z".to_owned(), "-ERR at least 1 input key"),
+        ("MULTI\r\nZDIFF x z\r\nEXEC".to_owned(), "+OK\r\n+QUEUED\r\n*1\r\n-ERR value is not"),
         (format!("ZMPOP {huge} z MIN"), "-ERR syntax error"),
         ("BZPOPMIN z inf".to_owned(), "-ERR timeout is out of range"),
         (format!("ZPOPMAX z {huge}"), "*4\r\n$1\r\na\r\n"),
