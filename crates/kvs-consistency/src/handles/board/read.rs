@@ -20,7 +20,11 @@ where
         member: &Q,
     ) -> Result<Option<Entry<M, S>>> {
         let members = vec![OrderedBytes::new(member)?];
-        Ok(self.read(Query::Among { members }).await?.entries.pop())
+        let mut found = self.read(Query::Among { members }).await?.entries.pop();
+        if let Some(entry) = &mut found {
+            entry.list_rank = entry.rank;
+        }
+        Ok(found)
     }
 
     /// Returns the number of members.
