@@ -176,7 +176,8 @@ async fn ranks_counts_and_offsets_do_not_scan() {
                 assert_eq!(f.run::<u64>(ZSetCommand::Count { range }).await, count);
             }
             assert_eq!(f.page(ZRange::scores(0.0..), last, 5).await, [(member(last), 0.0)]);
-            assert!(f.rows.rows_read.load(Relaxed) < rows_max);
+            let rows_read = f.rows.rows_read.load(Relaxed);
+            assert!(rows_read < rows_max, "{rows_read} rows for members like {:?}", member(0));
         }
     }
 }

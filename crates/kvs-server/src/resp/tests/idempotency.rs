@@ -32,12 +32,9 @@ async fn a_write_with_an_id_is_applied_once() {
     assert_everywhere(&[
         ("FEED.ADD f x ID a; FEED.ADD f x; FEED.ADD f x id a", ":1 :2 :1 "),
         ("FEED.ADD f y ID a", REUSED),
-        ("FEED.ADD f x RAW ID b; FEED.ADD f x ID b RAW", ":3 :3 "),
+        (r#"FEED.ADD f "\x01\x01\x01x" RAW ID b; FEED.ADD f "\x01\x01\x01x" ID b RAW"#, ":3 :3 "),
         // The entry may be any word.
-        (
-            "FEED.ADD f ID; FEED.ADD f ID RAW; FEED.ADD f ID ID ID; FEED.ADD f ID ID ID",
-            ":4 :5 :6 :6 ",
-        ),
+        ("FEED.ADD f ID; FEED.ADD f RAW; FEED.ADD f ID ID ID; FEED.ADD f ID ID ID", ":4 :5 :6 :6 "),
         ("FEED.GET f 6", "$2 ID "),
         ("FEED.ADD f x ID", "-ERR syntax error"),
         ("FEED.ADD f x ID c ID d", "-ERR syntax error"),
