@@ -87,6 +87,23 @@ impl Changes {
         self.install.as_ref().is_some_and(|(install, _)| install.page == 0 || install.last)
     }
 
+    /// Takes over the rows of the `next` change in the same write, if both only apply rows to one bucket. A row that
+    /// every command rewrites, such as a feed's header, is then stored once. Returns whether `next` can be dropped.
+    pub(crate) fn absorb(&mut self, next: &mut Self) -> bool {
+        let only_applies = |it: &Self| {
+            let changes_log = it.cut.is_some() || !it.append.is_empty() || it.trim.is_some();
+            !changes_log && it.install.is_none() && !it.is_flush()
+        };
+        let can_absorb =
+            Arc::ptr_eq(&self.bucket, &next.bucket) && only_applies(self) && only_applies(next);
+        if can_absorb {
+            self.apply.append(&mut next.apply);
+            self.sync |= next.sync;
+            self.makes_room &= next.makes_room;
+        }
+        can_absorb
+    }
+
     /// Returns the rows to apply, with the last value of each.
     pub(crate) fn rows(&self) -> Result<Rows<'_>> {
         let mut rows = Rows::new();

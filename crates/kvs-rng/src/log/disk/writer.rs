@@ -256,7 +256,8 @@ impl Writer {
             }
         }
         let buckets: Vec<_> = buckets.into_values().collect();
-        let changes: Vec<_> = changes.into_iter().flatten().collect();
+        let mut changes: Vec<_> = changes.into_iter().flatten().collect();
+        changes.dedup_by(|next, earlier| earlier.absorb(next));
         let result = match changes.is_empty() {
             true => Ok(()),
             false => self.write_all(&changes, &buckets).await,
@@ -323,9 +324,12 @@ impl Writer {
 
 #[cfg(test)]
 mod tests {
+    use kvs_core::Batch;
+
     use super::*;
     use crate::log::bucket::Role;
     use crate::log::disk::fixtures::bucket;
+    use crate::log::disk::writes::Writes;
 
     fn change(bucket: &Arc<BucketLog>, number: u64) -> Work {
         let head = Head { commit: number, ..Head::default() };
@@ -352,6 +356,23 @@ mod tests {
         assert!(writer.next().await.is_none());
         writer.push(change(&first, 3));
         assert!(writer.begin(), "the previous task has finished");
+    }
+
+    #[test]
+    fn a_row_that_consecutive_changes_apply_is_written_once() {
+        let apply = |bucket: &Arc<BucketLog>, value| {
+            let writes = Writes::new(b"e", &Batch::new().put("row", value)).unwrap();
+            Changes { apply: vec![writes], ..Changes::new(bucket, Head::default()) }
+        };
+        let (first, second) = (bucket(1), bucket(2));
+        let mut merged = apply(&first, "old");
+        assert!(!merged.absorb(&mut apply(&second, "other")));
+        assert!(!merged.absorb(&mut Changes { trim: Some((0, 1)), ..apply(&first, "trim") }));
+        assert!(merged.absorb(&mut Changes { sync: true, ..apply(&first, "new") }) && merged.sync);
+        let mut writes = WriteSet::default();
+        merged.add_to(&mut writes).unwrap();
+        let values: Vec<_> = writes.iter().filter_map(|(_, value)| value).collect();
+        assert!(matches!(values[..], [value] if value.ends_with(b"new")), "{values:?}");
     }
 
     #[tokio::test]
