@@ -11,8 +11,7 @@ pub(crate) fn from_argument(text: &str) -> Result<f64, String> {
     exact(text, text.parse().ok().ok_or_else(invalid)?)
 }
 
-/// Parses a score sent by a Redis client. A fraction may be rounded, but an integer must be exact.
-#[cfg(any(feature = "server", test))]
+/// Parses a score that a program wrote. A fraction may be rounded, but an integer must be exact.
 pub(crate) fn from_client(text: &str) -> Result<f64, String> {
     let score = text.parse().map_err(|_no_number| "value is not a valid float".to_owned())?;
     let is_fraction = text.contains(['.', 'e', 'E']);
