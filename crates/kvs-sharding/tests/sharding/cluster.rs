@@ -270,6 +270,18 @@ async fn a_read_is_retried_after_a_lost_response() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_idempotent_write_is_retried_but_its_outcome_stays_unknown() {
+    let fabric = harness(small());
+    let handler = Scripted::default();
+    let regions = fabric.start("r", handler.clone()).unwrap();
+    let (owner, caller, _) = roles(&fabric);
+    fabric.link(caller, owner, Link::Mute);
+    let error = regions[caller].send(E, Action::Idempotent).await.unwrap_err();
+    assert_eq!(error.outcome(), Outcome::Unknown);
+    assert!(handler.started() > 1, "{}", handler.started());
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_later_refusal_makes_an_unknown_outcome_known() {
     let fabric = harness(small());
     let handler = Scripted::default();

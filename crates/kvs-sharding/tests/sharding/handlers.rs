@@ -79,6 +79,8 @@ pub(crate) enum Action {
     Command,
     /// Reply with the time left, in ms.
     Remaining,
+    /// A write that is safe to repeat.
+    Idempotent,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,6 +143,7 @@ impl Scripted {
         let reason = || "scripted failure".to_owned();
         match message {
             Action::Count => Handled::Now(Reply::Count(seen)),
+            Action::Idempotent => Handled::Now(Reply::Nothing),
             Action::Large(bytes) => Handled::Now(Reply::Bytes(vec![0; bytes])),
             Action::Panic => panic!("scripted panic"),
             Action::Hang => std::future::pending().await,
@@ -205,5 +208,9 @@ impl Handler for Scripted {
 
     fn only_reads(&self, message: &Action) -> bool {
         matches!(message, Action::Remaining)
+    }
+
+    fn is_idempotent(&self, message: &Action) -> bool {
+        self.only_reads(message) || matches!(message, Action::Idempotent)
     }
 }
