@@ -98,6 +98,10 @@ pub use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 pub use kvs_collections::{Integers, RegisterError};
 pub use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 pub use kvs_core::entity::operation::PAGE_ITEMS_MAX;
-pub use kvs_feed::{FeedCommand, FeedEntry, FeedPage};
+pub use kvs_feed::{
+    AddOptions, Added, ChangePage, ENTRY_KEY_BYTES_MAX, EntryRef, EntryStamp, FeedChange,
+    FeedCommand, FeedEntry, FeedEvent, FeedInfo, FeedItem, FeedPage, FeedPosition, FeedRange,
+    FeedStart, ItemPage, ResetReason, Retention, Written,
+};
 pub use kvs_sort::table::TableCommand;
 pub use kvs_sort::{AROUND_MAX, LeaderboardCommand, SortedCommand, SortedPage};

@@ -3,17 +3,23 @@
 use kvs_core::codec::{Bytes, Encoded, Raw};
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
-    Access, Context, LifecycleStep, Operation, Output, Since, page_items,
+    Access, Context, LifecycleStep, Operation, Output, PAGE_ITEMS_MAX, Since, page_items,
 };
 use kvs_core::env::Env;
 use kvs_core::limits::VALUE_BYTES_MAX;
 use kvs_core::{Batch, BoxStream, DbaError, Result, Value, stream};
 use serde::{Deserialize, Serialize};
 
+use crate::changes::FeedStart;
 use crate::entry::{Eid, Entry};
-use crate::feed::{Feed, append};
+use crate::feed::{Feed, append_to};
+use crate::item::{EntryRef, FeedItem};
+use crate::range::FeedRange;
+use crate::retention::Retention;
+use crate::state::State;
 
-/// A feed command or query. Entries are encoded as [`Value`]s.
+/// A feed command or query. Entries are encoded as [`Value`]s. The commands after [`Newer`](Self::Newer) need feature
+/// level 2.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FeedCommand {
@@ -68,6 +74,82 @@ pub enum FeedCommand {
         /// The maximum number of entries.
         limit: u32,
     },
+    /// Atomically adds the entries whose keys don't exist. Returns an [`Added`](crate::Added) for each entry.
+    AddWith {
+        /// The optional keys and the encoded entries, oldest first.
+        entries: Vec<(Option<String>, Bytes)>,
+        /// The head that the feed must have.
+        if_head: Option<Eid>,
+    },
+    /// Replaces or adds the entry with a key. Returns [`Written`](crate::Written).
+    Put {
+        /// The entry's key.
+        key: String,
+        /// The encoded entry.
+        entry: Bytes,
+    },
+    /// Replaces an entry's value. Returns an optional [`Written`](crate::Written).
+    Edit {
+        /// The entry to change.
+        target: EntryRef,
+        /// The encoded value.
+        entry: Bytes,
+    },
+    /// Removes an entry. Returns its [`Eid`] if it existed.
+    RemoveItem {
+        /// The entry to remove.
+        target: EntryRef,
+    },
+    /// Replaces the retention. Returns the number of entries that this trims (`u64`).
+    SetRetention {
+        /// The new retention.
+        retention: Retention,
+    },
+    /// Adds entries with their original metadata. Returns [`Added`](crate::Added).
+    Restore {
+        /// The encoded entries, oldest first.
+        items: Vec<FeedItem<Bytes>>,
+        /// The lowest head that the feed has afterwards.
+        head: Eid,
+    },
+    /// Returns an optional [`FeedItem`] of [`Bytes`].
+    Item {
+        /// The entry to return.
+        target: EntryRef,
+    },
+    /// Returns an [`ItemPage`](crate::ItemPage) of [`Bytes`].
+    Read {
+        /// The entries and their order.
+        range: FeedRange,
+        /// The maximum number of entries.
+        limit: u32,
+        /// Whether to return the values. Otherwise they are empty.
+        with_values: bool,
+    },
+    /// Returns the number of entries in a range (`u64`).
+    Count {
+        /// The entries to count.
+        range: FeedRange,
+        /// The number at which to stop.
+        cap: u64,
+    },
+    /// Returns [`FeedInfo`](crate::FeedInfo).
+    Info,
+    /// Returns a [`ChangePage`](crate::ChangePage) of [`Bytes`].
+    Changes {
+        /// Where the page starts.
+        start: FeedStart,
+        /// The maximum number of adds, edits and removals.
+        limit: u32,
+    },
+    /// Returns an upper bound on the entries' [stamps](crate::EntryStamp), or `None` if there are certainly no entries.
+    /// Reads only the header.
+    Newest,
+    /// A write that keeps the format of feature level 1. The owner creates it, and never sends it. It has no number on
+    /// the wire, so it must stay the last variant.
+    #[doc(hidden)]
+    #[serde(skip)]
+    BeforeUpgrade(Box<Self>),
 }
 
 /// An encoded feed entry.
@@ -105,16 +187,91 @@ pub struct FeedPage {
 impl FeedCommand {
     /// Returns whether the command only reads.
     pub fn is_query(&self) -> bool {
+        self.access() != Access::Write
+    }
+
+    /// Returns whether the feed with this header can only be stored at feature level 2.
+    pub fn needs_level_2(header: &[u8]) -> bool {
+        State::read(b"", Some(header)).is_ok_and(|state| state.is_upgraded())
+    }
+
+    /// Returns the command without [`BeforeUpgrade`](Self::BeforeUpgrade).
+    fn inner(&self) -> &Self {
         match self {
-            Self::Get { .. } | Self::Page { .. } | Self::Prev { .. } | Self::Len => true,
-            Self::Newer { .. } => true,
-            Self::Add { .. }
-            | Self::AddAll { .. }
-            | Self::Remove { .. }
-            | Self::RemoveAfter { .. }
-            | Self::Clear
-            | Self::Cleanup => false,
+            Self::BeforeUpgrade(command) => command,
+            command => command,
         }
+    }
+
+    /// Returns the entries of a plain add.
+    fn plain_entries(&self) -> Option<&[Bytes]> {
+        match self.inner() {
+            Self::Add { entry } => Some(std::slice::from_ref(entry)),
+            Self::AddAll { entries } => Some(entries),
+            _ => None,
+        }
+    }
+
+    /// Returns the reply to a plain add whose first entry got the id `first`.
+    fn added(&self, first: Eid) -> Output {
+        match self.inner() {
+            Self::AddAll { entries } => {
+                Output::new((first.0..).map(Eid).take(entries.len()).collect::<Vec<_>>())
+            }
+            _ => Output::new(first),
+        }
+    }
+
+    async fn run(self, context: Context<'_>) -> Result<Output> {
+        let mut feed = open(context);
+        let command = match self {
+            Self::BeforeUpgrade(command) if command.since() >= Since::Level2 => {
+                let on = "before `kvs ring upgrade`";
+                return Err(DbaError::Unsupported { operation: "this command", on });
+            }
+            Self::BeforeUpgrade(command) => {
+                feed.upgrades = false;
+                *command
+            }
+            command => command,
+        };
+        if let Some(entries) = command.plain_entries() {
+            return Ok(command.added(feed.add_plain(entries).await?));
+        }
+        Ok(match command {
+            Self::Remove { eid } => Output::new(feed.remove(eid).await?),
+            Self::RemoveAfter { eid } => Output::new(feed.remove_after(eid).await?),
+            Self::Clear => Output::new(feed.clear().await?),
+            Self::Cleanup => Output::new(feed.cleanup_step().await?),
+            Self::Get { eid } => Output::new(feed.get(eid).await?.map(FeedEntry::from)),
+            Self::Page { from, limit } => Output::new(page(&feed, from, page_items(limit)).await?),
+            Self::Prev { eid } => Output::new(feed.prev(eid).await?.map(FeedEntry::from)),
+            Self::Len => Output::new(feed.len().await?),
+            Self::Newer { eid, limit } => {
+                Output::new(read_entries(feed.newer(eid), page_items(limit)).await?.0)
+            }
+            Self::AddWith { entries, if_head } => {
+                Output::new(feed.add_with(&entries, if_head).await?)
+            }
+            Self::Put { key, entry } => Output::new(feed.put(key, entry).await?),
+            Self::Edit { target, entry } => Output::new(feed.edit(&target, entry).await?),
+            Self::RemoveItem { target } => Output::new(feed.remove_item(&target).await?),
+            Self::SetRetention { retention } => Output::new(feed.set_retention(retention).await?),
+            Self::Restore { items, head } => Output::new(feed.restore(&items, head).await?),
+            Self::Item { target } => Output::new(feed.find(&feed.view().await?, &target).await?),
+            Self::Read { range, limit, with_values } => {
+                Output::new(feed.read(range, page_items(limit), with_values).await?)
+            }
+            Self::Count { range, cap } => Output::new(feed.count(range, cap).await?),
+            Self::Newest => newest(&feed.state().await?),
+            Self::Info => Output::new(feed.info().await?),
+            Self::Changes { start, limit } => {
+                Output::new(feed.changes(start, limit.min(PAGE_ITEMS_MAX) as usize).await?)
+            }
+            Self::Add { .. } | Self::AddAll { .. } | Self::BeforeUpgrade(_) => {
+                return Err(DbaError::decode("command", "it is wrapped twice"));
+            }
+        })
     }
 }
 
@@ -125,9 +282,32 @@ impl Operation for FeedCommand {
 
     fn access(&self) -> Access {
         match self {
-            Self::Page { limit: 2.., .. } => Access::ReadSnapshot,
-            _ if self.is_query() => Access::ReadRow,
-            _ => Access::Write,
+            Self::Page { limit: 2.., .. }
+            | Self::Read { limit: 2.., .. }
+            | Self::Count { .. }
+            | Self::Changes { .. } => Access::ReadSnapshot,
+            Self::Get { .. }
+            | Self::Page { .. }
+            | Self::Prev { .. }
+            | Self::Len
+            | Self::Newer { .. }
+            | Self::Item { .. }
+            | Self::Read { .. }
+            | Self::Info
+            | Self::Newest => Access::ReadRow,
+            Self::Add { .. }
+            | Self::AddAll { .. }
+            | Self::Remove { .. }
+            | Self::RemoveAfter { .. }
+            | Self::Clear
+            | Self::Cleanup
+            | Self::AddWith { .. }
+            | Self::Put { .. }
+            | Self::Edit { .. }
+            | Self::RemoveItem { .. }
+            | Self::SetRetention { .. }
+            | Self::Restore { .. }
+            | Self::BeforeUpgrade(_) => Access::Write,
         }
     }
 
@@ -140,70 +320,98 @@ impl Operation for FeedCommand {
     }
 
     fn leaves_garbage(&self) -> bool {
-        matches!(self, Self::Remove { .. } | Self::RemoveAfter { .. } | Self::Clear)
+        !(self.is_query() || self.is_header_only() || matches!(self, Self::Cleanup))
     }
 
     fn since(&self) -> Since {
-        match self {
+        match self.inner() {
+            Self::Add { .. }
+            | Self::Remove { .. }
+            | Self::RemoveAfter { .. }
+            | Self::Clear
+            | Self::Cleanup
+            | Self::Get { .. }
+            | Self::Page { .. }
+            | Self::Prev { .. }
+            | Self::Len => Since::FirstRelease,
             Self::AddAll { .. } | Self::Newer { .. } => Since::SecondRelease,
-            _ => Since::FirstRelease,
+            _ => Since::Level2,
         }
+    }
+
+    fn before_upgrade(&self, is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
+        let is_write = !self.is_query() && !matches!(self, Self::BeforeUpgrade(_));
+        (is_write && !is_upgraded()).then(|| Self::BeforeUpgrade(Box::new(self.clone())))
     }
 
     /// Checks that each new entry starts with the tag of its encoding.
     fn check(&self) -> Result<()> {
+        let check = |entry: &Bytes| Encoded::check(&entry.0);
         match self {
-            Self::Add { entry } => Encoded::check(&entry.0),
-            Self::AddAll { entries } => {
-                entries.iter().try_for_each(|entry| Encoded::check(&entry.0))
-            }
-            _ => Ok(()),
+            Self::Put { entry, .. } | Self::Edit { entry, .. } => check(entry),
+            Self::AddWith { entries, .. } => entries.iter().try_for_each(|(_, entry)| check(entry)),
+            Self::Restore { items, .. } => items.iter().try_for_each(|item| check(&item.value)),
+            _ => self.plain_entries().unwrap_or_default().iter().try_for_each(check),
         }
     }
 
     fn is_header_only(&self) -> bool {
-        matches!(self, Self::Add { .. } | Self::AddAll { .. })
+        self.plain_entries().is_some() || matches!(self, Self::Newest)
+    }
+
+    fn needs_rows(&self, header: &[u8]) -> bool {
+        let added = self.plain_entries().map_or(0, <[Bytes]>::len);
+        State::with_retention(header).is_some_and(|mut state| {
+            state.last += added as u64;
+            state.is_trim_due(added)
+        })
     }
 
     fn apply_to_header(
         &self,
         name: &[u8],
         header: Option<&[u8]>,
-        _: &Env,
+        env: &Env,
     ) -> Result<(Output, Batch)> {
-        match self {
-            Self::Add { entry } => {
-                let (eid, writes) = append(name, header, vec![entry.0.clone()])?;
-                Ok((Output::new(eid), writes))
-            }
-            Self::AddAll { entries } => {
-                let added = entries.iter().map(|Bytes(entry)| entry.clone()).collect();
-                let (first, writes) = append(name, header, added)?;
-                let eids: Vec<_> = (first.0..).map(Eid).take(entries.len()).collect();
-                Ok((Output::new(eids), writes))
-            }
-            _ => Err(DbaError::decode("command", "it needs more than the feed's header")),
+        if matches!(self, Self::Newest) {
+            return Ok((newest(&State::read(name, header)?), Batch::new()));
         }
+        let Some(entries) = self.plain_entries() else {
+            return Err(DbaError::decode("command", "it needs more than the feed's header"));
+        };
+        let mut state = State::read(name, header.filter(|_| !entries.is_empty()))?;
+        if !matches!(self, Self::BeforeUpgrade(_)) {
+            state.upgrade(env);
+        }
+        let values = entries.iter().map(|entry| entry.0.as_slice());
+        let (first, writes) = append_to(state, values, env.clock.now_ms())?;
+        Ok((self.added(first), writes))
     }
 
     async fn apply(self, context: Context<'_>) -> Result<Output> {
-        let feed =
-            Feed::<Raw>::new(context.rows.clone(), context.name).with(context.options.clone());
-        Ok(match self {
-            Self::Add { .. } | Self::AddAll { .. } => context.apply_to_header(self).await?,
-            Self::Remove { eid } => Output::new(feed.remove(eid).await?),
-            Self::RemoveAfter { eid } => Output::new(feed.remove_after(eid).await?),
-            Self::Clear => Output::new(feed.clear().await?),
-            Self::Cleanup => Output::new(feed.cleanup_step().await?),
-            Self::Get { eid } => Output::new(feed.get(eid).await?.map(FeedEntry::from)),
-            Self::Page { from, limit } => Output::new(page(&feed, from, page_items(limit)).await?),
-            Self::Prev { eid } => Output::new(feed.prev(eid).await?.map(FeedEntry::from)),
-            Self::Len => Output::new(feed.len().await?),
-            Self::Newer { eid, limit } => {
-                Output::new(read_entries(feed.newer(eid), page_items(limit)).await?.0)
-            }
-        })
+        Box::pin(self.run(context)).await
     }
+
+    /// Gives the copy its own epoch, because its history diverges from that of the original.
+    async fn after_copy(context: Context<'_>) -> Result<bool> {
+        let env = context.env;
+        let feed = open(context);
+        let mut state = feed.state().await?;
+        if state.is_upgraded() {
+            state.fork(env);
+            feed.write(&state, Batch::new()).await?;
+        }
+        Ok(false)
+    }
+}
+
+fn newest(state: &State) -> Output {
+    Output::new((state.len > 0).then(|| state.newest()))
+}
+
+fn open(context: Context<'_>) -> Feed<Raw> {
+    let Context { rows, name, options, env, .. } = context;
+    Feed::new(rows, name).with(options.clone()).with_env(env.clone())
 }
 
 async fn page(feed: &Feed<Raw>, from: Option<Eid>, limit: usize) -> Result<FeedPage> {

@@ -1,23 +1,23 @@
-//! The feed handle and its header.
+//! The feed handle.
 
 use std::marker::PhantomData;
-use std::ops::Bound;
 use std::sync::Arc;
 
+use kvs_core::codec::Bytes;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::{Rows, header};
+use kvs_core::env::{Clock, Env, SystemClock};
 use kvs_core::limits::at_most;
-use kvs_core::{
-    Batch, BoxStream, CallOptions, Dba, DbaError, Op, Range, Result, Scan, Value, stream,
-};
-use serde::{Deserialize, Serialize};
+use kvs_core::{Batch, BoxStream, CallOptions, Dba, Order, Result, Scan, Value, stream};
 
-use crate::entry::{self, Eid, Entry, REMOVED, entry_key, mark_key};
+use crate::entry::{self, Eid, Entry, REMOVED, entry_key};
+use crate::item::{EntryRef, FeedItem};
+use crate::range::Span;
+use crate::retention::View;
+use crate::state::{State, TYPE};
 
 /// The maximum number of entries in one [`Feed::add_all`].
 pub const ENTRIES_AT_ONCE_MAX: usize = 5_000;
-
-const TYPE: &str = "feed";
 
 /// A feed of entries of type `T`, newest first.
 ///
@@ -26,46 +26,16 @@ const TYPE: &str = "feed";
 /// 1 to 1,024 bytes, and an entry at most 16 MiB including its key.
 pub struct Feed<T> {
     pub(crate) rows: Rows,
+    /// `None` stands for the system clock.
+    pub(crate) env: Option<Env>,
+    /// Whether a write [upgrades](State::upgrade) the feed. That needs an `env`.
+    pub(crate) upgrades: bool,
     entries: PhantomData<fn() -> T>,
 }
 
 impl<T> Clone for Feed<T> {
     fn clone(&self) -> Self {
-        Self { rows: self.rows.clone(), entries: PhantomData }
-    }
-}
-
-/// The state in a feed's header.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct State {
-    /// The id of the most recently added entry.
-    pub(crate) last: u64,
-    /// The number of entries.
-    pub(crate) len: u64,
-    /// All entries up to and including this id are removed.
-    pub(crate) floor: u64,
-    #[serde(skip)]
-    expires_at_ms: Option<u64>,
-}
-
-impl State {
-    fn new((state, expires_at_ms): (Self, Option<u64>)) -> Self {
-        Self { expires_at_ms, ..state }
-    }
-
-    fn header(&self) -> Result<Vec<u8>> {
-        Ok(header::with_expiry(header::encode(TYPE, self)?, self.expires_at_ms))
-    }
-
-    /// Counts a new entry and returns its id.
-    fn next(&mut self) -> Eid {
-        self.last += 1;
-        self.len += 1;
-        Eid(self.last)
-    }
-
-    pub(crate) fn is_live(&self, eid: Eid) -> bool {
-        self.floor < eid.0 && eid.0 <= self.last
+        Self { rows: self.rows.clone(), env: self.env.clone(), ..*self }
     }
 }
 
@@ -73,19 +43,22 @@ impl<T: Value> Feed<T> {
     /// The type name in a feed's header.
     pub const TYPE: &'static str = TYPE;
 
-    /// Where a feed keeps its rows. A feed needs no generation: each entry overwrites whatever a deleted feed left under
+    /// Where a feed keeps its rows. Entries need no generation: each one overwrites whatever a deleted feed left under
     /// its id, and readers never look beyond the last id.
     pub const LAYOUT: RowLayout = RowLayout {
-        live_rows: |header| {
-            let State { last, floor, .. } = header::state(header)?;
-            Ok(entry_key(Eid(last))..entry_key(Eid(floor)))
-        },
+        live_rows: |header| Ok(State::read(b"", Some(header))?.live_rows()),
         with_generation: None,
     };
 
-    /// Returns a handle to the feed `name` in `dba`.
+    /// Returns a handle to the feed `name` in `dba`. It keeps the format of the feed that it finds, and creates a feed in
+    /// the format of feature level 1, whose entries have no time.
     pub fn new(dba: Arc<dyn Dba>, name: impl AsRef<[u8]>) -> Self {
-        Self { rows: Rows::new(dba, name.as_ref()), entries: PhantomData }
+        Self {
+            rows: Rows::new(dba, name.as_ref()),
+            env: None,
+            upgrades: false,
+            entries: PhantomData,
+        }
     }
 
     /// Sets the options of this handle's calls.
@@ -94,10 +67,16 @@ impl<T: Value> Feed<T> {
         Self { rows: self.rows.with(options), ..self }
     }
 
+    /// Sets the clock for times and retention. Writes then use the format of feature level 2.
+    #[must_use]
+    pub fn with_env(self, env: Env) -> Self {
+        Self { env: Some(env), upgrades: true, ..self }
+    }
+
     /// Adds an entry and returns its id. Costs one small read and a batch of two rows.
     ///
     /// # Errors
-    /// [`Encode`](DbaError::Encode) if the value encodes to zero bytes, as an empty [`Raw`](kvs_core::codec::Raw) does.
+    /// [`Encode`](kvs_core::DbaError::Encode) if the value encodes to zero bytes, as an empty [`Raw`](kvs_core::codec::Raw) does.
     /// It would look like a removed entry.
     pub async fn add(&self, value: &T) -> Result<Eid> {
         self.append(vec![value.to_bytes()?]).await
@@ -107,8 +86,8 @@ impl<T: Value> Feed<T> {
     /// the entries and the header.
     ///
     /// # Errors
-    /// [`Limit`](DbaError::Limit) for more than [`ENTRIES_AT_ONCE_MAX`] entries or more than 16 MiB in total;
-    /// [`Encode`](DbaError::Encode) as for [`add`](Self::add).
+    /// [`Limit`](kvs_core::DbaError::Limit) for more than [`ENTRIES_AT_ONCE_MAX`] entries or more than 16 MiB in total;
+    /// [`Encode`](kvs_core::DbaError::Encode) as for [`add`](Self::add).
     pub async fn add_all(&self, values: &[T]) -> Result<Vec<Eid>> {
         if values.is_empty() {
             return Ok(Vec::new());
@@ -119,21 +98,17 @@ impl<T: Value> Feed<T> {
 
     async fn append(&self, entries: Vec<Vec<u8>>) -> Result<Eid> {
         let _guard = self.rows.lock().await?;
-        let header = self.rows.header().await?;
-        let (first, writes) = append(self.rows.name(), header.as_deref(), entries)?;
+        let mut state = self.state().await?;
+        self.upgrade(&mut state);
+        let (first, writes) = append_to(state, entries.iter().map(Vec::as_slice), self.now_ms())?;
         self.rows.write(writes).await?;
         Ok(first)
     }
 
     /// Returns the entry with this id; `None` if it was removed or never added.
     pub async fn get(&self, eid: Eid) -> Result<Option<Entry<T>>> {
-        if !self.state().await?.is_live(eid) {
-            return Ok(None);
-        }
-        self.value(eid)
-            .await?
-            .map(|bytes| Ok(Entry { eid, value: T::from_bytes(&bytes)? }))
-            .transpose()
+        let item = self.live_item(&self.view().await?, eid).await?;
+        item.map(FeedItem::into_entry).transpose()
     }
 
     /// Streams the entries newest first, starting at the id `from` if one is given.
@@ -142,7 +117,10 @@ impl<T: Value> Feed<T> {
     /// 1,024 entries or 4 MiB. It omits entries that are added while it runs, and may include entries that are removed
     /// while it runs.
     pub fn all(&self, from: Option<Eid>) -> BoxStream<'static, Entry<T>> {
-        self.list(move |state| Scan::range(older_from(state, from)))
+        self.list(move |live| {
+            let through = from.map_or(live.through, |from| from.0.min(live.through));
+            Span { through, ..live }.scan(Order::Descending)
+        })
     }
 
     /// Lazily streams the entries newer than `eid`, oldest first. The entry `eid` doesn't have to exist.
@@ -150,16 +128,16 @@ impl<T: Value> Feed<T> {
     /// An id above the feed's last one means that the feed was deleted and created again. The stream then returns all
     /// entries.
     pub fn newer(&self, eid: Eid) -> BoxStream<'static, Entry<T>> {
-        self.list(move |state| {
-            let known = if eid.0 > state.last { Eid(0) } else { eid };
-            Scan::range(newer_than(state, known)).descending()
+        self.list(move |live| {
+            let known = if eid.0 > live.through { 0 } else { eid.0 };
+            Span { after: live.after.max(known), ..live }.scan(Order::Ascending)
         })
     }
 
-    /// Streams the entries of the scan that `first` derives from the feed's state.
+    /// Streams the entries of the scan that `first` derives from the feed's live ids.
     fn list(
         &self,
-        first: impl Fn(&State) -> Scan + Copy + Send + 'static,
+        first: impl Fn(Span) -> Scan + Copy + Send + 'static,
     ) -> BoxStream<'static, Entry<T>> {
         let this = self.clone();
         stream::lazy_pages(None, move |scan: Option<Scan>| {
@@ -168,8 +146,8 @@ impl<T: Value> Feed<T> {
                 let scan = match scan {
                     Some(scan) => scan,
                     None => {
-                        let state = this.state().await?;
-                        first(&state).short()
+                        let live = this.view().await?.span();
+                        first(live).short()
                     }
                 };
                 let mut page = this.rows.scan(&scan).await?;
@@ -194,20 +172,15 @@ impl<T: Value> Feed<T> {
 
     /// Returns the next newer entry than `eid`, which doesn't have to exist.
     pub async fn prev(&self, eid: Eid) -> Result<Option<Entry<T>>> {
-        let range = newer_than(&self.state().await?, eid);
-        let mut rows =
-            self.rows.dba().stream(self.rows.name(), Scan::range(range).descending().limit(16));
-        while let Some(row) = stream::next(&mut rows).await {
-            if let Some(entry) = entry::read(row?.as_ref())? {
-                return Ok(Some(entry));
-            }
-        }
-        Ok(None)
+        let live = self.view().await?.span();
+        let newer = Span { after: live.after.max(eid.0), ..live };
+        let item = self.cursor(newer, Order::Ascending, 1).next().await?;
+        item.map(FeedItem::into_entry).transpose()
     }
 
-    /// Returns the number of entries. Costs one small read.
+    /// Returns the number of entries. Costs one small read, unless the feed has a retention.
     pub async fn len(&self) -> Result<u64> {
-        Ok(self.state().await?.len)
+        Ok(self.info().await?.len)
     }
 
     /// Returns whether the feed has no entries.
@@ -220,67 +193,72 @@ impl<T: Value> Feed<T> {
     /// The row is deleted at once, and a small mark remains until [`cleanup`](Self::cleanup). The id is not reused.
     pub async fn remove(&self, eid: Eid) -> Result<bool> {
         let _guard = self.rows.lock().await?;
-        let mut state = self.state().await?;
-        if !state.is_live(eid) || self.value(eid).await?.is_none() {
-            return Ok(false);
-        }
-        state.len -= 1;
-        if eid.0 == state.floor + 1 {
-            // Scans stop at the floor, so a feed that is used as a queue never scans its deleted entries.
-            state.floor = eid.0;
-        }
-        let removed = Batch::new().delete(entry_key(eid)).put(mark_key(eid), []);
-        self.write(&state, removed.making_room()).await?;
-        Ok(true)
+        Ok(self.remove_item(&EntryRef::Eid(eid)).await?.is_some())
     }
 
     /// Removes all entries older than `eid`, and returns their number.
     ///
-    /// Scans the remaining entries to count them, then makes one small write.
+    /// Makes one small write. If entries were removed from the middle of the feed, it first counts the removed or the
+    /// remaining entries, whichever span fewer ids.
     pub async fn remove_after(&self, eid: Eid) -> Result<u64> {
-        let _guard = self.rows.lock().await?;
-        let mut state = self.state().await?;
-        let floor = eid.0.saturating_sub(1).clamp(state.floor, state.last);
-        let kept = State { floor, ..state };
-        let mut scan = Some(Scan::range(older_from(&kept, None)));
-        let mut len = 0;
-        while let Some(current) = scan.take() {
-            let page = self.rows.scan(&current).await?;
-            len += page.rows().filter(|row| row.value != REMOVED).count() as u64;
-            scan = page.resume.map(|token| current.resume(token));
-        }
-        let removed = state.len - len;
-        if floor > state.floor {
-            (state.floor, state.len) = (floor, len);
-            self.write(&state, Batch::new().making_room()).await?;
-        }
-        Ok(removed)
+        self.remove_through(eid.0.saturating_sub(1)).await
     }
 
     /// Removes all entries and returns their number. Costs one small write, whatever the length.
     ///
-    /// Ids continue where they were, and the feed keeps its TTL.
+    /// Ids continue where they were, and the feed keeps its TTL and its retention.
     pub async fn clear(&self) -> Result<u64> {
+        self.remove_through(u64::MAX).await
+    }
+
+    async fn remove_through(&self, floor: u64) -> Result<u64> {
         let _guard = self.rows.lock().await?;
-        let mut state = self.state().await?;
-        let removed = state.len;
-        if state.floor < state.last {
-            (state.floor, state.len) = (state.last, 0);
-            self.write(&state, Batch::new().making_room()).await?;
+        let mut state = self.trimmed_state(Some(self.now_ms())).await?;
+        if floor.min(state.last) <= state.floor {
+            return Ok(0);
         }
+        self.upgrade(&mut state);
+        let removed = self.trim(&mut state, floor).await?;
+        self.write(&state, Batch::new().making_room()).await?;
         Ok(removed)
     }
 
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.env.as_ref().map_or_else(|| SystemClock::default().now_ms(), |env| env.clock.now_ms())
+    }
+
+    /// Returns the time by which expired data may be deleted.
+    pub(crate) fn confirmed_ms(&self) -> u64 {
+        self.env.as_ref().map_or_else(|| self.now_ms(), |env| env.clock.confirmed_ms())
+    }
+
+    /// Prepares `state` for a write.
+    pub(crate) fn upgrade(&self, state: &mut State) {
+        if let Some(env) = self.env.as_ref().filter(|_| self.upgrades) {
+            state.upgrade(env);
+        }
+    }
+
+    /// Reads the stored state, to which the retention may not have been applied yet.
     pub(crate) async fn state(&self) -> Result<State> {
-        Ok(self.rows.state(TYPE).await?.map(State::new).unwrap_or_default())
+        State::read(self.rows.name(), self.rows.header().await?.as_deref())
     }
 
-    /// Reads the stored bytes of an entry; `None` if its row is missing or a tombstone.
-    pub(crate) async fn value(&self, eid: Eid) -> Result<Option<Vec<u8>>> {
-        Ok(self.rows.get(entry_key(eid)).await?.filter(|value| value != REMOVED))
+    /// Reads the row of an entry; `None` if it is missing or a tombstone.
+    pub(crate) async fn row(&self, eid: Eid) -> Result<Option<Vec<u8>>> {
+        Ok(self.rows.get(entry_key(eid)).await?.filter(|row| row != REMOVED))
     }
 
-    async fn write(&self, state: &State, batch: Batch) -> Result<()> {
+    /// Reads an entry, which may be below the floor.
+    pub(crate) async fn stored_item(&self, eid: Eid) -> Result<Option<FeedItem<Bytes>>> {
+        self.row(eid).await?.map(|row| FeedItem::from_row(eid, &row)).transpose()
+    }
+
+    pub(crate) async fn live_item(&self, view: &View, eid: Eid) -> Result<Option<FeedItem<Bytes>>> {
+        if view.contains(eid) { self.stored_item(eid).await } else { Ok(None) }
+    }
+
+    pub(crate) async fn write(&self, state: &State, batch: Batch) -> Result<()> {
         self.rows.write(batch.put(header::CLUSTERING, state.header()?)).await
     }
 }
@@ -299,34 +277,31 @@ impl<T: Value> Feed<T> {
 /// # Errors
 /// Same as [`Feed::add_all`].
 pub fn append(name: &[u8], header: Option<&[u8]>, entries: Vec<Vec<u8>>) -> Result<(Eid, Batch)> {
-    at_most("entries at once", entries.len(), ENTRIES_AT_ONCE_MAX)?;
+    let state = State::read(name, header.filter(|_| !entries.is_empty()))?;
+    append_to(state, entries.iter().map(Vec::as_slice), SystemClock::default().now_ms())
+}
+
+/// Like [`append`], for a decoded header.
+pub(crate) fn append_to<'a>(
+    mut state: State,
+    values: impl ExactSizeIterator<Item = &'a [u8]>,
+    now_ms: u64,
+) -> Result<(Eid, Batch)> {
+    check_count(values.len())?;
     let mut writes = Batch::new();
-    if entries.is_empty() {
+    if values.len() == 0 {
         return Ok((Eid(0), writes));
     }
-    let mut state = match header {
-        Some(header) => State::new(header::read(header, name, TYPE)?),
-        None => State::default(),
-    };
     let first = Eid(state.last + 1);
-    for value in entries {
-        if value == REMOVED {
-            let detail = "an entry must not be empty; nothing was added";
-            return Err(DbaError::encode("feed entry", detail));
-        }
-        writes.push(Op::Put { clustering: entry_key(state.next()), value });
+    for value in values {
+        writes.push(state.add(value, None, now_ms)?);
+    }
+    if !state.has_gaps() {
+        state.trim(state.floor + state.excess(), state.excess());
     }
     Ok((first, writes.put(header::CLUSTERING, state.header()?)))
 }
 
-/// Returns the key range of the live entries newer than `eid`.
-fn newer_than(state: &State, eid: Eid) -> Range {
-    let known = eid.0.max(state.floor).min(state.last);
-    (Bound::Included(entry_key(Eid(state.last))), Bound::Excluded(entry_key(Eid(known))))
-}
-
-/// Returns the key range of the live entries from `from`, or from the newest, down to the oldest.
-fn older_from(state: &State, from: Option<Eid>) -> Range {
-    let newest = from.unwrap_or(Eid(state.last)).0.min(state.last);
-    (Bound::Included(entry_key(Eid(newest))), Bound::Excluded(entry_key(Eid(state.floor))))
+pub(crate) fn check_count(entries: usize) -> Result<()> {
+    Ok(at_most("entries at once", entries, ENTRIES_AT_ONCE_MAX)?)
 }

@@ -30,14 +30,20 @@
 //! # }
 //! ```
 //!
+//! Applications use `kvs::Feed`, which adds entry keys, edits, [time ranges](FeedRange), [`Retention`] and a
+//! [stream of changes](FeedEvent). This crate implements them as [`FeedCommand`]s.
+//!
 //! # How it is stored
 //! A feed is an [entity](kvs_core::entity), and its name is the partition key.
 //!
 //! | clustering key | value |
 //! |---|---|
-//! | empty | header: type `feed`, last id, length, floor |
-//! | `0x10`, 2⁶⁴ − 1 − eid | the entry; empty if an earlier release removed it |
+//! | empty | header: type `feed`, last id, length, floor; from feature level 2 also the retention and the log's bounds |
+//! | `0x10`, 2⁶⁴ − 1 − eid | the entry, with its time, revision and key; empty if an earlier release removed it |
 //! | `0x11`, eid | a removal mark, until [`cleanup`](Feed::cleanup) |
+//! | `0x12`, generation, `0x01`, key | the id of the entry with this key |
+//! | `0x12`, generation, `0x02`, number | a log record: an edit or a removal |
+//! | `0x12`, generation, `0x03`, eid, number | the revision that this edit replaced |
 //!
 //! Keys contain the ids in descending order, so *newest first* is a forward scan. That is the faster direction in an
 //! LSM tree: RocksDB scans backward at about 0.6 of the speed. An entry's neighbour is the next row of a scan, so no
@@ -51,12 +57,28 @@
 //! cluster's record store refuses these writes, and over a custom [`Dba`](kvs_core::Dba) the caller must serialize
 //! them. Applications should use `kvs::Feed`, which any number of tasks and nodes can write through.
 
+mod changes;
 mod cleanup;
 mod command;
+mod edit;
 mod entry;
 mod feed;
+mod item;
+mod log;
+mod position;
+mod range;
+mod restore;
+mod retention;
+mod state;
 
+pub use changes::{ChangePage, FeedChange, FeedEvent, FeedStart, ResetReason};
 pub use cleanup::Cleaned;
 pub use command::{FeedCommand, FeedEntry, FeedPage};
 pub use entry::{Eid, Entry};
 pub use feed::{ENTRIES_AT_ONCE_MAX, Feed, append};
+pub use item::{
+    AddOptions, Added, ENTRY_KEY_BYTES_MAX, EntryRef, EntryStamp, FeedInfo, FeedItem, Written,
+};
+pub use position::FeedPosition;
+pub use range::{FeedRange, ItemPage};
+pub use retention::Retention;

@@ -134,7 +134,11 @@ pub use kvs_core::{
     IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session,
     Value, Versioned,
 };
-pub use kvs_feed::{Eid, Entry};
+pub use kvs_feed::{
+    AddOptions, Added, ChangePage, ENTRY_KEY_BYTES_MAX, Eid, Entry, EntryRef, EntryStamp,
+    FeedChange, FeedEvent, FeedInfo, FeedItem, FeedPosition, FeedRange, FeedStart, ItemPage,
+    ResetReason, Retention, Written,
+};
 pub use kvs_sort::table::{Indexes, TableError, TableInfo};
 pub use kvs_sort::{LeaderboardError, Standing};
 

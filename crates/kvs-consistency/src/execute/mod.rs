@@ -6,7 +6,7 @@ mod sweep;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kvs_core::entity::operation::{PAGE_ITEMS_MAX, page_items};
+use kvs_core::entity::operation::{PAGE_ITEMS_MAX, Since, page_items};
 use kvs_core::entity::{self, Started};
 use kvs_core::env::Env;
 use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
@@ -110,10 +110,21 @@ pub(crate) async fn try_start(
     // Yield occasionally, so that a loop of commands that never wait doesn't starve other tasks. Every command passes
     // this point, so none overtakes one that has just yielded.
     consume_budget().await;
+    let older = before_upgrade(store, name, command);
+    let command = older.as_deref().unwrap_or(command);
+    let mut needs_rows = false;
     let started = entity::try_start_with_header(store, name, options, |name, header| {
-        with_header(name, header, command, 0, env)
+        with_header(name, header, command, 0, env).unwrap_or_else(|| {
+            needs_rows = true;
+            Err(Failure::invalid_command("it needs more than the entity's header"))
+        })
     })?;
-    Some(started.map(|(kept, submitted)| (kept.answer, submitted)))
+    (!needs_rows).then(|| started.map(|(kept, submitted)| (kept.answer, submitted)))
+}
+
+/// Returns the command that replaces `command` on a cluster below feature level 2, boxed to keep futures small.
+fn before_upgrade(store: &dyn EntityStore, name: &[u8], command: &Command) -> Option<Box<Command>> {
+    command.before_upgrade(|| store.supports(name, Since::Level2)).map(Box::new)
 }
 
 /// Waits for the commit and returns the reply.
@@ -138,30 +149,45 @@ async fn begin(
         // A query is safe to repeat, so its reply isn't stored.
         options.command = None;
     }
+    let older = before_upgrade(store, &name, command);
+    let command = older.as_deref().unwrap_or(command);
     if !command.is_header_only() {
         // Boxed to keep this future small, because thousands are in flight.
         return Box::pin(with_rows(store, name, command.clone(), digest, &options, env)).await;
     }
-    let started = entity::start_with_header(store, name.clone(), &options, |name, header| {
-        with_header(name, header, command, digest, env)
-    });
+    let entity = &name;
+    let started = entity::start_with_header_or(
+        store,
+        name.clone(),
+        &options,
+        |name, header| with_header(name, header, command, digest, env),
+        |scope| {
+            Box::pin(async move {
+                let answer = command.clone().apply_once(None, &scope, entity, env).await?;
+                Ok::<_, Failure>(StoredReply::new(digest, answer))
+            })
+        },
+    );
     let (kept, submitted) = started.await?;
     Ok((kept.reply_to(&name, digest, &options)?, submitted))
 }
 
-/// Runs a command that needs only the entity's header.
+/// Runs a header-only command. Returns `None` if it needs the entity's rows this time.
 fn with_header(
     name: &[u8],
     header: Option<&[u8]>,
     command: &Command,
     digest: u64,
     env: &Env,
-) -> Result<(StoredReply, Batch), Failure> {
-    let (answer, writes) = match command.apply_to_header(name, header, env) {
-        Err(failure) if failure.is_refusal() => (failure.into(), Batch::new()),
-        applied => applied?,
+) -> Option<Result<(StoredReply, Batch), Failure>> {
+    if header.is_some_and(|header| command.needs_rows(header)) {
+        return None;
+    }
+    let applied = match command.apply_to_header(name, header, env) {
+        Err(failure) if failure.is_refusal() => Ok((failure.into(), Batch::new())),
+        applied => applied,
     };
-    Ok((StoredReply::new(digest, answer), writes))
+    Some(applied.map(|(answer, writes)| (StoredReply::new(digest, answer), writes)))
 }
 
 /// Runs a command that needs more than the entity's header.

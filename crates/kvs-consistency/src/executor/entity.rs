@@ -4,6 +4,7 @@ use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use kvs_core::env::Env;
 use kvs_core::{CallOptions, Dba, Value};
 
 use super::Waiter;
@@ -66,5 +67,10 @@ impl Entity {
     /// in place.
     pub(crate) fn rows(&self) -> Option<Arc<dyn Dba>> {
         self.entities.rows()
+    }
+
+    /// Returns the clock by which commands read those rows.
+    pub(crate) fn env(&self) -> Env {
+        self.entities.env().cloned().unwrap_or_default()
     }
 }

@@ -205,6 +205,10 @@ impl Entities for Executor {
     fn rows(&self) -> Option<Arc<dyn Dba>> {
         self.0.rows()
     }
+
+    fn env(&self) -> Option<&Env> {
+        self.0.env()
+    }
 }
 
 #[cfg(test)]
@@ -243,7 +247,7 @@ mod tests {
         table.clear().await.unwrap();
 
         assert_eq!(step(&*store, &Courier::default(), &Place::default(), &env).await, (true, None));
-        for (name, expected) in [("feed", 3), ("set", 0), ("board", 0), ("table", 1)] {
+        for (name, expected) in [("feed", 4), ("set", 0), ("board", 0), ("table", 1)] {
             let left = rows.scan(name.as_bytes(), &Scan::all()).await.unwrap();
             assert_eq!(left.len(), expected, "{name}");
         }

@@ -12,7 +12,6 @@ mod sorted;
 mod table;
 #[cfg(test)]
 mod tests;
-mod watch;
 mod zset;
 
 pub use board::{Board, Submit};

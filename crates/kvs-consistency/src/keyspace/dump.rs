@@ -9,7 +9,7 @@ use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 use crate::command::dump::FIRST_ROW;
 use crate::executor::{Entity, Executor, Paging};
 use crate::protocol::{EntityRows, KeyCommand, WholeCommand};
-use crate::registry::Command;
+use crate::registry::{Command, DataType};
 
 /// The buffered rows are written when they reach either limit.
 const BYTES_AT_ONCE: usize = 4 << 20;
@@ -86,6 +86,10 @@ impl EntityLoader {
     /// Adds a row. The header must come first. Leftover rows without a header and stored replies are skipped.
     pub async fn add(&mut self, clustering: Vec<u8>, value: Vec<u8>) -> Result<()> {
         if *clustering == header::CLUSTERING {
+            let data_type = header::kind(&value).ok().and_then(|kind| DataType::named(&kind));
+            if data_type.is_some_and(|data_type| (data_type.needs_level_2)(&value)) {
+                self.check_level_2().await?;
+            }
             self.header = Some(Bytes(value));
             return Ok(());
         }
@@ -93,9 +97,7 @@ impl EntityLoader {
             return Ok(());
         }
         if clustering == MARKER {
-            // Only feature level 2 understands the marker. This query fails below it, before anything is overwritten.
-            let query = Command::Key(KeyCommand::Lifetime { kind: None });
-            self.entity.run::<Option<Lifetime>>(query).await?;
+            self.check_level_2().await?;
         }
         let bytes = clustering.len() + value.len();
         if !self.rows.is_empty()
@@ -105,6 +107,13 @@ impl EntityLoader {
         }
         self.bytes += bytes;
         self.rows.push((Bytes(clustering), Bytes(value)));
+        Ok(())
+    }
+
+    /// Fails below feature level 2, before anything is overwritten with rows that older nodes would misread.
+    async fn check_level_2(&self) -> Result<()> {
+        let query = Command::Key(KeyCommand::Lifetime { kind: None });
+        self.entity.run::<Option<Lifetime>>(query).await?;
         Ok(())
     }
 

@@ -78,6 +78,22 @@ macro_rules! registry {
                 }
             }
 
+            pub(crate) fn needs_rows(&self, header: &[u8]) -> bool {
+                match self {
+                    $($(Self::$variant(command) => <$operation>::needs_rows(command, header),)?)*
+                    _ => false,
+                }
+            }
+
+            pub(crate) fn before_upgrade(&self, is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
+                match self {
+                    $($(Self::$variant(command) => {
+                        <$operation>::before_upgrade(command, is_upgraded).map(Self::$variant)
+                    })?)*
+                    _ => None,
+                }
+            }
+
             pub(crate) fn apply_operation_to_header(
                 &self,
                 name: &[u8],

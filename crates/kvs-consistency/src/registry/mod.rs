@@ -28,7 +28,10 @@ registry! {
     /// Returns the entity's type as an optional string.
     TypeOf,
     /// A feed command.
-    Feed: kvs_feed::FeedCommand { since: Since::FirstRelease },
+    Feed: kvs_feed::FeedCommand {
+        since: Since::FirstRelease,
+        needs_level_2: kvs_feed::FeedCommand::needs_level_2,
+    },
     /// A sorted-set command.
     Sorted: kvs_sort::SortedCommand { since: Since::FirstRelease },
     /// A leaderboard command.
@@ -113,6 +116,8 @@ pub(crate) struct DataType {
     pub(crate) name: &'static str,
     /// The oldest nodes that know the type. Default: feature level 2.
     pub(crate) since: Since,
+    /// Returns whether the entity with this header has a format of feature level 2, for a type that is older. Default: no.
+    pub(crate) needs_level_2: fn(header: &[u8]) -> bool,
     /// Whether `SET` may overwrite a key of this type, as it does for every Redis type. Default: no.
     pub(crate) is_replaced_by_set: bool,
     /// Whether writes are recorded in the change log, for search indexes. Default: no.
@@ -151,6 +156,7 @@ impl DataType {
         Self {
             name: O::TYPE,
             since: Since::Level2,
+            needs_level_2: |_| false,
             is_replaced_by_set: false,
             has_changelog: false,
             is_movable: true,

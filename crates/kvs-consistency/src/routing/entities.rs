@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use kvs_core::entity::{self, Changes};
+use kvs_core::env::Env;
 use kvs_core::{CallOptions, Dba, Result};
 
 use super::throttle::ReadThrottle;
@@ -82,6 +83,11 @@ pub trait Entities: Send + Sync + 'static {
     /// Returns the committed rows of all entities, if they are in this process. Handles stream long lists directly from
     /// them.
     fn rows(&self) -> Option<Arc<dyn Dba>> {
+        None
+    }
+
+    /// Returns the clock by which commands read those [rows](Self::rows).
+    fn env(&self) -> Option<&Env> {
         None
     }
 

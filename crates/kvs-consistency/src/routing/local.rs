@@ -99,4 +99,8 @@ impl Entities for Local {
     fn rows(&self) -> Option<Arc<dyn Dba>> {
         Some(self.store.rows())
     }
+
+    fn env(&self) -> Option<&Env> {
+        Some(&self.env)
+    }
 }

@@ -129,6 +129,7 @@ impl Open {
             Ok(parts) => parts,
             Err(failure) => return Ok(failure.into()),
         };
+        let command = command.before_upgrade(|| self.is_upgraded).unwrap_or(command);
         let is_logged = command.is_logged();
         let answer = command.apply_once(request, &scope, name, env).await?;
         let writes = scope.take();

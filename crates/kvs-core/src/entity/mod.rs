@@ -471,13 +471,41 @@ where
     };
     let header = match store.header_of(&turn) {
         Some(header) => header,
-        None => {
-            let (rows, key) = (store.rows_of(&turn), Key::new(turn.name(), header::CLUSTERING));
-            rows.get(&key).await?
-        }
+        None => store.rows_of(&turn).get(&Key::new(turn.name(), header::CLUSTERING)).await?,
     };
     let (output, writes) = command(turn.name(), header.as_deref())?;
     Ok(submit(store, turn, output, writes, Vec::new())?)
+}
+
+/// Like [`start_with_header`], but `command` may return `None`. Then `fallback` runs as in [`start`], without releasing
+/// the lock in between, so that no other command overtakes it.
+pub async fn start_with_header_or<T, E, F>(
+    store: &dyn EntityStore,
+    name: Arc<[u8]>,
+    options: &CallOptions,
+    command: impl FnOnce(&[u8], Option<&[u8]>) -> Option<Result<(T, Batch), E>>,
+    fallback: impl FnOnce(Arc<Scope>) -> F,
+) -> Result<Started<T>, E>
+where
+    T: Value,
+    E: From<DbaError>,
+    F: Future<Output = Result<T, E>>,
+{
+    let turn = match store.begin(name, options).await? {
+        Begun::Turn(turn) => turn,
+        Begun::Done(result) => return Ok((T::from_bytes(&result)?, None)),
+    };
+    let header = match store.header_of(&turn) {
+        Some(header) => header,
+        None => store.rows_of(&turn).get(&Key::new(turn.name(), header::CLUSTERING)).await?,
+    };
+    if let Some(ran) = command(turn.name(), header.as_deref()) {
+        let (output, writes) = ran?;
+        return Ok(submit(store, turn, output, writes, Vec::new())?);
+    }
+    let scope = Arc::new(Scope::new(turn.name.clone(), store.rows_of(&turn)));
+    let output = fallback(scope.clone()).await?;
+    Ok(submit(store, turn, output, scope.take(), Vec::new())?)
 }
 
 /// Like [`start_with_header`], without waiting. Returns `None`, having run nothing, unless the lock is

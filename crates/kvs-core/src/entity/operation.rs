@@ -110,6 +110,12 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
         Since::FirstRelease
     }
 
+    /// Returns the command that the owner runs instead of this one unless `is_upgraded` reports feature level 2. Override
+    /// it for an older command that writes a newer format.
+    fn before_upgrade(&self, _is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
+        None
+    }
+
     /// Validates arguments that arrived from another process, before any lock is taken.
     fn check(&self) -> Result<()> {
         Ok(())
@@ -118,6 +124,12 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
     /// Returns whether this command reads only the entity's [`header`]. Such a command runs through
     /// [`apply_to_header`](Self::apply_to_header), without I/O if the header is cached.
     fn is_header_only(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a [header-only](Self::is_header_only) command should run through [`apply`](Self::apply) this time,
+    /// for occasional maintenance. The command must also be correct if this is ignored.
+    fn needs_rows(&self, _header: &[u8]) -> bool {
         false
     }
 

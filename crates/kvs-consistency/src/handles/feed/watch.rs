@@ -7,14 +7,11 @@ use crate::executor::Entity;
 use crate::registry::{Command, Failure};
 
 /// The maximum number of entries per read.
-const PAGE: u32 = 1_000;
+pub(super) const PAGE: u32 = 1_000;
 
 /// Streams the entries after `after`, including future ones.
 pub(super) fn watch<T: Value>(entity: Entity, after: Eid) -> BoxStream<'static, Entry<T>> {
-    let mut options = entity.options().clone();
-    // A stale read could miss the commit that woke the stream, or predate a deletion of the feed.
-    options.consistency = Consistency::Linearizable;
-    let entity = entity.with(options);
+    let entity = linearizable(entity);
     stream::lazy_pages((after, entity.waiter()), move |(after, mut waiter)| {
         let entity = entity.clone();
         Box::pin(async move {
@@ -36,6 +33,13 @@ pub(super) fn watch<T: Value>(entity: Entity, after: Eid) -> BoxStream<'static, 
             }
         })
     })
+}
+
+/// Makes all reads linearizable. A stale read could miss the commit that woke a stream, or predate a deletion of the feed.
+pub(super) fn linearizable(entity: Entity) -> Entity {
+    let mut options = entity.options().clone();
+    options.consistency = Consistency::Linearizable;
+    entity.with(options)
 }
 
 async fn newer(entity: Entity, eid: Eid) -> Result<Vec<FeedEntry>, Failure> {

@@ -1,5 +1,9 @@
 //! Feeds.
 
+mod changes;
+mod items;
+mod watch;
+
 use std::marker::PhantomData;
 
 use kvs_core::codec::Bytes;
@@ -9,7 +13,7 @@ use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
 use kvs_feed::{Cleaned, Eid, Entry, FeedCommand, FeedEntry, FeedPage};
 
-use super::watch::watch;
+use self::watch::watch;
 use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
 use crate::registry::Command;
@@ -68,7 +72,7 @@ impl<T: Value> Feed<T> {
 
     /// Adds an entry and returns its id: 1, 2, 3, …
     pub async fn add(&self, value: &T) -> Result<Eid> {
-        self.run(FeedCommand::Add { entry: Bytes(value.to_bytes()?) }).await
+        self.run(FeedCommand::Add { entry: encode(value)? }).await
     }
 
     /// Adds entries atomically, oldest first, and returns their ids. This is much faster than calling
@@ -79,8 +83,7 @@ impl<T: Value> Feed<T> {
     /// # Errors
     /// [`Limit`](kvs_core::DbaError::Limit) for more than 5,000 entries, or more than 16 MiB in total.
     pub async fn add_all(&self, values: &[T]) -> Result<Vec<Eid>> {
-        let entries = values.iter().map(|value| Ok(Bytes(value.to_bytes()?)));
-        let entries = entries.collect::<Result<_>>()?;
+        let entries = values.iter().map(encode).collect::<Result<_>>()?;
         self.run(FeedCommand::AddAll { entries }).await
     }
 
@@ -111,7 +114,7 @@ impl<T: Value> Feed<T> {
     /// session, it contains no entries that are added while it runs, and may contain some that are removed.
     pub fn all(&self, from: Option<Eid>) -> BoxStream<'static, Entry<T>> {
         if let Some(rows) = self.entity.rows() {
-            let feed = kvs_feed::Feed::new(rows, self.entity.name());
+            let feed = kvs_feed::Feed::new(rows, self.entity.name()).with_env(self.entity.env());
             return feed.with(self.entity.options().clone()).all(from);
         }
         let entity = self.entity.clone();
@@ -245,4 +248,12 @@ impl<T: Value> Feed<T> {
     async fn first_from(&self, from: Option<Eid>) -> Result<Option<Entry<T>>> {
         Ok(self.page(from, 1).await?.pop())
     }
+}
+
+fn encode<T: Value>(value: &T) -> Result<Bytes> {
+    value.to_bytes().map(Bytes)
+}
+
+pub(super) fn decode<T: Value>(Bytes(bytes): Bytes) -> Result<T> {
+    T::from_bytes(&bytes)
 }
