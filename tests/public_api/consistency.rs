@@ -116,10 +116,11 @@ mod root {
     methods! { Table<String, String> {
         TYPE, all, cleanup, clear, delete::<String>, drop_index(_, Vec<&str>), find(_, Vec<&str>),
         get::<String>, info, is_empty, len, put::<String>, put_all, verify, versions, with,
+        columns, declare_columns,
     } }
     variants! { TableCommand {
         Declare, Put, Delete, Clear, Cleanup, Get, Find, Info, Build, DropIndex, Check, Older,
-        Replace, Follow, Unfollow, Changes, Seen, ..
+        Replace, Follow, Unfollow, Changes, Seen, Columns, DeclareColumns, ..
     } }
     methods! { TableCommand { is_query } }
     methods! { TableQuery<String, String> {

@@ -16,7 +16,7 @@ mod root {
     } }
     methods! { Fields {
         integer(_, &str), keyword(_, &str), new, number(_, &str), text(_, &str),
-        text_in(_, &str, _),
+        text_in(_, &str, _), is_integer, is_number, is_text, names,
     } }
     fields! { Found<String> { total, hits, counts, .. } }
     fields! { HashQuery {

@@ -24,8 +24,9 @@ mod root {
 
 mod table {
     use kvs_sort::table::{
-        BUILD_RECORDS, Built, Changes, Checked, Digest, FOLLOWERS_MAX, Find, FoundRecords,
-        INDEX_FIELDS_MAX, INDEXES_MAX, IndexInfo, IndexOn, Indexes, PROBLEMS_MAX,
+        BUILD_RECORDS, Built, COLUMNS_MAX, Changes, Checked, Column, ColumnType, Columns,
+        DateOrder, DecimalMark, Digest, FOLLOWERS_MAX, Find, FoundRecords, INDEX_FIELDS_MAX,
+        INDEX_ROWS_MAX, INDEXES_MAX, IndexInfo, IndexOn, Indexes, PROBLEMS_MAX,
         RECORDS_AT_ONCE_MAX, Replacement, TERM_AND_KEY_BYTES_MAX, Table, TableCommand, TableError,
         TableInfo, TableKey,
     };
@@ -34,6 +35,13 @@ mod table {
     fields! { Changes { number, moment, records, more, is_ready } }
     fields! { Checked { records, terms, problems, next } }
     methods! { Checked { add } }
+    fields! { Column { kind, is_declared, date_order, decimal_mark, is_utc, fraction_digits, .. } }
+    methods! { Column { declared, inferred, is_valid_name } }
+    variants! { ColumnType { Integer, Number, Boolean, Date, DateTime, String, .. } }
+    methods! { ColumnType { is_numeric, is_temporal } }
+    fields! { Columns { types, is_typed, key, .. } }
+    variants! { DateOrder { Dmy, Mdy, Ymd } }
+    variants! { DecimalMark { Point, Comma } }
     methods! { Digest { of } }
     methods! { Find {
         after, all, by(Vec<&str>), descending, equal(_, &str), limit,
@@ -47,6 +55,7 @@ mod table {
     methods! { Table {
         TYPE, build, changes, check, cleanup, clear, declare, delete_all, drop_index, find, follow,
         get, info, new(_, &str), older, put_all, replace_all, seen, unfollow, unfollow_all, with,
+        columns, declare_columns,
     } }
     variants! { TableError { NoTable, NoIndex, Building, Declaration, Record, NotUnique, Dba, .. } }
     methods! { TableError { is_conflict, is_retryable, outcome } }

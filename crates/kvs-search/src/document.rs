@@ -1,5 +1,7 @@
 //! Converts keyed JSON documents into tantivy documents.
 
+use std::borrow::Cow;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use tantivy::schema::{Field, Schema};
@@ -69,7 +71,7 @@ impl Change {
             tracing::warn!(index, table, error = %word, "skipped a word that is too long to index");
             Ok(())
         };
-        self.make(handles, on_long_word).or_else(|error| {
+        self.make(handles, true, on_long_word).or_else(|error| {
             tracing::warn!(index, table, %error, "skipped a record that can't be indexed");
             let (Self::Put { key, .. } | Self::Delete { key }) = self;
             Ok((Term::from_field_text(handles.key, key), None))
@@ -78,13 +80,14 @@ impl Change {
 
     /// Returns the term to delete and the document to add, if any.
     pub(crate) fn apply(&self, handles: &FieldHandles) -> Result<(Term, Option<TantivyDocument>)> {
-        self.make(handles, Err)
+        self.make(handles, false, Err)
     }
 
     /// Like [`apply`](Self::apply), and calls `on_long_word` for words that are too long, which tantivy drops silently.
     fn make(
         &self,
         handles: &FieldHandles,
+        parses_numbers: bool,
         on_long_word: impl Fn(SearchError) -> Result<()>,
     ) -> Result<(Term, Option<TantivyDocument>)> {
         match self {
@@ -98,13 +101,15 @@ impl Change {
                 document.add_bytes(handles.record, record.as_bytes());
                 for (name, kind, field) in &handles.fields {
                     if let Some(value) = member(&object, name) {
-                        if let Some(bytes) = long_word(*kind, value) {
+                        let number = parses_numbers.then(|| parse_number(*kind, &value)).flatten();
+                        let value = number.map_or(value, Cow::Owned);
+                        if let Some(bytes) = long_word(*kind, &value) {
                             let problem = format!(
                                 "{name}: a word has {bytes} bytes, the limit is {WORD_BYTES_MAX}"
                             );
                             on_long_word(refused(problem))?;
                         }
-                        add(&mut document, *field, *kind, value)
+                        add(&mut document, *field, *kind, &value)
                             .map_err(|problem| refused(format!("{name}: {problem}")))?;
                     }
                 }
@@ -146,12 +151,22 @@ fn check_key(key: &str) -> Result<()> {
     }
 }
 
-/// Returns the member `name`, or else the value at the dotted path `name`.
-pub(crate) fn member<'a>(object: &'a Json, name: &str) -> Option<&'a Json> {
-    object.get(name).or_else(|| {
+/// Returns the member `name`, or else the value at the dotted path `name`. A path through a list gives a list.
+pub(crate) fn member<'a>(object: &'a Json, name: &str) -> Option<Cow<'a, Json>> {
+    if let Json::Array(items) = object {
+        let values = items.iter().filter_map(|item| member(item, name));
+        return Some(Cow::Owned(values.map(Cow::into_owned).collect()));
+    }
+    object.get(name).map(Cow::Borrowed).or_else(|| {
         let (first, rest) = name.split_once('.')?;
         member(object.get(first)?, rest)
     })
+}
+
+/// Parses a string such as `"81"` for a numeric field. A table's column holds strings if only some values are numbers.
+fn parse_number(kind: Kind, value: &Json) -> Option<Json> {
+    let text = value.as_str().filter(|_| matches!(kind, Kind::Integer | Kind::Number))?;
+    text.parse().ok().map(Json::Number)
 }
 
 /// Converts a float without a fraction to an integer, because some programs write 5 as `5.0`.

@@ -140,7 +140,7 @@ fn written(snapshot: &Snapshot, name: &str, keyword: &str) -> Result<Option<Stri
             if !segment.is_deleted(having.doc()) {
                 let (_, record) = document(snapshot, DocAddress::new(ordinal, having.doc()))?;
                 let object: Json = serde_json::from_str(&record).unwrap_or_default();
-                return Ok(member(&object, name).and_then(|value| find_spelling(value, keyword)));
+                return Ok(member(&object, name).and_then(|value| find_spelling(&value, keyword)));
             }
             having.advance();
         }

@@ -22,7 +22,8 @@ pub const FIELDS_MAX: usize = 256;
 /// The indexed fields of a document.
 ///
 /// A field name refers to a member of the document's JSON object, and `team.name` to the member `name` of the nested
-/// object `team`. Missing and `null` values are skipped. Each element of an array is indexed.
+/// object `team`. Missing and `null` values are skipped. Each element of an array is indexed, and `lineup.name`
+/// is the `name` of each object in the array `lineup`.
 ///
 /// ```
 /// use kvs_search::Fields;
@@ -115,6 +116,32 @@ impl Fields {
         self.with(name, Kind::Number)
     }
 
+    /// Returns the names of the fields, in alphabetical order.
+    ///
+    /// ```
+    /// let fields = kvs_search::Fields::new().text("Player Name").integer("3P").number("FG%");
+    /// assert_eq!(fields.names().collect::<Vec<_>>(), ["3P", "FG%", "Player Name"]);
+    /// assert!(fields.is_integer("3P") && fields.is_number("FG%") && fields.is_text("Player Name"));
+    /// ```
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.iter().map(|(name, _)| name)
+    }
+
+    /// Returns whether `name` is a text field, with or without stemming.
+    pub fn is_text(&self, name: &str) -> bool {
+        self.kind(name).is_some_and(Kind::is_text)
+    }
+
+    /// Returns whether `name` is an integer field.
+    pub fn is_integer(&self, name: &str) -> bool {
+        self.kind(name) == Some(Kind::Integer)
+    }
+
+    /// Returns whether `name` is a floating-point field.
+    pub fn is_number(&self, name: &str) -> bool {
+        self.kind(name) == Some(Kind::Number)
+    }
+
     fn with(mut self, name: impl Into<String>, kind: Kind) -> Self {
         self.0.insert(name.into(), kind);
         self
@@ -184,13 +211,12 @@ fn strings(analyzer: &str, option: IndexRecordOption) -> TextOptions {
     TextOptions::default().set_indexing_options(indexing)
 }
 
-/// Checks that the name can be written in a query.
+/// Checks that the name is neither reserved for internal fields nor read as a negation in a query.
 fn check_name(name: &str) -> Result<()> {
-    let is_plain = |letter: char| letter.is_alphanumeric() || "_.-".contains(letter);
-    let starts_value = name.starts_with(char::is_alphabetic);
-    if starts_value && name.len() <= 255 && name.chars().all(is_plain) {
+    let starts_well = name.starts_with(|letter: char| !"_-".contains(letter) && letter != ' ');
+    if starts_well && name.len() <= 255 && !name.contains(char::is_control) {
         return Ok(());
     }
-    let problem = "a name must start with a letter, contain only letters, digits, `_`, `.` and `-`, and be at most 255 bytes long";
+    let problem = "a name must start with a character other than `_`, `-` or a space, contain no control characters, and be at most 255 bytes long";
     Err(SearchError::Field { name: name.to_owned(), problem: problem.to_owned() })
 }

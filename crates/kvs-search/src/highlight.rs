@@ -82,7 +82,7 @@ impl Highlighter {
                 continue;
             }
             let mut text = String::new();
-            member(&object, name).into_iter().for_each(|value| gather(value, &mut text));
+            member(&object, name).into_iter().for_each(|value| gather(&value, &mut text));
             let mut analyzer = self.snapshot.searcher.index().tokenizer_for_field(*field)?;
             let mut words = BTreeMap::new();
             analyzer.token_stream(&text).process(&mut |token| {

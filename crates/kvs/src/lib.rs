@@ -139,7 +139,10 @@ pub use kvs_feed::{
     FeedChange, FeedEvent, FeedInfo, FeedItem, FeedPosition, FeedRange, FeedStart, ItemPage,
     ResetReason, Retention, Written,
 };
-pub use kvs_sort::table::{Indexes, TableError, TableInfo};
+pub use kvs_sort::table::{
+    COLUMNS_MAX, Column, ColumnType, Columns, DateOrder, DecimalMark, Indexes, TableError,
+    TableInfo,
+};
 pub use kvs_sort::{LeaderboardError, Standing};
 
 #[cfg(doctest)]

@@ -14,7 +14,9 @@ use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::outbox::Receipt;
 use kvs_feed::{Eid, FeedCommand};
 use kvs_sort::board::{self, BoardCommand, Period, Query, RankStyle};
-use kvs_sort::table::{Digest, Find, Indexes, Replacement, TableCommand, TableKey};
+use kvs_sort::table::{
+    Column, ColumnType, Digest, Find, Indexes, Replacement, TableCommand, TableKey,
+};
 use kvs_sort::{LeaderboardCommand, SortedCommand, Standing};
 use proptest::prelude::*;
 use xxhash_rust::xxh3::xxh3_128;
@@ -221,6 +223,13 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
                 last: yes(),
             }),
             vec![1, 13, 16, 1, b'i', 0xAC, 2, 5, 2, 1, 1],
+        ),
+        (table(TableCommand::Columns), vec![1, 13, 17]),
+        (
+            table(TableCommand::DeclareColumns {
+                types: [("a".to_owned(), Column::declared(ColumnType::Date))].into(),
+            }),
+            vec![1, 13, 18, 1, 1, b'a', 3, 1, 0, 0, 0, 0],
         ),
         (hash(HashCommand::Get { fields: vec![field()] }), vec![1, 15, 0, 1, 1, b'f']),
         (

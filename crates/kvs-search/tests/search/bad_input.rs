@@ -68,7 +68,7 @@ async fn fields_and_documents_are_checked() {
     assert!(matches!(other.await, Err(SearchError::OtherFields { .. })));
     let unnamed = indexes.open::<Match>("", files(&store, ""), Some(&others)).await;
     assert!(unnamed.err().unwrap().to_string().contains("empty key or name"));
-    for fields in [Fields::new(), Fields::new().text("a b"), Fields::new().text("_key")] {
+    for fields in [Fields::new(), Fields::new().text("-a"), Fields::new().text("_key")] {
         let made = indexes.open::<Match>("others", files(&store, "others"), Some(&fields)).await;
         assert!(matches!(made, Err(SearchError::Field { .. })), "{fields}");
     }

@@ -107,25 +107,30 @@ impl PendingWrite {
         let prefix = self.state.records();
         let range = within(&prefix, (Bound::Excluded(after), Bound::Unbounded));
         let page = self.rows.scan(&Scan::range(range).limit(BUILD_RECORDS)).await?;
-        let mut last = Vec::new();
+        let (mut last, mut written) = (Vec::new(), 0);
         for row in page.rows() {
+            // A record with lists has many index rows.
+            if written >= BUILD_RECORDS {
+                return Ok(Ok(Stage::Building { after: last }));
+            }
             let key = TableKey::from(row.clustering.get(prefix.len()..).unwrap_or_default());
             let record = object(&JsonRecord::from_bytes(row.value)?.text);
-            let term = record.and_then(|record| terms(&record, &index.on.fields, key.bytes()));
-            match term {
+            let terms = |record| terms(&record, &index.on.fields, key.bytes(), self.state.is_typed);
+            let terms = match record.and_then(terms) {
+                Ok(terms) => terms,
                 Err(problem) => return Ok(Err(format!("record {key}: {problem}"))),
-                Ok(None) => {}
-                Ok(Some(term)) => {
-                    if index.on.is_unique
-                        && let Some(other) = self.other(index.number, &term, &key).await?
-                    {
-                        let problem =
-                            format!("the records {other} and {key} have the same indexed values");
-                        return Ok(Err(problem));
-                    }
-                    let row = self.state.term(index.number, &term, key.bytes());
-                    self.rows.write(Batch::new().put(row, [])).await?;
+            };
+            for term in terms {
+                if index.on.is_unique
+                    && let Some(other) = self.other(index.number, &term, &key).await?
+                {
+                    let problem =
+                        format!("the records {other} and {key} have the same indexed values");
+                    return Ok(Err(problem));
                 }
+                let row = self.state.term(index.number, &term, key.bytes());
+                self.rows.write(Batch::new().put(row, [])).await?;
+                written += 1;
             }
             last = key.bytes().to_vec();
         }

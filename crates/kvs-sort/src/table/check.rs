@@ -94,16 +94,16 @@ impl Table {
             if matches!(&index.stage, Stage::Building { after } if **after < *key.bytes()) {
                 continue;
             }
-            let missing = match terms(&record, &index.on.fields, key.bytes()) {
-                Err(problem) => Some(problem),
-                Ok(None) => None,
-                Ok(Some(term)) => {
-                    let row = self.rows.get(state.term(index.number, &term, key.bytes())).await?;
-                    row.is_none().then(|| "the index row is missing".to_owned())
-                }
+            let failed =
+                |problem: &str| Ok(Some(format!("record {key}, index {}: {problem}", index.on)));
+            let terms = match terms(&record, &index.on.fields, key.bytes(), state.is_typed) {
+                Ok(terms) => terms,
+                Err(problem) => return failed(&problem),
             };
-            if let Some(problem) = missing {
-                return Ok(Some(format!("record {key}, index {}: {problem}", index.on)));
+            for term in terms {
+                if self.rows.get(state.term(index.number, &term, key.bytes())).await?.is_none() {
+                    return failed("the index row is missing");
+                }
             }
         }
         Ok(None)
@@ -121,11 +121,12 @@ impl Table {
         };
         let key = TableKey::from(key);
         let record = self.rows.get(state.record(key.bytes())).await?;
-        let term = record.and_then(|record| {
+        let terms = record.and_then(|record| {
             let record = object(&JsonRecord::from_bytes(&record).ok()?.text).ok()?;
-            terms(&record, &on.fields, key.bytes()).ok()?
+            terms(&record, &on.fields, key.bytes(), state.is_typed).ok()
         });
-        let is_right = term.is_some_and(|term| [&term[..], key.bytes()].concat() == term_and_key);
+        let is_right =
+            terms.iter().flatten().any(|term| [&term[..], key.bytes()].concat() == term_and_key);
         Ok((!is_right).then(|| format!("index {on}: the record {key} doesn't match its index row")))
     }
 }

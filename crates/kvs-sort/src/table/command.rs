@@ -1,12 +1,14 @@
 //! Table commands.
 
+use std::collections::BTreeMap;
+
 use kvs_core::codec::{Bytes, JsonRecord};
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output};
+use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, Since};
 use kvs_core::{Result, Value};
 use serde::{Deserialize, Serialize};
 
-use super::{Find, Indexes, Replacement, Table, TableError, TableKey};
+use super::{Column, Find, Indexes, Replacement, Table, TableError, TableKey};
 use crate::CLEANUP_ROWS_MAX;
 
 /// A table command or query. Records are in their stored encoding.
@@ -93,6 +95,13 @@ pub enum TableCommand {
         /// The last key of that page.
         last: TableKey,
     },
+    /// Returns the table's [`Columns`](super::Columns). Needs feature level 2.
+    Columns,
+    /// Stores the types of columns. Returns `()`. Needs feature level 2.
+    DeclareColumns {
+        /// The columns by name.
+        types: BTreeMap<String, Column>,
+    },
 }
 
 impl TableCommand {
@@ -104,6 +113,7 @@ impl TableCommand {
             | Self::Info
             | Self::Check { .. }
             | Self::Older { .. }
+            | Self::Columns
             | Self::Changes { .. } => true,
             Self::Declare { .. }
             | Self::Put { .. }
@@ -115,6 +125,7 @@ impl TableCommand {
             | Self::Replace { .. }
             | Self::Follow { .. }
             | Self::Unfollow { .. }
+            | Self::DeclareColumns { .. }
             | Self::Seen { .. } => false,
         }
     }
@@ -154,6 +165,11 @@ impl TableCommand {
                 table.seen(&index, number, moment, &last).await?;
                 Output::new(())
             }
+            Self::Columns => Output::new(table.columns().await?),
+            Self::DeclareColumns { types } => {
+                table.declare_columns(&types).await?;
+                Output::new(())
+            }
         })
     }
 }
@@ -165,6 +181,13 @@ impl Operation for TableCommand {
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
+    }
+
+    fn since(&self) -> Since {
+        match self {
+            Self::Columns | Self::DeclareColumns { .. } => Since::Level2,
+            _ => Since::SecondRelease,
+        }
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

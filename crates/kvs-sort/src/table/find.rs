@@ -1,14 +1,16 @@
 //! Paged queries by key or by index.
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
-use kvs_core::codec::Bytes;
+use kvs_core::codec::{Bytes, JsonRecord};
 use kvs_core::limits::PAGE_BYTES_MAX;
-use kvs_core::{DbaError, Order, Range, Result, Scan, prefix_end};
+use kvs_core::{DbaError, Order, Range, Result, Scan, Value as _, prefix_end};
 use serde::{Deserialize, Serialize};
 
+use super::index::terms;
 use super::key::TableKey;
 use super::state::{Stage, State};
+use super::write::object;
 use super::{Table, TableError, term};
 
 const WHAT: &str = "query";
@@ -78,7 +80,7 @@ impl Find {
     ///
     /// # Errors
     /// Same as [`equal`](Self::equal).
-    pub fn range<T: Serialize>(self, bounds: impl std::ops::RangeBounds<T>) -> Result<Self> {
+    pub fn range<T: Serialize>(self, bounds: impl RangeBounds<T>) -> Result<Self> {
         let term = |value: &T| self.term(value);
         Ok(Self {
             range: (bound(bounds.start_bound(), term)?, bound(bounds.end_bound(), term)?),
@@ -116,8 +118,8 @@ impl Find {
         Self { after: Some(next), ..self }
     }
 
-    /// Returns the scan for this query, given the key prefix of the index's rows.
-    fn scan(&self, index: &[u8]) -> Result<Scan> {
+    /// Returns the rows that match this query on any page, given the key prefix of the index's rows.
+    fn rows(&self, index: &[u8]) -> Result<Range> {
         let prefix = [index, &self.equal.0].concat();
         let (start, end) = &self.range;
         for bound in [start, end] {
@@ -135,7 +137,7 @@ impl Find {
             Bound::Included(term) | Bound::Excluded(term) => term::kind(&term.0),
             Bound::Unbounded => None,
         };
-        let mut range: Range = (
+        Ok((
             match start {
                 Bound::Included(term) => Bound::Included(at(&term.0)),
                 Bound::Excluded(term) => from(prefix_bound(&term.0)),
@@ -149,13 +151,38 @@ impl Find {
                 Bound::Unbounded => kind(start)
                     .map_or_else(|| prefix_bound(&[]), |(_, next)| Bound::Excluded(at(&[next]))),
             },
-        );
+        ))
+    }
+
+    /// Returns the scan for the next page of `range`.
+    fn scan(&self, index: &[u8], mut range: Range) -> Scan {
         if let Some(after) = &self.after {
             let after = Bound::Excluded([index, &after.0].concat());
             if self.is_descending { range.1 = after } else { range.0 = after }
         }
         let order = if self.is_descending { Order::Descending } else { Order::Ascending };
-        Ok(Scan::range(range).order(order))
+        Scan::range(range).order(order)
+    }
+
+    /// Returns whether the query reaches `record` through another index row before `suffix`. Only lists cause that.
+    fn repeats(
+        &self,
+        index: &[u8],
+        range: &Range,
+        suffix: &[u8],
+        key: &[u8],
+        record: &[u8],
+    ) -> bool {
+        let terms = || {
+            let record = object(&JsonRecord::from_bytes(record).ok()?.text).ok()?;
+            terms(&record, &self.index, key, true).ok()
+        };
+        let is_earlier = |term: &Vec<u8>| {
+            let other = [&term[..], key].concat();
+            let is_before = if self.is_descending { *other > *suffix } else { *other < *suffix };
+            is_before && range.contains(&[index, &other].concat())
+        };
+        record.contains(&b'[') && terms().iter().flatten().any(is_earlier)
     }
 }
 
@@ -177,6 +204,7 @@ fn bound<T>(bound: Bound<&T>, term: impl Fn(&T) -> Result<Bytes>) -> Result<Boun
 
 impl Table {
     /// Returns a consistent page of the records that `find` selects. The page ends at the limit or after 4 MiB.
+    /// A record that matches through several items of a list is returned once, so a page may be shorter.
     ///
     /// Costs one small read, an index scan, and one small read per record. A query by key scans the records directly.
     ///
@@ -189,7 +217,8 @@ impl Table {
         let index = self.index(&state, find)?;
         let prefix = index.map_or_else(|| state.records(), |number| state.terms(number));
         let limit = (find.limit as usize).clamp(1, kvs_core::limits::PAGE_ROWS_MAX);
-        let page = self.rows.scan(&find.scan(&prefix)?.limit(limit)).await?;
+        let range = find.rows(&prefix)?;
+        let page = self.rows.scan(&find.scan(&prefix, range.clone()).limit(limit)).await?;
         let (mut records, mut bytes) = (Vec::with_capacity(page.len()), 0);
         let mut last = None;
         for row in page.rows() {
@@ -204,10 +233,13 @@ impl Table {
                 }
             };
             bytes += record.len();
-            if bytes > PAGE_BYTES_MAX && !records.is_empty() {
+            if bytes > PAGE_BYTES_MAX && last.is_some() {
                 return Ok(FoundRecords { records, next: last });
             }
-            records.push((TableKey::from(key), Bytes(record)));
+            let covers_lists = index.is_some() && state.is_typed;
+            if !(covers_lists && find.repeats(&prefix, &range, suffix, key, &record)) {
+                records.push((TableKey::from(key), Bytes(record)));
+            }
             last = Some(Bytes(suffix.to_vec()));
         }
         Ok(FoundRecords { records, next: last.filter(|_| page.resume.is_some()) })

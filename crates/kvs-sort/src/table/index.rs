@@ -1,5 +1,6 @@
 //! Index declarations, and the terms that a record has in an index.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use kvs_core::limits::CLUSTERING_BYTES_MAX;
@@ -14,7 +15,9 @@ pub const INDEXES_MAX: usize = 16;
 /// The maximum number of fields in an index or a declared key.
 pub const INDEX_FIELDS_MAX: usize = 8;
 /// The maximum length of a field name, in bytes.
-const FIELD_BYTES_MAX: usize = 256;
+pub(super) const FIELD_BYTES_MAX: usize = 256;
+/// The maximum number of rows that the lists of one record add to one index.
+pub const INDEX_ROWS_MAX: usize = 256;
 
 /// The size of the row kind and the index number in an index row's key.
 const INDEX_PREFIX_BYTES: usize = 1 + size_of::<u32>();
@@ -28,7 +31,8 @@ pub const TERM_AND_KEY_BYTES_MAX: usize =
 ///
 /// A field is a member of the record's JSON object; `team.name` is the member `name` of the nested object `team`. A
 /// composite index sorts by its first field, then by its second. A record is in an index if it has all of the index's
-/// fields and none of them is `null`.
+/// fields and none of them is `null`. In a table with [column types](super::Columns::is_typed), a field may be a list or
+/// lie inside a list of objects; a query then finds the record by any item.
 ///
 /// ```
 /// use kvs_sort::table::Indexes;
@@ -128,34 +132,68 @@ impl fmt::Display for IndexOn {
     }
 }
 
-/// Returns a record's terms in the index on these fields; `None` if the record isn't in the index.
+/// Returns the concatenated terms of each row that a record has in the index on these fields. Unless the index
+/// `covers_lists`, there is at most one row.
 pub(super) fn terms(
     record: &Value,
     fields: &[String],
     key: &[u8],
-) -> Result<Option<Vec<u8>>, Problem> {
-    let mut terms = Vec::new();
+    covers_lists: bool,
+) -> Result<BTreeSet<Vec<u8>>, Problem> {
+    let mut rows = BTreeSet::from([Vec::new()]);
     for name in fields {
-        match member(record, name) {
-            None | Some(Value::Null) => return Ok(None),
-            Some(value) => term::write(&mut terms, value)
-                .map_err(|problem| format!("its {name} can't be indexed: {problem}"))?,
+        let mut values = Vec::new();
+        gather(record, Some(name), covers_lists, &mut values);
+        let mut longer = BTreeSet::new();
+        for value in values {
+            let mut term = Vec::new();
+            term::write(&mut term, value)
+                .map_err(|problem| format!("its {name} can't be indexed: {problem}"))?;
+            longer.extend(rows.iter().map(|row| [&row[..], &term].concat()));
+            if longer.len() > INDEX_ROWS_MAX {
+                let fields = fields.join(",");
+                return Err(format!(
+                    "it has more than {INDEX_ROWS_MAX} values of {fields} to index"
+                ));
+            }
+        }
+        rows = longer;
+        if rows.is_empty() {
+            return Ok(rows);
         }
     }
-    let length = terms.len() + key.len();
+    let length = rows.iter().map(Vec::len).max().unwrap_or_default() + key.len();
     if length > TERM_AND_KEY_BYTES_MAX {
         let fields = fields.join(",");
         return Err(format!(
             "its {fields} and its key have {length} bytes in the index, the limit is {TERM_AND_KEY_BYTES_MAX}"
         ));
     }
-    Ok(Some(terms))
+    Ok(rows)
 }
 
-/// Returns the member with this name. If there is none, treats the name as a dotted path.
-fn member<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
-    object.get(name).or_else(|| {
-        let (first, rest) = name.split_once('.')?;
-        member(object.get(first)?, rest)
-    })
+/// Collects the values at `path`, except `null`. A path is a member's name or, if there is no such member, a dotted
+/// sequence of names.
+fn gather<'a>(
+    value: &'a Value,
+    path: Option<&str>,
+    covers_lists: bool,
+    found: &mut Vec<&'a Value>,
+) {
+    match (value, path) {
+        (Value::Null, _) => {}
+        (Value::Array(items), _) if covers_lists => {
+            items.iter().for_each(|item| gather(item, path, covers_lists, found));
+        }
+        (_, None) => found.push(value),
+        (_, Some(path)) => {
+            let inner = value.get(path).map(|inner| (inner, None)).or_else(|| {
+                let (first, rest) = path.split_once('.')?;
+                Some((value.get(first)?, Some(rest)))
+            });
+            if let Some((inner, rest)) = inner {
+                gather(inner, rest, covers_lists, found);
+            }
+        }
+    }
 }

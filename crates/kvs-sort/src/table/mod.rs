@@ -10,6 +10,7 @@
 
 mod build;
 mod check;
+mod columns;
 mod command;
 mod error;
 mod find;
@@ -36,11 +37,14 @@ use state::State;
 
 pub use build::{BUILD_RECORDS, Built};
 pub use check::{Checked, PROBLEMS_MAX};
+pub use columns::{COLUMNS_MAX, Column, ColumnType, Columns, DateOrder, DecimalMark};
 pub use command::TableCommand;
 pub use error::TableError;
 pub use find::{Find, FoundRecords};
 pub use follow::{Changes, FOLLOWERS_MAX};
-pub use index::{INDEX_FIELDS_MAX, INDEXES_MAX, IndexOn, Indexes, TERM_AND_KEY_BYTES_MAX};
+pub use index::{
+    INDEX_FIELDS_MAX, INDEX_ROWS_MAX, INDEXES_MAX, IndexOn, Indexes, TERM_AND_KEY_BYTES_MAX,
+};
 pub use key::TableKey;
 pub use versions::{Digest, Replacement};
 pub use write::RECORDS_AT_ONCE_MAX;

@@ -7,6 +7,7 @@ use kvs_core::entity::header;
 use kvs_core::{Result, Schema, Versioned};
 use serde::{Deserialize, Serialize};
 
+use super::columns::Column;
 use super::follow::Follower;
 use super::index::{IndexOn, Indexes};
 use super::{IndexInfo, Table, TableInfo};
@@ -31,11 +32,22 @@ pub(super) struct State {
     pub(super) followers: Vec<Follower>,
     /// The change counter, which advances while the table has followers.
     pub(super) changes: u64,
+    pub(super) columns: BTreeMap<String, Column>,
+    /// See [`Columns::is_typed`](super::Columns::is_typed).
+    pub(super) is_typed: bool,
     #[serde(skip)]
     pub(super) expires_at_ms: Option<u64>,
 }
 
-/// The state of a table without followers, which every release can read.
+/// The state of a table with followers but without column types.
+#[derive(Serialize, Deserialize)]
+pub(super) struct StateV2 {
+    v1: StateV1,
+    followers: Vec<Follower>,
+    changes: u64,
+}
+
+/// The state of a table without followers and column types, which every release can read.
 #[derive(Serialize, Deserialize)]
 pub(super) struct StateV1 {
     generation: Generation,
@@ -55,13 +67,32 @@ impl Schema for StateV1 {
     }
 }
 
-impl Schema for State {
+impl Schema for StateV2 {
     const VERSION: u32 = 2;
     type Previous = StateV1;
 
-    fn migrate(previous: StateV1) -> Self {
-        let StateV1 { generation, versions, key, indexes, next, dropped } = previous;
-        Self { generation, versions, key, indexes, next, dropped, ..Self::default() }
+    fn migrate(v1: StateV1) -> Self {
+        Self { v1, followers: Vec::new(), changes: 0 }
+    }
+}
+
+impl Schema for State {
+    const VERSION: u32 = 3;
+    type Previous = StateV2;
+
+    fn migrate(StateV2 { v1, followers, changes }: StateV2) -> Self {
+        let StateV1 { generation, versions, key, indexes, next, dropped } = v1;
+        Self {
+            generation,
+            versions,
+            key,
+            indexes,
+            next,
+            dropped,
+            followers,
+            changes,
+            ..Self::default()
+        }
     }
 }
 
@@ -96,12 +127,19 @@ impl State {
     /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn into_header(self) -> Result<Vec<u8>> {
         let expires_at_ms = self.expires_at_ms;
-        let header = if self.followers.is_empty() {
-            let Self { generation, versions, key, indexes, next, dropped, .. } = self;
-            let state = StateV1 { generation, versions, key, indexes, next, dropped };
-            header::encode(Table::TYPE, &state)?
-        } else {
+        let header = if self.is_typed || !self.columns.is_empty() {
             header::encode(Table::TYPE, &Versioned(self))?
+        } else {
+            let Self {
+                generation, versions, key, indexes, next, dropped, followers, changes, ..
+            } = self;
+            let v1 = StateV1 { generation, versions, key, indexes, next, dropped };
+            match followers.is_empty() {
+                true => header::encode(Table::TYPE, &v1)?,
+                false => {
+                    header::encode(Table::TYPE, &Versioned(StateV2 { v1, followers, changes }))?
+                }
+            }
         };
         Ok(header::with_expiry(header, expires_at_ms))
     }

@@ -13,7 +13,8 @@ use super::key::TableKey;
 use super::state::State;
 use super::{Table, TableError, term};
 
-/// The maximum number of records in one [`Table::put_all`], chosen so that all their index rows fit into one batch.
+/// The maximum number of records in one [`Table::put_all`], chosen so that all their index rows fit into one batch
+/// unless indexed fields are lists.
 pub const RECORDS_AT_ONCE_MAX: usize = 250;
 
 impl Table {
@@ -106,21 +107,17 @@ impl PendingWrite {
         let after = new.as_ref().map(|new| object(&new.text)).transpose().map_err(refused)?;
         let mut batch = Batch::new();
         for index in &self.state.indexes {
+            let terms = |record| terms(record, &index.on.fields, key.bytes(), self.state.is_typed);
             // While an index is being built, the old record may not be indexable.
-            let before = before.as_ref().map(|old| terms(old, &index.on.fields, key.bytes()));
-            let before = before.and_then(Result::ok).flatten();
-            let after = after.as_ref().map(|new| terms(new, &index.on.fields, key.bytes()));
-            let after = after.transpose().map_err(refused)?.flatten();
-            if before == after {
-                continue;
+            let before = before.as_ref().map(terms).and_then(Result::ok).unwrap_or_default();
+            let after = after.as_ref().map(terms).transpose().map_err(refused)?.unwrap_or_default();
+            for term in before.difference(&after) {
+                batch = batch.delete(self.state.term(index.number, term, key.bytes()));
             }
-            if let Some(term) = before {
-                batch = batch.delete(self.state.term(index.number, &term, key.bytes()));
-            }
-            if let Some(term) = after {
-                batch = batch.put(self.state.term(index.number, &term, key.bytes()), []);
+            for term in after.difference(&before) {
+                batch = batch.put(self.state.term(index.number, term, key.bytes()), []);
                 if index.on.is_unique {
-                    self.unique.push((index.number, term, key.clone()));
+                    self.unique.push((index.number, term.clone(), key.clone()));
                 }
             }
         }

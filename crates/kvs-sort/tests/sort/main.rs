@@ -16,6 +16,7 @@ mod migration;
 mod observed;
 mod sorted_set;
 mod table;
+mod table_columns;
 mod types;
 
 use std::sync::Arc;

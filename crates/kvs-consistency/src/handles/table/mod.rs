@@ -13,7 +13,7 @@ use kvs_core::entity::operation::Operation as _;
 use kvs_core::{CallOptions, Result, Value};
 use kvs_sort::Cleaned;
 use kvs_sort::table::{
-    Built, Checked, Find, Indexes, TableCommand, TableError, TableInfo, TableKey,
+    Built, Checked, Column, Columns, Find, Indexes, TableCommand, TableError, TableInfo, TableKey,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -196,6 +196,46 @@ where
     /// Returns the table's indexes and its number of records per schema version.
     pub async fn info(&self) -> Result<TableInfo, TableError> {
         self.run(TableCommand::Info).await
+    }
+
+    /// Returns the column types that the table remembers, or `None` on a cluster below feature level 2.
+    pub async fn columns(&self) -> Result<Option<Columns>, TableError> {
+        match self.entity.without_command().run(Command::Table(TableCommand::Columns)).await {
+            Err(failure) if failure.may_be_unsupported() => Ok(None),
+            columns => columns.map(Some).map_err(table_error),
+        }
+    }
+
+    /// Stores the types of these columns. Imports and the queries of the command line, the Redis port and HTTP convert
+    /// text to these types. This handle doesn't: it stores records as they are.
+    ///
+    /// It is safe to repeat, and ignores the command id.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// use kvs_sort::table::{Column, ColumnType, Indexes};
+    ///
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let clubs = kvs.table::<u32, serde_json::Value>("clubs", &Indexes::new()).await?;
+    /// let types = [("zip".to_owned(), Column::declared(ColumnType::String))].into();
+    /// clubs.declare_columns(&types).await?;
+    /// assert_eq!(clubs.columns().await?.unwrap().types, types);
+    /// # Ok::<(), kvs_sort::table::TableError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`Declaration`](TableError::Declaration) if a type conflicts with the stored one. Fails on a cluster below
+    /// feature level 2.
+    pub async fn declare_columns(
+        &self,
+        types: &BTreeMap<String, Column>,
+    ) -> Result<(), TableError> {
+        let this = Self::new(self.entity.without_command());
+        this.run(TableCommand::DeclareColumns { types: types.clone() }).await
     }
 
     /// Returns the number of records.

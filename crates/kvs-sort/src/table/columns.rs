@@ -1,0 +1,217 @@
+//! The column types that a table remembers.
+//!
+//! A table only stores the types. Clients that turn text into records or queries apply them, so that every file and
+//! every query agrees on what `01/02/2021` means.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::index::FIELD_BYTES_MAX;
+use super::state::State;
+use super::{Table, TableError};
+
+/// The maximum number of columns whose types a table remembers.
+pub const COLUMNS_MAX: usize = 2_000;
+
+/// The type of a column's values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum ColumnType {
+    /// A 64-bit integer.
+    Integer,
+    /// An integer or a floating-point number.
+    Number,
+    /// `true` or `false`.
+    Boolean,
+    /// A string such as `2021-08-14`.
+    Date,
+    /// A string such as `2021-08-14T15:00:00`.
+    DateTime,
+    /// Any other string.
+    String,
+}
+
+/// How to read a date such as `01/02/03`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DateOrder {
+    /// Day, month, year.
+    Dmy,
+    /// Month, day, year.
+    Mdy,
+    /// Year, month, day.
+    Ymd,
+}
+
+/// The character before the fraction of a number. The other one separates thousands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DecimalMark {
+    /// `1,234.5`
+    Point,
+    /// `1.234,5`
+    Comma,
+}
+
+/// A column's type and notation.
+///
+/// ```
+/// use kvs_sort::table::{Column, ColumnType, DateOrder};
+///
+/// let mut date = Column::declared(ColumnType::Date);
+/// date.date_order = Some(DateOrder::Dmy);
+/// assert_eq!(date.kind.to_string(), "date");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Column {
+    /// The type of the values.
+    #[serde(rename = "type")]
+    pub kind: ColumnType,
+    /// Whether the user chose the type. Otherwise it was inferred from a file.
+    pub is_declared: bool,
+    /// How to read dates that fit several orders, if known.
+    pub date_order: Option<DateOrder>,
+    /// How to read numbers that fit both decimal marks, if known.
+    pub decimal_mark: Option<DecimalMark>,
+    /// Whether date-times are in UTC, and stored with a final `Z`.
+    pub is_utc: bool,
+    /// The minimum number of digits with which the fraction of a second is stored.
+    pub fraction_digits: u8,
+}
+
+/// The typed columns of a table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Columns {
+    /// The columns by name. `team.name` is the member `name` of the nested object `team`.
+    pub types: BTreeMap<String, Column>,
+    /// Whether the table got its types while it was empty. Imports infer the types of new columns only for such a
+    /// table, and only its indexes cover lists.
+    pub is_typed: bool,
+    /// The fields that form a record's key, if declared.
+    pub key: Vec<String>,
+}
+
+impl ColumnType {
+    /// Returns whether this is [`Integer`](Self::Integer) or [`Number`](Self::Number).
+    pub fn is_numeric(self) -> bool {
+        matches!(self, Self::Integer | Self::Number)
+    }
+
+    /// Returns whether this is [`Date`](Self::Date) or [`DateTime`](Self::DateTime).
+    pub fn is_temporal(self) -> bool {
+        matches!(self, Self::Date | Self::DateTime)
+    }
+}
+
+impl fmt::Display for ColumnType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Integer => "integer",
+            Self::Number => "number",
+            Self::Boolean => "boolean",
+            Self::Date => "date",
+            Self::DateTime => "datetime",
+            Self::String => "string",
+        })
+    }
+}
+
+impl Column {
+    /// Returns a column whose type the user chose.
+    pub fn declared(kind: ColumnType) -> Self {
+        Self { is_declared: true, ..Self::inferred(kind) }
+    }
+
+    /// Returns a column whose type was inferred from data.
+    pub fn inferred(kind: ColumnType) -> Self {
+        Self {
+            kind,
+            is_declared: false,
+            date_order: None,
+            decimal_mark: None,
+            is_utc: false,
+            fraction_digits: 0,
+        }
+    }
+
+    /// Returns whether a table can remember a column with this name: it has 1 to 256 bytes.
+    pub fn is_valid_name(name: &str) -> bool {
+        (1..=FIELD_BYTES_MAX).contains(&name.len())
+    }
+
+    /// Returns whether `new` may replace this column.
+    fn yields_to(self, new: Self) -> bool {
+        let is_wider = matches!(
+            (self.kind, new.kind),
+            (ColumnType::Integer, ColumnType::Number) | (ColumnType::Date, ColumnType::DateTime)
+        );
+        new.is_declared || self.kind == new.kind || is_wider && !self.is_declared
+    }
+}
+
+impl Table {
+    /// Returns the table's column types. Costs one small read.
+    pub async fn columns(&self) -> Result<Columns, TableError> {
+        let State { columns, is_typed, key, .. } = self.state().await?;
+        Ok(Columns { types: columns, is_typed, key })
+    }
+
+    /// Stores the types of these columns. Other columns and all records stay as they are.
+    ///
+    /// A declared type replaces any other. An inferred type can only widen another inferred one, from integer to number
+    /// or from date to date-time.
+    ///
+    /// # Errors
+    /// [`Declaration`](TableError::Declaration) if a type conflicts with the stored one, if it would change the keys of
+    /// existing records, or if the table would have more than [`COLUMNS_MAX`] types.
+    pub async fn declare_columns(
+        &self,
+        types: &BTreeMap<String, Column>,
+    ) -> Result<(), TableError> {
+        let refused = |problem| TableError::Declaration { name: self.name(), problem };
+        let mut pending = self.begin_write().await?;
+        let state = &mut pending.state;
+        state.is_typed |= state.len() == 0;
+        for (name, new) in types {
+            if !Column::is_valid_name(name) {
+                let length = name.len();
+                return Err(refused(format!(
+                    "the name of a column has 1 to {FIELD_BYTES_MAX} bytes, not {length}"
+                )));
+            }
+            let mut new = *new;
+            if let Some(old) = state.columns.get(name) {
+                let (from, to) = (old.kind, new.kind);
+                if !old.yields_to(new) {
+                    return Err(refused(format!(
+                        "its column {name} has the type {from}, not {to}"
+                    )));
+                }
+                let keeps_keys = from == to || from.is_numeric() && to.is_numeric();
+                if !keeps_keys && state.len() > 0 && state.key.contains(name) {
+                    return Err(refused(format!(
+                        "{name} is part of the key of existing records, so its type can't change from {from} to {to}"
+                    )));
+                }
+                if from == to {
+                    new.is_declared |= old.is_declared;
+                    new.date_order = new.date_order.or(old.date_order);
+                    new.decimal_mark = new.decimal_mark.or(old.decimal_mark);
+                    if state.len() > 0 {
+                        (new.is_utc, new.fraction_digits) = (old.is_utc, old.fraction_digits);
+                    }
+                }
+            }
+            state.columns.insert(name.clone(), new);
+        }
+        if state.columns.len() > COLUMNS_MAX {
+            return Err(refused(format!("a table has at most {COLUMNS_MAX} typed columns")));
+        }
+        pending.write(false).await
+    }
+}

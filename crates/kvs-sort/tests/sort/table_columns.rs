@@ -1,0 +1,111 @@
+//! Column types, and indexes that cover lists.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kvs_core::codec::Record;
+use kvs_core::entity::header;
+use kvs_core::{Dba, Key, RowKind, Store};
+use kvs_sort::table::{
+    Built, Column, ColumnType, DateOrder, Find, INDEX_ROWS_MAX, Indexes, Table, TableError,
+    TableKey,
+};
+use serde_json::{Value, json};
+
+async fn table(indexes: &Indexes) -> (Table, Arc<dyn Dba>) {
+    let rows: Arc<dyn Dba> = Arc::new(Store::memory().rows(RowKind::Entity));
+    let table = Table::new(rows.clone(), "t");
+    table.declare(indexes).await.unwrap();
+    (table, rows)
+}
+
+fn one(name: &str, column: Column) -> BTreeMap<String, Column> {
+    [(name.to_owned(), column)].into()
+}
+
+async fn put(table: &Table, key: u32, record: Value) -> Result<u64, TableError> {
+    table.put_all(vec![(TableKey::new(&key).unwrap(), record.to_record().unwrap())]).await
+}
+
+/// Returns the keys that `find` selects, reading one index row per page.
+async fn keys(table: &Table, find: Find) -> Vec<u32> {
+    let (mut find, mut keys) = (find.limit(1), Vec::new());
+    loop {
+        let page = table.find(&find).await.unwrap();
+        keys.extend(page.records.iter().map(|(key, _)| key.decode::<u32>().unwrap()));
+        let Some(next) = page.next else { return keys };
+        find = find.after(next);
+    }
+}
+
+#[tokio::test]
+async fn inferred_types_only_widen() {
+    use ColumnType::{Integer, Number, String};
+    let (table, _) = table(&Indexes::new().key(["id"])).await;
+    for (name, column, is_accepted) in [
+        ("id", Column::inferred(Integer), true),
+        ("a", Column::inferred(Integer), true),
+        ("a", Column::inferred(Number), true),
+        ("a", Column::inferred(String), false),
+        ("a", Column::declared(Integer), true),
+        ("a", Column::inferred(Number), false),
+        ("id", Column::declared(String), false),
+        ("", Column::declared(String), false),
+    ] {
+        let declared = table.declare_columns(&one(name, column)).await;
+        assert_eq!(declared.is_ok(), is_accepted, "{name} {column:?}");
+        put(&table, 1, json!({ "id": 1 })).await.unwrap();
+    }
+    table.clear().await.unwrap();
+    let columns = table.columns().await.unwrap();
+    assert_eq!((columns.types["a"], columns.is_typed), (Column::declared(Integer), true));
+}
+
+#[tokio::test]
+async fn a_table_with_records_keeps_its_indexes_as_they_are() {
+    let (table, _) = table(&Indexes::new().on(["lineup.name"])).await;
+    put(&table, 1, json!({ "lineup": [{ "name": "a" }] })).await.unwrap();
+    table.declare_columns(&one("a", Column::declared(ColumnType::Date))).await.unwrap();
+    assert!(!table.columns().await.unwrap().is_typed);
+    assert_eq!(table.check(None).await.unwrap().problems, [""; 0]);
+}
+
+#[tokio::test]
+async fn an_index_finds_a_record_once_by_any_item_of_a_list() {
+    let (table, _) = table(&Indexes::new().on(["lineup.name"])).await;
+    table.declare_columns(&BTreeMap::new()).await.unwrap();
+    let team = |names: &[&str]| {
+        let lineup: Vec<_> = names.iter().map(|name| json!({ "name": name })).collect();
+        json!({ "lineup": lineup, "tags": names })
+    };
+    put(&table, 1, team(&["x", "b"])).await.unwrap();
+    put(&table, 1, team(&["a", "c", "c"])).await.unwrap();
+    put(&table, 2, team(&["b", "c"])).await.unwrap();
+    put(&table, 3, team(&[])).await.unwrap();
+    table.declare(&Indexes::new().on(["tags"])).await.unwrap();
+    while table.build().await.unwrap() != Built::All {}
+    for field in ["lineup.name", "tags"] {
+        let by = || Find::by([field]);
+        assert_eq!(keys(&table, by()).await, [1, 2]);
+        assert_eq!(keys(&table, by().descending()).await, [2, 1]);
+        assert_eq!(keys(&table, by().equal("c").unwrap()).await, [1, 2]);
+        assert_eq!(keys(&table, by().range("b"..).unwrap()).await, [2, 1]);
+        assert_eq!(keys(&table, by().equal("x").unwrap()).await, [0; 0]);
+    }
+    let checked = table.check(None).await.unwrap();
+    assert_eq!((checked.terms, checked.problems.len()), (8, 0));
+    let many = put(&table, 4, json!({ "tags": Vec::from_iter(0..=INDEX_ROWS_MAX) })).await;
+    assert!(matches!(many, Err(TableError::Record { .. })));
+}
+
+#[tokio::test]
+async fn the_stored_format_is_stable() {
+    let (table, rows) = table(&Indexes::new()).await;
+    let mut column = Column::inferred(ColumnType::DateTime);
+    (column.date_order, column.is_utc, column.fraction_digits) = (Some(DateOrder::Mdy), true, 3);
+    table.declare_columns(&one("a", column)).await.unwrap();
+    let stored = rows.get(&Key::new(b"t", header::CLUSTERING)).await.unwrap().unwrap();
+    // Version 3: the fields of version 1, followers, change counter, columns, whether it is typed.
+    let expected = b"\x01\x05table\x01\x03\x00\x01\x10\x00\x00\x00\x00\x00\x00\x00\x01\x01a\x04\x00\x01\x01\x00\x01\x03\x01";
+    assert_eq!(stored.escape_ascii().to_string(), expected.escape_ascii().to_string());
+}
