@@ -327,7 +327,13 @@ fn board_fixture() -> Vec<(Command, Vec<u8>)> {
     let score = || vec![board::Number::Int(-2)];
     let submissions = vec![board::Submission::new(member(), score()).data("d")];
     let (min, max) = (Bound::Included(score()), Bound::Unbounded);
+    let restored =
+        <board::PeriodInfo as kvs_core::Value>::from_bytes(b"\x01\x01\x03all\x02\x07\0\0").unwrap();
     let commands: [(_, &[u8]); _] = [
+        (
+            BoardCommand::Restore { period: restored, position: 4, submissions: Vec::new() },
+            b"\x0B\x03all\x02\x07\0\0\x04\0",
+        ),
         (BoardCommand::Declare { rules }, b"\0\x01\x01p\x01\x01\0\x01\0\x03UTC\x0A\x01\x05"),
         (
             BoardCommand::Submit { period, mode: board::Mode::Best, ranks, submissions },

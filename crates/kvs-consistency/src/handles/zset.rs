@@ -8,12 +8,15 @@ use kvs_collections::zset::{
 };
 use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Operation;
-use kvs_core::{CallOptions, DbaError, Order, Outcome, Result, Value};
+use kvs_core::{BoxStream, CallOptions, DbaError, Order, Outcome, Result, Value, stream};
 
-use crate::executor::{Entity, Executor};
+use crate::executor::{Entity, Executor, Paging};
 use crate::limits::checked_limit;
 use crate::protocol::KeyCommand;
 use crate::registry::{Command, DataType, Failure};
+
+/// The number of members in a page of [`ZSet::all`].
+const STREAM_PAGE: u64 = 1_024;
 
 impl Executor {
     /// Returns a handle to the Redis sorted set `name`. Its members are returned as `M`, usually `String` or `Vec<u8>`.
@@ -118,6 +121,34 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
     ) -> Result<Vec<(M, f64)>> {
         let is_reversed = order == Order::Descending;
         typed(self.run(ZSetCommand::Range { range, is_reversed, offset, limit }).await?)
+    }
+
+    /// Streams all members with their scores, lowest first, a page at a time. On a cluster, the stream reads one
+    /// snapshot; see [`Feed::all`](crate::Feed::all).
+    pub fn all(&self) -> BoxStream<'static, (M, f64)>
+    where
+        M: Send + 'static,
+    {
+        let entity = self.entity.clone();
+        stream::lazy_pages((0, STREAM_PAGE, Paging::FIRST), move |(offset, limit, mut paging)| {
+            let entity = entity.clone();
+            Box::pin(async move {
+                let query =
+                    ZSetCommand::Range { range: ZRange::ALL, is_reversed: false, offset, limit };
+                let is_last = |page: &Vec<ScoredMember>| (page.len() as u64) < limit;
+                let page = paging.read(&entity, Command::ZSet(query), is_last).await;
+                let (page, next) = match page.map_err(DbaError::from) {
+                    // Long members need shorter pages.
+                    Err(DbaError::Limit(_)) if limit > 1 => {
+                        (Vec::new(), Some((offset, limit / 2, paging)))
+                    }
+                    Err(error) => return Err(error),
+                    Ok(page) if is_last(&page) => (page, None),
+                    Ok(page) => (page, Some((offset + limit, limit, paging))),
+                };
+                Ok((typed(page)?.into_iter().map(Ok), next))
+            })
+        })
     }
 
     /// Returns about `limit` members in no particular order, and the cursor of the next page, if any. The first page has the

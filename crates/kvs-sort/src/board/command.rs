@@ -18,8 +18,8 @@ use super::standings::Standings;
 use super::state::{Board, State};
 use super::write::SubmitOptions;
 use super::{
-    BoardInfo, BoardRefusal, DATA_BYTES_MAX, ENTRIES_MAX, Mode, Number, Page, Period, RankStyle,
-    Rules,
+    BoardInfo, BoardRefusal, DATA_BYTES_MAX, ENTRIES_MAX, Mode, Number, Page, Period, PeriodInfo,
+    RankStyle, Rules,
 };
 use crate::Cleaned;
 
@@ -146,7 +146,7 @@ pub enum BoardCommand {
         /// The period whose members are counted.
         period: Option<Period>,
     },
-    /// Closes the open season. Returns its [`PeriodInfo`](super::PeriodInfo).
+    /// Closes the open season. Returns its [`PeriodInfo`].
     CloseSeason {
         /// The season.
         period: Period,
@@ -181,6 +181,16 @@ pub enum BoardCommand {
         /// The periods.
         periods: Vec<Period>,
     },
+    /// Sets entries of one period, open or closed, in their original order. Returns whether the board retains the period
+    /// (a plain `bool`).
+    Restore {
+        /// The period, as the original board described it.
+        period: PeriodInfo,
+        /// The first entry's position in the original; 1 is the best.
+        position: u64,
+        /// The entries, best first.
+        submissions: Vec<Submission<OrderedBytes>>,
+    },
 }
 
 impl BoardCommand {
@@ -205,6 +215,9 @@ impl BoardCommand {
             Self::Submit { period, mode, ranks, submissions } => {
                 let options = SubmitOptions { period, mode, ranks, is_partial: false };
                 written(board.submit(options, submissions).await)?
+            }
+            Self::Restore { period, position, submissions } => {
+                Output::new(board.restore(period, position, submissions).await?)
             }
             Self::Remove { period, member } => written(board.remove(period, &member.0).await)?,
             Self::Clear { period } => written(board.clear(period).await)?,
@@ -281,7 +294,7 @@ impl Operation for BoardCommand {
 
     fn check(&self) -> kvs_core::Result<()> {
         match self {
-            Self::Submit { submissions, .. } => {
+            Self::Submit { submissions, .. } | Self::Restore { submissions, .. } => {
                 at_most("members at once", submissions.len(), ENTRIES_MAX)?;
                 for data in submissions.iter().flat_map(|submission| &submission.data) {
                     at_most("data length in bytes", data.len(), DATA_BYTES_MAX)?;

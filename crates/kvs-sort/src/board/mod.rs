@@ -40,6 +40,7 @@ mod period;
 pub(crate) mod plain;
 mod read;
 mod reply;
+mod restore;
 mod rules;
 mod score;
 mod standings;

@@ -54,7 +54,7 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    fn empty(cycle: Cycle, index: u32, starts_ms: u64, ends_ms: Option<u64>) -> Self {
+    pub(super) fn empty(cycle: Cycle, index: u32, starts_ms: u64, ends_ms: Option<u64>) -> Self {
         Self { cycle, index, clears: 0, len: 0, starts_ms, ends_ms }
     }
 

@@ -134,7 +134,7 @@ impl Board<'_> {
 
 impl Standings<'_> {
     /// Applies one submission, whose columns are converted already.
-    async fn submit(
+    pub(super) async fn submit(
         &mut self,
         SubmitOptions { mode, ranks, .. }: SubmitOptions,
         Submission { member: OrderedBytes(member), score, data }: &Submission<OrderedBytes>,

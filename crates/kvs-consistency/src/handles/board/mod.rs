@@ -1,5 +1,6 @@
 //! Declared boards.
 
+mod copy;
 mod read;
 mod submit;
 

@@ -115,7 +115,7 @@ where
     }
 }
 
-fn encode<M: Serialize + DeserializeOwned + 'static, S: Score>(
+pub(super) fn encode<M: Serialize + DeserializeOwned + 'static, S: Score>(
     submissions: impl IntoIterator<Item = impl Into<Submission<M, S>>>,
 ) -> Result<Vec<Submission<OrderedBytes>>> {
     let encoded = submissions.into_iter().map(|submission| {
