@@ -131,3 +131,17 @@ mod root {
     methods! { Transaction { commit, copy(_, &str, &str), rename(_, &str, &str) } }
     variants! { WholeCommand { Read, Clear, Write, Put, Begin, Add, .. } }
 }
+
+mod timelines {
+    use kvs_consistency::{Executor, Merge, Timeline, TimelineEntry, TimelinePage, UNREAD_MAX};
+
+    methods! { Executor { merge::<String>(_, Vec<&str>), timeline::<String>(_, &str) } }
+    methods! { Merge<String> { feeds, page, unread, with } }
+    methods! { Timeline<String> {
+        follow(_, Vec<&str>), following, mark, mark_all, marker, merge, page,
+        unfollow(_, Vec<&str>), unread, watch_following, with,
+    } }
+    fields! { TimelineEntry<String> { feed, item, .. } }
+    methods! { TimelineEntry<String> { cursor } }
+    fields! { TimelinePage<String> { entries, next, .. } }
+}

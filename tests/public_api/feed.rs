@@ -13,3 +13,12 @@ mod root {
         new(_, &str), newer, next, prev, remove, remove_after, with,
     } }
 }
+
+mod timeline {
+    use kvs_feed::timeline::{
+        FEED_NAME_BYTES_MAX, FOLLOWS_MAX, TYPE, TimelineCommand, TimelineCursor,
+    };
+
+    variants! { TimelineCommand { Following, Marker, Follow, Unfollow, Mark, .. } }
+    methods! { TimelineCursor { eid, feed, new(_, &str, _), time_ms } }
+}

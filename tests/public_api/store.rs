@@ -122,3 +122,12 @@ mod search {
         Replacement, Request, Search, SearchError, Verified, index_in,
     };
 }
+
+mod timeline {
+    use kvs::timeline::{
+        FEED_NAME_BYTES_MAX, FOLLOWS_MAX, Merge, TYPE, Timeline, TimelineCursor, TimelineEntry,
+        TimelinePage, UNREAD_MAX,
+    };
+
+    methods! { kvs::Kvs { merge::<String>(_, Vec<&str>), timeline::<String>(_, &str) } }
+}

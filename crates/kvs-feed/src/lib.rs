@@ -70,6 +70,7 @@ mod range;
 mod restore;
 mod retention;
 mod state;
+pub mod timeline;
 
 pub use changes::{ChangePage, FeedChange, FeedEvent, FeedStart, ResetReason};
 pub use cleanup::Cleaned;

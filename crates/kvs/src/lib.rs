@@ -27,6 +27,7 @@
 //! |---|---|---|
 //! | records | any `serde` value, stored by key | [`Kvs::put`], [`Kvs::get`], [`Kvs::delete`] |
 //! | feeds | append-only numbered entries, read newest first | [`Kvs::feed`] |
+//! | timelines | the feeds that a reader follows, merged on read | [`Kvs::timeline`], [`Kvs::merge`] |
 //! | sorted sets | distinct elements in order | [`Kvs::sorted`] |
 //! | leaderboards | members ordered by score, with ranks | [`Kvs::leaderboard`] |
 //! | declared boards | leaderboards with columns, tie rules and periods | [`Kvs::board`] |
@@ -106,6 +107,7 @@ mod kvs;
 mod options;
 #[cfg(feature = "search")]
 pub mod search;
+pub mod timeline;
 mod transact;
 mod versions;
 
@@ -115,6 +117,7 @@ pub use crate::cluster::ClusterConfig;
 pub use crate::error::{Error, Result};
 pub use crate::kvs::Kvs;
 pub use crate::options::{Backend, Options};
+pub use crate::timeline::Timeline;
 
 /// The commands of registers, hashes and Redis sorted sets, on plain bytes. [`Register`], [`Hash`](struct@Hash) and
 /// [`ZSet`] are their typed handles.

@@ -400,9 +400,26 @@ fn zset_fixture() -> [(Command, Vec<u8>); 13] {
     commands.map(|(command, bytes)| (Command::ZSet(command), [&[1, 23], bytes].concat()))
 }
 
+fn timeline_fixture() -> [(Command, Vec<u8>); 5] {
+    use kvs_feed::timeline::{TimelineCommand, TimelineCursor};
+
+    let feeds = || vec![Bytes(b"f".to_vec())];
+    let cursor = TimelineCursor::new(300, "f", kvs_feed::Eid(2));
+    let commands: [(TimelineCommand, &[u8]); 5] = [
+        (TimelineCommand::Following, &[0]),
+        (TimelineCommand::Marker, &[1]),
+        (TimelineCommand::Follow { feeds: feeds() }, &[2, 1, 1, b'f']),
+        (TimelineCommand::Unfollow { feeds: feeds() }, &[3, 1, 1, b'f']),
+        (TimelineCommand::Mark { cursor }, &[4, 0xAC, 2, 1, b'f', 2]),
+    ];
+    commands.map(|(command, bytes)| (Command::Timeline(command), [&[1, 24], bytes].concat()))
+}
+
 #[test]
 fn wire_format_is_stable() {
-    for (command, bytes) in fixture().into_iter().chain(board_fixture()).chain(zset_fixture()) {
+    for (command, bytes) in
+        fixture().into_iter().chain(board_fixture()).chain(zset_fixture()).chain(timeline_fixture())
+    {
         assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
         assert_eq!(Command::from_bytes(&bytes).unwrap(), command);
         let is_listing = matches!(command, Command::Names { .. } | Command::Count { .. });

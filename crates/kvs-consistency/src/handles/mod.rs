@@ -12,6 +12,7 @@ mod sorted;
 mod table;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod zset;
 
 pub use board::{Board, Submit};
@@ -22,4 +23,5 @@ pub use register::{Counter, Register};
 pub use registers::Registers;
 pub use sorted::SortedSet;
 pub use table::{Table, TableQuery, TableRow};
+pub use timeline::{Merge, Timeline, TimelineEntry, TimelinePage, UNREAD_MAX};
 pub use zset::ZSet;

@@ -90,6 +90,9 @@ impl Fixture {
                     let members = each().map(|n| (n.to_string(), n as f64));
                     kvs.zset::<String>(name).add_all(members).await.unwrap();
                 }
+                "timeline" => {
+                    kvs.timeline::<u64>(name).follow(each().map(|n| n.to_string())).await.unwrap();
+                }
                 "register" => {
                     let all = [self.items(kind, name).await, items.to_vec()].concat();
                     let register = kvs.register::<Vec<u64>>(name);
@@ -146,6 +149,10 @@ impl Fixture {
                     assert_eq!(set.rank(&**last, Order::Descending).await.unwrap(), Some(0));
                 }
                 members.iter().map(|(member, _)| member.parse().unwrap()).collect()
+            }
+            "timeline" => {
+                let feeds = kvs.timeline::<u64>(name).following().await.unwrap();
+                feeds.iter().map(|feed| str::from_utf8(feed).unwrap().parse().unwrap()).collect()
             }
             "register" => kvs.register(name).get().await.unwrap().unwrap_or_default(),
             "directory" => {

@@ -108,6 +108,8 @@ registry! {
     Board: kvs_sort::board::BoardCommand {},
     /// A command on a Redis sorted set.
     ZSet: kvs_collections::zset::ZSetCommand { is_replaced_by_set: true },
+    /// A command on a timeline's follow set or read marker.
+    Timeline: kvs_feed::timeline::TimelineCommand {},
 }
 
 /// The descriptor of a data type, used by type-independent code.

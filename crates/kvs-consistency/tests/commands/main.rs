@@ -12,6 +12,7 @@ mod pages;
 mod refused;
 mod schema_upgrade;
 mod table;
+mod timeline;
 mod watching;
 mod zset;
 

@@ -20,4 +20,5 @@ mod garbage;
 #[cfg(feature = "search")]
 mod hashes;
 mod records;
+mod timelines;
 mod values;
