@@ -48,6 +48,12 @@ pub(crate) enum Suite {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
         args: Vec<OsString>,
     },
+    /// Server-sent events, timelines and retention, compared with Redis if it is installed.
+    Live {
+        /// Arguments for `kvs-bench live`, such as `--only` and `--readers`.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, value_name = "ARGS")]
+        args: Vec<OsString>,
+    },
     /// Rebalancing to a third node, compared with copying the same rows into raw RocksDB.
     Move {
         /// Arguments for `kvs-bench move`, such as `--json`.
@@ -77,6 +83,7 @@ pub(crate) fn run(suite: Suite) -> Result {
         Suite::Server { args } => ("server", args),
         Suite::Scale { args } => ("scale", args),
         Suite::Boards { args } => ("boards", args),
+        Suite::Live { args } => ("live", args),
         Suite::Move { args } => ("move", args),
         Suite::Search { args } => ("search", args),
         Suite::RingPlacement { args } => ("ring-placement", args),

@@ -19,6 +19,10 @@ pub(crate) fn run(args: Vec<OsString>) -> Result {
             setup::ready(&metadata)?;
             &["--workspace"]
         }
+        // The server takes twice as long to build, and only the live demo needs it.
+        Some(Backend::Fjall) | None if args.iter().any(|arg| arg == "--live") => {
+            &["-p", "kvs-server", "--no-default-features", "--features", "fjall,server"]
+        }
         Some(Backend::Fjall) | None => {
             &["-p", "kvs-server", "--no-default-features", "--features", "fjall"]
         }

@@ -11,6 +11,7 @@
 //! | `server` | one server, command by command | Redis |
 //! | `scale` | one server with 1, 10 and 50 million keys | Kvrocks |
 //! | `boards` | scores and ranks, on one node and on three | Kvrocks and Valkey |
+//! | `live` | server-sent events, timelines and retention | Redis `PUBLISH`, and other commands |
 //! | `move` | rebalancing to a third node | a raw copy of the same rows |
 //! | `search` | full-text indexes | plain tantivy |
 //! | `ring-placement` | the balance of a ring, and the data moved by a change | none: the results are computed |
@@ -53,6 +54,8 @@ enum Command {
     Scale(cluster::scale::Settings),
     /// Leaderboards and sorted sets, compared with Kvrocks and Valkey.
     Boards(cluster::boards::Settings),
+    /// Server-sent events, timelines and retention, compared with Redis.
+    Live(cluster::live::Settings),
     /// Rebalancing to a third node, compared with a copy into raw RocksDB.
     Move(cluster::rebalance::Settings),
     /// Full-text indexes, compared with plain tantivy.
@@ -85,6 +88,7 @@ fn main() -> ExitCode {
         Command::Server(settings) => cluster::server::run(&settings),
         Command::Scale(settings) => cluster::scale::run(&settings),
         Command::Boards(settings) => cluster::boards::run(&settings),
+        Command::Live(settings) => cluster::live::run(&settings),
         Command::Move(settings) => cluster::rebalance::run(&settings),
         Command::Search(settings) => search::run(&settings),
         Command::RingPlacement(settings) => placement::run(&settings),

@@ -156,7 +156,7 @@ async fn measure(settings: &Settings, report: &mut Report) -> Result {
     // Earlier releases have no sorted sets, so both types are compared with their leaderboards.
     let mut baseline = None;
     if let Some(program) = &settings.baseline {
-        let nodes = Processes::of_program(program).await?;
+        let nodes = Processes::of_program(program, 3).await?;
         baseline = Some(cluster_rate(&nodes, leaderboard, settings).await?.per_second());
     }
     for commands in [leaderboard, sorted_set] {

@@ -1,6 +1,5 @@
 //! The CPU and memory use of an idle cluster.
 
-use std::fs;
 use std::time::Duration;
 
 use super::kvs::Processes;
@@ -23,14 +22,9 @@ pub(super) async fn measure(processes: &Processes, report: &mut Report) -> Resul
     let seconds = processes.cpu_seconds()? - before;
     let percent = 100.0 * seconds / start.elapsed().as_secs_f64();
     report.add("idle CPU, three nodes", "% of a core", None, percent, Some(CPU_GOAL));
-    let memory = processes.ids().map(resident_kib).collect::<Result<Vec<_>>>()?;
+    let memory = processes.nodes().iter().map(|node| node.server.resident_kib());
+    let memory = memory.collect::<Result<Vec<_>>>()?;
     let most = memory.into_iter().max().unwrap_or_default() as f64 / 1024.0;
     report.add("idle memory, largest node", "MiB", None, most, Some(MEMORY_GOAL));
     Ok(())
-}
-
-fn resident_kib(process: u32) -> Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    Ok(line.and_then(|line| line.split_whitespace().next()).ok_or("no VmRSS")?.parse()?)
 }

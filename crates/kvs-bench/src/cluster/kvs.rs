@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::load::{Client, Target};
 use super::metrics::Metrics;
 use super::node::{Addresses, Node, SINGLE_NODE, THREE_REPLICAS};
-use super::process::{self, Server, free_address};
+use super::process::{self, free_address};
 use super::resp::Resp;
 use crate::Result;
 use crate::measure::now;
@@ -68,9 +68,9 @@ impl Processes {
         Self::with(nodes, durability, &[]).await
     }
 
-    /// Starts three nodes from another `kvs` binary.
-    pub(super) async fn of_program(program: &Path) -> Result<Self> {
-        Ok(Self::with_program(program, 3, Durability::Interval, &[]).await?.0)
+    /// Starts `nodes` servers from another `kvs` binary.
+    pub(super) async fn of_program(program: &Path, nodes: usize) -> Result<Self> {
+        Ok(Self::with_program(program, nodes, Durability::Interval, &[]).await?.0)
     }
 
     async fn with(nodes: usize, durability: Durability, flags: &[&str]) -> Result<(Self, String)> {
@@ -120,7 +120,7 @@ impl Processes {
 
     /// Returns the total CPU time of all servers.
     pub(super) fn cpu_seconds(&self) -> Result<f64> {
-        self.servers().map(Server::cpu_seconds).sum()
+        self.nodes.iter().map(|node| node.server.cpu_seconds()).sum()
     }
 
     /// Returns the value of a metric on each server.
@@ -132,12 +132,12 @@ impl Processes {
         Ok(values)
     }
 
-    fn servers(&self) -> impl Iterator<Item = &Server> {
-        self.nodes.iter().map(|node| &node.server)
+    pub(super) fn nodes(&self) -> &[Node] {
+        &self.nodes
     }
 
-    pub(super) fn ids(&self) -> impl Iterator<Item = u32> {
-        self.servers().map(Server::id)
+    pub(super) fn first(&self) -> Result<&Node> {
+        Ok(self.nodes.first().ok_or("no node is running")?)
     }
 
     pub(super) fn clients(&self) -> Resp {

@@ -13,6 +13,7 @@ mod growth;
 mod idle;
 pub(crate) mod indexes;
 mod kvs;
+pub(crate) mod live;
 mod load;
 mod metrics;
 mod node;

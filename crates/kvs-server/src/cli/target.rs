@@ -41,7 +41,7 @@ impl Target {
 
     /// Applies the demo's default data directory. See [`StoreArgs::for_demo`].
     pub(crate) fn for_demo(self) -> Self {
-        Self { store: self.store.for_demo(), ..self }
+        Self { store: self.store.for_demo(""), ..self }
     }
 
     /// Opens the target for a command that writes, creating the embedded store if necessary.

@@ -63,11 +63,11 @@ impl StoreArgs {
         self.open_in(dir).await
     }
 
-    /// Defaults the data directory to `demo-data/<backend>`.
-    pub(crate) fn for_demo(self) -> Self {
+    /// Defaults the data directory to `demo-data/<prefix><backend>`.
+    pub(crate) fn for_demo(self, prefix: &str) -> Self {
         let built_in = || Backend::ALL.into_iter().find(|backend| backend.is_built_in());
         let backend = self.backend.or_else(built_in).map_or("none", Backend::name);
-        let own = || Path::new(DEMO_DIR).join(backend);
+        let own = || Path::new(DEMO_DIR).join(format!("{prefix}{backend}"));
         Self { data_dir: Some(self.data_dir.unwrap_or_else(own)), ..self }
     }
 

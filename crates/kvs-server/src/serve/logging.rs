@@ -25,15 +25,17 @@ pub(crate) enum LogFormat {
 
 /// The default filter. `openraft` is silenced because it logs its internals at `info`, and every attempt to reach a
 /// failed node as an error. The transport reports those failures more usefully.
-const FILTER_DEFAULT: &str = "info,openraft=off";
+pub(super) const FILTER_DEFAULT: &str = "info,openraft=off";
+/// A filter that shows only warnings and errors.
+pub(crate) const FILTER_QUIET: &str = "warn,openraft=off";
 
-/// Installs the global logger, unless one is already installed.
+/// Installs the global logger, unless one is already installed. `KVS_LOG` overrides `default_filter`.
 ///
 /// # Errors
 /// Fails if `KVS_LOG` contains an unknown level.
-pub(super) fn start(format: LogFormat) -> Result {
+pub(super) fn start(format: LogFormat, default_filter: &str) -> Result {
     let spec = std::env::var(FILTER).ok().filter(|spec| !spec.trim().is_empty());
-    let filter = filter(spec.as_deref().unwrap_or(FILTER_DEFAULT));
+    let filter = filter(spec.as_deref().unwrap_or(default_filter));
     let filter = filter.map_err(|problem| Failure::Refused(format!("{FILTER}: {problem}")))?;
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Line::default);
     // An error means that a logger is already installed, which is fine.

@@ -18,13 +18,15 @@ mod status;
 mod tests;
 mod values;
 
+use std::future::pending;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kvs::cluster::{NodeError, Security};
 use kvs::env::{Background, Env};
 use kvs::{ClusterConfig, DbaError, Kvs};
-use serde_json::json;
+use serde::Serialize;
 use tokio::signal::unix::SignalKind;
 
 use crate::common::error::{Failure, Result};
@@ -37,18 +39,45 @@ use crate::telemetry::Telemetry;
 use certificates::Reloader;
 use status::{Member, Startup};
 
+pub(crate) use logging::FILTER_QUIET;
 pub(crate) use options::ServeOptions;
 use settings::Settings;
+pub(crate) use values::Listen;
 
 /// The interval between attempts to start while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
+/// The addresses at which a node listens.
+#[derive(Serialize)]
+pub(crate) struct Addresses {
+    pub(crate) http: SocketAddr,
+    resp: SocketAddr,
+    rpc: SocketAddr,
+}
+
 /// Runs a cluster node until SIGTERM or SIGINT.
 pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Output) -> Result {
+    run_with(options, store, logging::FILTER_DEFAULT, async |_, addresses| {
+        let Addresses { http, resp, rpc } = addresses;
+        let line = format!("serving the Redis protocol on {resp}, HTTP on {http}, nodes on {rpc}");
+        out.line(line, &addresses)?;
+        out.flush()?;
+        pending().await
+    })
+    .await
+}
+
+/// Starts a node and then runs `task`. Stops the node on SIGTERM or SIGINT, or when the task returns.
+pub(crate) async fn run_with(
+    options: ServeOptions,
+    store: StoreArgs,
+    log_filter: &str,
+    task: impl AsyncFnOnce(&Kvs, Addresses) -> Result,
+) -> Result {
     let hangup = signals::listen(SignalKind::hangup())?;
     let settings = Settings::new(options.with_store(store).with_config_file()?)?;
     let mut cluster = settings.cluster()?;
-    logging::start(settings.log_format)?;
+    logging::start(settings.log_format, log_filter)?;
     let mut certificates = Reloader::default();
     if let Some(tls) = certificates.load_node(&settings)? {
         cluster.node.security = Security::Tls(tls);
@@ -111,20 +140,18 @@ pub(crate) async fn run(options: ServeOptions, store: StoreArgs, out: &mut Outpu
         http = %http_addr,
         "serving",
     );
-    out.line(
-        format!(
-            "serving the Redis protocol on {resp_addr}, HTTP on {http_addr}, nodes on {rpc_addr}"
-        ),
-        &json!({ "rpc": rpc_addr, "resp": resp_addr, "http": http_addr }),
-    )?;
-    out.flush()?;
-
-    let signal = signals.next().await;
-    tracing::info!(signal, "stopping");
+    let outcome = tokio::select! {
+        biased;
+        outcome = task(&kvs, Addresses { http: http_addr, resp: resp_addr, rpc: rpc_addr }) => outcome,
+        signal = signals.next() => {
+            tracing::info!(signal, "stopping");
+            Ok(())
+        }
+    };
     tokio::join!(resp.stop(), http.stop());
     kvs.shutdown().await;
     tracing::info!("stopped");
-    Ok(())
+    outcome
 }
 
 /// Starts the node, retrying for as long as the disk is full.

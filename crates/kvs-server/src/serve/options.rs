@@ -152,6 +152,12 @@ pub(crate) struct ServeOptions {
 }
 
 impl ServeOptions {
+    /// Returns the options of a node whose only fixed port is the HTTP port.
+    pub(crate) fn for_demo(http_addr: Option<Listen>) -> Self {
+        let any_port = Some(Listen(([127, 0, 0, 1], 0).into()));
+        Self { http_addr, rpc_addr: any_port, resp_addr: any_port, ..Self::default() }
+    }
+
     /// Copies in the global store flags.
     pub(super) fn with_store(self, store: StoreArgs) -> Self {
         let backend = store.backend.map(|backend| backend.name().to_owned());

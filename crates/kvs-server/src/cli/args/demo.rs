@@ -6,9 +6,11 @@ use clap::Args;
 
 use crate::cli::demo::season::Season;
 use crate::common::paths;
+#[cfg(feature = "server")]
+use crate::{common::period::Period, serve::Listen};
 
 /// The matches to load and the report to print.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct DemoArgs {
     /// Team to show matches and rank for [default: the league leader]
     #[arg(long)]
@@ -26,4 +28,20 @@ pub(crate) struct DemoArgs {
     /// away_score and optionally season [default: the built-in data set]
     #[arg(long, value_name = "PATH", value_parser = paths::parser())]
     pub(crate) file: Option<PathBuf>,
+
+    /// Start a node, replay a season, and print the address of a page that shows it live; with --connect, replay it on
+    /// that cluster
+    #[cfg(feature = "server")]
+    #[arg(long, conflicts_with = "team")]
+    pub(crate) live: bool,
+
+    /// Time between two results of the live demo [default: 400ms]
+    #[cfg(feature = "server")]
+    #[arg(long, requires = "live", value_name = "TIME")]
+    pub(crate) pace: Option<Period>,
+
+    /// Listen address for the page of the live demo [default: 127.0.0.1:8343]
+    #[cfg(feature = "server")]
+    #[arg(long, requires = "live", value_name = "ADDRESS")]
+    pub(crate) http_addr: Option<Listen>,
 }

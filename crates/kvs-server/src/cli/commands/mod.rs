@@ -63,6 +63,6 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
         Command::Serve(options) => serve::run(*options, target.store, out).await,
         Command::Completions { shell } => manual::completions(shell, out),
         Command::Man { command } => manual::page(&command, out),
-        Command::Demo(args) => demo::run(args, &target.for_demo(), out).await,
+        Command::Demo(args) => demo::run(args, target, out).await,
     }
 }

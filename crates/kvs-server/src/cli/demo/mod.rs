@@ -17,7 +17,7 @@
 //! - [`season_inference`]: assigns matches to seasons. [`warnings`]: notes about ambiguous data.
 //! - [`load`]: writes the feeds and league tables. [`standings`]: computes the tables.
 //! - [`league_board`]: stores a table as a board.
-//! - `index`: builds the search index.
+//! - `index`: builds the search index. `live`: replays a season for a web page.
 //! - [`catalog`]: lists the teams and tables. [`selection`]: picks those to show. [`report`]: prints them.
 
 mod catalog;
@@ -25,6 +25,8 @@ mod file;
 #[cfg(feature = "search")]
 mod index;
 mod league_board;
+#[cfg(feature = "server")]
+mod live;
 mod load;
 pub(crate) mod model;
 mod report;
@@ -59,9 +61,13 @@ pub(crate) fn matches(file: Option<&Path>) -> Result<Matches> {
 }
 
 /// Loads the matches and prints the example queries.
-pub(crate) async fn run(args: DemoArgs, target: &Target, out: &mut Output) -> Result {
+pub(crate) async fn run(args: DemoArgs, target: Target, out: &mut Output) -> Result {
     let file = matches(args.file.as_deref())?;
-    let kvs = target.open_or_create().await?;
+    #[cfg(feature = "server")]
+    if args.live {
+        return live::run(args, file, target, out).await;
+    }
+    let kvs = target.for_demo().open_or_create().await?;
     let entities = kvs.entities();
     let loaded = load::load(entities, &file, out.is_json()).await?;
     #[cfg(feature = "search")]

@@ -76,7 +76,7 @@ impl Seasons {
     }
 
     /// Returns a function that gives the season of any of `matches`, which may be from several divisions.
-    pub(crate) fn of_all(matches: &[Match]) -> impl Fn(&Match) -> Season {
+    pub(crate) fn of_all(matches: &[Match]) -> impl Fn(&Match) -> Season + use<> {
         let mut divisions = HashMap::<_, Vec<_>>::new();
         for game in matches {
             divisions.entry(game.division.clone()).or_default().push(game);

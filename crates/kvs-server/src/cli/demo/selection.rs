@@ -36,7 +36,7 @@ impl Selection {
     ) -> Result<Self> {
         let (team, division) =
             (args.team.as_deref().map(normalize), args.division.as_deref().map(normalize));
-        let args = DemoArgs { team, division, season: args.season, file: None };
+        let args = DemoArgs { team, division, season: args.season, ..DemoArgs::default() };
         let catalog = Catalog::of(entities);
         let divisions = catalog.divisions().await?;
         if let Some(division) = &args.division
@@ -54,6 +54,22 @@ impl Selection {
         };
         Ok(Self { team, division, season })
     }
+}
+
+/// Picks one of a file's tables by `--division` and `--season`, without reading a store.
+#[cfg(feature = "server")]
+pub(crate) fn table_in_file(
+    args: &DemoArgs,
+    mut tables: BTreeSet<(Season, String)>,
+) -> Result<(String, Season)> {
+    if let Some(asked) = args.division.as_deref().map(normalize) {
+        let divisions: BTreeSet<_> = tables.iter().map(|(_, name)| name.clone()).collect();
+        if !divisions.contains(&asked) {
+            return Err(unknown("division", &asked, divisions));
+        }
+        tables.retain(|(_, division)| *division == asked);
+    }
+    of_file(args.season, &tables)
 }
 
 fn unknown(kind: &str, name: &str, names: impl IntoIterator<Item = String>) -> Failure {

@@ -51,18 +51,22 @@ pub(crate) type Table = BTreeMap<String, Totals>;
 pub(crate) fn tables(matches: &[Match], seasons: &Seasons) -> BTreeMap<Season, Table> {
     let mut tables = BTreeMap::<_, Table>::new();
     for game in matches {
-        let table = tables.entry(seasons.season(game)).or_default();
-        let [home, away] = game.teams().map(str::to_owned);
-        let home = table.entry(home).or_default();
-        if let Some(score) = game.score {
-            home.count(score.home, score.away);
-        }
-        let away = table.entry(away).or_default();
-        if let Some(score) = game.score {
-            away.count(score.away, score.home);
-        }
+        count(tables.entry(seasons.season(game)).or_default(), game);
     }
     tables
+}
+
+/// Adds a match to a table.
+pub(crate) fn count(table: &mut Table, game: &Match) {
+    let [home, away] = game.teams().map(str::to_owned);
+    let home = table.entry(home).or_default();
+    if let Some(score) = game.score {
+        home.count(score.home, score.away);
+    }
+    let away = table.entry(away).or_default();
+    if let Some(score) = game.score {
+        away.count(score.away, score.home);
+    }
 }
 
 /// Returns the name of a table's board.

@@ -35,12 +35,17 @@ const FILES: &[(&str, &str, &str)] = &[
 /// The content security policy: no resources from other origins, and no embedding in frames.
 const POLICY: &str = "default-src 'self'; img-src 'self' data:; frame-ancestors 'none'; form-action 'none'; base-uri 'none'";
 
+/// The page of `kvs demo --live`. It is a single file, so that it is easy to copy.
+const DEMO: (&str, &str, &str) = ("/demo", HTML, include_str!("demo.html"));
+const DEMO_POLICY: &str = "default-src 'self' 'unsafe-inline'; frame-ancestors 'none'; form-action 'none'; base-uri 'none'";
+
 pub(super) fn router() -> Router<App> {
-    FILES.iter().fold(Router::new(), |router, &(path, kind, content)| {
+    let files = FILES.iter().map(|file| (*file, POLICY)).chain([(DEMO, DEMO_POLICY)]);
+    files.fold(Router::new(), |router, ((path, kind, content), policy)| {
         let headers = [
             (CONTENT_TYPE, kind),
             (CACHE_CONTROL, "no-cache"),
-            (CONTENT_SECURITY_POLICY, POLICY),
+            (CONTENT_SECURITY_POLICY, policy),
             (X_CONTENT_TYPE_OPTIONS, "nosniff"),
         ];
         router.route(path, get(move || async move { (headers, content) }))

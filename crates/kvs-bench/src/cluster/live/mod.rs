@@ -1,0 +1,98 @@
+//! Live feeds: server-sent events, timelines and retention.
+
+mod adds;
+mod fan_out;
+mod latency;
+mod reader;
+mod timeline;
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum, value_parser};
+use redis::aio::MultiplexedConnection;
+use redis::{AsyncConnectionConfig, Client, Cmd};
+use tokio::runtime::Builder;
+
+use super::kvs::{Durability, Processes};
+use super::results::Results;
+use crate::Result;
+use crate::measure::now;
+use crate::report::Report;
+
+/// Options of the benchmark.
+#[derive(Args)]
+pub(crate) struct Settings {
+    /// Prints JSON lines instead of tables.
+    #[arg(long)]
+    json: bool,
+    /// The measurements to run.
+    #[arg(long, value_delimiter = ',', default_value = "latency,timeline,fan-out,add,capped")]
+    only: Vec<Part>,
+    /// The number of readers of one feed.
+    #[arg(long, default_value = "10000", value_parser = value_parser!(u32).range(1..))]
+    readers: u32,
+    /// The number of adds to the capped feed.
+    #[arg(long, default_value = "10000000", value_parser = value_parser!(u64).range(10_000..))]
+    adds: u64,
+    /// The `kvs` binary of an earlier release, as the baseline for plain adds.
+    #[arg(long, value_name = "PATH")]
+    baseline: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Part {
+    Latency,
+    Timeline,
+    FanOut,
+    Add,
+    Capped,
+}
+
+/// The longest wait for a reply or an event.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// Runs the benchmark.
+pub(crate) fn run(settings: &Settings) -> Result {
+    kvs::env::raise_open_files_max();
+    // One thread for all clients, which leaves the other cores to the servers.
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    Report::new("live feeds", settings.json).fill(&runtime, async |report| {
+        for part in &settings.only {
+            match part {
+                Part::Latency => latency::measure(&three_nodes().await?, report).await?,
+                Part::Timeline => timeline::measure(&three_nodes().await?, report).await?,
+                Part::FanOut => fan_out::measure(settings.readers, report).await?,
+                Part::Add => adds::plain(settings.baseline.as_deref(), report).await?,
+                Part::Capped => adds::capped(settings.adds, report).await?,
+            }
+        }
+        Ok(())
+    })
+}
+
+async fn three_nodes() -> Result<Processes> {
+    let nodes = Processes::start(Durability::Interval).await?;
+    nodes.wait_until_ready().await?;
+    Ok(nodes)
+}
+
+async fn connect(address: SocketAddr) -> Result<MultiplexedConnection> {
+    let config = AsyncConnectionConfig::new().set_response_timeout(Some(WAIT_MAX));
+    let client = Client::open(format!("redis://{address}/"))?;
+    Ok(client.get_multiplexed_async_connection_with_config(&config).await?)
+}
+
+/// Runs a command and returns its latency.
+async fn time(command: &Cmd, connection: &mut MultiplexedConnection) -> Result<Duration> {
+    let start = now();
+    command.exec_async(connection).await?;
+    Ok(start.elapsed())
+}
+
+/// Returns the latency at a quantile between 0 and 1, in microseconds.
+fn quantile(latencies: &mut [Duration], part: f64) -> f64 {
+    latencies.sort_unstable();
+    Results::percentile(latencies, part) * 1e3
+}
