@@ -77,6 +77,7 @@ mod reply;
 mod routing;
 mod transaction;
 
+pub use command::typed::Typed;
 pub use execute::{apply, execute, start};
 pub use executor::{Executor, Transaction, Waiter};
 pub use gc::collect_garbage;

@@ -24,6 +24,7 @@ use kvs_core::entity::operation::Output;
 use kvs_core::{CallOptions, DbaError, Result, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::command::typed;
 use crate::registry::{Failure, WireError};
 
 const VALUE: u8 = 0x01;
@@ -211,9 +212,9 @@ impl StoredReply {
     }
 }
 
-/// Returns the digest of an encoded command.
+/// Returns the digest of an encoded command. It ignores the claim, which a retry may lack.
 pub(crate) fn digest(command: &[u8]) -> u64 {
-    xxh3_64(command)
+    xxh3_64(typed::split(command).1)
 }
 
 impl Value for StoredReply {

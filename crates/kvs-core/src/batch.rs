@@ -95,6 +95,20 @@ impl Batch {
         self.is_folded
     }
 
+    /// Replaces the value of each put of the row `key`. Returns whether the batch puts or deletes that row.
+    pub(crate) fn edit(&mut self, key: &[u8], edit: impl Fn(&[u8]) -> Vec<u8>) -> bool {
+        let mut is_found = false;
+        for op in self.ops.iter_mut().filter(|op| op.clustering() == key) {
+            is_found = true;
+            if let Op::Put { value, .. } = op {
+                let edited = edit(value);
+                self.bytes = self.bytes - value.len() + edited.len();
+                *value = edited;
+            }
+        }
+        is_found
+    }
+
     /// Adds `op`.
     pub fn push(&mut self, op: Op) {
         self.bytes += op.clustering().len() + op.value().map_or(0, <[u8]>::len);

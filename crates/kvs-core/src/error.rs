@@ -45,6 +45,18 @@ pub enum DbaError {
         expected: &'static str,
     },
 
+    /// The handle's type would misread the entity's values, whose [shapes](crate::codec::Shapes) differ from its own. Not
+    /// applied; not retryable.
+    #[error("{kind} {name:?} {problem}")]
+    TypeMismatch {
+        /// The entity's data type, such as `feed`.
+        kind: String,
+        /// The entity's name.
+        name: String,
+        /// What the entity holds, and how the handle's type differs.
+        problem: String,
+    },
+
     /// A value could not be serialized. Not applied; not retryable.
     #[error("{} can't be encoded: {detail}", without_paths(what))]
     Encode {
@@ -342,7 +354,7 @@ impl DbaError {
 }
 
 /// Removes the module paths from a type name: `alloc::vec::Vec<game::Match>` becomes `Vec<Match>`.
-fn without_paths(type_name: &str) -> String {
+pub(crate) fn without_paths(type_name: &str) -> String {
     let is_separator = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
     type_name.split_inclusive(is_separator).filter_map(|path| path.rsplit("::").next()).collect()
 }

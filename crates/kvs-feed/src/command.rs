@@ -5,6 +5,7 @@ use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, Output, PAGE_ITEMS_MAX, Since, page_items,
 };
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::env::Env;
 use kvs_core::limits::VALUE_BYTES_MAX;
 use kvs_core::{Batch, BoxStream, DbaError, Result, Value, stream};
@@ -309,6 +310,27 @@ impl Operation for FeedCommand {
             | Self::Restore { .. }
             | Self::BeforeUpgrade(_) => Access::Write,
         }
+    }
+
+    fn value_use(&self) -> Option<ValueUse> {
+        Some(match self.inner() {
+            Self::Remove { .. }
+            | Self::RemoveAfter { .. }
+            | Self::RemoveItem { .. }
+            | Self::Clear
+            | Self::Cleanup
+            | Self::Len
+            | Self::SetRetention { .. }
+            | Self::Read { with_values: false, .. }
+            | Self::Count { .. }
+            | Self::Info
+            | Self::Newest => ValueUse::Nothing,
+            _ => ValueUse::Values,
+        })
+    }
+
+    fn is_empty_header(header: &[u8]) -> Option<bool> {
+        State::read(b"", Some(header)).ok().map(|state| state.len == 0)
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

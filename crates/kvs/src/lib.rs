@@ -127,7 +127,7 @@ pub use kvs_consistency::{
     RegisterError, Registers, SortedSet, Table, TableQuery, TableRow, Transaction, ZSet,
 };
 pub use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
-pub use kvs_core::codec::{Initial, Json, JsonRecord, Raw, Record};
+pub use kvs_core::codec::{Encoded, Initial, Json, JsonRecord, Raw, Record, Shapes};
 pub use kvs_core::entity::EntityName;
 pub use kvs_core::env;
 pub use kvs_core::file::{self, FileError, FileInfo, Files};

@@ -1,10 +1,11 @@
 //! Hash commands.
 
 use kvs_core::Result;
-use kvs_core::codec::Bytes;
+use kvs_core::codec::{Bytes, Encoded};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Access, Context, Operation, Output, page_items};
+use kvs_core::entity::typed::ValueUse;
 use serde::{Deserialize, Serialize};
 
 use super::{Hash, HashCleared, Header};
@@ -102,6 +103,22 @@ impl Operation for HashCommand {
             _ if self.is_query() => Access::ReadRow,
             _ => Access::Write,
         }
+    }
+
+    /// Bytes without a codec tag, as Redis clients write them, can't be mistaken for a value of the hash's type.
+    fn value_use(&self) -> Option<ValueUse> {
+        let is_encoded = |Bytes(value): &Bytes| Encoded::is_tagged(value);
+        Some(match self {
+            Self::Put { fields } if fields.iter().any(|(_, value)| is_encoded(value)) => {
+                ValueUse::WritesAnyType
+            }
+            Self::CompareAndSet { new: Some(new), .. } if is_encoded(new) => {
+                ValueUse::WritesAnyType
+            }
+            Self::Increment { integers: Integers::Encoded, .. } => ValueUse::WritesAnyType,
+            Self::Get { .. } | Self::Page { with_values: true, .. } => ValueUse::Values,
+            _ => ValueUse::Nothing,
+        })
     }
 
     fn leaves_garbage(&self) -> bool {

@@ -4,6 +4,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Access, Context, Operation, Output, Since};
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::env::Env;
 use kvs_core::{Batch, Result};
 use serde::{Deserialize, Serialize};
@@ -103,6 +104,24 @@ impl Operation for RegisterCommand {
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
+    }
+
+    fn value_use(&self) -> Option<ValueUse> {
+        Some(match self {
+            Self::Get | Self::Delete { returning: true } | Self::Expire { returning: true, .. } => {
+                ValueUse::Values
+            }
+            Self::Set { returning: false, .. } | Self::SetUntil { returning: false, .. } => {
+                ValueUse::Replaces
+            }
+            Self::Set { .. }
+            | Self::SetUntil { .. }
+            | Self::CompareAndSet { .. }
+            | Self::Increment { .. } => ValueUse::ReadsAndReplaces,
+            Self::Exists | Self::Lifetime | Self::Delete { .. } | Self::Expire { .. } => {
+                ValueUse::Nothing
+            }
+        })
     }
 
     fn since(&self) -> Since {

@@ -9,7 +9,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::idempotency::{self, IdempotentRequest};
 use kvs_core::entity::{Rows, Scope};
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, IdempotencyKey, Result};
+use kvs_core::{CallOptions, DbaError, IdempotencyKey, Result};
 
 use crate::protocol::KeyCommand;
 use crate::registry::{Command, Failure};
@@ -27,20 +27,25 @@ impl Command {
 
     /// Reverses [`with_key`](Self::with_key).
     pub(crate) fn split_key(self) -> Result<(Self, Option<IdempotentRequest>), Failure> {
-        let Self::Key(KeyCommand::Idempotent { request, command }) = self else {
+        if !matches!(self.untyped(), Self::Key(KeyCommand::Idempotent { .. })) {
             return Ok((self, None));
+        }
+        let (Self::Key(KeyCommand::Idempotent { request, command }), claim) = self.split_claim()
+        else {
+            return Err(Failure::invalid_command("it has no idempotency key"));
         };
-        let command = Self::from_bytes(&command.0)?;
+        // The claim is outside of the key's digest, so that a retry may have another one.
+        let (command, _) = Self::from_bytes(&command.0)?.split_claim();
         if !command.takes_key() {
             return Err(Failure::invalid_command("it can't have an idempotency key"));
         }
         command.check_operation()?;
-        Ok((command, Some(request)))
+        Ok((command.with_claim(claim), Some(request)))
     }
 
     /// Returns whether the command is safe to retry without a command id: it is a query, or has an idempotency key.
     pub(crate) fn is_idempotent(&self) -> bool {
-        self.is_query() || matches!(self, Self::Key(KeyCommand::Idempotent { .. }))
+        self.is_query() || matches!(self.untyped(), Self::Key(KeyCommand::Idempotent { .. }))
     }
 
     /// Returns whether the command is a write that is complete in itself, unlike a step of an upload or a restore.
@@ -71,7 +76,13 @@ impl Command {
             }
         }
         let applied = self.apply(scope.clone(), name, &CallOptions::default(), env).await;
-        let answer = applied.or_else(|failure| refuse(failure, scope))?;
+        let answer = match applied {
+            // Not stored, so that the caller can retry with the right type under the same key.
+            Err(failure @ Failure::Dba(DbaError::TypeMismatch { .. })) => {
+                return refuse(failure, scope);
+            }
+            applied => applied.or_else(|failure| refuse(failure, scope))?,
+        };
         if let Some(request) = &request {
             match idempotency::writes(request, &answer.bytes(), env.clock.now_ms()) {
                 Ok(writes) => scope.add(writes),

@@ -4,7 +4,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header::{self, LOADING};
 use kvs_core::entity::operation::Context;
-use kvs_core::entity::{Rows, idempotency, lifecycle};
+use kvs_core::entity::{Rows, idempotency, lifecycle, typed};
 use kvs_core::{Batch, DbaError, Result};
 
 use crate::protocol::KeyCommand;
@@ -58,6 +58,7 @@ impl KeyCommand {
                 }
                 Answer::value(true)
             }
+            Self::Shapes => Answer::value(stored.map(typed::shapes_in).transpose()?.flatten()),
             Self::Idempotent { .. } => {
                 return Err(DbaError::decode(
                     "command",

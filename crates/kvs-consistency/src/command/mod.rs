@@ -17,11 +17,13 @@
 pub(crate) mod dump;
 mod idempotent;
 pub(crate) mod key;
+pub(crate) mod typed;
 
 use std::sync::Arc;
 
 use kvs_core::entity::header;
 use kvs_core::entity::operation::{Access, Context, Since};
+use kvs_core::entity::typed::stamp;
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
 use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
@@ -43,7 +45,9 @@ impl Command {
     /// # Errors
     /// Fails if the result exceeds [`COMMAND_BYTES_MAX`] bytes.
     pub fn to_bytes(&self) -> Result<Vec<u8>> {
-        let bytes = postcard::to_io(self, vec![VERSION]);
+        let mut prefix = self.encode_claim()?;
+        prefix.push(VERSION);
+        let bytes = postcard::to_io(self.untyped(), prefix);
         let bytes = bytes.map_err(|error| DbaError::encode("command", error))?;
         at_most(LENGTH, bytes.len(), COMMAND_BYTES_MAX)?;
         Ok(bytes)
@@ -54,6 +58,7 @@ impl Command {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
         at_most(LENGTH, bytes.len(), COMMAND_BYTES_MAX)?;
         let invalid = |detail: String| DbaError::decode("command", detail);
+        let (claim, bytes) = typed::split(bytes);
         let body = match bytes {
             [] => return Err(invalid("it is empty".to_owned())),
             [VERSION, body @ ..] => body,
@@ -63,8 +68,8 @@ impl Command {
                 )));
             }
         };
-        match postcard::take_from_bytes(body) {
-            Ok((command, [])) => Ok(command),
+        match postcard::take_from_bytes::<Self>(body) {
+            Ok((command, [])) => command.with_encoded_claim(claim),
             Ok((_, rest)) => Err(invalid(format!("{} bytes are left over", rest.len()))),
             Err(error) => Err(invalid(error.to_string())),
         }
@@ -88,7 +93,7 @@ impl Command {
     /// Returns the isolation that the command needs.
     pub(crate) fn access(&self) -> Access {
         let write_unless = |is_query, read| if is_query { read } else { Access::Write };
-        match self {
+        match self.untyped() {
             Self::TypeOf => Access::ReadRow,
             Self::Hold
             | Self::At { .. }
@@ -107,7 +112,7 @@ impl Command {
 
     /// Returns the oldest nodes that know the command.
     pub(crate) fn since(&self) -> Since {
-        match self {
+        match self.untyped() {
             Self::TypeOf | Self::Hold | Self::At { .. } | Self::Vacate { .. } => {
                 Since::FirstRelease
             }
@@ -129,7 +134,7 @@ impl Command {
         {
             return Ok(());
         }
-        let operation = match self {
+        let operation = match self.untyped() {
             // Each step adds one command to those that earlier steps have checked.
             Self::Together(step) => {
                 match step.commands.last().map(|(_, last)| Self::from_bytes(&last.0)) {
@@ -152,7 +157,7 @@ impl Command {
     /// Returns whether the command needs nothing but its entity's rows, and no service of the store.
     pub(crate) fn is_rows_only(&self) -> bool {
         !matches!(
-            self,
+            self.untyped(),
             Self::Hold
                 | Self::At { .. }
                 | Self::Watch
@@ -168,7 +173,7 @@ impl Command {
     /// Returns whether the command's writes, if it has any, must be recorded in the change log.
     pub(crate) fn is_logged(&self) -> bool {
         // These may change an entity of any type.
-        let has_changelog = matches!(self, Self::Whole(_) | Self::Key(_))
+        let has_changelog = matches!(self.untyped(), Self::Whole(_) | Self::Key(_))
             || self.data_type().is_some_and(|data_type| data_type.has_changelog);
         has_changelog
             && !self.is_query()
@@ -179,7 +184,7 @@ impl Command {
     pub(crate) fn check(&self) -> Result<()> {
         self.check_operation()?;
         // Measuring doesn't read byte strings, so it is nearly free.
-        let length = postcard::serialize_with_flavor(self, ser_flavors::Size::default());
+        let length = postcard::serialize_with_flavor(self.untyped(), ser_flavors::Size::default());
         let length = length.map_err(|error| DbaError::encode("command", error))?;
         Ok(at_most(LENGTH, 1 + length, COMMAND_BYTES_MAX)?)
     }
@@ -191,7 +196,12 @@ impl Command {
         header: Option<&[u8]>,
         env: &Env,
     ) -> Result<(Answer, Batch), Failure> {
-        let (output, writes) = self.apply_operation_to_header(name, header, env)?;
+        let check = self.type_check();
+        let shapes = check.as_ref().map(|check| check.verify(name, header)).transpose()?.flatten();
+        let (output, mut writes) = self.apply_operation_to_header(name, header, env)?;
+        if check.is_some() {
+            writes = stamp(writes, header, shapes.as_deref());
+        }
         writes.check().map_err(DbaError::from)?;
         Ok((Answer::from_output(output), writes))
     }
@@ -207,7 +217,12 @@ impl Command {
         env: &Env,
     ) -> Result<Answer, Failure> {
         let context = |rows| Context::new(rows, name, options, env);
-        Ok(match self {
+        let rows = match self.type_check() {
+            Some(check) => check.guard(rows),
+            None => rows,
+        };
+        let (command, _) = self.split_claim();
+        Ok(match command {
             Self::TypeOf => Answer::value(header::type_of(&*rows, name).await?),
             Self::Vacate { kind } => Answer::value(header::vacate(&*rows, name, &kind).await?),
             Self::Become { .. } => return Err(Failure::invalid_command("it needs a transaction")),

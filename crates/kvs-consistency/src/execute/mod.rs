@@ -58,7 +58,7 @@ pub async fn start(
     env: &Env,
 ) -> Result<Started<Answer>, Failure> {
     let digest = if options.command.is_some() { digest(command) } else { 0 };
-    let command = Command::from_bytes(command)?;
+    let command = Command::from_bytes(command)?.for_store(store, &name);
     command.check()?;
     command.check_level(store, &name)?;
     begin(store, name, &command, digest, options, env).await

@@ -4,8 +4,13 @@ use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use kvs_core::codec::Shapes;
+use kvs_core::entity::operation::Operation;
+use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse};
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, Dba, Value};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::Waiter;
 use crate::registry::{Command, Failure};
@@ -17,11 +22,33 @@ pub(crate) struct Entity {
     entities: Arc<dyn Entities>,
     name: Arc<[u8]>,
     options: CallOptions,
+    /// The type of the handle's values, or `None` if they aren't checked.
+    claim: Option<Claim>,
 }
 
 impl Entity {
     pub(crate) fn new(entities: Arc<dyn Entities>, name: impl Into<Vec<u8>>) -> Self {
-        Self { entities, name: name.into().into(), options: CallOptions::default() }
+        Self { entities, name: name.into().into(), options: CallOptions::default(), claim: None }
+    }
+
+    /// Sets the claim, unless there is one.
+    pub(crate) fn or_claim(self, claim: impl FnOnce() -> Option<Claim>) -> Self {
+        Self { claim: self.claim.or_else(claim), ..self }
+    }
+
+    /// Claims that the values are of type `T`.
+    pub(crate) fn of_values<T: Value>(self) -> Self {
+        self.or_claim(|| T::stored_shapes().as_ref().map(Claim::of))
+    }
+
+    /// Claims that the members are of type `M`.
+    pub(crate) fn of_members<M: Serialize + DeserializeOwned + 'static>(self) -> Self {
+        self.or_claim(|| Shapes::of_member::<M>().as_ref().map(Claim::of))
+    }
+
+    /// Returns a copy whose commands aren't type-checked.
+    pub(crate) fn unchecked(&self) -> Self {
+        Self { claim: None, ..self.clone() }
     }
 
     pub(crate) fn name(&self) -> &[u8] {
@@ -55,7 +82,10 @@ impl Entity {
         command: Command,
     ) -> impl Future<Output = Result<A, Failure>> {
         // An `async fn` would reserve space for the command in its future, and thousands are in flight.
-        let run = |command| self.entities.run(&self.name, command, &self.options);
+        let claim = claim_for(&self.claim, &command, &*self.entities, &self.name);
+        let run = |command: Command| {
+            self.entities.run(&self.name, command.with_claim(claim), &self.options)
+        };
         let answer = match &self.options.idempotency_key {
             None => run(command),
             Some(key) => command.with_key(key).map_or_else(|error| ready(Err(error)).boxed(), run),
@@ -73,4 +103,20 @@ impl Entity {
     pub(crate) fn env(&self) -> Env {
         self.entities.env().cloned().unwrap_or_default()
     }
+
+    /// Like [`rows`](Self::rows), but reading the header checks the claim, as a query of the data type `O` does.
+    pub(crate) fn checked_rows<O: Operation>(&self, usage: ValueUse) -> Option<Arc<dyn Dba>> {
+        let check = TypeCheck { claim: self.claim.clone(), usage, is_empty: O::is_empty_header };
+        self.rows().map(|rows| check.guard(rows))
+    }
+}
+
+/// Returns the claim to send with `command` to the entity `name`.
+pub(crate) fn claim_for(
+    claim: &Option<Claim>,
+    command: &Command,
+    entities: &dyn Entities,
+    name: &[u8],
+) -> Option<Claim> {
+    claim.as_ref().filter(|_| command.takes_claim() && entities.checks_types(name)).cloned()
 }

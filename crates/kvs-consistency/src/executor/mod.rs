@@ -4,6 +4,7 @@ mod batch;
 mod entity;
 mod idempotent;
 mod paging;
+mod shapes;
 mod transaction;
 mod wait;
 
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::Changes;
+use kvs_core::entity::typed::Claim;
 use kvs_core::env::Env;
 use kvs_core::{BoxStream, CallOptions, Dba, EntityStore, Result, Value};
 
@@ -22,7 +24,7 @@ use crate::reply::Answer;
 use crate::routing::{Entities, Local, ReadThrottle, begin_remote};
 use crate::transaction::{OpenTransaction, check_movable};
 pub(crate) use batch::run_all;
-pub(crate) use entity::Entity;
+pub(crate) use entity::{Entity, claim_for};
 pub(crate) use paging::Paging;
 pub use transaction::Transaction;
 pub use wait::Waiter;
@@ -32,12 +34,16 @@ pub use wait::Waiter;
 /// A *local* executor runs commands in the caller's task, encodes only what is stored, and reads the rows directly. A
 /// *remote* executor sends each command and query to the entity's owner, with one round trip per page.
 #[derive(Clone)]
-pub struct Executor(Arc<dyn Entities>);
+pub struct Executor(
+    Arc<dyn Entities>,
+    /// The type that all handles claim instead of their own.
+    Option<Claim>,
+);
 
 impl Executor {
     /// Creates an executor for a store in this process.
     pub fn local(store: Arc<dyn EntityStore>, env: Env) -> Self {
-        Self(Arc::new(Local::new(store, env)))
+        Self(Arc::new(Local::new(store, env)), None)
     }
 
     /// Like [`local`](Self::local), for a store that may hold garbage from an earlier run. The garbage collector starts
@@ -46,12 +52,12 @@ impl Executor {
     pub fn local_persistent(store: Arc<dyn EntityStore>, env: Env) -> Self {
         let local = Local::new(store, env);
         local.start_gc();
-        Self(Arc::new(local))
+        Self(Arc::new(local), None)
     }
 
     /// Creates an executor that sends its commands through `entities`.
     pub fn remote(entities: Arc<dyn Entities>) -> Self {
-        Self(entities)
+        Self(entities, None)
     }
 
     /// Runs many independent commands and streams their replies in order. On a cluster, the commands for each other
@@ -139,8 +145,12 @@ impl Executor {
         self.0.clone()
     }
 
+    pub(crate) fn claim(&self) -> Option<Claim> {
+        self.1.clone()
+    }
+
     pub(crate) fn entity(&self, name: impl Into<Vec<u8>>) -> Entity {
-        Entity::new(self.0.clone(), name)
+        Entity::new(self.0.clone(), name).or_claim(|| self.claim())
     }
 }
 
@@ -184,6 +194,10 @@ impl Entities for Executor {
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {
         self.0.read_throttle()
+    }
+
+    fn checks_types(&self, name: &[u8]) -> bool {
+        self.0.checks_types(name)
     }
 
     fn is_transaction(&self) -> bool {

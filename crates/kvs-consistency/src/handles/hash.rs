@@ -4,10 +4,10 @@ use std::marker::PhantomData;
 
 use kvs_collections::hash::{HashCleared, HashCommand, HashPage};
 use kvs_collections::{Integers, RegisterError};
-use kvs_core::codec::{Bytes, Raw};
+use kvs_core::codec::{Bytes, Encoded, Raw};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation;
-use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
+use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value, stream};
 
 use super::register::EXPIRING;
 use crate::executor::{Entity, Executor, Paging};
@@ -17,7 +17,7 @@ use crate::registry::{Command, Failure};
 impl Executor {
     /// Returns a handle to the hash `name`, with values of type `V`.
     pub fn hash<V: Value>(&self, name: impl Into<Vec<u8>>) -> Hash<V> {
-        Hash::new(self.entity(name))
+        Hash::new(self.entity(name).of_values::<V>())
     }
 }
 
@@ -27,6 +27,9 @@ const FIRST_PAGE: usize = 1_024;
 /// An unordered map from fields to values of type `V`, like a Redis hash.
 ///
 /// A field has up to 1,013 bytes. A hash exists as long as it has at least one field.
+///
+/// Fields may have different types, each with its own handle. Such a hash stores no [shapes](kvs_core::codec::Shapes), so
+/// its reads aren't type-checked.
 ///
 /// ```
 /// # use std::sync::Arc;
@@ -80,16 +83,26 @@ impl<V: Value> Hash<V> {
         &self,
         fields: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Result<Vec<Option<V>>> {
-        let values: Vec<Option<Bytes>> =
-            self.run(HashCommand::Get { fields: names(fields) }).await?;
+        let query = Command::Hash(HashCommand::Get { fields: names(fields) });
+        let values: Vec<Option<Bytes>> = match self.entity.run(query.clone()).await {
+            // A field of this handle's type may not exist yet, beside those of another type.
+            Err(Failure::Dba(mismatch @ DbaError::TypeMismatch { .. })) => {
+                let values: Vec<Option<Bytes>> = self.entity.unchecked().run(query).await?;
+                if values.iter().flatten().any(|Bytes(value)| Encoded::is_tagged(value)) {
+                    return Err(mismatch);
+                }
+                values
+            }
+            values => values?,
+        };
         let values = values.into_iter();
         values.map(|value| value.map(|Bytes(value)| V::from_bytes(&value)).transpose()).collect()
     }
 
     /// Returns whether the field exists.
     pub async fn contains(&self, field: impl AsRef<[u8]>) -> Result<bool> {
-        let found: Vec<Option<Bytes>> =
-            self.run(HashCommand::Get { fields: names([field]) }).await?;
+        let query = Command::Hash(HashCommand::Get { fields: names([field]) });
+        let found: Vec<Option<Bytes>> = self.entity.unchecked().run(query).await?;
         Ok(found.iter().any(Option::is_some))
     }
 

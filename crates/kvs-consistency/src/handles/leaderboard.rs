@@ -6,6 +6,7 @@ use futures_util::FutureExt;
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, CallOptions, DbaError, Result, Value, stream};
 use kvs_sort::{Cleaned, LeaderboardCommand, LeaderboardError, Standing, board};
 use serde::Serialize;
@@ -21,7 +22,7 @@ impl Executor {
     where
         M: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
     {
-        Leaderboard::new(self.entity(name))
+        Leaderboard::new(self.entity(name).of_members::<M>())
     }
 }
 
@@ -296,7 +297,8 @@ where
     where
         T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
     {
-        let board = kvs_sort::Leaderboard::new(self.entity.rows()?, self.entity.name());
+        let rows = self.entity.checked_rows::<LeaderboardCommand>(ValueUse::Members)?;
+        let board = kvs_sort::Leaderboard::new(rows, self.entity.name());
         Some(board.with(self.entity.options().clone()))
     }
 

@@ -20,7 +20,7 @@ use crate::registry::{Command, DataType, Failure};
 impl Executor {
     /// Returns a handle to the register `name`, with a value of type `T`.
     pub fn register<T: Value>(&self, name: impl Into<Vec<u8>>) -> Register<T> {
-        Register::new(self.entity(name))
+        Register::new(self.entity(name).of_values::<T>())
     }
 }
 
@@ -264,7 +264,12 @@ impl<T: Value> Register<T> {
     }
 
     async fn add(&self, by: i64, integers: Integers) -> Result<i64, RegisterError> {
-        Ok(self.run(RegisterCommand::Increment { by, integers }).await?)
+        match self.run(RegisterCommand::Increment { by, integers }).await {
+            Err(Failure::Dba(DbaError::TypeMismatch { .. })) => Err(RegisterError::NotAnInteger {
+                name: self.entity.name().escape_ascii().to_string(),
+            }),
+            sum => Ok(sum?),
+        }
     }
 
     fn run<A: Value>(&self, command: RegisterCommand) -> impl Future<Output = Result<A, Failure>> {

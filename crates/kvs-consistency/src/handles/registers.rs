@@ -6,16 +6,18 @@ use std::sync::Arc;
 use futures_util::{StreamExt, TryStreamExt};
 use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 use kvs_core::codec::Bytes;
+use kvs_core::entity::typed::Claim;
 use kvs_core::{BoxStream, CallOptions, DbaError, Value};
 
-use crate::executor::{Executor, run_all};
+use crate::executor::{Executor, claim_for, run_all};
 use crate::registry::Command;
 use crate::routing::Entities;
 
 impl Executor {
     /// Returns a handle for reading and writing many registers in batches.
     pub fn registers<T: Value>(&self) -> Registers<T> {
-        Registers::new(self.router())
+        let claim = self.claim().or_else(|| T::stored_shapes().as_ref().map(Claim::of));
+        Registers::new(self.router(), claim)
     }
 }
 
@@ -43,12 +45,13 @@ impl Executor {
 pub struct Registers<T> {
     entities: Arc<dyn Entities>,
     options: CallOptions,
+    claim: Option<Claim>,
     value: PhantomData<fn() -> T>,
 }
 
 impl<T: Value> Registers<T> {
-    pub(crate) fn new(entities: Arc<dyn Entities>) -> Self {
-        Self { entities, options: CallOptions::default(), value: PhantomData }
+    pub(crate) fn new(entities: Arc<dyn Entities>, claim: Option<Claim>) -> Self {
+        Self { entities, options: CallOptions::default(), claim, value: PhantomData }
     }
 
     /// Returns the handle with options for each command. A command id is ignored.
@@ -109,8 +112,11 @@ impl<T: Value> Registers<T> {
         &self,
         commands: impl IntoIterator<Item = (Vec<u8>, RegisterCommand)>,
     ) -> BoxStream<'static, A> {
-        let commands = commands.into_iter();
-        let commands = commands.map(|(name, it)| (Arc::from(name), Command::Register(it)));
+        let commands = commands.into_iter().map(|(name, command)| {
+            let command = Command::Register(command);
+            let claim = claim_for(&self.claim, &command, &*self.entities, &name);
+            (Arc::from(name), command.with_claim(claim))
+        });
         let answers = run_all(self.entities.clone(), commands.collect(), self.options.clone());
         Box::pin(answers.map_err(DbaError::from))
     }

@@ -6,6 +6,7 @@ use std::ops::{Bound, RangeBounds};
 use kvs_core::codec::ordered::{self, KeyOf, OrderedBytes};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, CallOptions, Order, Result, Value, stream};
 use kvs_sort::{Cleaned, SortedCommand, SortedPage};
 use serde::Serialize;
@@ -21,7 +22,7 @@ impl Executor {
     where
         T: Ord + Serialize + DeserializeOwned + Send + Sync + 'static,
     {
-        SortedSet::new(self.entity(name))
+        SortedSet::new(self.entity(name).of_members::<T>())
     }
 }
 
@@ -224,7 +225,7 @@ where
 
     fn list(&self, bounds: impl RangeBounds<T>, order: Order) -> BoxStream<'static, T> {
         let descending = order == Order::Descending;
-        if let Some(rows) = self.entity.rows() {
+        if let Some(rows) = self.entity.checked_rows::<SortedCommand>(ValueUse::Members) {
             let set = kvs_sort::SortedSet::new(rows, self.entity.name());
             let set = set.with(self.entity.options().clone());
             return if descending { set.range_descending(bounds) } else { set.range(bounds) };

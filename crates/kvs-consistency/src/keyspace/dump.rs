@@ -4,12 +4,13 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::Lifetime;
 use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::MARKER;
+use kvs_core::entity::typed;
 use kvs_core::{BoxStream, DbaError, Outcome, Result, stream};
 
 use crate::command::dump::FIRST_ROW;
 use crate::executor::{Entity, Executor, Paging};
 use crate::protocol::{EntityRows, KeyCommand, WholeCommand};
-use crate::registry::{Command, DataType};
+use crate::registry::{Command, DataType, may_be_unsupported};
 
 /// The buffered rows are written when they reach either limit.
 const BYTES_AT_ONCE: usize = 4 << 20;
@@ -119,7 +120,14 @@ impl EntityLoader {
 
     /// Writes the remaining rows and the header, which makes the entity visible.
     pub async fn finish(mut self) -> Result<()> {
-        let Some(header) = self.header.take() else { return Ok(()) };
+        let Some(mut header) = self.header.take() else { return Ok(()) };
+        // Older nodes can't read a header with shapes, and the entity works without them.
+        if let Some(plain) = typed::without_shapes(&header.0) {
+            match self.check_level_2().await {
+                Err(error) if may_be_unsupported(&error) => header = Bytes(plain),
+                checked => checked?,
+            }
+        }
         let header = (Bytes(header::CLUSTERING.to_vec()), header);
         if self.bytes + header.1.0.len() > BYTES_AT_ONCE && !self.rows.is_empty() {
             self.write_part().await?;

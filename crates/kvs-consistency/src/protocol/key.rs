@@ -60,10 +60,12 @@ pub enum KeyCommand {
         /// The reply, or `None` if another entity of the transaction has it.
         reply: Option<Bytes>,
     },
+    /// Returns the entity's optional [`Shapes`](kvs_core::codec::Shapes).
+    Shapes,
 }
 
 impl KeyCommand {
     pub(crate) fn is_query(&self) -> bool {
-        matches!(self, Self::Lifetime { .. } | Self::FindReply { .. })
+        matches!(self, Self::Lifetime { .. } | Self::FindReply { .. } | Self::Shapes)
     }
 }

@@ -15,6 +15,9 @@ macro_rules! registry {
         #[non_exhaustive]
         pub enum Command {
             $($(#[$doc])* $variant $(($payload))? $({ $($fields)* })? $(($operation))?,)*
+            /// Another command, with the type of its values. It has no number: the type precedes the encoded command.
+            #[serde(skip)]
+            Typed(Box<crate::command::typed::Typed>),
         }
 
         $($(impl Registered for $operation {
@@ -34,21 +37,21 @@ macro_rules! registry {
         impl Command {
             /// Returns the data type that this command belongs to, or `None` for a type-independent command.
             pub(crate) fn data_type(&self) -> Option<&'static DataType> {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(_) => Some(&<$operation>::DATA_TYPE),)?)*
                     _ => None,
                 }
             }
 
             pub(crate) fn operation_access(&self) -> Option<kvs_core::entity::operation::Access> {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => Some(<$operation as Operation>::access(command)),)?)*
                     _ => None,
                 }
             }
 
             pub(crate) fn operation_since(&self) -> Option<Since> {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => {
                         Some(Operation::since(command).max(<$operation>::DATA_TYPE.since))
                     })?)*
@@ -57,14 +60,21 @@ macro_rules! registry {
             }
 
             pub(crate) fn check_operation(&self) -> kvs_core::Result<()> {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => <$operation as Operation>::check(command),)?)*
                     _ => Ok(()),
                 }
             }
 
+            pub(crate) fn value_use(&self) -> Option<kvs_core::entity::typed::ValueUse> {
+                match self.untyped() {
+                    $($(Self::$variant(command) => <$operation>::value_use(command),)?)*
+                    _ => None,
+                }
+            }
+
             pub(crate) fn leaves_garbage(&self) -> bool {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => <$operation>::leaves_garbage(command),)?)*
                     Self::Key(_) | Self::Whole(_) => !self.is_query(),
                     _ => false,
@@ -72,14 +82,14 @@ macro_rules! registry {
             }
 
             pub(crate) fn is_header_only(&self) -> bool {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => <$operation>::is_header_only(command),)?)*
                     _ => false,
                 }
             }
 
             pub(crate) fn needs_rows(&self, header: &[u8]) -> bool {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => <$operation>::needs_rows(command, header),)?)*
                     _ => false,
                 }
@@ -100,7 +110,7 @@ macro_rules! registry {
                 header: Option<&[u8]>,
                 env: &kvs_core::env::Env,
             ) -> Result<(kvs_core::entity::operation::Output, kvs_core::Batch), Failure> {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => {
                         Ok(<$operation>::apply_to_header(command, name, header, env)?)
                     })?)*

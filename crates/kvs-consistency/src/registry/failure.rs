@@ -109,6 +109,7 @@ impl Failure {
                 error,
                 DbaError::Limit(_)
                     | DbaError::WrongType { .. }
+                    | DbaError::TypeMismatch { .. }
                     | DbaError::Encode { .. }
                     | DbaError::Decode { .. }
                     | DbaError::CommandReused { .. }

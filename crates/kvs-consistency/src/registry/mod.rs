@@ -130,6 +130,8 @@ pub(crate) struct DataType {
     pub(crate) layout: Option<RowLayout>,
     /// [`Operation::lifecycle`], wrapped in a [`Command`].
     pub(crate) lifecycle: fn(LifecycleStep) -> Option<Command>,
+    /// [`Operation::is_empty_header`].
+    pub(crate) is_empty: fn(&[u8]) -> Option<bool>,
     /// [`Operation::after_copy`].
     pub(crate) after_copy: fn(Context<'_>) -> BoxFuture<'_, Result<bool, Failure>>,
 }
@@ -164,6 +166,7 @@ impl DataType {
             is_movable: true,
             layout: O::LAYOUT,
             lifecycle: |step| O::lifecycle(step).map(O::into_command),
+            is_empty: O::is_empty_header,
             after_copy: |context| Box::pin(async move { Ok(O::after_copy(context).await?) }),
         }
     }

@@ -126,6 +126,11 @@ pub(crate) enum WireError {
     },
     /// The error of any data type that needs feature level 2 or higher.
     Refused(Refusal),
+    TypeMismatch {
+        kind: String,
+        name: String,
+        problem: String,
+    },
 }
 
 impl From<&Failure> for WireError {
@@ -141,6 +146,11 @@ impl From<&Failure> for WireError {
                     name: name.clone(),
                     found: found.clone(),
                     expected: (*expected).to_owned(),
+                },
+                DbaError::TypeMismatch { kind, name, problem } => Self::TypeMismatch {
+                    kind: kind.clone(),
+                    name: name.clone(),
+                    problem: problem.clone(),
                 },
                 DbaError::Encode { what, detail } => {
                     Self::Encode { what: (*what).to_owned(), detail: detail.clone() }
@@ -276,6 +286,9 @@ impl WireError {
             Self::Reused { id, name } => DbaError::CommandReused { id, name },
             Self::Ahead { id, name, ahead_ms, limit_ms } => {
                 DbaError::CommandAhead { id, name, ahead_ms, limit_ms }
+            }
+            Self::TypeMismatch { kind, name, problem } => {
+                DbaError::TypeMismatch { kind, name, problem }
             }
             Self::Changed { name } => DbaError::Changed { name },
             Self::Apart { name, other } => DbaError::Apart { name, other },

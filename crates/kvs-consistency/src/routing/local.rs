@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use kvs_core::entity::Changes;
-use kvs_core::entity::operation::Access;
+use kvs_core::entity::operation::{Access, Since};
 use kvs_core::env::{Background, Env, after};
 use kvs_core::{CallOptions, Dba, EntityStore, Result};
 use tokio::runtime::Handle;
@@ -82,6 +82,10 @@ impl Entities for Local {
         self.start_gc();
         let (store, env) = (self.store.clone(), self.env.clone());
         transaction::begin(store, env, names.clone(), unchanged, options).await.map(Some)
+    }
+
+    fn checks_types(&self, name: &[u8]) -> bool {
+        self.store.supports(name, Since::Level2)
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

@@ -288,6 +288,7 @@ impl Entities for NodeEntities {
         command: Command,
         options: &CallOptions,
     ) -> Result<Answer> {
+        let command = command.for_store(&*self.store, name);
         command.check()?;
         command.check_level(&*self.store, name)?;
         match command {
@@ -378,6 +379,10 @@ impl Entities for NodeEntities {
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {
         Some(&self.waiter_reads)
+    }
+
+    fn checks_types(&self, name: &[u8]) -> bool {
+        self.store.supports(name, Since::Level2)
     }
 
     fn changes(&self) -> Option<Arc<Changes>> {

@@ -21,7 +21,12 @@ pub(super) async fn run<E: Entities + ?Sized>(
     command: Command,
     options: &CallOptions,
 ) -> Result<Answer> {
-    let reply = entities.execute(name, command.to_bytes()?, options).await?;
+    let mut reply = entities.execute(name, command.to_bytes()?, options).await?;
+    let (command, claim) = command.split_claim();
+    if claim.is_some() && reply.is_decode_failure() {
+        // An older server knows no claims, and has no shapes to check them against.
+        reply = entities.execute(name, command.to_bytes()?, options).await?;
+    }
     // A transaction that gets no lease continues without one, whatever the reason.
     if !reply.is_decode_failure() || matches!(command, Command::Lease(_)) {
         return Ok(reply);

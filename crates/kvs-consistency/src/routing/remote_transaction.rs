@@ -113,6 +113,8 @@ impl Remote {
 #[async_trait]
 impl OpenTransaction for Remote {
     async fn run(&self, name: &Arc<[u8]>, command: Command) -> Result<Answer> {
+        // An owner that grants no lease is below feature level 2, and may not know claims.
+        let command = if self.lease.is_some() { command } else { command.split_claim().0 };
         let mut state = self.state.lock().await;
         let State { sent, failed, .. } = &mut *state;
         match failed {

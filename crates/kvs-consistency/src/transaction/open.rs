@@ -114,6 +114,7 @@ impl Open {
             // A transaction already reads one snapshot.
             Command::Hold => return Ok(Answer::value(0_u64)),
             Command::At { query, .. } => Command::from_bytes(&query.0)?,
+            command if !self.is_upgraded => command.split_claim().0,
             command => command,
         };
         if let Command::Become { other, is_moved } = command {

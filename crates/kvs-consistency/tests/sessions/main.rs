@@ -8,6 +8,7 @@ mod cluster;
 mod gc;
 mod leaderboards;
 mod replies;
+mod shapes;
 mod timelines;
 mod transactions;
 mod waiting;

@@ -58,6 +58,11 @@ impl Encoded {
         }
     }
 
+    /// Returns whether `bytes` start with a valid codec tag, and so may be an encoded value.
+    pub fn is_tagged(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&TAG_POSTCARD)
+    }
+
     fn problem(bytes: &[u8]) -> Option<String> {
         match bytes {
             [] => Some("the value is empty".to_owned()),

@@ -11,13 +11,14 @@
 //! Every `serde` type is a [`Value`] with version 1. A type whose shape changes over time implements [`Schema`] and is
 //! stored as [`Versioned`], which migrates old values when they are read. A type that needs a self-describing format is
 //! stored as [`Json`]. [`ordered`] is an order-preserving encoding for keys. [`Encoded`] carries values of unknown
-//! type, and tables store [records](Record).
+//! type, and tables store [records](Record). [`Shapes`] describe a stored type.
 
 mod encoded;
 mod json;
 pub mod ordered;
 mod record;
 mod round_trip;
+mod shape;
 mod versioned;
 mod writer;
 
@@ -33,6 +34,8 @@ use versioned::has_older_versions;
 pub use encoded::{Bytes, Encoded, Raw};
 pub use json::Json;
 pub use record::{JsonRecord, Record};
+pub(crate) use shape::SHAPES_BYTES_MAX;
+pub use shape::Shapes;
 pub use versioned::{Initial, Schema, Versioned};
 
 const TAG_POSTCARD: u8 = 0x01;
@@ -64,6 +67,12 @@ pub trait Value: Sized + Send + Sync + 'static {
         self.encode_into(&mut out)?;
         Ok(out)
     }
+
+    /// Returns the shapes that an entity of this type stores and checks. Returns `None` for a type that can't be traced,
+    /// and by default. Values of such a type aren't checked.
+    fn stored_shapes() -> Option<Shapes> {
+        None
+    }
 }
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Value for T {
@@ -83,6 +92,10 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Value for T {
             return Err(newer::<T>(version, FIRST_VERSION));
         }
         body_from_bytes(body)
+    }
+
+    fn stored_shapes() -> Option<Shapes> {
+        Shapes::of_plain::<T>()
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct Trace {
     form: u64,
     /// The field names of the value's structs, if requested.
     names: Option<Vec<&'static str>>,
+    /// The names of the value's variants, if field names are requested.
+    variants: Vec<&'static str>,
 }
 
 impl Trace {
@@ -54,7 +56,14 @@ impl Trace {
 
     /// Creates a trace for a value that is only compared, or was verified before.
     pub(super) fn unchecked() -> Self {
-        Self { type_hash: None, last: 0, unverified: Vec::new(), form: 0, names: None }
+        Self {
+            type_hash: None,
+            last: 0,
+            unverified: Vec::new(),
+            form: 0,
+            names: None,
+            variants: Vec::new(),
+        }
     }
 
     /// Creates a trace that collects field names.
@@ -74,6 +83,11 @@ impl Trace {
         self.names.as_deref().unwrap_or_default()
     }
 
+    /// Returns the recorded variant names.
+    pub(super) fn variants(&self) -> &[&'static str] {
+        &self.variants
+    }
+
     /// Records an optional part: the content of an option, a list or a variant.
     pub(super) fn part<T: ?Sized>(&mut self) {
         self.form = self.form.wrapping_add(1);
@@ -82,6 +96,9 @@ impl Trace {
 
     /// Records an enum's variant.
     pub(super) fn variant(&mut self, index: u32, name: &'static str) {
+        if self.names.is_some() {
+            self.variants.push(name);
+        }
         let index = u64::from(index).wrapping_add(1).wrapping_mul(SPREAD);
         self.form = self.form.wrapping_add(index);
         self.note(number(name) ^ index);

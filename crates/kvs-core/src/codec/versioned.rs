@@ -7,7 +7,7 @@ use std::rc::Rc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{FIRST_VERSION, TAG_POSTCARD, UNRECORDED_VERSION, Value};
+use super::{FIRST_VERSION, Shapes, TAG_POSTCARD, UNRECORDED_VERSION, Value};
 use crate::error::{DbaError, Result};
 
 /// A versioned type. Each version names its predecessor and migrates from it.
@@ -115,6 +115,10 @@ impl<T: Schema> Value for Versioned<T> {
         }
         // Earlier releases also stored later versions as version 1 if they were not wrapped in `Versioned`.
         value.or_else(|error| newest::<T>(body).map_err(|_of_others| error)).map(Self)
+    }
+
+    fn stored_shapes() -> Option<Shapes> {
+        Shapes::of_versioned::<T>()
     }
 }
 

@@ -9,9 +9,11 @@ use async_trait::async_trait;
 use super::ranks::{CountedRows, Counts, CountsUpdate};
 use super::{Changes, HeaderCache, header};
 use crate::batch::Batch;
+use crate::codec::SHAPES_BYTES_MAX;
 use crate::dba::Dba;
 use crate::env::Clock;
 use crate::error::Result;
+use crate::format::typed;
 use crate::heads::Heads;
 use crate::key::Key;
 use crate::lock::{Held, Locks};
@@ -22,7 +24,7 @@ use crate::scan::Scan;
 
 /// The header cache's size in bytes, including names.
 const BYTES_MAX: u64 = 1 << 20;
-/// The longest header that is cached.
+/// The longest header that is cached, not counting its shapes.
 const LONGEST: usize = 256;
 
 /// A wrapper around entity rows that caches recently written headers, because every command starts by reading one.
@@ -39,7 +41,7 @@ impl CachedRows {
     /// Wraps `rows`. Writers must hold the entity's lock in `locks`.
     pub(super) fn new(rows: Arc<dyn Dba>, locks: Arc<Locks>, clock: Arc<dyn Clock>) -> Self {
         let counts = Counts::new(Arc::default());
-        let headers = HeaderCache::new(BYTES_MAX, LONGEST);
+        let headers = HeaderCache::new(BYTES_MAX, LONGEST + SHAPES_BYTES_MAX);
         Self { rows, headers, counts, locks, changes: Arc::default(), clock }
     }
 
@@ -128,7 +130,8 @@ impl CachedRows {
 /// Returns the header that a batch writes, if any. `Some(None)` means that it is deleted or too long to cache.
 fn header_in(writes: &Batch) -> Option<Option<&[u8]>> {
     let last = writes.ops().iter().rfind(|op| *op.clustering() == header::CLUSTERING)?;
-    Some(last.value().filter(|header| header.len() <= LONGEST))
+    let shapes = |header: &[u8]| typed::shapes(header).map_or(0, <[u8]>::len);
+    Some(last.value().filter(|header| header.len() - shapes(header) <= LONGEST))
 }
 
 #[async_trait]

@@ -10,7 +10,8 @@
 //! which mostly consists of counters.
 //!
 //! The header of an entity with a TTL is [wrapped](with_expiry) in a second one. Once it has expired, the entity reads
-//! as absent ([`unless_expired`]) and any type can reuse the name.
+//! as absent ([`unless_expired`]) and any type can reuse the name. Another wrapper holds the [shapes](super::typed) of the
+//! entity's values.
 
 use std::ops::Bound;
 
@@ -18,7 +19,7 @@ use super::lifecycle::MARKER;
 use crate::codec::Value;
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
-use crate::format::ending;
+use crate::format::{ending, typed};
 use crate::key::Key;
 use crate::options::CallOptions;
 use crate::scan::Scan;
@@ -181,6 +182,11 @@ pub async fn type_of(dba: &dyn Dba, name: &[u8]) -> Result<Option<String>> {
     Ok(Some(kind(&bytes)?))
 }
 
+/// Returns whether a header's type is `kind`.
+pub fn is_kind(header: &[u8], kind: &str) -> bool {
+    decode(header).is_ok_and(|(found, _)| found == kind.as_bytes())
+}
+
 /// Returns the type name in a header. The header may be truncated after the name.
 pub fn kind(header: &[u8]) -> Result<String> {
     let (found, _) = decode(header)?;
@@ -201,7 +207,7 @@ pub async fn vacate(dba: &dyn Dba, name: &[u8], expected: &str) -> Result<bool> 
 }
 
 fn decode(bytes: &[u8]) -> Result<(&[u8], &[u8])> {
-    let [TAG, length, rest @ ..] = ending::split(bytes).1 else {
+    let [TAG, length, rest @ ..] = typed::split(bytes).1 else {
         return Err(DbaError::decode("entity header", "unknown tag"));
     };
     let split = rest.split_at_checked(usize::from(*length));

@@ -44,6 +44,7 @@ use super::header::{self, OUTLASTING};
 use super::{Rows, changelog};
 use crate::batch::{Batch, Op};
 use crate::error::{DbaError, Result};
+use crate::format::typed;
 use crate::limits::{BATCH_BYTES_MAX, TRANSACTION_OPS_MAX, at_most};
 use crate::scan::{Scan, prefix_end};
 
@@ -147,8 +148,9 @@ pub async fn copy(source: &Rows, header: &[u8], layout: RowLayout, target: &Rows
     if let Some(with_generation) = layout.with_generation
         && (has_marker(target).await? || !target.scan(&scan(to.clone()).limit(1)).await?.is_empty())
     {
-        let expires_at_ms = header::expires_at_ms(&header);
-        header = header::with_expiry(with_generation(&header, target.random())?, expires_at_ms);
+        let plain = with_generation(&header, target.random())?;
+        let typed = typed::with_shapes(&plain, typed::shapes(&header));
+        header = header::with_expiry(typed, header::expires_at_ms(&header));
         to = (layout.live_rows)(&header)?;
     }
 

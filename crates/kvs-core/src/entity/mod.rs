@@ -59,6 +59,7 @@ pub mod outbox;
 mod ranks;
 mod rows;
 mod scope;
+pub mod typed;
 mod view;
 mod write_buffer;
 

@@ -51,6 +51,7 @@ use thiserror::Error;
 
 use super::lifecycle::RowLayout;
 use super::outbox::Receipt;
+use super::typed::ValueUse;
 use super::{EntityStore, Rows, header};
 use crate::batch::Batch;
 use crate::codec::Value;
@@ -114,6 +115,18 @@ pub trait Operation: Serialize + DeserializeOwned + Clone + Send + Sync + 'stati
     /// it for an older command that writes a newer format.
     fn before_upgrade(&self, _is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
         None
+    }
+
+    /// Returns what this command does with the entity's values, or `None` if the data type stores no
+    /// [shapes](super::typed).
+    fn value_use(&self) -> Option<ValueUse> {
+        None
+    }
+
+    /// Returns whether the entity with this header has no values, so that it may take another shape. Returns `None` for a
+    /// header that this type's commands don't accept.
+    fn is_empty_header(header: &[u8]) -> Option<bool> {
+        header::is_kind(header, Self::TYPE).then_some(false)
     }
 
     /// Validates arguments that arrived from another process, before any lock is taken.

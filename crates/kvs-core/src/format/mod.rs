@@ -5,6 +5,7 @@
 pub mod envelope;
 pub mod expiry;
 pub mod stored_key;
+pub(crate) mod typed;
 
 /// The former name of [`expiry`].
 pub use expiry as ending;

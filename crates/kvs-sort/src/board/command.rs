@@ -9,6 +9,7 @@ use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, OperationError, Output,
 };
 use kvs_core::entity::outbox::{Outbox, Receipt};
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
 use kvs_core::{DbaError, Value};
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ use super::{
     BoardInfo, BoardRefusal, DATA_BYTES_MAX, ENTRIES_MAX, Mode, Number, Page, Period, PeriodInfo,
     RankStyle, Rules,
 };
-use crate::Cleaned;
+use crate::{Cleaned, LeaderboardCommand};
 
 /// A member's new score, for a submit of many members.
 ///
@@ -274,6 +275,27 @@ impl Operation for BoardCommand {
             Self::Info { .. } | Self::Read { .. } => Access::ReadSnapshot,
             _ => Access::Write,
         }
+    }
+
+    fn value_use(&self) -> Option<ValueUse> {
+        Some(match self {
+            Self::Read {
+                query: Query::Page { limit: 0, .. } | Query::Range { limit: 0, .. },
+                ..
+            } => ValueUse::Nothing,
+            Self::Declare { .. }
+            | Self::Submit { .. }
+            | Self::Remove { .. }
+            | Self::Read { .. } => ValueUse::Members,
+            _ => ValueUse::Nothing,
+        })
+    }
+
+    /// A declaration also accepts an empty leaderboard.
+    fn is_empty_header(header: &[u8]) -> Option<bool> {
+        let of_leaderboard =
+            || LeaderboardCommand::is_empty_header(header).filter(|is_empty| *is_empty);
+        super::is_empty(header).or_else(of_leaderboard)
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

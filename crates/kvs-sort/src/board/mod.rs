@@ -54,6 +54,7 @@ pub use period::Period;
 pub use reply::{BoardInfo, Entry, Page, PeriodInfo, Submitted};
 pub use rules::{Column, ColumnType, Cycle, Direction, Mode, RankStyle, Rules, Ties};
 pub use score::{Number, Score};
+pub(crate) use state::is_empty;
 
 /// The type name in a board's header.
 pub const TYPE: &str = "board";

@@ -98,10 +98,21 @@ impl Submitted {
 impl Page<OrderedBytes> {
     /// Converts the members and scores to the application's types.
     pub fn decode<M: DeserializeOwned, S: Score>(self) -> Result<Page<M, S>> {
+        self.decode_with(OrderedBytes::decode)
+    }
+
+    /// Like [`decode`](Self::decode), with a function that decodes a member.
+    ///
+    /// # Errors
+    /// Fails if `decode` does, or if `S` doesn't match the columns.
+    pub fn decode_with<M, S: Score>(
+        self,
+        decode: impl Fn(&OrderedBytes) -> Result<M>,
+    ) -> Result<Page<M, S>> {
         let Self { period, columns, total, entries } = self;
         let entries = entries.into_iter().map(|entry| {
             let Entry { rank, list_rank, top_percent, member, score, data } = entry;
-            let (member, score) = (member.decode()?, typed(&score)?);
+            let (member, score) = (decode(&member)?, typed(&score)?);
             Ok(Entry { rank, list_rank, top_percent, member, score, data })
         });
         Ok(Page { period, columns, total, entries: entries.collect::<Result<_>>()? })

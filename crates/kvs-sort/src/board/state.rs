@@ -31,6 +31,14 @@ impl CollectionState for State {
     const EXISTS_WHEN_EMPTY: bool = true;
 }
 
+/// Returns whether the board with this header has no members in any period, or `None` if the header isn't a board's.
+pub(crate) fn is_empty(header: &[u8]) -> Option<bool> {
+    let (Collection::<State> { state, .. }, _) =
+        kvs_core::entity::header::read(header, &[], super::TYPE).ok()?;
+    let is_unused = |series: &Series| series.open.len == 0 && series.open.index == series.first;
+    Some(state.sequence == 0 || state.series.iter().all(is_unused))
+}
+
 /// The periods of one kind.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Series {

@@ -1,14 +1,17 @@
 //! Leaderboard commands.
 
-use kvs_core::DbaError;
 use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, Output, Since, page_items,
 };
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
+use kvs_core::{DbaError, Versioned};
 use serde::{Deserialize, Serialize};
 
+use super::state::State;
 use super::{Leaderboard, LeaderboardError, Standing};
 use crate::{CLEANUP_ROWS_MAX, board};
 
@@ -139,6 +142,21 @@ impl Operation for LeaderboardCommand {
 
     fn access(&self) -> Access {
         if self.is_query() { Access::ReadRow } else { Access::Write }
+    }
+
+    fn value_use(&self) -> Option<ValueUse> {
+        Some(match self {
+            Self::Clear | Self::Cleanup | Self::Len => ValueUse::Nothing,
+            _ => ValueUse::Members,
+        })
+    }
+
+    fn is_empty_header(header: &[u8]) -> Option<bool> {
+        if !header::is_kind(header, Self::TYPE) {
+            return board::is_empty(header);
+        }
+        let Versioned(state) = header::state::<Versioned<State>>(header).ok()?;
+        Some(state.representation.len() == 0)
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

@@ -3,14 +3,16 @@
 use std::ops::Bound;
 
 use kvs_core::codec::ordered::OrderedBytes;
+use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{
     Access, Context, LifecycleStep, Operation, Output, Since, page_items,
 };
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::{BoxStream, DbaError, Result, stream};
 use serde::{Deserialize, Serialize};
 
-use super::SortedSet;
+use super::{SortedSet, State};
 use crate::CLEANUP_ROWS_MAX;
 
 /// A sorted-set command or query. Elements are encoded as [ordered bytes](kvs_core::codec::ordered).
@@ -90,6 +92,18 @@ impl Operation for SortedCommand {
             _ if self.is_query() => Access::ReadRow,
             _ => Access::Write,
         }
+    }
+
+    fn value_use(&self) -> Option<ValueUse> {
+        Some(match self {
+            Self::Clear | Self::Cleanup | Self::Len => ValueUse::Nothing,
+            _ => ValueUse::Members,
+        })
+    }
+
+    fn is_empty_header(header: &[u8]) -> Option<bool> {
+        let (state, _) = header::read::<State>(header, &[], Self::TYPE).ok()?;
+        Some(state.len == 0)
     }
 
     fn lifecycle(step: LifecycleStep) -> Option<Self> {

@@ -40,7 +40,7 @@ impl Executor {
 
     /// Returns a handle to the board `name` without declaring it.
     pub fn existing_board<M, S>(&self, name: impl Into<Vec<u8>>) -> Board<M, S> {
-        let (executor, entity) = (self.clone(), self.entity(name));
+        let (executor, entity) = (Self::remote(self.router()), self.entity(name));
         Board { executor, entity, period: None, ranks: RankStyle::Position, types: PhantomData }
     }
 }
@@ -192,7 +192,8 @@ where
     }
 
     async fn run<A: Value>(&self, command: BoardCommand) -> Result<A> {
-        self.entity.run(Command::Board(command)).await.map_err(|failure| self.error(failure))
+        let entity = self.entity.clone().of_members::<M>();
+        entity.run(Command::Board(command)).await.map_err(|failure| self.error(failure))
     }
 
     /// Runs a write, whose reply may be a refusal.

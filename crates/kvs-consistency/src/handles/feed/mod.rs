@@ -9,6 +9,7 @@ use std::marker::PhantomData;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition, Lifetime};
 use kvs_core::entity::operation::Operation as _;
+use kvs_core::entity::typed::ValueUse;
 use kvs_core::limits::at_most;
 use kvs_core::{BoxStream, CallOptions, Result, Value, stream};
 use kvs_feed::{Cleaned, Eid, Entry, FeedCommand, FeedEntry, FeedPage};
@@ -21,7 +22,7 @@ use crate::registry::Command;
 impl Executor {
     /// Returns a handle to the feed `name`, with entries of type `T`.
     pub fn feed<T: Value>(&self, name: impl Into<Vec<u8>>) -> Feed<T> {
-        Feed::new(self.entity(name))
+        Feed::new(self.entity(name).of_values::<T>())
     }
 }
 
@@ -113,7 +114,7 @@ impl<T: Value> Feed<T> {
     /// isn't read for a minute, or if concurrent writes replace more than 64 MiB. In an embedded store, and with a
     /// session, it contains no entries that are added while it runs, and may contain some that are removed.
     pub fn all(&self, from: Option<Eid>) -> BoxStream<'static, Entry<T>> {
-        if let Some(rows) = self.entity.rows() {
+        if let Some(rows) = self.entity.checked_rows::<FeedCommand>(ValueUse::Values) {
             let feed = kvs_feed::Feed::new(rows, self.entity.name()).with_env(self.entity.env());
             return feed.with(self.entity.options().clone()).all(from);
         }

@@ -27,13 +27,16 @@ mod de;
 mod raw;
 mod ser;
 
+use std::marker::PhantomData;
+
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, DeserializeSeed};
 
 use super::round_trip::{Rewritten, Trace};
 use super::{Error, NOT_SELF_DESCRIBING};
 use crate::error::{DbaError, Result};
 
+pub(super) use raw::NAME as RAW_NAME;
 pub use raw::OrderedBytes;
 
 const ESCAPE: u8 = 0x00;
@@ -152,8 +155,15 @@ pub fn from_bytes<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 }
 
 fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
+    read_seed(bytes, PhantomData::<T>)
+}
+
+pub(super) fn read_seed<'de, S: DeserializeSeed<'de>>(
+    bytes: &[u8],
+    seed: S,
+) -> Result<S::Value, Error> {
     let mut input = de::Deserializer { input: bytes, names: None };
-    let value = T::deserialize(&mut input)?;
+    let value = seed.deserialize(&mut input)?;
     match input.input {
         [] => Ok(value),
         rest => Err(Error(format!("{} bytes are left over", rest.len()))),

@@ -10,7 +10,7 @@ use crate::codec::encoded::BytesVisitor;
 use crate::error::Result;
 
 /// The newtype name that tells the ordered encoding to copy the bytes unchanged.
-pub(super) const NAME: &str = "kvs_core::codec::ordered::OrderedBytes";
+pub(in crate::codec) const NAME: &str = "kvs_core::codec::ordered::OrderedBytes";
 
 /// A key that is already [encoded](super), for code that handles keys without knowing their type.
 ///
