@@ -4,15 +4,17 @@ mod root {
     use std::future::Ready as Done;
 
     use kvs_consistency::{
-        AROUND_MAX, Answer, COMMAND_BYTES_MAX, Command, Condition, Counter, Entities,
-        EntityHandler, EntityLoader, EntityRegion, EntityRows, Executor, Expiry, ExpiryCondition,
-        Failure, Feed, FeedCommand, FeedEntry, FeedPage, Follower, Hash, HashCleared, HashCommand,
-        HashPage, Integers, KeyCommand, Leaderboard, LeaderboardCommand, LeaseCommand,
-        LedgerCommand, Lifetime, Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX,
-        REGION, ReadThrottle, Register, RegisterChange, RegisterCommand, RegisterError, Registers,
-        Several, SortedCommand, SortedPage, SortedSet, Table, TableCommand, TableQuery, TableRow,
-        Together, Transaction, Unchanged, Waiter, Watched, WholeCommand, ZSet, apply,
-        collect_garbage, execute, start,
+        AROUND_MAX, AddOptions, Added, Answer, COMMAND_BYTES_MAX, ChangePage, Command, Condition,
+        Counter, ENTRY_KEY_BYTES_MAX, Entities, EntityHandler, EntityLoader, EntityRegion,
+        EntityRows, EntryRef, EntryStamp, Executor, Expiry, ExpiryCondition, Failure, Feed,
+        FeedChange, FeedCommand, FeedEntry, FeedEvent, FeedInfo, FeedItem, FeedPage, FeedPosition,
+        FeedRange, FeedStart, Follower, Hash, HashCleared, HashCommand, HashPage, Integers,
+        ItemPage, KeyCommand, Leaderboard, LeaderboardCommand, LeaseCommand, LedgerCommand,
+        Lifetime, Mark, Marks, NodeEntities, OpenTransaction, PAGE_ITEMS_MAX, REGION, ReadThrottle,
+        Register, RegisterChange, RegisterCommand, RegisterError, Registers, ResetReason,
+        Retention, Several, SortedCommand, SortedPage, SortedSet, Table, TableCommand, TableQuery,
+        TableRow, Together, Transaction, Unchanged, Waiter, Watched, WholeCommand, Written, ZSet,
+        apply, collect_garbage, execute, start,
     };
 
     methods! { Answer { failed, failure, from_bytes, into_bytes, read::<String>, take::<String> } }
@@ -45,12 +47,15 @@ mod root {
     methods! { Failure { is_conflict, is_retryable, is_unknown_command, outcome } }
     methods! { Feed<String> {
         add, add_all, all, cleanup, clear, get, head, is_empty, len, next, page, prev, remove,
-        remove_after, watch, with,
+        remove_after, watch, with, add_all_if, add_all_keyed, add_with, change_pages, changes, count,
+        edit(_, &str, _), info, item(_, &str), items, put(_, &str, _), raise_head, range,
+        read_changes, remove_item(_, &str), restore, set_retention,
     } }
     variants! { FeedCommand {
-        Add, Remove, RemoveAfter, Clear, Cleanup, Get, Page, Prev, Len, AddAll, Newer, ..
+        Add, Remove, RemoveAfter, Clear, Cleanup, Get, Page, Prev, Len, AddAll, Newer, AddWith, Put,
+        Edit, RemoveItem, SetRetention, Restore, Item, Read, Count, Info, Changes, Newest, ..
     } }
-    methods! { FeedCommand { is_query } }
+    methods! { FeedCommand { is_query, needs_level_2 } }
     fields! { FeedEntry { eid, value } }
     methods! { FeedEntry { decode::<String> } }
     fields! { FeedPage { entries, next } }

@@ -151,7 +151,8 @@ mod entity {
         EntityStore, Gone, HeaderCache, Held, KeyCount, Loading, LocalEntities, Locks, Names, Part,
         Place, RESULTS_KEPT, Ranks, RemoteSubscription, Rows, Scanned, Scope, Started, Submitted,
         SubscriptionUpdate, Survey, Turn, View, Watches, alone, changes, lay_over, lock, ranks,
-        run, start, start_beside, start_with_header, try_start_with_header, with_counts, within,
+        run, start, start_beside, start_with_header, start_with_header_or, try_start_with_header,
+        with_counts, within,
     };
 
     variants! { Begun { Turn, Done } }

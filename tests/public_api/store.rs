@@ -4,13 +4,16 @@ mod root {
     use std::future::Ready as Done;
 
     use kvs::{
-        Backend, Batch, BoxStream, CallOptions, ClusterConfig, CommandId, Condition, Consistency,
-        Counter, Dba, DbaError, Durability, Eid, EntityName, Entry, Error, Expiry, ExpiryCondition,
-        Feed, FileError, FileInfo, Files, Hash, Indexes, Initial, Json, JsonRecord, Key, KeyOf,
-        Kvs, Leaderboard, LeaderboardError, Lifetime, Options, Order, OrderedBytes, Outcome, Raw,
-        Record, RecordPage, RecordPlace, RecordRow, Register, RegisterError, Registers, Result,
-        Scan, Schema, Session, SortedSet, Standing, Table, TableError, TableInfo, TableQuery,
-        TableRow, Transaction, Value, Versioned, ZSet, collections,
+        AddOptions, Added, Backend, Batch, BoxStream, CallOptions, ChangePage, ClusterConfig,
+        CommandId, Condition, Consistency, Counter, Dba, DbaError, Durability, ENTRY_KEY_BYTES_MAX,
+        Eid, EntityName, Entry, EntryRef, EntryStamp, Error, Expiry, ExpiryCondition, Feed,
+        FeedChange, FeedEvent, FeedInfo, FeedItem, FeedPosition, FeedRange, FeedStart, FileError,
+        FileInfo, Files, Hash, Indexes, Initial, ItemPage, Json, JsonRecord, Key, KeyOf, Kvs,
+        Leaderboard, LeaderboardError, Lifetime, Options, Order, OrderedBytes, Outcome, Raw,
+        Record, RecordPage, RecordPlace, RecordRow, Register, RegisterError, Registers,
+        ResetReason, Result, Retention, Scan, Schema, Session, SortedSet, Standing, Table,
+        TableError, TableInfo, TableQuery, TableRow, Transaction, Value, Versioned, Written, ZSet,
+        collections,
     };
 
     variants! { Backend { RocksDb, Fjall, LevelDb, Fs, .. } }

@@ -124,6 +124,8 @@ impl State {
     /// Starts a new history, in a copy.
     pub(crate) fn fork(&mut self, env: &Env) {
         self.epoch = random_id(env).into();
+        // The replaced feed may have left entries below the floor.
+        self.swept = 0;
         // An earlier copy may have left rows under this generation, outside the range that this copy has replaced.
         if !self.has_generation_rows() {
             self.generation = random_id(env);

@@ -12,7 +12,9 @@ use kvs_core::codec::ordered::OrderedBytes;
 use kvs_core::entity::Place;
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::outbox::Receipt;
-use kvs_feed::{Eid, FeedCommand};
+use kvs_feed::{
+    Eid, EntryRef, FeedCommand, FeedItem, FeedPosition, FeedRange, FeedStart, Retention,
+};
 use kvs_sort::board::{self, BoardCommand, Period, Query, RankStyle};
 use kvs_sort::table::{
     Column, ColumnType, Digest, Find, Indexes, Replacement, TableCommand, TableKey,
@@ -415,10 +417,45 @@ fn timeline_fixture() -> [(Command, Vec<u8>); 5] {
     commands.map(|(command, bytes)| (Command::Timeline(command), [&[1, 24], bytes].concat()))
 }
 
+/// The feed commands of feature level 2.
+fn feed_fixture() -> [(Command, Vec<u8>); 12] {
+    let (entry, key) = (|| Bytes(vec![1, 1, 7]), || "k".to_owned());
+    let retention = Retention::default().max_entries(3).max_age(std::time::Duration::from_secs(9));
+    let item = FeedItem { eid: Eid(4), time_ms: Some(5), key: None, revision: 2, value: entry() };
+    let range = FeedRange::default().since_ms(5).starting_at(Eid(4)).oldest_first();
+    let start = FeedStart::After(FeedPosition { epoch: 9, added: 4, logged: 2, trimmed: 1 });
+    let (entries, if_head) = (vec![(Some(key()), entry())], Some(Eid(4)));
+    let commands: [(_, &[u8]); 12] = [
+        (FeedCommand::AddWith { entries, if_head }, &[11, 1, 1, 1, b'k', 3, 1, 1, 7, 1, 4]),
+        (FeedCommand::Put { key: key(), entry: entry() }, &[12, 1, b'k', 3, 1, 1, 7]),
+        (FeedCommand::Edit { target: Eid(4).into(), entry: entry() }, &[13, 0, 4, 3, 1, 1, 7]),
+        (FeedCommand::RemoveItem { target: EntryRef::Key(key()) }, &[14, 1, 1, b'k']),
+        (FeedCommand::SetRetention { retention }, &[15, 1, 3, 1, 9, 0]),
+        (
+            FeedCommand::Restore { items: vec![item], head: Eid(6) },
+            &[16, 1, 4, 1, 5, 0, 2, 3, 1, 1, 7, 6],
+        ),
+        (FeedCommand::Item { target: Eid(4).into() }, &[17, 0, 4]),
+        (
+            FeedCommand::Read { range, limit: 16, with_values: true },
+            &[18, 1, 5, 0, 0, 1, 4, 1, 16, 1],
+        ),
+        (FeedCommand::Count { range: FeedRange::default(), cap: 8 }, &[19, 0, 0, 0, 0, 8]),
+        (FeedCommand::Info, &[20]),
+        (FeedCommand::Changes { start, limit: 16 }, &[21, 3, 9, 4, 2, 1, 16]),
+        (FeedCommand::Newest, &[22]),
+    ];
+    commands.map(|(command, bytes)| (Command::Feed(command), [&[1, 1], bytes].concat()))
+}
+
 #[test]
 fn wire_format_is_stable() {
-    for (command, bytes) in
-        fixture().into_iter().chain(board_fixture()).chain(zset_fixture()).chain(timeline_fixture())
+    for (command, bytes) in fixture()
+        .into_iter()
+        .chain(board_fixture())
+        .chain(zset_fixture())
+        .chain(timeline_fixture())
+        .chain(feed_fixture())
     {
         assert_eq!(command.to_bytes().unwrap(), bytes, "{command:?}");
         assert_eq!(Command::from_bytes(&bytes).unwrap(), command);

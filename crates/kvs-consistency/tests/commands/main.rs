@@ -5,6 +5,7 @@
 mod board;
 mod equivalence;
 mod expiry;
+mod feed;
 mod hash;
 mod idempotency;
 mod older_nodes;

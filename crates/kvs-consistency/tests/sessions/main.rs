@@ -5,6 +5,7 @@
 mod batches;
 mod boards;
 mod cluster;
+mod feeds;
 mod gc;
 mod leaderboards;
 mod replies;
