@@ -24,7 +24,7 @@ mod root {
     } }
     methods! { Command { from_bytes, is_query, to_bytes } }
     variants! { Condition { Always, IfAbsent, IfPresent } }
-    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows, changes, read_throttle } }
+    trait_items! { Entities { execute, run, run_elsewhere, begin, ledgers, ledger, rows, env, changes, read_throttle } }
     methods! { Waiter { changed } }
     methods! { ReadThrottle { new } }
     methods! { EntityHandler { new } }

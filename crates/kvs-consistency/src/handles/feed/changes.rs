@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::stream::{StreamExt, TryStreamExt, iter, once, try_unfold};
 use kvs_core::codec::Bytes;
+use kvs_core::env::uncancelled;
 use kvs_core::{BoxStream, Result, Value};
 use kvs_feed::{ChangePage, FeedChange, FeedCommand, FeedPosition, FeedStart};
 use tokio::time::timeout;
@@ -138,5 +139,9 @@ impl Follower {
 }
 
 async fn read(entity: Entity, start: FeedStart, limit: u32) -> Result<ChangePage<Bytes>, Failure> {
-    entity.run(Command::Feed(FeedCommand::Changes { start, limit })).await
+    // The query may hold the feed's lock, so it must finish even if the reader stops polling.
+    uncancelled(
+        async move { entity.run(Command::Feed(FeedCommand::Changes { start, limit })).await },
+    )
+    .await
 }

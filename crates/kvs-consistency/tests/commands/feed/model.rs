@@ -234,6 +234,7 @@ async fn run(seed: u64) {
         }
     }
     run.f.feed.clear().await.unwrap();
+    run.f.clock.advance(DAY);
     run.f.collect_garbage().await;
     assert!(run.f.rows().await <= 1, "only the header is left");
 }
