@@ -35,6 +35,19 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "<b>goal</b>" }).waitFor({ state: "detached" });
   await fits();
 
+  // The feed is live: another client's add, edit and removal appear without a reload.
+  const goal = (options) => fetch(`${address}v1/feeds/match%2F7/keys/goal-${width}`, options);
+  await page.getByText("live", { exact: true }).waitFor();
+  await page.getByLabel("New entry").fill("half typed");
+  await goal({ method: "PUT", body: "Rice scores" });
+  await page.getByRole("row", { name: new RegExp(`\\d:\\d\\d.* goal-${width} 1 Rice scores`) }).waitFor();
+  await goal({ method: "PUT", body: "Disallowed" });
+  await page.getByRole("row", { name: `goal-${width} 2 Disallowed` }).waitFor();
+  await fits();
+  await goal({ method: "DELETE" });
+  await page.getByRole("cell", { name: "Disallowed" }).waitFor({ state: "detached" });
+  assert.equal(await page.getByLabel("New entry").inputValue(), "half typed");
+
   // Edit a hash that an application created.
   await fetch(`${address}v1/hashes/player%2F${width}`, { method: "POST", body: JSON.stringify({ name: "Saka" }) });
   await find(`player/${width}`);
@@ -55,6 +68,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("button", { name: "Declare" }).click();
   await page.getByRole("heading", { name: `laps/${width}: a board` }).waitFor();
   await fetch(`${laps}/members/bob`, { method: "POST", body: '{"mode":"set","score":[9007199254740992,1]}' });
+  await page.getByRole("row", { name: /^1 bob 9007199254740992/ }).waitFor(); // live
   await page.getByLabel("Member", { exact: true }).fill("ann");
   await page.getByLabel("coins").fill("9007199254740993");
   await page.getByLabel("seconds").fill("81.5");

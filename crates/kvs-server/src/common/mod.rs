@@ -2,12 +2,13 @@
 //!
 //! - [`error`]: failures and exit codes. [`output`]: plain and JSON output. [`signals`]: SIGTERM and SIGINT.
 //! - [`store`]: the flags that select and open an embedded store. [`limits`]: size limit errors for strings.
-//! - [`board`]: the arguments and replies of board commands.
+//! - [`board`], [`feed`]: the arguments and replies of their commands. [`tree`]: replies, independent of the protocol.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
 pub(crate) mod board;
 pub(crate) mod encoding;
 pub(crate) mod error;
+pub(crate) mod feed;
 pub(crate) mod id_window;
 #[cfg(feature = "search")]
 pub(crate) mod index_fields;
@@ -20,3 +21,4 @@ pub(crate) mod score;
 pub(crate) mod secret;
 pub(crate) mod signals;
 pub(crate) mod store;
+pub(crate) mod tree;

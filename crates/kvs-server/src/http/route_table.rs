@@ -3,8 +3,8 @@
 #[cfg(feature = "search")]
 use super::api::indexes;
 use super::api::{
-    archives, boards, feeds, files, hashes, jobs, leaderboards, names, records, registers, ring,
-    sorted, tables, zsets,
+    archives, boards, feed_entries, feeds, files, hashes, jobs, leaderboards, names, records,
+    registers, ring, sorted, tables, zsets,
 };
 use super::route::{Parameter, Route};
 
@@ -27,6 +27,7 @@ pub(super) fn routes() -> Vec<Route> {
     let routes = [
         ring_and_record_routes(),
         entity_routes(),
+        feed_entries::routes(),
         boards::routes(),
         search_routes(),
         file_routes(),
@@ -147,6 +148,10 @@ fn entity_routes() -> Vec<Route> {
         Route::delete("/v1/zsets/{zset}/{member}", "Removes a member", zsets::remove)
             .example_url("/v1/zsets/sprints/ann"),
         Route::post("/v1/feeds/{feed}", "Appends an entry and returns its ID", feeds::add)
+            .with(&[
+                ("key", "string", "the entry's key; if an entry has it, the status is 200 and nothing changes"),
+                ("if_head", "integer", "fails with 409 unless this is the last ID that the feed has assigned; 0 for a new feed"),
+            ])
             .idempotent()
             .example_url("/v1/feeds/match%2F7")
             .example_body("12' Saka")

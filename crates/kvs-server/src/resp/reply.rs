@@ -12,6 +12,8 @@
 
 use std::mem;
 
+use crate::common::tree::Tree;
+
 /// The protocol version of a connection's replies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Protocol {
@@ -146,6 +148,29 @@ impl Reply {
                 self.bytes.extend_from_slice(b"txt:");
                 self.bytes.extend_from_slice(text.as_bytes());
                 self.end();
+            }
+        }
+    }
+
+    /// Writes a reply that the front ends share.
+    pub(crate) fn tree(&mut self, tree: Tree) {
+        match tree {
+            Tree::Null => self.null(),
+            Tree::Flag(flag) => self.count(flag.into()),
+            Tree::Count(count) => self.count(count),
+            Tree::Percent(percent) => self.bulk(percent.to_string()),
+            Tree::Number(number) => self.bulk(number.to_string()),
+            Tree::Bytes(bytes) => self.bulk(bytes),
+            Tree::List(items) => {
+                self.array(items.len());
+                items.into_iter().for_each(|item| self.tree(item));
+            }
+            Tree::Map(fields) => {
+                self.map(fields.len());
+                for (name, value) in fields {
+                    self.bulk(name);
+                    self.tree(value);
+                }
             }
         }
     }

@@ -1,3 +1,8 @@
+use std::io::{BufRead, BufReader};
+
+use serde_json::Value;
+
+use crate::serve::Node;
 use crate::store::Store;
 
 #[test]
@@ -116,4 +121,73 @@ fn an_entry_can_come_from_the_standard_input() {
     let store = Store::new();
     assert_eq!(store.run_with(&["feed", "add", "f", "-"], b"from outside").done().text(), "1\n");
     store.play("> feed all f\n1\tfrom outside\n");
+}
+
+#[test]
+fn entries_have_keys_revisions_and_a_retention() {
+    let store = Store::new();
+    store.play(
+        r#"
+> feed add f a --key k --if-head 0
+1
+> --json feed add f b --key k
+{"eid":1,"exists":true}
+> feed add f b --if-head 0
+! 1 kvs: the head of the feed is 1; nothing was added. Read the newer entries and try again
+> feed put f 1 b
+2	1
+> --json feed edit f --key 1 -2
+{"eid":2,"revision":2}
+> feed edit f 1 d
+1	2
+> feed edit f k d
+! 2 kvs: "k" is not an entry ID; for a key, add --key
+> feed get f --key k
+1	d
+> feed all f --oldest-first --since 2020-01-01
+1	d
+2	-2
+> feed all f --until 2020-01-01
+> feed retain f --max-entries 1 --max-age 7d
+1
+> feed remove f --key k
+! 3 kvs: feed "f" has no entry with the key "k"
+"#,
+    );
+    let entry = &store.run(["feed", "get", "f", "2", "--long", "--json"]).done().json()[0];
+    let time = jiff::Timestamp::from_millisecond(entry["time_ms"].as_i64().unwrap()).unwrap();
+    store.play(&format!("> feed all f -l\n2\t{time:.3}\t1\t2\t-2\n"));
+    let info = store.run(["feed", "info", "f"]).done();
+    assert!(info.text().starts_with("len\t1\nhead\t2\nmax_entries\t1\nmax_age_ms\t604800000\n"));
+    assert_eq!(store.run(["feed", "retain", "f"]).code, 2);
+    store.play("> feed retain f --all\n0\n> --json feed remove f --key 1\n{\"removed\":2}\n");
+}
+
+#[test]
+fn changes_are_followed_and_resumed() {
+    let store = Store::new();
+    let node = Node::start(&store, &[]);
+    let connect = ["--connect", node.resp.as_str()];
+    let run = |args: &[&str]| drop(store.run([&["feed"], args, &connect].concat()).done());
+    let follow = |start: &[&str]| {
+        let args = [&["feed", "changes", "f", "--json"], start, &connect].concat();
+        let mut child = store.command(args).spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        (child, move || serde_json::from_str::<Value>(&lines.next().unwrap().unwrap()).unwrap())
+    };
+    run(&["put", "f", "k", "goal"]);
+    let (first, mut next) = follow(&["--all"]);
+    assert_eq!(next()["event"], "add");
+    run(&["put", "f", "k", "disallowed"]);
+    let edit = next();
+    assert!(edit["event"] == "edit" && edit["value"] == "disallowed", "{edit}");
+
+    run(&["remove", "f", "--key", "k"]);
+    let (second, mut next) = follow(&["--after", edit["position"].as_str().unwrap()]);
+    let removal = next();
+    assert!(removal["event"] == "remove" && removal["key"] == "k", "{removal}");
+    for mut child in [first, second] {
+        child.kill().unwrap();
+        child.wait().unwrap();
+    }
 }

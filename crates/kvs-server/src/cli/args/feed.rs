@@ -1,8 +1,11 @@
 //! Arguments of `kvs feed`.
 
-use clap::Subcommand;
+use clap::{ArgGroup, Args, Subcommand};
+use kvs::{Eid, EntryRef, FeedPosition};
 
 use super::IdArgs;
+use crate::common::feed::query::Time;
+use crate::common::period::Period;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum FeedCommand {
@@ -13,6 +16,39 @@ pub(crate) enum FeedCommand {
         /// Value of up to 16,383 KiB, or - for stdin
         #[arg(allow_hyphen_values = true)]
         value: String,
+        /// Key of the entry; if an entry has this key, print its ID and change nothing
+        #[arg(long)]
+        key: Option<String>,
+        /// Fail unless EID is the last ID that the feed has assigned; 0 for a new feed
+        #[arg(long, value_name = "EID")]
+        if_head: Option<u64>,
+        #[command(flatten)]
+        once: IdArgs,
+    },
+    /// Replace the value of the entry with KEY, or append an entry; print its ID and revision
+    Put {
+        /// Feed name
+        id: String,
+        /// Key of up to 512 bytes
+        key: String,
+        /// Value, or - for stdin
+        #[arg(allow_hyphen_values = true)]
+        value: String,
+        #[command(flatten)]
+        once: IdArgs,
+    },
+    /// Replace the value of an existing entry; print its ID and revision
+    Edit {
+        /// Feed name
+        id: String,
+        /// Entry ID, or its key with --key
+        entry: String,
+        /// Value, or - for stdin
+        #[arg(allow_hyphen_values = true)]
+        value: String,
+        /// ENTRY is a key
+        #[arg(long)]
+        key: bool,
         #[command(flatten)]
         once: IdArgs,
     },
@@ -26,6 +62,18 @@ pub(crate) enum FeedCommand {
         /// Print at most N entries
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
+        /// Only entries added at or after TIME: Unix milliseconds, 2026-05-30 or 2026-05-30T19:00:00Z
+        #[arg(long, value_name = "TIME")]
+        since: Option<Time>,
+        /// Only entries added before TIME
+        #[arg(long, value_name = "TIME")]
+        until: Option<Time>,
+        /// Reverse the order
+        #[arg(long)]
+        oldest_first: bool,
+        /// Also print each entry's time, key and revision
+        #[arg(long, short)]
+        long: bool,
     },
     /// Print new entries as they are added, until Ctrl-C
     Watch {
@@ -35,12 +83,30 @@ pub(crate) enum FeedCommand {
         #[arg(long, value_name = "EID")]
         after: Option<u64>,
     },
-    /// Print the entry EID
+    /// Print adds, edits, removals and trims as they happen, each with its position, until Ctrl-C
+    #[command(group = ArgGroup::new("start"))]
+    Changes {
+        /// Feed name
+        id: String,
+        /// Resume after the change with this position
+        #[arg(long, value_name = "POSITION", group = "start")]
+        after: Option<FeedPosition>,
+        /// Start with the N newest entries
+        #[arg(long, value_name = "N", group = "start")]
+        last: Option<u64>,
+        /// Start with all entries
+        #[arg(long, group = "start")]
+        all: bool,
+    },
+    /// Print an entry
     Get {
         /// Feed name
         id: String,
-        /// Entry ID
-        eid: u64,
+        #[command(flatten)]
+        entry: EntryArgs,
+        /// Also print the entry's time, key and revision
+        #[arg(long, short)]
+        long: bool,
     },
     /// Print the newest entry
     Head {
@@ -66,12 +132,34 @@ pub(crate) enum FeedCommand {
         /// Feed name
         id: String,
     },
-    /// Remove the entry EID
+    /// Print the length, the head, the retention and the position of the latest change
+    Info {
+        /// Feed name
+        id: String,
+    },
+    /// Replace the retention and print the number of entries that this trims
+    #[command(group = ArgGroup::new("limits").required(true).multiple(true))]
+    Retain {
+        /// Feed name
+        id: String,
+        /// Keep only the N newest entries
+        #[arg(long, value_name = "N", group = "limits")]
+        max_entries: Option<u64>,
+        /// Keep each entry for this long, e.g. 90m or 7d
+        #[arg(long, value_name = "TIME", group = "limits")]
+        max_age: Option<Period>,
+        /// Keep all entries
+        #[arg(long, group = "limits", conflicts_with_all = ["max_entries", "max_age"])]
+        all: bool,
+    },
+    /// Remove an entry
     Remove {
         /// Feed name
         id: String,
-        /// Entry ID
-        eid: u64,
+        #[command(flatten)]
+        entry: EntryArgs,
+        #[command(flatten)]
+        once: IdArgs,
     },
     /// Remove all entries older than EID and print the number removed
     RemoveAfter {
@@ -90,4 +178,20 @@ pub(crate) enum FeedCommand {
         /// Feed name
         id: String,
     },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct EntryArgs {
+    /// Entry ID
+    #[arg(required = true, conflicts_with = "key")]
+    eid: Option<u64>,
+    /// Select the entry by its key instead of EID
+    #[arg(long)]
+    key: Option<String>,
+}
+
+impl From<EntryArgs> for EntryRef {
+    fn from(EntryArgs { eid, key }: EntryArgs) -> Self {
+        eid.map_or_else(|| key.unwrap_or_default().into(), |eid| Eid(eid).into())
+    }
 }

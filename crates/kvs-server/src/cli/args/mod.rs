@@ -209,6 +209,7 @@ impl Command {
             Self::Delete { .. } => "delete",
             Self::Ls { .. } => "ls",
             Self::Feed(FeedCommand::Watch { .. }) => "feed watch",
+            Self::Feed(FeedCommand::Changes { .. }) => "feed changes",
             Self::Feed(_) => "feed",
             Self::Sorted(_) => "sorted",
             Self::Leaderboard(_) => "leaderboard",
@@ -253,7 +254,7 @@ impl Command {
     pub(crate) fn supports(&self) -> Supports {
         match self {
             Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Supports::Both,
-            Self::Feed(FeedCommand::Watch { .. }) => Supports::Server,
+            Self::Feed(FeedCommand::Watch { .. } | FeedCommand::Changes { .. }) => Supports::Server,
             Self::Feed(_) | Self::Sorted(_) | Self::Leaderboard(_) => Supports::Both,
             Self::Board(_)
             | Self::Table(_)

@@ -1,60 +1,9 @@
-//! The replies of board commands, as trees that are written as JSON or RESP. So all front ends use the same fields.
+//! The replies of board commands.
 
-use std::fmt::Display;
-
-use kvs::board::{BoardInfo, Column, Entry, Number, PeriodInfo, Submitted};
-use serde::{Serialize, Serializer};
+use kvs::board::{BoardInfo, Column, Entry, PeriodInfo, Submitted};
 
 use super::Score;
-
-/// A reply, or a part of one.
-pub(crate) enum Tree {
-    Null,
-    Flag(bool),
-    Count(u64),
-    Percent(f64),
-    /// A column of a score.
-    Number(Number),
-    /// Text, or binary data. In JSON, binary data is an array of bytes.
-    Bytes(Vec<u8>),
-    List(Vec<Tree>),
-    Map(Vec<(&'static str, Tree)>),
-}
-
-impl Tree {
-    /// Turns the columns of all scores into strings, which no JSON library rounds.
-    #[cfg(feature = "server")]
-    pub(crate) fn quote_scores(&mut self) {
-        match self {
-            Self::Number(number) => *self = text(*number),
-            Self::List(items) => items.iter_mut().for_each(Self::quote_scores),
-            Self::Map(fields) => fields.iter_mut().for_each(|(_, value)| value.quote_scores()),
-            _ => {}
-        }
-    }
-}
-
-impl Serialize for Tree {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self {
-            Self::Null => serializer.serialize_none(),
-            Self::Flag(flag) => flag.serialize(serializer),
-            Self::Count(count) => count.serialize(serializer),
-            Self::Number(Number::Int(integer)) => integer.serialize(serializer),
-            Self::Number(Number::Float(float)) | Self::Percent(float) => {
-                float.serialize(serializer)
-            }
-            Self::Bytes(bytes) => match str::from_utf8(bytes) {
-                Ok(text) => text.serialize(serializer),
-                Err(_) => bytes.serialize(serializer),
-            },
-            Self::List(items) => items.serialize(serializer),
-            Self::Map(fields) => {
-                serializer.collect_map(fields.iter().map(|(name, value)| (name, value)))
-            }
-        }
-    }
-}
+use crate::common::tree::{Tree, count, list, text};
 
 /// Describes a board: its rules, its readable periods, and the feed of its closings.
 pub(crate) fn info(BoardInfo { rules, periods, closings, .. }: BoardInfo) -> Tree {
@@ -131,19 +80,6 @@ pub(crate) fn entry(entry: Entry<String, Score>) -> Tree {
     ])
 }
 
-/// Describes each of `items`.
-pub(crate) fn list<T>(items: impl IntoIterator<Item = T>, describe: impl Fn(T) -> Tree) -> Tree {
-    Tree::List(items.into_iter().map(describe).collect())
-}
-
 fn score(score: Score) -> Tree {
     list(score, Tree::Number)
-}
-
-fn text(text: impl Display) -> Tree {
-    Tree::Bytes(text.to_string().into_bytes())
-}
-
-fn count(count: Option<u64>) -> Tree {
-    count.map_or(Tree::Null, Tree::Count)
 }

@@ -10,8 +10,9 @@ use serde_json::json;
 
 use crate::common::board::parse::{self, JsonData, JsonScore, JsonSubmission};
 use crate::common::board::query::{self, PageQuery, ScoreRange, View};
-use crate::common::board::reply::{self, Tree};
+use crate::common::board::reply;
 use crate::common::board::{self, Score};
+use crate::common::tree::{Tree, list};
 use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, created, json, no_content};
 use crate::http::route::{Parameter, Route};
@@ -119,7 +120,7 @@ async fn submit_all(
     let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
     let submissions = entries.into_iter().map(Into::into).collect();
     let results = board::submit(&board.with(options), parsed(&mode)?, submissions).await?;
-    respond(Tree::Map(vec![("results", reply::list(&results, reply::submitted))]), quoted)
+    respond(Tree::Map(vec![("results", list(&results, reply::submitted))]), quoted)
 }
 
 /// Returns a page of the ranking.

@@ -1,31 +1,18 @@
-//! `/v1/feeds`: feeds of strings.
+//! `/v1/feeds`: entries by id. [`feed_entries`](super::feed_entries) has times, keys and retention.
 
+use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::{Eid, Entry, Raw, Value as _};
-use serde_json::{Value, json};
+use kvs::{AddOptions, Added, Eid, Entry, EntryRef, Raw, Value as _};
+use serde_json::json;
 
-use crate::common::limits;
+use crate::common::feed::reply::Renderer;
+use crate::common::tree::Tree;
+use crate::common::{feed, limits};
 use crate::http::request::{FullBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, created, json, no_content, page};
 use crate::http::transfer::Transfer;
-
-/// Converts an entry to JSON. An entry that is not a string has a null `value` and a `readable` preview.
-fn to_json(Entry { eid: Eid(eid), value: Raw(bytes) }: &Entry<Raw>) -> Value {
-    match String::from_bytes(bytes) {
-        Ok(text) => json!({ "eid": eid, "value": text }),
-        Err(_) => json!({ "eid": eid, "value": null, "readable": readable(bytes) }),
-    }
-}
-
-/// Returns the runs of three or more printable characters in `bytes`.
-fn readable(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes);
-    let parts = text.split(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER);
-    let parts: Vec<_> = parts.map(str::trim).filter(|part| part.chars().nth(2).is_some()).collect();
-    parts.join(" · ")
-}
 
 /// Returns a page of entries, newest first.
 pub(in crate::http) async fn list(
@@ -36,7 +23,8 @@ pub(in crate::http) async fn list(
     let (from, limit) = (parameters.parse("from")?.map(Eid), parameters.limit()?);
     let entries = kvs.feed::<Raw>(&*feed).all(from);
     let (entries, next) = page(entries, limit, |entry| entry.value.0.len()).await?;
-    let entries: Vec<_> = entries.iter().map(to_json).collect();
+    let renderer = Renderer::default();
+    let entries: Vec<_> = entries.iter().map(|entry| Tree::Map(renderer.entry(entry))).collect();
     json(json!({ "entries": entries, "next": next.map(|entry| entry.eid.0) }))
 }
 
@@ -46,25 +34,33 @@ pub(in crate::http) async fn text(
     Store(kvs): Store,
     Path(feed): Path<String>,
 ) -> ApiResult {
-    let mut entries = kvs.feed::<String>(&*feed).all(None);
+    let renderer = Renderer::default();
+    let mut lines = kvs.feed::<Raw>(&*feed).all(None).map(move |entry| {
+        let Entry { eid, value } = entry?;
+        renderer.value(&value).map(|value| format!("{eid}\t{value}\n"))
+    });
     // An error on the first entry still gets a status code. A later error can only cut the response short.
-    let first = entries.try_next().await.map_err(ApiError::reading("feed", &feed))?;
-    let line = |entry: Entry<String>| format!("{}\t{}\n", entry.eid.0, entry.value);
-    let lines = stream::iter(first.map(Ok)).chain(entries).map_ok(line);
+    let first = lines.try_next().await.map_err(ApiError::reading("feed", &feed))?;
+    let lines = stream::iter(first.map(Ok)).chain(lines);
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], transfer.send(lines)).into_response())
 }
 
-/// Appends an entry.
+/// Appends an entry, unless its key exists or the head isn't the expected one.
 pub(in crate::http) async fn add(
     Store(kvs): Store,
-    Path(feed): Path<String>,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
     WriteOptions(options): WriteOptions,
     body: FullBody,
 ) -> ApiResult {
-    let length = body.0.len();
-    let added = kvs.feed(&*feed).with(options).add(&body.text("an entry")?).await;
-    let Eid(eid) = added.map_err(limits::for_string(length))?;
-    created(json!({ "eid": eid }))
+    let (key, if_head) = (parameters.take("key"), parameters.parse("if_head")?.map(Eid));
+    let for_string = limits::for_string(body.0.len());
+    let (feed, value) = (kvs.feed(&*name).with(options), value(body)?);
+    match feed::add(&feed, &value, AddOptions { key, if_head }).await.map_err(for_string)? {
+        Added::New(eid) => created(json!({ "eid": eid })),
+        Added::Exists(eid) => json(json!({ "eid": eid, "exists": true })),
+        Added::Conflict { head } => Err(ApiError::new(StatusCode::CONFLICT, feed::conflict(head))),
+    }
 }
 
 /// Returns an entry.
@@ -73,8 +69,8 @@ pub(in crate::http) async fn get(
     Path((feed, eid)): Path<(String, u64)>,
 ) -> ApiResult {
     match kvs.feed::<Raw>(&*feed).get(Eid(eid)).await? {
-        Some(entry) => json(to_json(&entry)),
-        None => Err(missing(&feed, eid)),
+        Some(entry) => json(Tree::Map(Renderer::default().entry(&entry))),
+        None => Err(missing(&feed, &Eid(eid).into())),
     }
 }
 
@@ -85,10 +81,15 @@ pub(in crate::http) async fn remove(
 ) -> ApiResult {
     match kvs.feed::<Raw>(&*feed).remove(Eid(eid)).await? {
         true => no_content(),
-        false => Err(missing(&feed, eid)),
+        false => Err(missing(&feed, &Eid(eid).into())),
     }
 }
 
-fn missing(feed: &str, eid: u64) -> ApiError {
-    ApiError::not_found(format!("the feed {feed:?} has no entry {eid}"))
+/// Encodes a request's body as an entry.
+pub(super) fn value(body: FullBody) -> Result<Raw, ApiError> {
+    Ok(Raw(body.text("an entry")?.to_bytes()?))
+}
+
+pub(super) fn missing(name: &str, entry: &EntryRef) -> ApiError {
+    ApiError::not_found(format!("the {}", feed::missing(name, entry)))
 }

@@ -1,7 +1,8 @@
 // The view of a board. Scores are strings in both directions, because JavaScript rounds integers above 2^53.
 
 import { get, path, post, put, remove } from "./api.js";
-import { button, field, form, make, removeButton, short, table, time } from "./dom.js";
+import { button, field, form, make, removeButton, short, table, time, update } from "./dom.js";
+import { live } from "./live.js";
 
 const PAGE = 50;
 /** The number of neighbours on each side of a single member. */
@@ -62,7 +63,7 @@ export async function board(name) {
   const shared = make("input", { name: "shared", type: "checkbox", onchange: () => filter.requestSubmit() });
   const [from, min, max, percent, near] = ["from", "min", "max", "percent", "near"].map((name) => make("input", { name, size: 8 }));
   const friends = make("input", { name: "friends", placeholder: "names, separated by commas" });
-  const ranking = make("div", { tabindex: -1 });
+  const ranking = make("div", { tabindex: -1 }, make("div"));
   const seasons = make("div", { class: "row" });
 
   /** Lists the readable periods. An open one is selected by its kind, so that the view follows it to the next period. */
@@ -82,38 +83,47 @@ export async function board(name) {
     ].filter(Boolean));
   }
 
-  /** Reads the page that the filter selects. Named members take precedence over a range. */
-  function read(position) {
+  /** Returns the URL of the page that the filter selects. Named members take precedence over a range. */
+  function pageUrl(position) {
     const query = new URLSearchParams({ strings: true, period: period.value, shared: shared.checked });
     if (friends.value) {
       for (const member of items(friends)) query.append("member", member);
-      return get(`${url("among")}?${query}`);
+      return `${url("among")}?${query}`;
     }
-    if (near.value) return get(`${url("members", near.value)}?${query}&around=${AROUND}&fill`);
+    if (near.value) return `${url("members", near.value)}?${query}&around=${AROUND}&fill`;
     for (const input of [min, max, percent]) if (input.value) query.set(input.name, input.value);
-    return get(`${url("members")}?${query}&limit=${PAGE}&from=${encodeURIComponent(position)}`);
+    return `${url("members")}?${query}&limit=${PAGE}&from=${encodeURIComponent(position)}`;
+  }
+
+  /** The page that is open. A live update reads it again, and ignores a filter that is still being typed. */
+  let opened;
+  const badge = live({}, reload);
+  function load(position = from.value || 1) {
+    opened = { address: pageUrl(position), position, is_among: friends.value !== "" };
+    badge.follow({ board: name, top: PAGE, period: period.value });
+    return reload();
   }
 
   let last_load = 0;
-  async function load(position = from.value || 1) {
-    const [sequence, is_among] = [++last_load, friends.value !== ""];
-    const page = await read(position);
+  async function reload() {
+    const [sequence, { address, position, is_among }] = [++last_load, opened];
+    const page = await get(address);
     if (sequence !== last_load) return;
     const has_data = page.entries.some(({ data }) => data !== null);
     const is_open = !page.period.closed;
     const titles = [is_among ? ["#In list"] : [], "#Rank", "Member", page.columns.map((column) => `#${column}`), has_data ? ["Data"] : [], is_open ? [""] : []];
     const row = ({ list_rank, rank, member, score, data }) => [
       ...is_among ? [String(list_rank)] : [], String(rank), short(member), ...score, ...has_data ? [dataText(data)] : [],
-      ...is_open ? [removeButton(member, () => remove(url("members", member)), () => load(position))] : []];
+      ...is_open ? [removeButton(member, () => remove(url("members", member)), reload)] : []];
     const pageButton = (label, position) => button(label, async () => {
       await load(position);
       ranking.focus({ preventScroll: true });
       ranking.scrollIntoView();
-    });
-    ranking.replaceChildren(
+    }, { value: position });
+    update(ranking.firstChild, make("div", {},
       quiet(describePeriod(page.period, page.total)),
       page.entries.length ? table(titles.flat(), page.entries.map(row)) : quiet("No entries."),
-      make("div", { class: "row" }, position > 1 ? pageButton("First page", 1) : null, page.next ? pageButton("Next page", page.next) : null));
+      make("div", { class: "row" }, position > 1 ? pageButton("First page", 1) : null, page.next ? pageButton("Next page", page.next) : null)));
   }
 
   const filter = form(() => load(), field("Period", period, false), make("label", {}, shared, "Shared ranks"),
@@ -136,5 +146,5 @@ export async function board(name) {
 
   showPeriods(info);
   await load();
-  return [quiet(describeRules(info.rules)), submit, result, filter, ranking, seasons];
+  return [quiet(badge, " ", describeRules(info.rules)), submit, result, filter, ranking, seasons];
 }

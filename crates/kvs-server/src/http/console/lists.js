@@ -2,41 +2,66 @@
 
 import { get, path, post, put, remove, upload } from "./api.js";
 import { board } from "./board.js";
-import { button, bytes, field, form, make, removeButton, short, table, time } from "./dom.js";
+import { button, bytes, duration, field, form, make, removeButton, short, table, time, update } from "./dom.js";
+import { live } from "./live.js";
 
 const PAGE = 50;
 
-/** Creates a paginated table. `read` returns a page's `items`, and the query string of the `next` page if there is one. */
+/**
+ * Creates a paginated table. `read` returns a page's `items`, and the query string of the `next` page if there is one.
+ * `load` opens a page, and `reload` reads the open page again.
+ */
 function pages(columns, read, row) {
-  const element = make("div", { tabindex: -1 });
+  const element = make("div", { tabindex: -1 }, make("div"));
+  let [opened, last_load] = ["", 0];
   const load = async (query = "") => {
+    const sequence = ++last_load;
+    opened = query;
     const { items, next } = await read(`?limit=${PAGE}${query}`);
+    if (sequence !== last_load) return;
     const pageButton = (label, query) => button(label, async () => {
       await load(query);
       element.focus({ preventScroll: true });
       element.scrollIntoView();
-    });
-    element.replaceChildren(
+    }, { value: query });
+    update(element.firstChild, make("div", {},
       items.length ? table(columns, items.map(row)) : make("p", { class: "quiet" }, "No items."),
-      make("div", { class: "row" }, query ? pageButton("First page") : null, next ? pageButton("Next page", next) : null));
+      make("div", { class: "row" }, query ? pageButton("First page", "") : null, next ? pageButton("Next page", next) : null)));
   };
-  return { element, load };
+  return { element, load, reload: () => load(opened) };
 }
 
 const binaryPreview = (readable) => make("span", { class: "quiet", title: "The printable parts of a binary value" }, short(readable || "binary"));
 const from = (next) => next && `&from=${encodeURIComponent(next)}`;
 
+function describeFeed({ len, max_entries, max_age_ms }) {
+  const limits = [max_entries !== null && `the newest ${max_entries.toLocaleString()}`, max_age_ms !== null && `each for ${duration(max_age_ms / 1000)}`];
+  return `${len.toLocaleString()} ${len === 1 ? "entry" : "entries"}. Keeps ${limits.filter(Boolean).join(", ") || "all"}.`;
+}
+
 async function feed(name) {
-  const list = pages(["#ID", "Entry", ""], async (query) => {
-    const { entries, next } = await get(path("feeds", name) + query);
+  const url = (...rest) => path("feeds", name, ...rest);
+  const summary = make("span", { class: "quiet" });
+  const list = pages(["#ID", "#Time", "Key", "#Revision", "Entry", ""], async (query) => {
+    // A cluster below feature level 2 has only IDs and values.
+    const info = await get(url("info")).catch(() => null);
+    const { entries, next } = await get((info ? url("entries") : url()) + query);
+    summary.textContent = info ? describeFeed(info) : "";
     return { items: entries, next: from(next) };
-  }, ({ eid, value, readable }) => [String(eid), value === null ? binaryPreview(readable) : short(value, path("feeds", name, eid)),
-    removeButton(`entry ${eid}`, () => remove(path("feeds", name, eid)), () => list.load())]);
+  }, ({ eid, time_ms, key, revision = 1, value, readable }) => [
+    String(eid), time_ms ? time(time_ms, "medium") : "", key ?? "", String(revision),
+    value === null ? binaryPreview(readable) : short(typeof value === "string" ? value : JSON.stringify(value), url(eid)),
+    removeButton(`entry ${eid}`, () => remove(url(eid)), list.reload)]);
   const entry = make("input", { name: "entry", required: true });
-  const add = form(async () => { await post(path("feeds", name), entry.value); entry.value = ""; await list.load(); },
-    field("New entry", entry), make("button", { class: "main" }, "Add"));
+  const key = make("input", { name: "entry-key", placeholder: "optional", title: "Replaces the entry with this key, if there is one" });
+  const add = form(async () => {
+    await (key.value ? put(url("keys", key.value), entry.value) : post(url(), entry.value));
+    entry.value = key.value = "";
+    await list.load();
+  }, field("New entry", entry), field("Entry key", key, false), make("button", { class: "main" }, "Add"));
   await list.load();
-  return [add, list.element, make("p", {}, make("a", { href: path("feeds", name, "text"), target: "_blank" }, "Show all as text"))];
+  return [make("p", {}, live({ feed: name }, list.reload), " ", summary), add, list.element,
+    make("p", {}, make("a", { href: url("text"), target: "_blank" }, "Show all as text"))];
 }
 
 async function leaderboard(name) {
@@ -52,7 +77,7 @@ async function leaderboard(name) {
     await list.load();
   }, field("Member", member), field("Score", score, false), make("button", { class: "main" }, "Set"));
   await list.load();
-  return [set, list.element];
+  return [make("p", {}, live({ board: name, top: PAGE }, list.reload)), set, list.element];
 }
 
 async function sorted(name) {

@@ -21,6 +21,7 @@ const FILES: &[(&str, &str, &str)] = &[
     ("/console/api.js", SCRIPT, include_str!("api.js")),
     ("/console/dom.js", SCRIPT, include_str!("dom.js")),
     ("/console/loader.js", SCRIPT, include_str!("loader.js")),
+    ("/console/live.js", SCRIPT, include_str!("live.js")),
     ("/console/health.js", SCRIPT, include_str!("health.js")),
     ("/console/changes.js", SCRIPT, include_str!("changes.js")),
     ("/console/ring.js", SCRIPT, include_str!("ring.js")),

@@ -15,10 +15,9 @@ use super::spec::{Command, Group, run};
 use super::util::args::{Options, args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, Request};
 use crate::common::board::query::{self, PageQuery, ScoreRange, View};
-use crate::common::board::reply::{self, Tree};
-use crate::common::board::{self, Score, parse};
+use crate::common::board::{self, Score, parse, reply};
+use crate::common::tree::{Tree, list};
 use crate::resp::client::Call;
-use crate::resp::reply::Reply;
 
 /// The default `LIMIT` of `BOARD.PAGE`.
 const PAGE: usize = 10;
@@ -37,13 +36,13 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
     let mut rules = Rules::new(Vec::<Column>::new());
     while !options.is_empty() {
         if options.next_is("COLUMNS") {
-            rules.columns = value_with(&mut options, comma_separated)?;
+            rules.columns = options.parse_with(comma_separated)?;
         } else if options.next_is("TIES") {
-            rules.ties = value(&mut options)?;
+            rules.ties = options.parse()?;
         } else if options.next_is("PERIODS") {
-            rules.periods = value_with(&mut options, comma_separated)?;
+            rules.periods = options.parse_with(comma_separated)?;
         } else if options.next_is("ZONE") {
-            rules.zone = value(&mut options)?;
+            rules.zone = options.parse()?;
         } else if options.next_is("KEEP") {
             let keep = number(&options.value()?)?;
             rules.keep = keep.try_into().map_err(|_too_large| ErrorReply::integer())?;
@@ -62,14 +61,14 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
 async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "board.info")?;
     let info = handle(call, key, None).info().await?;
-    write(&mut call.reply, info.map_or(Tree::Null, reply::info));
+    call.reply.tree(info.map_or(Tree::Null, reply::info));
     Ok(())
 }
 
 /// `BOARD.SUBMIT key SET|ADD|BEST member score [DATA data] [PERIOD period] [SHARED] [ID text]`
 async fn submit(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "board.submit")?;
-    let mode = value(&mut options)?;
+    let mode = options.parse()?;
     let mut submission = next_submission(&mut options)?;
     let mut view = View::default();
     while !options.is_empty() {
@@ -80,14 +79,14 @@ async fn submit(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let results = board::submit(&handle_with(call, key, view), mode, vec![submission]).await?;
-    write(&mut call.reply, results.first().map_or(Tree::Null, reply::submitted));
+    call.reply.tree(results.first().map_or(Tree::Null, reply::submitted));
     Ok(())
 }
 
 /// `BOARD.MSUBMIT key SET|ADD|BEST [WITHDATA] [PERIOD period] [SHARED] [ID text] ENTRIES member score [data]…`
 async fn submit_all(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "board.msubmit")?;
-    let mode = value(&mut options)?;
+    let mode = options.parse()?;
     let (mut has_data, mut view) = (false, View::default());
     while !options.next_is("ENTRIES") {
         if options.next_is("WITHDATA") {
@@ -103,7 +102,7 @@ async fn submit_all(call: &mut Call, request: Request) -> CommandResult {
         submissions.push(submission);
     }
     let results = board::submit(&handle_with(call, key, view), mode, submissions).await?;
-    write(&mut call.reply, reply::list(&results, reply::submitted));
+    call.reply.tree(list(&results, reply::submitted));
     Ok(())
 }
 
@@ -127,9 +126,9 @@ async fn clear(call: &mut Call, request: Request) -> CommandResult {
 /// `BOARD.CLOSE key season`
 async fn close(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "board.close")?;
-    let season = value_with(&mut options, parse::season)?;
+    let season = options.parse_with(parse::season)?;
     let closed = handle(call, key, Some(season)).close_season().await?;
-    write(&mut call.reply, reply::period(&closed));
+    call.reply.tree(reply::period(&closed));
     Ok(())
 }
 
@@ -141,7 +140,7 @@ async fn get(call: &mut Call, request: Request) -> CommandResult {
         view_option(&mut options, &mut view)?;
     }
     let entry = handle_with(call, key, view).get(member.as_str()).await?;
-    write(&mut call.reply, entry.map_or(Tree::Null, reply::entry));
+    call.reply.tree(entry.map_or(Tree::Null, reply::entry));
     Ok(())
 }
 
@@ -156,14 +155,14 @@ async fn page(call: &mut Call, request: Request) -> CommandResult {
         } else if options.next_is("LIMIT") {
             limit = count_value(&mut options)?;
         } else if options.next_is("PERCENT") {
-            percent = Some(value(&mut options)?);
+            percent = Some(options.parse()?);
         } else if !range_option(&mut options, &mut range)? {
             view_option(&mut options, &mut view)?;
         }
     }
     let query = PageQuery::new(range, percent, from, limit).map_err(invalid)?;
     let (page, next) = query.read(&handle_with(call, key, view)).await?;
-    write(&mut call.reply, reply::page(page, next));
+    call.reply.tree(reply::page(page, next));
     Ok(())
 }
 
@@ -173,7 +172,7 @@ async fn count(call: &mut Call, request: Request) -> CommandResult {
     let (mut period, mut range) = (None, ScoreRange::default());
     while !options.is_empty() {
         if options.next_is("PERIOD") {
-            period = Some(value(&mut options)?);
+            period = Some(options.parse()?);
         } else if !range_option(&mut options, &mut range)? {
             return Err(ErrorReply::syntax());
         }
@@ -198,7 +197,7 @@ async fn around(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let page = query::around(&handle_with(call, key, view), &member, n, fill).await?;
-    write(&mut call.reply, reply::page(page, None));
+    call.reply.tree(reply::page(page, None));
     Ok(())
 }
 
@@ -213,20 +212,20 @@ async fn among(call: &mut Call, request: Request) -> CommandResult {
         members.push(text(options.value()?, "a member")?);
     }
     let page = query::among(&handle_with(call, key, view), &members).await?;
-    write(&mut call.reply, reply::page(page, None));
+    call.reply.tree(reply::page(page, None));
     Ok(())
 }
 
 /// Consumes a member and its score.
 fn next_submission(options: &mut Options) -> Result<Submission<String, Score>, ErrorReply> {
     let member = text(options.value()?, "a member")?;
-    Ok(Submission::new(member, value_with(options, parse::score)?))
+    Ok(Submission::new(member, options.parse_with(parse::score)?))
 }
 
 /// Consumes `PERIOD period` or `SHARED`. Anything else is a syntax error.
 fn view_option(options: &mut Options, view: &mut View) -> CommandResult {
     if options.next_is("PERIOD") {
-        view.period = Some(value(options)?);
+        view.period = Some(options.parse()?);
     } else if options.next_is("SHARED") {
         view.shared = true;
     } else {
@@ -238,9 +237,9 @@ fn view_option(options: &mut Options, view: &mut View) -> CommandResult {
 /// Consumes `MIN score` or `MAX score`, and returns whether one of them was next.
 fn range_option(options: &mut Options, range: &mut ScoreRange) -> Result<bool, ErrorReply> {
     if options.next_is("MIN") {
-        range.min = Some(value_with(options, parse::min)?);
+        range.min = Some(options.parse_with(parse::min)?);
     } else if options.next_is("MAX") {
-        range.max = Some(value_with(options, parse::max)?);
+        range.max = Some(options.parse_with(parse::max)?);
     } else {
         return Ok(false);
     }
@@ -250,19 +249,6 @@ fn range_option(options: &mut Options, range: &mut ScoreRange) -> Result<bool, E
 /// Consumes a number of entries. The board checks it against its own limit.
 fn count_value(options: &mut Options) -> Result<usize, ErrorReply> {
     Ok(number(&options.value()?)?.try_into().unwrap_or(usize::MAX))
-}
-
-/// Consumes and parses the next argument.
-fn value<T: FromStr<Err: Display>>(options: &mut Options) -> Result<T, ErrorReply> {
-    value_with(options, str::parse)
-}
-
-/// Consumes the next argument, and parses it with `parse`.
-fn value_with<T, E: Display>(
-    options: &mut Options,
-    parse: impl FnOnce(&str) -> Result<T, E>,
-) -> Result<T, ErrorReply> {
-    parse(&text(options.value()?, "an argument")?).map_err(invalid)
 }
 
 fn comma_separated<T: FromStr>(text: &str) -> Result<Vec<T>, T::Err> {
@@ -278,28 +264,6 @@ impl From<BoardError> for ErrorReply {
         match error {
             BoardError::Dba(error) => error.into(),
             error => invalid(error),
-        }
-    }
-}
-
-fn write(reply: &mut Reply, tree: Tree) {
-    match tree {
-        Tree::Null => reply.null(),
-        Tree::Flag(flag) => reply.count(flag.into()),
-        Tree::Count(count) => reply.count(count),
-        Tree::Percent(percent) => reply.bulk(percent.to_string()),
-        Tree::Number(number) => reply.bulk(number.to_string()),
-        Tree::Bytes(bytes) => reply.bulk(bytes),
-        Tree::List(items) => {
-            reply.array(items.len());
-            items.into_iter().for_each(|item| write(reply, item));
-        }
-        Tree::Map(fields) => {
-            reply.map(fields.len());
-            for (name, value) in fields {
-                reply.bulk(name);
-                write(reply, value);
-            }
         }
     }
 }

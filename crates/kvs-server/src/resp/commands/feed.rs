@@ -1,46 +1,84 @@
 //! Feeds: `FEED.*`.
 //!
 //! Entries are strings in the typed record encoding, so the CLI and a `Feed<String>` in Rust access the same data. With
-//! `RAW`, a value is passed in its stored encoding, whatever its type.
+//! `RAW`, a value is passed in its stored encoding, whatever its type. [`feed_entries`](super::feed_entries) has the
+//! commands for times, revisions and retention.
 
 use std::time::Duration;
 
 use futures_util::{FutureExt, TryStreamExt};
 use kvs::limits::VALUE_BYTES_MAX;
-use kvs::{Eid, Entry, Feed, Raw, Value as _};
+use kvs::{AddOptions, Added, Eid, Entry, EntryRef, Feed, Raw, Value as _};
 use tokio::time::timeout;
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
-use super::util::args::{LIMIT_MAX, args, args_and_options, number, text};
+use super::util::args::{LIMIT_MAX, Options, args, args_and_options, number, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
-use crate::common::limits;
+use crate::common::feed::reply::Renderer;
+use crate::common::tree::Tree;
+use crate::common::{feed, limits};
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 
-/// The default and maximum timeout of `FEED.WATCH`.
-const WATCH_MAX: Duration = Duration::from_secs(60);
+/// The default and maximum timeout of `FEED.WATCH` and `FEED.CHANGES`.
+pub(super) const WATCH_MAX: Duration = Duration::from_secs(60);
 
 /// Returns a handle that passes entries in their stored encoding.
-fn feed(call: &Call, id: Vec<u8>) -> Feed<Raw> {
+pub(super) fn feed(call: &Call, id: Vec<u8>) -> Feed<Raw> {
     call.entities().feed(id).with(call.options())
 }
 
-/// `FEED.ADD fid value [RAW] [ID text]`
+/// The options that follow the value of a write.
+#[derive(Default)]
+pub(super) struct WriteOptions {
+    is_raw: bool,
+    add: AddOptions,
+}
+
+impl WriteOptions {
+    /// Parses `RAW` and `ID text`, in any order. An add also takes `KEY key` and `IFHEAD eid`.
+    pub(super) fn parse(
+        call: &mut Call,
+        mut options: Options,
+        is_add: bool,
+    ) -> Result<Self, ErrorReply> {
+        let Self { mut is_raw, mut add } = Self::default();
+        while !options.is_empty() {
+            if !is_raw && options.next_is("RAW") {
+                is_raw = true;
+            } else if is_add && add.key.is_none() && options.next_is("KEY") {
+                add.key = Some(text(options.value()?, "an entry's key")?);
+            } else if is_add && add.if_head.is_none() && options.next_is("IFHEAD") {
+                add.if_head = Some(Eid(number(&options.value()?)?));
+            } else if !call.take_id(&mut options)? {
+                return Err(ErrorReply::syntax());
+            }
+        }
+        Ok(Self { is_raw, add })
+    }
+
+    /// Returns the stored encoding of a value.
+    pub(super) fn encode(&self, value: Vec<u8>) -> Result<Raw, ErrorReply> {
+        Ok(Raw(if self.is_raw { value } else { text(value, "an entry")?.to_bytes()? }))
+    }
+}
+
+/// `FEED.ADD fid value [KEY key] [IFHEAD eid] [RAW] [ID text]`
 async fn add(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, id, value], mut options) = args_and_options(request, "feed.add")?;
-    // The two options may come in either order.
-    call.take_id(&mut options)?;
-    let raw = options.next_is("RAW");
-    call.take_id(&mut options)?;
-    options.end()?;
+    let ([_, id, value], options) = args_and_options(request, "feed.add")?;
+    let options = WriteOptions::parse(call, options, true)?;
     let for_string = limits::for_string(value.len());
-    let value = if raw { value } else { text(value, "an entry")?.to_bytes()? };
-    let eid = feed(call, id).add(&Raw(value)).await.map_err(for_string)?;
-    reply_eid(&mut call.reply, eid);
+    let value = options.encode(value)?;
+    match feed::add(&feed(call, id), &value, options.add).await.map_err(for_string)? {
+        Added::New(Eid(eid)) | Added::Exists(Eid(eid)) => call.reply.count(eid),
+        Added::Conflict { head } => {
+            return Err(ErrorReply(format!("CONFLICT {}", feed::conflict(head))));
+        }
+    }
     Ok(())
 }
 
@@ -65,8 +103,9 @@ async fn all(call: &mut Call, request: Request) -> CommandResult {
         Some(_) => page?,
         None => collect::all(page, || feed.all(from), |entry| entry.value.0.len()).await?,
     };
+    let renderer = Renderer { is_raw: raw };
     call.reply.array(entries.len());
-    entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, raw))
+    entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, &renderer))
 }
 
 /// `FEED.WATCH fid eid [TIMEOUT milliseconds] [LIMIT n] [RAW]`
@@ -105,46 +144,42 @@ async fn watch(call: &mut Call, request: Request) -> CommandResult {
         entries.push(entry);
         next = new_entries.try_next().now_or_never().and_then(Result::ok).flatten();
     }
+    let renderer = Renderer { is_raw: raw };
     call.reply.array(entries.len());
-    entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, raw))
+    entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, &renderer))
 }
 
-/// `FEED.GET fid eid [RAW]`
+/// `FEED.GET fid [KEY] entry [RAW]`
 async fn get(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, id, eid], mut options) = args_and_options(request, "feed.get")?;
-    let raw = options.next_is("RAW");
-    options.end()?;
-    let entry = feed(call, id).get(Eid(number(&eid)?)).await?;
-    let value = entry.map(|entry| value(entry, raw)).transpose()?;
-    call.reply.bulk_or_null(value);
+    let ([_, id], mut options) = args_and_options(request, "feed.get")?;
+    let (entry, renderer) = (next_entry(&mut options)?, renderer(options)?);
+    let entry = feed::get(&feed(call, id), entry).await?;
+    call.reply.tree(entry.map_or(Ok(Tree::Null), |entry| value(&entry, &renderer))?);
     Ok(())
 }
 
 /// `FEED.HEAD fid [RAW]`
 async fn head(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, id], mut options) = args_and_options(request, "feed.head")?;
-    let raw = options.next_is("RAW");
-    options.end()?;
+    let ([_, id], options) = args_and_options(request, "feed.head")?;
+    let renderer = renderer(options)?;
     let entry = feed(call, id).head().await?;
-    reply_optional(&mut call.reply, entry, raw)
+    reply_optional(&mut call.reply, entry, &renderer)
 }
 
 /// `FEED.NEXT fid eid [RAW]`
 async fn next(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, id, eid], mut options) = args_and_options(request, "feed.next")?;
-    let raw = options.next_is("RAW");
-    options.end()?;
+    let ([_, id, eid], options) = args_and_options(request, "feed.next")?;
+    let renderer = renderer(options)?;
     let entry = feed(call, id).next(Eid(number(&eid)?)).await?;
-    reply_optional(&mut call.reply, entry, raw)
+    reply_optional(&mut call.reply, entry, &renderer)
 }
 
 /// `FEED.PREV fid eid [RAW]`
 async fn prev(call: &mut Call, request: Request) -> CommandResult {
-    let ([_, id, eid], mut options) = args_and_options(request, "feed.prev")?;
-    let raw = options.next_is("RAW");
-    options.end()?;
+    let ([_, id, eid], options) = args_and_options(request, "feed.prev")?;
+    let renderer = renderer(options)?;
     let entry = feed(call, id).prev(Eid(number(&eid)?)).await?;
-    reply_optional(&mut call.reply, entry, raw)
+    reply_optional(&mut call.reply, entry, &renderer)
 }
 
 /// `FEED.LEN fid`
@@ -155,11 +190,14 @@ async fn len(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `FEED.REMOVE fid eid`
+/// `FEED.REMOVE fid [KEY] entry [ID text]`
 async fn remove(call: &mut Call, request: Request) -> CommandResult {
-    let [_, id, eid] = args(request, "feed.remove")?;
-    let removed = feed(call, id).remove(Eid(number(&eid)?)).await?;
-    call.reply.integer(removed.into());
+    let ([_, id], mut options) = args_and_options(request, "feed.remove")?;
+    let entry = next_entry(&mut options)?;
+    call.take_id(&mut options)?;
+    options.end()?;
+    let removed = feed::remove(&feed(call, id), entry).await?;
+    call.reply.count(removed.is_some().into());
     Ok(())
 }
 
@@ -187,32 +225,41 @@ async fn cleanup(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-fn value(Entry { value: Raw(bytes), eid }: Entry<Raw>, raw: bool) -> Result<Vec<u8>, ErrorReply> {
-    if raw {
-        return Ok(bytes);
+/// Consumes an entry's id, or `KEY key`.
+pub(super) fn next_entry(options: &mut Options) -> Result<EntryRef, ErrorReply> {
+    match options.next_is("KEY") {
+        true => Ok(text(options.value()?, "an entry's key")?.into()),
+        false => Ok(Eid(number(&options.value()?)?).into()),
     }
-    let text = String::from_bytes(&bytes).map_err(|_other| {
-        ErrorReply::new(format!(
-            "ERR entry {eid} is not a string; use RAW to read its stored encoding"
-        ))
-    })?;
-    Ok(text.into_bytes())
 }
 
-fn reply_eid(reply: &mut Reply, Eid(eid): Eid) {
-    reply.count(eid);
+/// Parses the last option of a read, `RAW`.
+pub(super) fn renderer(mut options: Options) -> Result<Renderer, ErrorReply> {
+    let is_raw = options.next_is("RAW");
+    options.end()?;
+    Ok(Renderer { is_raw })
 }
 
-fn reply_entry(reply: &mut Reply, entry: Entry<Raw>, raw: bool) -> CommandResult {
+fn value(Entry { eid, value }: &Entry<Raw>, renderer: &Renderer) -> Result<Tree, ErrorReply> {
+    renderer.value(value).map_err(|_other| {
+        ErrorReply(format!("ERR entry {eid} is not a string; use RAW to read its stored encoding"))
+    })
+}
+
+fn reply_entry(reply: &mut Reply, entry: Entry<Raw>, renderer: &Renderer) -> CommandResult {
     reply.array(2);
-    reply_eid(reply, entry.eid);
-    reply.bulk(value(entry, raw)?);
+    reply.count(entry.eid.0);
+    reply.tree(value(&entry, renderer)?);
     Ok(())
 }
 
-fn reply_optional(reply: &mut Reply, entry: Option<Entry<Raw>>, raw: bool) -> CommandResult {
+fn reply_optional(
+    reply: &mut Reply,
+    entry: Option<Entry<Raw>>,
+    renderer: &Renderer,
+) -> CommandResult {
     match entry {
-        Some(entry) => reply_entry(reply, entry, raw)?,
+        Some(entry) => reply_entry(reply, entry, renderer)?,
         None => reply.null(),
     }
     Ok(())
@@ -222,7 +269,8 @@ fn reply_optional(reply: &mut Reply, entry: Option<Entry<Raw>>, raw: bool) -> Co
 pub(crate) const COMMANDS: Group = Group {
     name: "feed",
     commands: &[
-        Command::new("FEED.ADD", -3, "fid value [RAW] [ID text]", "Appends an entry and returns its id.",
+        Command::new("FEED.ADD", -3, "fid value [KEY key] [IFHEAD eid] [RAW] [ID text]",
+            "Appends an entry and returns its id, unless its key exists or the head is not the expected one.",
             &[Write, DenyOom], &[key(1, &[RW, Insert])], run!(add)),
         Command::new("FEED.ALL", -2, "fid [FROM eid] [LIMIT n] [RAW]", "Returns entries, newest first.",
             &[ReadOnly], &[key(1, &[RO, Access])], run!(all)),
@@ -230,7 +278,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write], &[key(1, &[RW, Delete])], run!(cleanup)),
         Command::new("FEED.CLEAR", 2, "fid", "Removes all entries.",
             &[Write], &[key(1, &[RW, Delete])], run!(clear)),
-        Command::new("FEED.GET", -3, "fid eid [RAW]", "Returns an entry.",
+        Command::new("FEED.GET", -3, "fid [KEY] entry [RAW]", "Returns the value of an entry, selected by id or key.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(get)),
         Command::new("FEED.HEAD", -2, "fid [RAW]", "Returns the newest entry.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(head)),
@@ -240,7 +288,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(next)),
         Command::new("FEED.PREV", -3, "fid eid [RAW]", "Returns the next newer entry.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(prev)),
-        Command::new("FEED.REMOVE", 3, "fid eid", "Removes an entry.",
+        Command::new("FEED.REMOVE", -3, "fid [KEY] entry [ID text]", "Removes an entry, selected by id or key.",
             &[Write], &[key(1, &[RW, Delete])], run!(remove)),
         Command::new("FEED.REMOVEAFTER", 3, "fid eid", "Removes all entries older than an id.",
             &[Write], &[key(1, &[RW, Delete])], run!(remove_after)),

@@ -8,6 +8,7 @@ mod board;
 mod connection;
 mod entity;
 mod feed;
+mod feed_entries;
 mod file;
 #[cfg(feature = "search")]
 mod ft;

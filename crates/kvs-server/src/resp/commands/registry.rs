@@ -11,6 +11,7 @@ const GROUPS: &[Group] = &[
     super::connection::client::COMMANDS,
     super::entity::COMMANDS,
     super::feed::COMMANDS,
+    super::feed_entries::COMMANDS,
     super::file::COMMANDS,
     #[cfg(feature = "search")]
     super::ft::COMMANDS,

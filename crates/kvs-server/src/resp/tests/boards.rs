@@ -42,7 +42,7 @@ impl Race {
     }
 }
 
-fn to_json(reply: Reply) -> Value {
+pub(super) fn to_json(reply: Reply) -> Value {
     let text = |reply| redis::from_redis_value::<String>(reply).unwrap();
     match reply {
         Reply::Nil => Value::Null,

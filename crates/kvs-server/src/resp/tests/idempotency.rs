@@ -16,7 +16,7 @@ async fn assert_replies(raw: &mut Raw, cases: &[(&str, &str)]) {
 }
 
 /// Runs `cases` on an embedded store and on a node.
-async fn assert_everywhere(cases: &[(&str, &str)]) {
+pub(super) async fn assert_everywhere(cases: &[(&str, &str)]) {
     let directory = tempfile::tempdir().unwrap();
     let node = node_in(directory.path()).await;
     for kvs in [Kvs::memory(), node.clone()] {

@@ -6,6 +6,7 @@ mod boards;
 mod clients;
 mod differential;
 mod entities;
+mod feed_entries;
 mod files;
 #[cfg(feature = "search")]
 mod ft;

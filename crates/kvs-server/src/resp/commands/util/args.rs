@@ -1,5 +1,8 @@
 //! Argument parsing.
 
+use std::fmt::Display;
+use std::str::FromStr;
+
 use kvs::entities::PAGE_ITEMS_MAX;
 
 use crate::resp::client::Call;
@@ -41,6 +44,20 @@ impl Options {
     /// Consumes the next argument, such as the value of an option.
     pub(crate) fn value(&mut self) -> Result<Vec<u8>, ErrorReply> {
         self.0.next().ok_or_else(ErrorReply::syntax)
+    }
+
+    /// Consumes and parses the next argument.
+    pub(crate) fn parse<T: FromStr<Err: Display>>(&mut self) -> Result<T, ErrorReply> {
+        self.parse_with(str::parse)
+    }
+
+    /// Consumes the next argument, and parses it with `parse`.
+    pub(crate) fn parse_with<T, E: Display>(
+        &mut self,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<T, ErrorReply> {
+        let parsed = parse(&text(self.value()?, "an argument")?);
+        parsed.map_err(|problem| ErrorReply::new(format!("ERR {problem}")))
     }
 
     /// Consumes the next argument as a [`limit`].

@@ -1,0 +1,83 @@
+//! Replies as trees that are written as JSON or RESP, so that all front ends use the same fields.
+
+use std::fmt::{self, Display};
+
+use kvs::board::Number;
+use serde::{Serialize, Serializer};
+use serde_json::json;
+
+/// A reply, or a part of one.
+pub(crate) enum Tree {
+    Null,
+    Flag(bool),
+    Count(u64),
+    Percent(f64),
+    /// A column of a score.
+    Number(Number),
+    /// Text, or binary data. In JSON, binary data is an array of bytes.
+    Bytes(Vec<u8>),
+    List(Vec<Tree>),
+    Map(Vec<(&'static str, Tree)>),
+}
+
+impl Tree {
+    /// Turns the columns of all scores into strings, which no JSON library rounds.
+    #[cfg(feature = "server")]
+    pub(crate) fn quote_scores(&mut self) {
+        match self {
+            Self::Number(number) => *self = text(*number),
+            Self::List(items) => items.iter_mut().for_each(Self::quote_scores),
+            Self::Map(fields) => fields.iter_mut().for_each(|(_, value)| value.quote_scores()),
+            _ => {}
+        }
+    }
+}
+
+impl Serialize for Tree {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Null => serializer.serialize_none(),
+            Self::Flag(flag) => flag.serialize(serializer),
+            Self::Count(count) => count.serialize(serializer),
+            Self::Number(Number::Int(integer)) => integer.serialize(serializer),
+            Self::Number(Number::Float(float)) | Self::Percent(float) => {
+                float.serialize(serializer)
+            }
+            Self::Bytes(bytes) => match str::from_utf8(bytes) {
+                Ok(text) => text.serialize(serializer),
+                Err(_) => bytes.serialize(serializer),
+            },
+            Self::List(items) => items.serialize(serializer),
+            Self::Map(fields) => {
+                serializer.collect_map(fields.iter().map(|(name, value)| (name, value)))
+            }
+        }
+    }
+}
+
+/// Plain text: strings have no quotes, null is `-`, and everything else is JSON.
+impl Display for Tree {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Null => f.write_str("-"),
+            Self::Bytes(bytes) => f.write_str(&String::from_utf8_lossy(bytes)),
+            Self::Count(count) => count.fmt(f),
+            tree => json!(tree).fmt(f),
+        }
+    }
+}
+
+/// Describes each of `items`.
+pub(crate) fn list<T>(items: impl IntoIterator<Item = T>, describe: impl Fn(T) -> Tree) -> Tree {
+    Tree::List(items.into_iter().map(describe).collect())
+}
+
+/// Describes a value by its text.
+pub(crate) fn text(text: impl Display) -> Tree {
+    Tree::Bytes(text.to_string().into_bytes())
+}
+
+/// Describes a count, or null.
+pub(crate) fn count(count: Option<u64>) -> Tree {
+    count.map_or(Tree::Null, Tree::Count)
+}
