@@ -1,6 +1,7 @@
 //! The parts that the Redis and HTTP front ends share.
 //!
-//! - [`auth`]: passwords and roles. [`tls`]: encrypted client connections. [`shutdown`]: the signal to stop serving.
+//! - [`auth`]: passwords and roles. [`token`]: read tokens. [`tls`]: encrypted client connections.
+//! - [`shutdown`]: the signal to stop serving.
 //! - [`Node`]: the status of the local node. [`ring_status`] and [`ring_plan`]: reports that both ports return.
 //! - [`file_gc`]: background cleanup of deleted files. [`log_throttle`]: a rate limit for log lines.
 
@@ -13,6 +14,7 @@ pub(crate) mod ring_plan;
 pub(crate) mod ring_status;
 pub(crate) mod shutdown;
 pub(crate) mod tls;
+pub(crate) mod token;
 
 pub(crate) use node::Node;
 pub(crate) use redis_strings::RedisStrings;

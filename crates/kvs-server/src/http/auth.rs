@@ -18,6 +18,7 @@ use tokio::time::sleep;
 
 use super::response::ApiError;
 use crate::frontend::auth::{Access, Passwords, report_wrong_password};
+use crate::frontend::token::Grant;
 
 /// The delay before responding to a wrong password, which slows down guessing.
 const WRONG_PASSWORD_DELAY: Duration = Duration::from_millis(500);
@@ -31,6 +32,10 @@ pub(super) async fn check(
     request: Request,
     next: Next,
 ) -> Response {
+    // `tokens::check` has authorized this read.
+    if request.extensions().get::<Grant>().is_some() {
+        return next.run(request).await;
+    }
     let headers = request.headers();
     if let Err(refused) = check_origin(headers, passwords.are_required()) {
         return refused.into_response();

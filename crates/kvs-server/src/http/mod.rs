@@ -9,7 +9,8 @@
 //! | `/v1` | the API for data, the ring and jobs, described by `/v1/openapi.json` |
 //!
 //! If a password is set, every path except `/healthz` and `/readyz` requires it, as basic authentication with any user
-//! name or as `Authorization: Bearer <password>`. Errors are JSON: `{"error": "…"}`.
+//! name or as `Authorization: Bearer <password>`. A read token allows some reads without it ([`tokens`]). Errors are JSON:
+//! `{"error": "…"}`.
 //!
 //! - [`router`]: paths and middleware. [`auth`]: authentication and the audit log. [`console`]: the web console.
 //! - [`route_table`]: the [`route`]s of `/v1`. [`api`]: their handlers. [`openapi`]: the document generated from them.
@@ -37,6 +38,7 @@ mod route_table;
 mod router;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod transfer;
 mod validate;
 

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::route::{Example, Route};
+use super::tokens;
 
 /// Returns the OpenAPI document for `routes`.
 pub(super) fn document(routes: &[Route]) -> Value {
@@ -26,6 +27,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
         "components": {
             "securitySchemes": {
                 "password": { "type": "http", "scheme": "basic", "description": "Any user name" },
+                "token": { "type": "apiKey", "in": "query", "name": tokens::PARAMETER, "description": "A read token" },
             },
             "responses": {
                 "Refused": {
@@ -85,6 +87,9 @@ fn operation(route: &Route) -> Value {
         ("parameters".to_owned(), in_path.chain(in_query).chain(in_header).collect()),
         ("responses".to_owned(), responses),
     ]);
+    if route.method == "get" && tokens::is_readable(route.path) {
+        operation.insert("security".to_owned(), json!([{ "password": [] }, { "token": [] }]));
+    }
     if !body.is_empty() {
         let request_body = json!({ "required": true, "content": content(body) });
         operation.insert("requestBody".to_owned(), request_body);

@@ -19,10 +19,11 @@ use super::jobs::Jobs;
 use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
 use super::transfer::TRANSFERS_MAX;
-use super::{auth, console, memory_budget, openapi, route_table, validate};
+use super::{auth, console, memory_budget, openapi, route_table, tokens, validate};
 use crate::common::id_window::IdWindow;
 use crate::frontend::Node;
 use crate::frontend::auth::Passwords;
+use crate::frontend::token::TokenKeys;
 use crate::telemetry::Telemetry;
 
 /// The state that all handlers share.
@@ -37,6 +38,7 @@ pub(crate) struct App {
     pub(super) transfers: Arc<Semaphore>,
     /// The window of the idempotency keys that clients send.
     pub(super) id_window: IdWindow,
+    token_keys: TokenKeys,
 }
 
 impl App {
@@ -50,12 +52,18 @@ impl App {
             archives: archives.into(),
             transfers,
             id_window: IdWindow::default(),
+            token_keys: TokenKeys::default(),
         }
     }
 
     /// Sets the window of idempotency keys.
     pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
         Self { id_window, ..self }
+    }
+
+    /// Accepts the read tokens that these keys have signed.
+    pub(crate) fn with_token_keys(self, token_keys: TokenKeys) -> Self {
+        Self { token_keys, ..self }
     }
 }
 
@@ -78,6 +86,7 @@ pub(super) fn router(app: App, passwords: Passwords) -> Router {
                 "method not allowed; /v1/openapi.json lists the methods of each route",
             )
         })
+        .layer(middleware::from_fn_with_state(app.token_keys.clone(), tokens::check))
         .with_state(app)
 }
 

@@ -12,6 +12,7 @@ use super::preconditions::Preconditions;
 use super::request::Parameters;
 use super::response::{ApiError, ApiResult};
 use super::route::Accepts;
+use super::tokens;
 
 /// Runs before the handler of every route of `/v1`.
 pub(super) async fn check(
@@ -28,7 +29,8 @@ pub(super) async fn check(
 
 fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), ApiError> {
     let known = || accepts.parameters.iter().map(|(name, ..)| *name);
-    if let Some(name) = given.names().find(|name| known().all(|known| known != *name)) {
+    let accepted = || known().chain([tokens::PARAMETER]);
+    if let Some(name) = given.names().find(|name| accepted().all(|known| known != *name)) {
         let known = known().collect::<Vec<_>>().join(", ");
         let known = if known.is_empty() { "none" } else { &known };
         return Err(ApiError::bad_request(format!(
@@ -36,7 +38,7 @@ fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), ApiError
         )));
     }
     let is_repeated = |known: &&str| given.names().filter(|name| name == known).count() > 1;
-    match known().filter(|name| Some(*name) != accepts.repeatable).find(is_repeated) {
+    match accepted().filter(|name| Some(*name) != accepts.repeatable).find(is_repeated) {
         Some(name) => Err(ApiError::bad_request(format!(
             "the parameter {name:?} is given twice; nothing was done"
         ))),

@@ -94,7 +94,8 @@ pub(crate) async fn run_with(
     let http_addr = settings.http_addr;
     let telemetry = Telemetry::start(settings.metrics)?;
     let _reloading = Background::run(certificates.run(hangup));
-    let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone());
+    let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone())
+        .with_token_keys(settings.token_keys()?);
     let http = http::listen(
         http_addr,
         app.with_id_window(settings.id_window),

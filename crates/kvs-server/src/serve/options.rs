@@ -107,6 +107,10 @@ pub(crate) struct ServeOptions {
     #[arg(long, env = "KVS_READ_PASSWORD_FILE", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
     pub(crate) read_password_file: Option<PathBuf>,
+    /// File with the key of read tokens (see `kvs token`), or with two keys on separate lines during a rotation
+    #[arg(long, env = "KVS_TOKEN_KEY_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
+    pub(crate) token_key_file: Option<PathBuf>,
     /// PEM certificate presented to clients; enables TLS on the Redis and HTTP ports
     #[arg(long, env = "KVS_CLIENT_CERT", hide_env_values = true, value_name = "FILE")]
     #[arg(value_parser = paths::parser())]
@@ -227,6 +231,7 @@ impl ServeOptions {
             cluster_key_file: self.cluster_key_file.or(fallback.cluster_key_file),
             password_file: self.password_file.or(fallback.password_file),
             read_password_file: self.read_password_file.or(fallback.read_password_file),
+            token_key_file: self.token_key_file.or(fallback.token_key_file),
             client_cert: self.client_cert.or(fallback.client_cert),
             client_key: self.client_key.or(fallback.client_key),
             archive_dir: self.archive_dir.or(fallback.archive_dir),

@@ -20,6 +20,7 @@ use crate::common::secret::{self, Secret};
 use crate::common::store::{DATA_DIR, Durability, StoreArgs};
 use crate::frontend::RedisStrings;
 use crate::frontend::auth::Passwords;
+use crate::frontend::token::TokenKeys;
 
 /// The settings of a node. See [`ServeOptions`] for their meaning.
 #[derive(Clone, Debug, Serialize)]
@@ -48,6 +49,7 @@ pub(super) struct Settings {
     pub(super) cluster_key_file: Option<PathBuf>,
     pub(super) password_file: Option<PathBuf>,
     pub(super) read_password_file: Option<PathBuf>,
+    pub(super) token_key_file: Option<PathBuf>,
     pub(super) client_cert: Option<PathBuf>,
     pub(super) client_key: Option<PathBuf>,
     pub(super) archive_dir: PathBuf,
@@ -97,6 +99,7 @@ impl Settings {
             cluster_key_file: options.cluster_key_file,
             password_file: options.password_file,
             read_password_file: options.read_password_file,
+            token_key_file: options.token_key_file,
             client_cert: options.client_cert,
             client_key: options.client_key,
             tls_cert: options.tls_cert,
@@ -256,6 +259,12 @@ impl Settings {
             full: read(&self.password_file, "--password-file")?.map(secret),
             read_only: read(&self.read_password_file, "--read-password-file")?.map(secret),
         })
+    }
+
+    /// Reads the keys of read tokens, if any are configured.
+    pub(super) fn token_keys(&self) -> Result<TokenKeys> {
+        let read = |path| TokenKeys::read(path, "--token-key-file");
+        self.token_key_file.as_deref().map_or(Ok(TokenKeys::default()), read)
     }
 
     /// Returns the store settings in the form that other commands use.

@@ -198,6 +198,11 @@ const METRICS: &[(&str, Kind, &str)] = &[
         Histogram,
         "Time from a /v1 request to the start of its response.",
     ),
+    (
+        "kvs_http_token_refusals_total",
+        Counter,
+        "Requests whose read token was invalid or didn't allow them.",
+    ),
     ("kvs_redis_command_duration_seconds", Histogram, "Time from a Redis command to its reply."),
     ("kvs_redis_commands_shed_total", Counter, "Commands refused because the node was overloaded."),
     ("kvs_authentication_failures_total", Counter, "Wrong passwords on the Redis and HTTP ports."),
@@ -222,6 +227,7 @@ const METRICS: &[(&str, Kind, &str)] = &[
 /// would otherwise miss their first increase.
 const RARE: &[(&str, &[&str])] = &[
     ("kvs_authentication_failures_total", &[]),
+    ("kvs_http_token_refusals_total", &[]),
     ("kvs_redis_errors_total", &[]),
     ("kvs_redis_commands_shed_total", &[]),
     ("kvs_redis_connections_total", &["accepted", "refused"]),

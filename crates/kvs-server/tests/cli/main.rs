@@ -27,3 +27,4 @@ mod serve;
 mod sorted;
 mod store;
 mod table;
+mod token;

@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Sends bytes to a port and returns everything received until the connection closes.
-    fn exchange(address: &str, bytes: &str) -> String {
+    pub(crate) fn exchange(address: &str, bytes: &str) -> String {
         let mut stream = TcpStream::connect(address).unwrap();
         stream.write_all(bytes.as_bytes()).unwrap();
         let mut answer = String::new();

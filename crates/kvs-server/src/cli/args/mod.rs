@@ -16,6 +16,8 @@ pub(crate) mod ring;
 mod schema;
 mod sorted;
 pub(crate) mod table;
+#[cfg(feature = "server")]
+mod token;
 
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
@@ -40,6 +42,8 @@ pub(crate) use load::LoadArgs;
 pub(crate) use parse::parse;
 pub(crate) use schema::SchemaCommand;
 pub(crate) use sorted::SortedCommand;
+#[cfg(feature = "server")]
+pub(crate) use token::TokenArgs;
 
 /// A key-value store with feeds, sorted sets, leaderboards, tables and files, embedded or clustered.
 #[derive(Debug, Parser)]
@@ -169,6 +173,12 @@ pub(crate) enum Command {
     /// TOML file in --config (resp-addr = "127.0.0.1:6380"), then from the defaults.
     #[cfg(feature = "server")]
     Serve(Box<ServeOptions>),
+    /// Issue a read token, with which a browser can read some names over HTTP
+    ///
+    /// A prefix matches whole segments: match/1 covers match/1 and match/1/goals, but not match/10. A prefix that ends
+    /// in / or : covers every name that starts with it.
+    #[cfg(feature = "server")]
+    Token(TokenArgs),
     /// Load four years of football (6,508 matches) and run example queries
     ///
     /// Loads any matches that are not in the store yet. Then prints a team's latest matches, a league
@@ -244,6 +254,8 @@ impl Command {
             Self::Ring(RingCommand::RecoverVoters { .. }) => "ring recover-voters",
             #[cfg(feature = "server")]
             Self::Serve(_) => "serve",
+            #[cfg(feature = "server")]
+            Self::Token(_) => "token",
             Self::Demo(_) => "demo",
             Self::Completions { .. } => "completions",
             Self::Man { .. } => "man",
@@ -273,6 +285,8 @@ impl Command {
             Self::Ring(RingCommand::RecoverVoters { .. }) | Self::Serve(_) => Supports::Embedded,
             #[cfg(feature = "server")]
             Self::Ring(_) => Supports::Server,
+            #[cfg(feature = "server")]
+            Self::Token(_) => Supports::Both,
         }
     }
 }

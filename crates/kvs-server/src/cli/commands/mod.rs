@@ -15,6 +15,8 @@ mod ring;
 mod schema;
 mod sorted;
 mod table;
+#[cfg(feature = "server")]
+mod token;
 
 use serde_json::json;
 
@@ -61,6 +63,8 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
         Command::Ring(command) => ring::run(command, &target, out).await,
         #[cfg(feature = "server")]
         Command::Serve(options) => serve::run(*options, target.store, out).await,
+        #[cfg(feature = "server")]
+        Command::Token(args) => token::run(args, out),
         Command::Completions { shell } => manual::completions(shell, out),
         Command::Man { command } => manual::page(&command, out),
         Command::Demo(args) => demo::run(args, target, out).await,

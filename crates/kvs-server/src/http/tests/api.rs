@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::http::{openapi, route_table};
 
-struct SingleNode(Kvs);
+pub(super) struct SingleNode(pub(super) Kvs);
 
 impl Node for SingleNode {
     fn ready(&self) -> BoxFuture<'_, Result<(), String>> {

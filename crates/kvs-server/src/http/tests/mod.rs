@@ -6,6 +6,7 @@ mod connections;
 mod feed_entries;
 mod idempotency;
 mod refusals;
+mod tokens;
 
 use std::path::PathBuf;
 use std::sync::Arc;

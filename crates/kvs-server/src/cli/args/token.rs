@@ -1,0 +1,24 @@
+//! Arguments of `kvs token`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+
+use crate::common::paths;
+use crate::common::period::Period;
+
+#[derive(Debug, Args)]
+pub(crate) struct TokenArgs {
+    /// The file of `kvs serve --token-key-file`; its first key signs the token
+    #[arg(long, env = "KVS_TOKEN_KEY_FILE", hide_env_values = true, value_name = "FILE")]
+    #[arg(value_parser = paths::parser())]
+    pub(crate) key_file: PathBuf,
+    /// Names that the token may read; repeatable
+    #[arg(long = "prefix", value_name = "PREFIX", required = true, num_args = 1..)]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) prefixes: Vec<String>,
+    /// Time until the token expires, e.g. 30s, 12h or 7d
+    #[arg(long, value_name = "TIME", default_value = "1h")]
+    pub(crate) ttl: Period,
+}

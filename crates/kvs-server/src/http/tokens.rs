@@ -1,0 +1,138 @@
+//! Authorizes the requests that carry a read token, and allows those from other origins (CORS).
+//!
+//! A token is the only credential of its request: a password that a browser attaches as well is ignored. So a page of any
+//! origin may see the response. No such request reaches the audit log.
+
+use axum::extract::rejection::RawPathParamsRejection;
+use axum::extract::{RawPathParams, Request, State};
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
+    CACHE_CONTROL,
+};
+use axum::http::{HeaderValue, Method, StatusCode};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use headers::authorization::Bearer;
+use headers::{Authorization, HeaderMapExt};
+use kvs::env::{Clock, SystemClock};
+use metrics::counter;
+
+use super::request::Parameters;
+use super::response::ApiError;
+use crate::frontend::token::{Grant, TokenKeys};
+
+/// The query parameter that holds a token.
+pub(super) const PARAMETER: &str = "token";
+
+/// The paths under `/v1` whose `GET` routes read only the name in their first path parameter.
+const NAMED_IN_PATH: &[&str] = &[
+    "boards",
+    "feeds",
+    "files",
+    "hashes",
+    "leaderboards",
+    "names",
+    "records",
+    "registers",
+    "sorted",
+    "tables",
+    "zsets",
+];
+/// The paths whose handlers check the names that they read.
+const CHECKED_BY_HANDLER: &[&str] = &[];
+
+/// Returns whether a token can allow a `GET` of `path`.
+pub(super) fn is_readable(path: &str) -> bool {
+    let collection = path.strip_prefix("/v1/").and_then(|rest| rest.split_once('/'));
+    CHECKED_BY_HANDLER.contains(&path)
+        || collection.is_some_and(|(collection, _)| NAMED_IN_PATH.contains(&collection))
+}
+
+/// Middleware that answers CORS preflights, and adds a [`Grant`] to each request that its token allows.
+pub(super) async fn check(
+    State(keys): State<TokenKeys>,
+    names: Result<RawPathParams, RawPathParamsRejection>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let is_read = |method: &[u8]| matches!(method, b"GET" | b"HEAD");
+    if request.method() == Method::OPTIONS
+        && !keys.is_empty()
+        && is_readable(request.uri().path())
+        && let Some(method) = request.headers().get(ACCESS_CONTROL_REQUEST_METHOD)
+        && is_read(method.as_bytes())
+    {
+        return preflight();
+    }
+    let Some(token) = token(&request, &keys) else { return next.run(request).await };
+    if !is_read(request.method().as_str().as_bytes()) || !is_readable(request.uri().path()) {
+        let problem =
+            "a read token allows only reads of the names that it covers; nothing was done";
+        return refusal(StatusCode::FORBIDDEN, problem.to_owned()).into_response();
+    }
+    let mut response = match authorize(&keys, &token, request.uri().path(), names.ok()) {
+        Ok(grant) => {
+            request.extensions_mut().insert(grant);
+            next.run(request).await
+        }
+        Err(refused) => refused.into_response(),
+    };
+    let headers = response.headers_mut();
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
+    // A shared cache would keep serving the response after the token has expired.
+    headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("private"));
+    response
+}
+
+fn preflight() -> Response {
+    let headers = [
+        (ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+        (ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD"),
+        // The wildcard doesn't include `Authorization`.
+        (ACCESS_CONTROL_ALLOW_HEADERS, "authorization, *"),
+        (ACCESS_CONTROL_MAX_AGE, "7200"),
+    ];
+    (StatusCode::NO_CONTENT, headers).into_response()
+}
+
+/// Returns the token in the query string, or else a bearer credential that has the form of a JWT.
+fn token(request: &Request, keys: &TokenKeys) -> Option<String> {
+    let in_query = Parameters::from_uri(request.uri()).ok().and_then(|mut it| it.take(PARAMETER));
+    in_query.or_else(|| {
+        let bearer = request.headers().typed_get::<Authorization<Bearer>>()?;
+        let text = bearer.token();
+        let is_jwt = text.starts_with("ey") && text.matches('.').count() == 2;
+        (is_jwt && !keys.is_empty()).then(|| text.to_owned())
+    })
+}
+
+fn authorize(
+    keys: &TokenKeys,
+    token: &str,
+    path: &str,
+    names: Option<RawPathParams>,
+) -> Result<Grant, ApiError> {
+    let grant = keys.verify(token, SystemClock::default().now_ms());
+    let grant = grant.map_err(|problem| refusal(StatusCode::UNAUTHORIZED, problem.to_string()))?;
+    if !CHECKED_BY_HANDLER.contains(&path) {
+        // No token covers the empty name.
+        let name = names.iter().flatten().next().map_or("", |(_, name)| name);
+        require(&grant, name.as_bytes())?;
+    }
+    Ok(grant)
+}
+
+fn require(grant: &Grant, name: &[u8]) -> Result<(), ApiError> {
+    if grant.covers(name) {
+        return Ok(());
+    }
+    let problem = format!("the token does not cover {:?}", String::from_utf8_lossy(name));
+    Err(refusal(StatusCode::FORBIDDEN, problem))
+}
+
+fn refusal(status: StatusCode, problem: String) -> ApiError {
+    counter!("kvs_http_token_refusals_total").increment(1);
+    ApiError::new(status, problem)
+}
