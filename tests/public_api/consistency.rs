@@ -150,3 +150,26 @@ mod timelines {
     methods! { TimelineEntry<String> { cursor } }
     fields! { TimelinePage<String> { entries, next, .. } }
 }
+
+mod live {
+    use kvs_consistency::live::{
+        Decoder, Encoder, EventId, FEEDS_MAX, Hub, NEWEST_MAX, SharedEvent, Source, Start,
+        Subscription, Update,
+    };
+    use kvs_consistency::{Board, Executor, Leaderboard, Waiter, ZSet};
+    use kvs_core::DbaError;
+
+    trait_items! { Encoder { type Event, encode } }
+    methods! { Hub<Decoder<String>> { event_bytes, feed_count, is_low_on_memory, new, subscribe } }
+    fields! { SharedEvent<String> { feed, event, .. } }
+    variants! { Source { Feeds, Timeline, .. } }
+    methods! { Source { feeds(Vec<&str>), timeline(&str) } }
+    variants! { Start { Now, Newest, After, .. } }
+    methods! { Subscription<Decoder<String>> { feeds, id, next } }
+    variants! { Update<String> { Event, Following } }
+    methods! { Executor { hub::<String> } }
+    methods! { Waiter { states(_, fn() -> std::future::Ready<Result<u8, DbaError>>, _) } }
+    methods! { Board { watch_top } }
+    methods! { Leaderboard<String> { watch_top } }
+    methods! { ZSet<String> { watch_top } }
+}

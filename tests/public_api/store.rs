@@ -117,6 +117,15 @@ mod limits {
     };
 }
 
+mod live {
+    use kvs::live::{
+        Decoder, Encoder, EventId, FEEDS_MAX, Hub, NEWEST_MAX, SharedEvent, Source, Start,
+        Subscription, Update,
+    };
+
+    methods! { kvs::Kvs { hub::<String> } }
+}
+
 mod search {
     use kvs::search::{
         ANSWER_BYTES_MAX, Answer, Attribute, COUNTS_MAX, DOCUMENT_BYTES_MAX, FIELDS_MAX, Fields,

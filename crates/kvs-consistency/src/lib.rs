@@ -70,6 +70,7 @@ mod gc;
 mod handles;
 mod keyspace;
 mod limits;
+pub mod live;
 mod outbox;
 mod protocol;
 mod registry;

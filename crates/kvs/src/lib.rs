@@ -104,6 +104,7 @@ mod error;
 #[cfg(feature = "cluster")]
 mod flush;
 mod kvs;
+pub mod live;
 mod options;
 #[cfg(feature = "search")]
 pub mod search;

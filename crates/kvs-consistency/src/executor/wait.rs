@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_core::DbaError;
+use futures_util::stream::try_unfold;
 use kvs_core::entity::Changed;
 use kvs_core::limits::check_partition;
-use tokio::time::sleep;
+use kvs_core::{BoxStream, DbaError};
+use tokio::time::{sleep, timeout};
 
 use super::Executor;
 use crate::routing::Entities;
@@ -15,6 +16,8 @@ use crate::routing::Entities;
 const DELAY_MIN: Duration = Duration::from_millis(20);
 /// The longest such delay.
 const DELAY_MAX: Duration = Duration::from_millis(500);
+/// How often [`Waiter::states`] reads without a commit.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Waits for commits to a set of entities; see [`Executor::waiter`].
 pub struct Waiter {
@@ -102,6 +105,63 @@ impl Waiter {
             Some(throttle) => throttle.run(read).await,
             None => read.await,
         }
+    }
+
+    /// Streams the results of `read`: the current one, and then each different one. It may skip intermediate states.
+    ///
+    /// It reads after each commit, and every five seconds to notice an expiry or the start of a board's period. It retries
+    /// the errors for which `is_retryable` is true, and ends with any other.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// use futures_util::TryStreamExt;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{DbaError, RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let goals = kvs.feed::<String>("goals");
+    /// let count = move || {
+    ///     let goals = goals.clone();
+    ///     async move { goals.len().await }
+    /// };
+    /// let mut counts = kvs.waiter(["goals"]).states(count, DbaError::is_retryable);
+    /// assert_eq!(counts.try_next().await?, Some(0));
+    /// kvs.feed("goals").add(&"Saka".to_owned()).await?;
+    /// assert_eq!(counts.try_next().await?, Some(1));
+    /// # Ok::<(), DbaError>(()) }).unwrap();
+    /// ```
+    pub fn states<T, E, F>(
+        self,
+        read: impl Fn() -> F + Send + 'static,
+        is_retryable: fn(&E) -> bool,
+    ) -> BoxStream<'static, T, E>
+    where
+        T: Clone + PartialEq + Send + 'static,
+        E: From<DbaError> + Send + 'static,
+        F: Future<Output = Result<T, E>> + Send + 'static,
+    {
+        Box::pin(try_unfold((self, read, None), move |(mut waiter, read, known)| async move {
+            let mut is_current = known.is_some();
+            loop {
+                if is_current {
+                    let _ = timeout(RECHECK_INTERVAL, waiter.changed()).await;
+                }
+                let state = read();
+                is_current = match waiter.read(state).await {
+                    Ok(state) if known.as_ref() == Some(&state) => true,
+                    Ok(state) => {
+                        waiter.reset_backoff();
+                        return Ok(Some((state.clone(), (waiter, read, Some(state)))));
+                    }
+                    Err(error) if is_retryable(&error) => false,
+                    Err(error) => return Err(error),
+                };
+                if !is_current {
+                    waiter.back_off().await;
+                }
+            }
+        }))
     }
 
     /// Sleeps before a poll or a retry, twice as long as the last time.

@@ -177,6 +177,37 @@ where
         entries.into_iter().take(n).map(decode).collect()
     }
 
+    /// Streams [`top`](Self::top): the current entries, and then the newest ones whenever they differ. It may skip
+    /// states, and continues across failovers.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// use futures_util::TryStreamExt;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let kvs = Executor::local(Arc::new(store), Env::system());
+    /// let cup = kvs.leaderboard::<u32>("cup");
+    /// let mut podium = cup.watch_top(3);
+    /// assert_eq!(podium.try_next().await?, Some(vec![]));
+    /// cup.set(&7, 42.0).await?;
+    /// assert_eq!(podium.try_next().await?.unwrap()[0].member, 7);
+    /// # Ok::<(), Box<dyn std::error::Error>>(()) }).unwrap();
+    /// ```
+    pub fn watch_top(&self, n: usize) -> BoxStream<'static, Vec<Standing<M>>>
+    where
+        M: Clone,
+        Q: 'static,
+    {
+        let this = self.clone();
+        let top = move || {
+            let this = this.clone();
+            async move { this.top(n).await }
+        };
+        self.entity.waiter().states(top, kvs_core::DbaError::is_retryable)
+    }
+
     /// Returns a member's entry with the `n` entries above and below it, or nothing if the member isn't on the board.
     /// On a cluster `n` is at most [`AROUND_MAX`](crate::AROUND_MAX).
     pub async fn around(&self, member: &Q, n: usize) -> Result<Vec<Standing<M>>> {

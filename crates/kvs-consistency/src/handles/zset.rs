@@ -123,6 +123,19 @@ impl<M: TryFrom<Vec<u8>, Error: Display>> ZSet<M> {
         typed(self.run(ZSetCommand::Range { range, is_reversed, offset, limit }).await?)
     }
 
+    /// Streams the `n` members with the highest scores, like [`Leaderboard::watch_top`](crate::Leaderboard::watch_top).
+    pub fn watch_top(&self, n: usize) -> kvs_core::BoxStream<'static, Vec<(M, f64)>>
+    where
+        M: Clone + PartialEq + Send + 'static,
+    {
+        let this = self.clone();
+        let top = move || {
+            let this = this.clone();
+            async move { this.page(ZRange::ALL, Order::Descending, 0, n as u64).await }
+        };
+        self.entity.waiter().states(top, kvs_core::DbaError::is_retryable)
+    }
+
     /// Streams all members with their scores, lowest first, a page at a time. On a cluster, the stream reads one
     /// snapshot; see [`Feed::all`](crate::Feed::all).
     pub fn all(&self) -> BoxStream<'static, (M, f64)>

@@ -19,6 +19,7 @@ mod following;
 mod garbage;
 #[cfg(feature = "search")]
 mod hashes;
+mod live;
 mod records;
 mod timelines;
 mod values;

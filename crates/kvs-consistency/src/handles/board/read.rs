@@ -2,8 +2,9 @@
 
 use std::ops::RangeBounds;
 
+use kvs_core::BoxStream;
 use kvs_core::codec::ordered::{KeyOf, OrderedBytes};
-use kvs_sort::board::{BoardCommand, Entry, Page, Query, Score};
+use kvs_sort::board::{BoardCommand, BoardError, Entry, Page, Query, Score};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -40,6 +41,21 @@ where
     /// Returns the best `n` entries, at most 1,000.
     pub async fn top(&self, n: usize) -> Result<Page<M, S>> {
         self.page(1, n).await
+    }
+
+    /// Streams [`top`](Self::top), like [`Leaderboard::watch_top`](crate::Leaderboard::watch_top). A new period shows
+    /// within five seconds.
+    pub fn watch_top(&self, n: usize) -> BoxStream<'static, Page<M, S>, BoardError>
+    where
+        M: Clone + PartialEq,
+        S: Clone + PartialEq,
+    {
+        let this = self.clone();
+        let top = move || {
+            let this = this.clone();
+            async move { this.top(n).await }
+        };
+        self.entity.waiter().states(top, BoardError::is_retryable)
     }
 
     /// Returns `n` entries, at most 1,000, from the position `rank` on. A page past the end is empty.

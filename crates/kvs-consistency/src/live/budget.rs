@@ -1,0 +1,63 @@
+//! The memory budget for the events of a hub.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+/// No feed is read while the events in memory exceed this size. The reads in progress may add one page each.
+const BYTES_MAX: usize = 256 << 20;
+/// Readers that catch up get only this much, so that they can't delay live events.
+const CATCH_UP_BYTES_MAX: usize = BYTES_MAX / 2;
+/// How often a waiting read checks the budget.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Counts the bytes of all events that a buffer or a reader still holds.
+#[derive(Default)]
+pub(super) struct Budget(Arc<AtomicUsize>);
+
+/// A part of the budget, which is returned on drop.
+#[derive(Debug)]
+pub(super) struct Charge {
+    used: Arc<AtomicUsize>,
+    pub(super) bytes: usize,
+}
+
+impl Budget {
+    pub(super) fn charge(&self, bytes: usize) -> Charge {
+        self.0.fetch_add(bytes, Ordering::Relaxed);
+        Charge { used: self.0.clone(), bytes }
+    }
+
+    pub(super) fn used(&self) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether readers that catch up have to wait.
+    pub(super) fn is_low(&self) -> bool {
+        self.used() >= CATCH_UP_BYTES_MAX
+    }
+
+    /// Waits until a topic may read.
+    pub(super) async fn admit_live(&self) {
+        self.below(BYTES_MAX).await;
+    }
+
+    /// Waits until a reader may catch up.
+    pub(super) async fn admit_catch_up(&self) {
+        self.below(CATCH_UP_BYTES_MAX).await;
+    }
+
+    async fn below(&self, limit: usize) {
+        while self.used() >= limit {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.used.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
