@@ -1,8 +1,7 @@
 //! The replies of feed commands, and the events of a feed.
 
 use kvs::{
-    DbaError, Eid, Entry, FeedChange, FeedEvent, FeedInfo, FeedItem, Raw, ResetReason, Value as _,
-    Written,
+    DbaError, Eid, FeedChange, FeedEvent, FeedInfo, FeedItem, Raw, ResetReason, Value as _, Written,
 };
 
 use crate::common::tree::{Tree, count, text};
@@ -30,7 +29,8 @@ impl Renderer {
     }
 
     /// Describes an entry by its id and value.
-    pub(crate) fn entry(&self, entry: &Entry<Raw>) -> Fields {
+    #[cfg(feature = "server")]
+    pub(crate) fn entry(&self, entry: &kvs::Entry<Raw>) -> Fields {
         self.with_value(vec![("eid", id(entry.eid))], &entry.value)
     }
 
