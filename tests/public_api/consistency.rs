@@ -127,7 +127,7 @@ mod root {
         Declare, Put, Delete, Clear, Cleanup, Get, Find, Info, Build, DropIndex, Check, Older,
         Replace, Follow, Unfollow, Changes, Seen, Columns, DeclareColumns, ..
     } }
-    methods! { TableCommand { is_query } }
+    methods! { TableCommand { is_query, needs_level_2 } }
     methods! { TableQuery<String, String> {
         after, descending, equal(_, &str), limit, page, range::<String>(_, std::ops::RangeFull),
         stream,

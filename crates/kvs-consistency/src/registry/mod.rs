@@ -79,7 +79,10 @@ registry! {
         limit: u32,
     },
     /// A table command.
-    Table: kvs_sort::table::TableCommand { since: Since::SecondRelease },
+    Table: kvs_sort::table::TableCommand {
+        since: Since::SecondRelease,
+        needs_level_2: kvs_sort::table::TableCommand::needs_level_2,
+    },
     /// A batch of independent commands. The entity that it is sent to only selects the node.
     Several(Several),
     /// A hash command.

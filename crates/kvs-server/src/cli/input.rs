@@ -7,6 +7,7 @@ use std::path::Path;
 use kvs::limits::VALUE_BYTES_MAX;
 
 use crate::common::error::{Failure, Result};
+use crate::common::records::Source;
 
 const STDIN: &str = "standard input";
 
@@ -41,6 +42,17 @@ pub(crate) fn open(path: &Path) -> Result<(Box<dyn Read + Send>, Option<u64>)> {
     }
     let length = metadata.is_file().then_some(metadata.len());
     Ok((Box::new(file), length))
+}
+
+/// Opens a file of records, or stdin for `-`. A pipe is copied, because it can be read only once.
+pub(crate) fn source(path: &Path) -> Result<Source> {
+    let name = path.display().to_string();
+    match open(path)? {
+        (_, Some(_)) => {
+            Source::open(&name, File::open(path).map_err(|error| Failure::input(&name, error))?)
+        }
+        (stream, None) => Source::spool(&name, stream),
+    }
 }
 
 /// Reads a whole file, or stdin for `-`. Fails if it is larger than `bytes_max`.

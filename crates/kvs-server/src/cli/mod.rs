@@ -2,7 +2,7 @@
 //!
 //! - [`args`]: subcommands, flags and help text. [`commands`]: their implementations. Both have a module per group.
 //! - [`target`]: the embedded store or server that a command runs against. [`connect`]: the `--connect` flags.
-//! - [`input`]: values from arguments, files or stdin. [`documents`]: JSON and CSV files. [`progress`]: progress bars.
+//! - [`input`]: values from arguments, files or stdin. [`progress`]: progress bars.
 //! - [`demo`]: `kvs demo`, which loads football matches into feeds and leaderboards.
 //! - [`load`]: `kvs load`, which writes the same matches to a server as records.
 
@@ -10,7 +10,6 @@ pub(crate) mod args;
 pub(crate) mod commands;
 mod connect;
 mod demo;
-mod documents;
 mod input;
 mod load;
 mod progress;

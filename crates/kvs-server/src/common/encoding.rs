@@ -1,8 +1,14 @@
 //! Detects and decodes the text encoding of input files.
 
 use std::borrow::Cow;
+use std::io::{self, Read, Write};
 
-const UTF_8_BOM: &[u8] = b"\xEF\xBB\xBF";
+pub(crate) const UTF_8_BOM: &[u8] = b"\xEF\xBB\xBF";
+/// The number of bytes of a data file that are decoded at a time. It is even, for UTF-16.
+const CHUNK_BYTES: u64 = 64 << 10;
+
+/// Reads a UTF-16 code unit in one of the two byte orders.
+type Unit = fn([u8; 2]) -> u16;
 
 /// Removes a leading byte-order mark (BOM), and converts to UTF-8 if the BOM indicates UTF-16.
 ///
@@ -21,13 +27,7 @@ pub(crate) fn strip_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
 
 /// Decodes UTF-8 or UTF-16, with or without a BOM. Returns `None` for any other input.
 pub(crate) fn unicode(bytes: &[u8]) -> Option<Cow<'_, str>> {
-    // Without a BOM, detect UTF-16 by the zero bytes of the first two characters, which are ASCII in practice.
-    let text = match bytes {
-        [1..=0x7F, 0, 1..=0x7F, 0, ..] => utf_16(bytes, u16::from_le_bytes),
-        [0, 1..=0x7F, 0, 1..=0x7F, ..] => utf_16(bytes, u16::from_be_bytes),
-        _ => None,
-    };
-    if let Some(text) = text {
+    if let Some(text) = unmarked_utf_16(bytes).and_then(|unit| utf_16(bytes, unit)) {
         return Some(Cow::Owned(text));
     }
     match strip_bom(bytes) {
@@ -36,36 +36,105 @@ pub(crate) fn unicode(bytes: &[u8]) -> Option<Cow<'_, str>> {
     }
 }
 
-/// Decodes a data file. Also returns a note for the user if the encoding had to be guessed.
-///
-/// # Errors
-/// Returns a message that says what the file appears to be, and what to do.
-pub(crate) fn decode(bytes: &[u8]) -> Result<(Cow<'_, str>, Option<String>), String> {
-    if let Some(text) = unicode(bytes) {
-        return Ok((text, None));
+/// Detects UTF-16 without a BOM by the zero bytes of the first two characters, which are ASCII in practice.
+fn unmarked_utf_16(bytes: &[u8]) -> Option<Unit> {
+    match bytes {
+        [1..=0x7F, 0, 1..=0x7F, 0, ..] => Some(u16::from_le_bytes),
+        [0, 1..=0x7F, 0, 1..=0x7F, ..] => Some(u16::from_be_bytes),
+        _ => None,
     }
-    let found = match bytes {
-        [b'P', b'K', 3, 4, ..] => {
-            "a zip archive, possibly a spreadsheet; export it as CSV".to_owned()
-        }
-        [0x1F, 0x8B, ..] => "compressed; decompress it first".to_owned(),
-        // Damaged UTF-8: reading it as Windows-1252 would garble its valid multi-byte characters.
-        _ if bytes.utf8_chunks().any(|chunk| !chunk.valid().is_ascii()) => {
-            let valid = bytes.utf8_chunks().next().map_or(0, |chunk| chunk.valid().len());
-            format!("not valid UTF-8 (at byte {valid}); save it as UTF-8")
-        }
-        _ => match windows_1252(bytes) {
-            Some(text) => {
-                let note = "the file is not UTF-8, so it was read as Windows-1252".to_owned();
-                return Ok((Cow::Owned(text), Some(note)));
-            }
-            None => "not text in UTF-8, UTF-16 or Windows-1252".to_owned(),
-        },
-    };
-    Err(format!("the file is {found}"))
 }
 
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
+/// The text encoding of a data file.
+#[derive(Clone, Copy)]
+pub(crate) enum Encoding {
+    Utf8,
+    Utf16(Unit),
+    Windows1252,
+}
+
+impl Encoding {
+    /// Detects the encoding of `input`, which may mean reading all of it.
+    ///
+    /// # Errors
+    /// [`InvalidData`](io::ErrorKind::InvalidData) says what the file appears to be, and what to do.
+    pub(crate) fn of(mut input: impl Read) -> io::Result<Self> {
+        let mut head = Vec::new();
+        input.by_ref().take(4).read_to_end(&mut head)?;
+        let unit: Option<Unit> = match head.as_slice() {
+            [b'P', b'K', 3, 4] => {
+                return Err(invalid("a zip archive, possibly a spreadsheet; export it as CSV"));
+            }
+            [0x1F, 0x8B, ..] => return Err(invalid("compressed; decompress it first")),
+            [0xFF, 0xFE, ..] => Some(u16::from_le_bytes),
+            [0xFE, 0xFF, ..] => Some(u16::from_be_bytes),
+            head => unmarked_utf_16(head),
+        };
+        if let Some(unit) = unit {
+            return Ok(Self::Utf16(unit));
+        }
+        let (mut offset, mut first_invalid, mut has_multi_byte) = (0, None, false);
+        Self::Utf8.chunks(head.as_slice().chain(input), |bytes| {
+            for chunk in bytes.utf8_chunks() {
+                has_multi_byte |= !chunk.valid().is_ascii();
+                offset += chunk.valid().len();
+                if !chunk.invalid().is_empty() {
+                    first_invalid.get_or_insert(offset);
+                }
+            }
+            Ok(())
+        })?;
+        match first_invalid {
+            None => Ok(Self::Utf8),
+            // Damaged UTF-8: reading it as Windows-1252 would garble its valid multi-byte characters.
+            Some(at) if has_multi_byte => {
+                Err(invalid(&format!("not valid UTF-8 (at byte {at}); save it as UTF-8")))
+            }
+            Some(_) => Ok(Self::Windows1252),
+        }
+    }
+
+    /// Copies `input` to `output` as UTF-8.
+    pub(crate) fn convert(self, input: impl Read, output: &mut impl Write) -> io::Result<()> {
+        self.chunks(input, |bytes| {
+            let text = match self {
+                Self::Utf8 => return output.write_all(bytes),
+                Self::Utf16(unit) => utf_16(bytes, unit),
+                Self::Windows1252 => windows_1252(bytes),
+            };
+            let text = text.ok_or_else(|| invalid("not text in UTF-8, UTF-16 or Windows-1252"))?;
+            output.write_all(text.as_bytes())
+        })
+    }
+
+    /// Passes `input` to `visit` in chunks that split no character.
+    fn chunks(
+        self,
+        mut input: impl Read,
+        mut visit: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        while input.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes)? > 0 {
+            let unfinished = match (self, bytes.last_chunk()) {
+                (Self::Utf8, _) => {
+                    let start = bytes.iter().rev().take(4).position(|byte| byte & 0xC0 != 0x80);
+                    start.map_or(0, |start| start + 1)
+                }
+                (Self::Utf16(unit), Some(last)) if (0xD800..0xDC00).contains(&unit(*last)) => 2,
+                _ => 0,
+            };
+            let rest = bytes.split_off(bytes.len() - unfinished);
+            visit(&std::mem::replace(&mut bytes, rest))?;
+        }
+        visit(&bytes)
+    }
+}
+
+fn invalid(found: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("the file is {found}"))
+}
+
+fn utf_16(bytes: &[u8], unit: Unit) -> Option<String> {
     let (pairs, []) = bytes.as_chunks() else { return None };
     char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
 }
@@ -125,6 +194,16 @@ mod tests {
         assert_eq!(&*strip_bom(b"\xef\xbb\xbfkey"), b"key");
         assert_eq!(&*strip_bom(b"\xff\xfek\0e\0"), b"ke");
         assert_eq!(&*strip_bom(b"\xfe\xff\0k\0e"), b"ke");
+    }
+
+    #[test]
+    fn characters_survive_chunk_boundaries() {
+        let text = format!("abc{}", "🏆é".repeat(CHUNK_BYTES as usize / 2));
+        for bytes in [text.as_bytes().to_vec(), in_utf_16(&text, u16::to_be_bytes)] {
+            let mut read = Vec::new();
+            Encoding::of(&bytes[..]).unwrap().convert(&bytes[..], &mut read).unwrap();
+            assert!(read == text.as_bytes());
+        }
     }
 
     #[test]

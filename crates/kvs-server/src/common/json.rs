@@ -12,9 +12,9 @@ pub(crate) fn read(text: &str) -> serde_json::Result<Value> {
 /// Parses a table key or value given as an argument. Valid JSON such as `7` keeps its type, except for `null` and
 /// objects. Anything else is a string.
 #[cfg(feature = "server")]
-pub(crate) fn value(word: String) -> Value {
-    match read(&word) {
-        Ok(Value::Null | Value::Object(_)) | Err(_) => Value::String(word),
+pub(crate) fn value(word: &str) -> Value {
+    match read(word) {
+        Ok(Value::Null | Value::Object(_)) | Err(_) => word.into(),
         Ok(value) => value,
     }
 }

@@ -3,9 +3,12 @@
 //! - [`error`]: failures and exit codes. [`output`]: plain and JSON output. [`signals`]: SIGTERM and SIGINT.
 //! - [`store`]: the flags that select and open an embedded store. [`limits`]: size limit errors for strings.
 //! - [`board`], [`feed`]: the arguments and replies of their commands. [`tree`]: replies, independent of the protocol.
+//! - [`records`]: JSON and CSV files. [`columns`]: column types. [`documents`]: typed records. [`table`]: loading a table.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
 pub(crate) mod board;
+pub(crate) mod columns;
+pub(crate) mod documents;
 pub(crate) mod encoding;
 pub(crate) mod error;
 pub(crate) mod feed;
@@ -17,8 +20,10 @@ pub(crate) mod limits;
 pub(crate) mod output;
 pub(crate) mod paths;
 pub(crate) mod period;
+pub(crate) mod records;
 pub(crate) mod score;
 pub(crate) mod secret;
 pub(crate) mod signals;
 pub(crate) mod store;
+pub(crate) mod table;
 pub(crate) mod tree;

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use kvs_core::codec::{Bytes, JsonRecord};
+use kvs_core::entity::header;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Access, Context, LifecycleStep, Operation, Output, Since};
-use kvs_core::{Result, Value};
+use kvs_core::{Result, Value, Versioned};
 use serde::{Deserialize, Serialize};
 
+use super::state::State;
 use super::{Column, Find, Indexes, Replacement, Table, TableError, TableKey};
 use crate::CLEANUP_ROWS_MAX;
 
@@ -128,6 +130,11 @@ impl TableCommand {
             | Self::DeclareColumns { .. }
             | Self::Seen { .. } => false,
         }
+    }
+
+    /// Returns whether the table with this header can only be stored at feature level 2.
+    pub fn needs_level_2(header: &[u8]) -> bool {
+        header::state::<Versioned<State>>(header).is_ok_and(|state| state.0.has_columns())
     }
 
     async fn run(self, context: Context<'_>) -> Result<Output, TableError> {

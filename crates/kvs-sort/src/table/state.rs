@@ -127,7 +127,7 @@ impl State {
     /// Encodes the header, in the oldest version that can express this state.
     pub(super) fn into_header(self) -> Result<Vec<u8>> {
         let expires_at_ms = self.expires_at_ms;
-        let header = if self.is_typed || !self.columns.is_empty() {
+        let header = if self.has_columns() {
             header::encode(Table::TYPE, &Versioned(self))?
         } else {
             let Self {
@@ -142,6 +142,11 @@ impl State {
             }
         };
         Ok(header::with_expiry(header, expires_at_ms))
+    }
+
+    /// Returns whether the state needs version 3.
+    pub(super) fn has_columns(&self) -> bool {
+        self.is_typed || !self.columns.is_empty()
     }
 
     pub(super) fn len(&self) -> u64 {

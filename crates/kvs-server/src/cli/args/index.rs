@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::columns::ReadArgs;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum IndexCommand {
     /// Create an index on these document fields; does nothing if it already exists
@@ -40,6 +42,8 @@ pub(crate) enum IndexCommand {
         /// Atomically replace the contents of the index; fails if another client changes the index concurrently
         #[arg(long)]
         replace: bool,
+        #[command(flatten)]
+        read: ReadArgs,
     },
     /// List all indexes
     List,

@@ -1,6 +1,7 @@
 //! Subcommands and flags, with a module per command group. The doc comments are the `--help` text.
 
 pub(crate) mod board;
+mod columns;
 mod demo;
 mod dump;
 mod feed;

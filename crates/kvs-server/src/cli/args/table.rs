@@ -6,6 +6,8 @@ use std::str::FromStr;
 
 use clap::Subcommand;
 
+use super::columns::{ReadArgs, TypeArgs};
+
 /// A comma-separated list of field names, such as `team,rating`.
 #[derive(Clone, Debug)]
 pub(crate) struct FieldNames(pub(crate) Vec<String>);
@@ -35,11 +37,13 @@ pub(crate) enum TableCommand {
         /// Create a unique index on these fields; repeatable
         #[arg(long, value_name = "FIELDS")]
         unique: Vec<FieldNames>,
+        #[command(flatten)]
+        types: TypeArgs,
     },
     /// Import the records in a file, replacing those with the same key, and print the count
     ///
-    /// The whole file is validated before anything is written. In CSV, a cell that looks like a number is stored as a
-    /// number, and empty cells are omitted.
+    /// The whole file is validated before anything is written. Each column gets one type, which is inferred from all
+    /// its values, printed, and remembered for later files and for queries. Empty cells are omitted.
     Put {
         /// Table name
         name: String,
@@ -48,6 +52,8 @@ pub(crate) enum TableCommand {
         /// Fields that form a record's key [default: the key fields from `table create`]
         #[arg(long, value_name = "FIELDS")]
         key: Option<FieldNames>,
+        #[command(flatten)]
+        read: ReadArgs,
     },
     /// Print the record with this key
     Get {
@@ -70,6 +76,7 @@ pub(crate) enum TableCommand {
     /// team=Arsenal tests equality, rating=80..90 is the range from 80 to 90, and rating=80.. is 80 or more. Quote a
     /// string that contains .. or starts with an operator: 'team="=A"'. The query needs an index that starts with the
     /// equality fields, followed by the range field. Without conditions, all records are printed in key order.
+    /// Numbers and dates can be spelled as in the imported files.
     Query {
         /// Table name
         name: String,
@@ -99,7 +106,7 @@ pub(crate) enum TableCommand {
         #[arg(long)]
         drop: bool,
     },
-    /// Print a table's indexes and its record count per schema version
+    /// Print a table's indexes, its column types and its record count per schema version
     Status {
         /// Table name
         name: String,

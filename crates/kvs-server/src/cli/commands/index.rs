@@ -1,23 +1,16 @@
 //! `kvs index` and `kvs search`: full-text indexes of JSON documents.
 
-use std::collections::HashMap;
-
-use kvs::search::{Hit, Index, Search, SearchError, Verified};
-use kvs::{JsonRecord, Kvs, Outcome, Table};
+use kvs::search::{Fields, Hit, Index, Search, SearchError, Verified};
+use kvs::{JsonRecord, Kvs, Table};
 use serde_json::{Value, json};
 
+use super::index_put;
+use super::table::absent_fields;
 use crate::cli::args::{IndexCommand, SearchArgs};
-use crate::cli::documents::{Document, Documents};
-use crate::cli::progress;
 use crate::cli::target::Target;
 use crate::common::error::{self, Failure, Result};
 use crate::common::index_fields::{Kind, fields};
 use crate::common::output::Output;
-
-/// Joins the field values that form a document's key.
-const KEY_SEPARATOR: &str = "/";
-/// The maximum number of attempts to index documents on a server when the outcome is unknown.
-const TRIES_MAX: usize = 5;
 
 pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output) -> Result {
     match command {
@@ -34,27 +27,17 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
             let fields = fields(declared).map_err(Failure::Refused)?;
             let kvs = target.open_or_create().await?;
             match table {
-                Some(table) => kvs.index_of_table::<Value>(&name, &fields, &table).await?,
-                None => kvs.index(&name, &fields).await?,
-            };
+                Some(table) => {
+                    let index = kvs.index_of_table::<Value>(&name, &fields, &table).await?;
+                    let notes = gaps(&kvs, &index, &fields, &table).await?;
+                    notes.iter().for_each(|note| error::note(note, out.is_json()));
+                }
+                None => drop(kvs.index::<Value>(&name, &fields).await?),
+            }
             out.quiet(&json!({ "index": name }))
         }
-        IndexCommand::Put { name, path, key, replace } => {
-            let read = Documents::read(&path, &key)?;
-            read.notes.iter().for_each(|note| error::note(note, out.is_json()));
-            let all = &read.all;
-            let documents: Vec<_> = all.iter().map(|it| (self::key(&it.key), &it.value)).collect();
-            check_keys(&read, &documents)?;
-            let spinner = progress::spinner(out.is_json(), "indexing");
-            let kvs = target.open().await?;
-            let index = existing(&kvs, &name).await?;
-            match replace {
-                true => self::replace(&index, documents).await.map_err(kvs::Error::from)?,
-                false => put(&index, &documents, target.connect.is_empty()).await?,
-            }
-            kvs.shutdown().await;
-            drop(spinner);
-            out.line(all.len(), &json!({ "documents": all.len() }))
+        IndexCommand::Put { name, path, key, replace, read } => {
+            index_put::run(&name, &path, key, replace, read.into(), target, out).await
         }
         IndexCommand::List => {
             for name in target.open().await?.indexes().await? {
@@ -73,7 +56,7 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
         }
         IndexCommand::Status { name } => {
             let kvs = target.open().await?;
-            let index = existing(&kvs, &name).await?;
+            let index = existing::<Value>(&kvs, &name).await?;
             let documents = index.len().await.map_err(kvs::Error::from)?;
             let fields = index.fields().await.map_err(kvs::Error::from)?;
             let table = index.table().await.map_err(kvs::Error::from)?;
@@ -140,67 +123,43 @@ pub(crate) async fn search(args: SearchArgs, target: &Target, out: &mut Output) 
     Ok(())
 }
 
-/// Indexes documents. On a server, a write with an unknown outcome is retried, because indexing is idempotent.
-async fn put(index: &Index<Value>, documents: &[(String, &Value)], is_embedded: bool) -> Result {
-    let mut tries = 0;
-    loop {
-        tries += 1;
-        let all = documents.iter().map(|(key, document)| (key.as_str(), *document));
-        let Err(error) = index.put(all).await else { return Ok(()) };
-        let is_unknown = error.outcome() == Outcome::Unknown;
-        if is_embedded || !is_unknown && tries == 1 {
-            return Err(kvs::Error::from(error).into());
-        }
-        if !is_unknown || !error.is_retryable() || tries == TRIES_MAX {
-            let what =
-                "some documents may not have been indexed; it is safe to run the command again";
-            return Err(Failure::Incomplete { what: what.to_owned(), source: Some(error.into()) });
-        }
-    }
-}
-
-/// Atomically replaces the contents of the index with `documents`.
-async fn replace(
+/// Describes the fields that no record of `table` has, and the records that its index leaves out.
+async fn gaps(
+    kvs: &Kvs,
     index: &Index<Value>,
-    documents: Vec<(String, &Value)>,
-) -> Result<(), SearchError> {
-    let next = index.replacement(&index.fields().await?).await?;
-    next.put(documents).await?.publish().await
-}
-
-/// Rejects two documents whose different field values join to the same key, such as (`a/b`, `c`) and (`a`, `b/c`).
-fn check_keys(read: &Documents, documents: &[(String, &Value)]) -> Result {
-    let mut known: HashMap<&str, &Document> = HashMap::with_capacity(documents.len());
-    for ((key, _), document) in documents.iter().zip(&read.all) {
-        match known.insert(key, document) {
-            Some(other) if other.key != document.key => {
-                let problem = format!(
-                    "its key {key:?} is the same as that of {}, although the field values differ; choose other key fields",
-                    other.position
-                );
-                return Err(read.refused(document, &problem));
-            }
-            _ => {}
-        }
+    fields: &Fields,
+    table: &str,
+) -> Result<Vec<String>> {
+    let table: Table<Value, JsonRecord> = kvs.entities().existing_table(table);
+    let records = table.len().await?;
+    if records == 0 {
+        return Ok(Vec::new());
     }
-    Ok(())
+    let mut notes = Vec::new();
+    for field in absent_fields(&table, fields.names().collect()).await? {
+        notes.push(format!("no record has a value for the indexed field {field:?}"));
+    }
+    let documents = index.len().await.map_err(kvs::Error::from)?;
+    // Concurrent writes make the counts incomparable.
+    if documents < records && table.len().await? == records {
+        notes.push(format!(
+            "{} of {records} records are left out of the index, because a value doesn't fit its field, such as text \
+             in a numeric one",
+            records - documents
+        ));
+    }
+    Ok(notes)
 }
 
 async fn index(target: &Target, name: &str) -> Result<Index<Value>> {
     existing(&target.open().await?, name).await
 }
 
-async fn existing(kvs: &Kvs, name: &str) -> Result<Index<Value>> {
+pub(super) async fn existing<T>(kvs: &Kvs, name: &str) -> Result<Index<T>> {
     match kvs.existing_index(name).await {
         Err(kvs::Error::Search(SearchError::NoIndex)) => Err(Failure::not_found(format!(
             "there is no index {name:?}: create it with `kvs index create`, or see `kvs index list`"
         ))),
         index => Ok(index?),
     }
-}
-
-/// Builds a document's key from the values of its key fields.
-fn key(parts: &[Value]) -> String {
-    let text = |part: &Value| part.as_str().map_or_else(|| part.to_string(), str::to_owned);
-    parts.iter().map(text).collect::<Vec<_>>().join(KEY_SEPARATOR)
 }

@@ -6,6 +6,8 @@ mod feed;
 mod file;
 #[cfg(feature = "search")]
 mod index;
+#[cfg(feature = "search")]
+mod index_put;
 mod leaderboard;
 mod list;
 mod manual;

@@ -1,11 +1,12 @@
 //! Tables of JSON records: `TABLE.*`.
 //!
 //! Keys and query values are parsed as JSON if possible (`7`, `["Arsenal",7]`), and are strings otherwise. A string
-//! that looks like JSON needs quotes, as in `"7"`. Integers that don't fit in 64 bits are strings.
+//! that looks like JSON needs quotes, as in `"7"`. Integers that don't fit in 64 bits are strings. In a column with a
+//! type, they are converted to that type instead.
 
-use std::ops::Bound::{Included, Unbounded};
+use std::collections::BTreeMap;
 
-use kvs::{Indexes, JsonRecord, Table};
+use kvs::{Columns, Indexes, JsonRecord, Table};
 use serde_json::Value;
 
 use super::key_spec::KeyFlag::*;
@@ -14,7 +15,9 @@ use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, text};
 use super::{CommandResult, ErrorReply, Request};
-use crate::common::json;
+use crate::common::columns::query::{self, Words};
+use crate::common::table::describe;
+use crate::common::{columns, json};
 use crate::resp::client::Call;
 
 /// The default `LIMIT` of `TABLE.QUERY`.
@@ -24,10 +27,14 @@ fn table(call: &Call, id: Vec<u8>) -> Table<Value, JsonRecord> {
     call.entities().existing_table(id).with(call.options())
 }
 
-/// `TABLE.CREATE id [KEY fields] [INDEX fields|UNIQUE fields…]`
+async fn columns(table: &Table<Value, JsonRecord>) -> Result<Columns, ErrorReply> {
+    Ok(table.columns().await?.unwrap_or_default())
+}
+
+/// `TABLE.CREATE id [KEY fields] [INDEX fields|UNIQUE fields|TYPE column type…]`
 async fn create(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "table.create")?;
-    let mut indexes = Indexes::new();
+    let (mut indexes, mut types) = (Indexes::new(), BTreeMap::new());
     while !options.is_empty() {
         indexes = if options.next_is("KEY") {
             indexes.key(fields(options.value()?)?)
@@ -35,11 +42,21 @@ async fn create(call: &mut Call, request: Request) -> CommandResult {
             indexes.on(fields(options.value()?)?)
         } else if options.next_is("UNIQUE") {
             indexes.unique(fields(options.value()?)?)
+        } else if options.next_is("TYPE") {
+            let name = text(options.value()?, "a column name")?;
+            types.insert(
+                name,
+                columns::declared(&text(options.value()?, "a type")?).map_err(invalid)?,
+            );
+            indexes
         } else {
             return Err(ErrorReply::syntax());
         };
     }
-    call.entities().table::<Value, JsonRecord>(id, &indexes).await?;
+    let table = call.entities().table::<Value, JsonRecord>(id, &indexes).await?;
+    if !types.is_empty() {
+        table.declare_columns(&types).await?;
+    }
     call.reply.simple("OK");
     Ok(())
 }
@@ -51,11 +68,11 @@ async fn put(call: &mut Call, request: Request) -> CommandResult {
     let mut arguments = request.into_iter().skip(1);
     let table = table(call, arguments.next().unwrap_or_default());
     let version = table.info().await?.newest_version();
-    let mut records = Vec::new();
+    let (columns, mut records) = (columns(&table).await?, Vec::new());
     while let Some(key) = arguments.next() {
         let record = arguments.next().ok_or_else(|| ErrorReply::arity("table.put"))?;
-        let record = JsonRecord { version, text: text(record, "a record")? };
-        records.push((value(key)?, record));
+        let text = query::record(&columns, text(record, "a record")?).map_err(invalid)?;
+        records.push((record_key(&columns, key)?, JsonRecord { version, text }));
     }
     let added = table.put_all(&records).await?;
     call.reply.count(added);
@@ -65,7 +82,8 @@ async fn put(call: &mut Call, request: Request) -> CommandResult {
 /// `TABLE.GET id key`
 async fn get(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, key] = args(request, "table.get")?;
-    let record = table(call, id).get(&value(key)?).await?;
+    let table = table(call, id);
+    let record = table.get(&record_key(&columns(&table).await?, key)?).await?;
     call.reply.bulk_or_null(record.map(|record| record.text));
     Ok(())
 }
@@ -73,7 +91,8 @@ async fn get(call: &mut Call, request: Request) -> CommandResult {
 /// `TABLE.DELETE id key`
 async fn delete(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, key] = args(request, "table.delete")?;
-    let deleted = table(call, id).delete(&value(key)?).await?;
+    let table = table(call, id);
+    let deleted = table.delete(&record_key(&columns(&table).await?, key)?).await?;
     call.reply.integer(deleted.into());
     Ok(())
 }
@@ -81,8 +100,9 @@ async fn delete(call: &mut Call, request: Request) -> CommandResult {
 /// `TABLE.INFO id`
 async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "table.info")?;
-    let info = table(call, id).info().await?;
-    call.reply.bulk(serde_json::json!(info).to_string());
+    let table = table(call, id);
+    let (info, columns) = (table.info().await?, columns(&table).await?);
+    call.reply.bulk(serde_json::json!(describe(&info, &columns)).to_string());
     Ok(())
 }
 
@@ -90,18 +110,15 @@ async fn info(call: &mut Call, request: Request) -> CommandResult {
 async fn query(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "table.query")?;
     let table = table(call, id);
-    let mut query = match options.next_is("BY") {
-        true => table.find(fields(options.value()?)?),
-        false => table.all(),
-    };
-    let (mut from, mut to, mut limit) = (Unbounded, Unbounded, LIMIT);
+    let by = if options.next_is("BY") { fields(options.value()?)? } else { Vec::new() };
+    let (mut query, mut words, mut limit) = (table.find(&by), Words::default(), LIMIT);
     while !options.is_empty() {
         if options.next_is("EQUAL") {
-            query = query.equal(value(options.value()?)?);
+            words.equal.push(word(options.value()?)?);
         } else if options.next_is("FROM") {
-            from = Included(value(options.value()?)?);
+            words.from = Some(word(options.value()?)?);
         } else if options.next_is("TO") {
-            to = Included(value(options.value()?)?);
+            words.to = Some(word(options.value()?)?);
         } else if options.next_is("DESC") {
             query = query.descending();
         } else if options.next_is("LIMIT") {
@@ -110,7 +127,8 @@ async fn query(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let found = query.range((from, to)).limit(limit).await?;
+    let query = words.apply(query, &columns(&table).await?, &by, json::value).map_err(invalid)?;
+    let found = query.limit(limit).await?;
     call.reply.array(found.len());
     for row in found {
         call.reply.array(2);
@@ -125,22 +143,30 @@ fn fields(word: Vec<u8>) -> Result<Vec<String>, ErrorReply> {
     Ok(text(word, "a field name")?.split(',').map(str::to_owned).collect())
 }
 
-fn value(word: Vec<u8>) -> Result<Value, ErrorReply> {
-    Ok(json::value(text(word, "a key or value")?))
+fn word(bytes: Vec<u8>) -> Result<String, ErrorReply> {
+    text(bytes, "a key or value")
+}
+
+fn record_key(columns: &Columns, bytes: Vec<u8>) -> Result<Value, ErrorReply> {
+    Ok(query::key(columns, &word(bytes)?, json::value))
+}
+
+fn invalid(problem: String) -> ErrorReply {
+    ErrorReply::new(format!("ERR {problem}"))
 }
 
 #[rustfmt::skip]
 pub(crate) const COMMANDS: Group = Group {
     name: "table",
     commands: &[
-        Command::new("TABLE.CREATE", -2, "id [KEY fields] [INDEX fields|UNIQUE fields…]",
+        Command::new("TABLE.CREATE", -2, "id [KEY fields] [INDEX fields|UNIQUE fields|TYPE column type…]",
             "Creates a table, or adds missing indexes to it.",
             &[Write, DenyOom], &[key(1, &[RW, Update])], run!(create)),
         Command::new("TABLE.DELETE", 3, "id key", "Deletes a record.",
             &[Write], &[key(1, &[RW, Delete])], run!(delete)),
         Command::new("TABLE.GET", 3, "id key", "Returns a record.",
             &[ReadOnly, Fast], &[key(1, &[RO, Access])], run!(get)),
-        Command::new("TABLE.INFO", 2, "id", "Returns a table's record counts and indexes, as JSON.",
+        Command::new("TABLE.INFO", 2, "id", "Returns a table's record counts, indexes and column types, as JSON.",
             &[ReadOnly], &[key(1, &[RO])], run!(info)),
         Command::new("TABLE.PUT", -4, "id key record [key record…]",
             "Writes records atomically and returns how many keys are new.",

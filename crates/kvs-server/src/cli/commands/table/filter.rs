@@ -1,8 +1,6 @@
 //! Parses the conditions of `kvs table query`, such as `team=Arsenal` and `rating=80..90`, and selects an index for
 //! them.
 
-use std::ops::Bound;
-
 use kvs::TableInfo;
 use serde_json::{Deserializer, Value};
 
@@ -19,34 +17,30 @@ pub(super) struct Condition {
     pub(super) predicate: Predicate,
 }
 
+/// The words of a condition, with their quotation marks. What they mean depends on the type of the column.
 #[derive(Debug, PartialEq)]
 pub(super) enum Predicate {
-    Equal(Value),
-    Range(Bound<Value>, Bound<Value>),
+    Equal(String),
+    Range(Option<String>, Option<String>),
 }
 
 impl Condition {
-    /// Parses a condition. Unquoted values are converted with `read`.
+    /// Parses a condition.
     ///
     /// # Errors
     /// Returns [`Failure::Usage`] explaining the syntax.
-    pub(super) fn parse(text: &str, read: fn(&str) -> Value) -> Result<Self> {
+    pub(super) fn parse(text: &str) -> Result<Self> {
         let condition = || {
             let (field, value) = text.split_once('=')?;
             let field = field.trim();
             if field.is_empty() || field.ends_with(['<', '>', '!']) {
                 return None;
             }
-            let value_of =
-                |word: &str| if word.starts_with('"') { as_json(word) } else { read(word) };
-            let bound = |word: &str| match word {
-                "" => Bound::Unbounded,
-                word => Bound::Included(value_of(word)),
-            };
+            let bound = |word: &str| (!word.is_empty()).then(|| word.to_owned());
             let (start, rest) = word(value)?;
             let predicate = match rest.strip_prefix("..").map(word) {
-                None if rest.is_empty() => Predicate::Equal(value_of(start)),
-                Some(Some((end, ""))) if !end.starts_with('.') => {
+                None if rest.is_empty() => Predicate::Equal(start.to_owned()),
+                Some(Some((end, ""))) if !end.starts_with('.') || may_precede_fraction(start) => {
                     Predicate::Range(bound(start), bound(end))
                 }
                 _ => return None,
@@ -59,6 +53,15 @@ impl Condition {
                  quote a string that contains operators, e.g. 'team=\"=A\"'"
             ))
         })
+    }
+
+    /// Returns whether one of the words is a JSON number or boolean.
+    pub(super) fn has_literal(&self) -> bool {
+        let is_literal = |word: &String| !as_json(word).is_string();
+        match &self.predicate {
+            Predicate::Equal(word) => is_literal(word),
+            Predicate::Range(from, to) => from.iter().chain(to).any(is_literal),
+        }
     }
 }
 
@@ -138,6 +141,11 @@ fn advice(table: &str, key: &[String], conditions: &[Condition], by: Option<&[St
     }
 }
 
+/// Returns whether `start...312` can only mean a range up to `.312`, unlike `5...10`.
+fn may_precede_fraction(start: &str) -> bool {
+    start.parse::<f64>().map_or(start.is_empty(), |start| start < 1.0)
+}
+
 /// Splits off the first value of `text`: a quoted string, or everything before `..`.
 fn word(text: &str) -> Option<(&str, &str)> {
     let text = text.trim();
@@ -171,23 +179,24 @@ mod tests {
 
     #[test]
     fn conditions_are_parsed() {
-        let from = |value| Bound::Included(value);
+        let equal = |word: &str| Predicate::Equal(word.to_owned());
+        let from = |word: &str| Some(word.to_owned());
         for (text, field, predicate) in [
-            ("team=Arsenal", "team", Predicate::Equal(json!("Arsenal"))),
-            ("rating = 7", "rating", Predicate::Equal(json!(7))),
-            ("id=18446744073709551616", "id", Predicate::Equal(json!("18446744073709551616"))),
-            ("team=", "team", Predicate::Equal(json!(""))),
-            ("team=\"=A..\"", "team", Predicate::Equal(json!("=A.."))),
-            ("rating=80..90.5", "rating", Predicate::Range(from(json!(80)), from(json!(90.5)))),
-            ("rating=80..", "rating", Predicate::Range(from(json!(80)), Bound::Unbounded)),
-            ("rating=..-1", "rating", Predicate::Range(Bound::Unbounded, from(json!(-1)))),
-            ("x=\"7\"..\"<\"", "x", Predicate::Range(from(json!("7")), from(json!("<")))),
+            ("team=Arsenal", "team", equal("Arsenal")),
+            ("Major Genre = 7", "Major Genre", equal("7")),
+            ("team=", "team", equal("")),
+            ("team=\"=A..\"", "team", equal("\"=A..\"")),
+            ("rating=80..90.5", "rating", Predicate::Range(from("80"), from("90.5"))),
+            ("rating=80..", "rating", Predicate::Range(from("80"), None)),
+            ("rating=..-1", "rating", Predicate::Range(None, from("-1"))),
+            ("avg=.25...312", "avg", Predicate::Range(from(".25"), from(".312"))),
+            ("avg=...312", "avg", Predicate::Range(None, from(".312"))),
+            ("x=\"7\"..\"<\"", "x", Predicate::Range(from("\"7\""), from("\"<\""))),
         ] {
             let expected = Condition { field: field.to_owned(), predicate };
-            assert_eq!(Condition::parse(text, as_json).unwrap(), expected, "{text}");
+            assert_eq!(Condition::parse(text).unwrap(), expected, "{text}");
         }
-        let quoted = Condition::parse("x=\"7\"", as_text).unwrap();
-        assert_eq!(quoted.predicate, Predicate::Equal(json!("7")));
+        assert_eq!(as_json("18446744073709551616"), "18446744073709551616");
     }
 
     #[test]
@@ -204,7 +213,7 @@ mod tests {
             "rating=[1 TO 5]",
             "team=\"A\" FC",
         ] {
-            let refused = Condition::parse(text, as_json).unwrap_err().to_string();
+            let refused = Condition::parse(text).unwrap_err().to_string();
             assert!(
                 refused.contains("is not a valid condition; write team=Arsenal"),
                 "{text}: {refused}"
@@ -228,7 +237,7 @@ mod tests {
             index(&["name"], true, false),
         ]));
         let select_index = |info: &TableInfo, conditions: &[&str], by: Option<&str>| {
-            let conditions = conditions.iter().map(|text| Condition::parse(text, as_json).unwrap());
+            let conditions = conditions.iter().map(|text| Condition::parse(text).unwrap());
             let conditions: Vec<_> = conditions.collect();
             let by = by.map(|by| vec![by.to_owned()]);
             let found = super::select_index("t", info, &conditions, by.as_deref());

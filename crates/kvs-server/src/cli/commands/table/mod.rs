@@ -1,30 +1,30 @@
 //! `kvs table`: JSON records with secondary indexes.
 
 mod filter;
-mod import;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use comfy_table::CellAlignment::{Left, Right};
 use futures_util::TryStreamExt;
 use kvs::{
-    CallOptions, DbaError, Indexes, JsonRecord, Kvs, Table, TableError, TableInfo, TableQuery,
-    TableRow,
+    CallOptions, ColumnType, Columns, DbaError, Indexes, JsonRecord, Kvs, Table, TableError,
+    TableInfo, TableQuery, TableRow,
 };
 use serde_json::{Value, json};
 
 use crate::cli::args::table::{FieldNames, TableCommand};
-use crate::cli::documents::{Document, Documents};
-use crate::cli::progress;
+use crate::cli::input;
+use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
+use crate::common::columns::ReadOptions;
+use crate::common::columns::query::{Plain, Words, key_part};
+use crate::common::documents::values;
 use crate::common::error::{self, Failure, Result};
 use crate::common::output::Output;
+use crate::common::table::{Load, describe, one_or_list};
 use filter::{Condition, Predicate, as_json, as_text, select_index};
-use import::Import;
 
-/// 2^53. Integers below this are exact as `f64`.
-const EXACT_INTEGER_MAX: f64 = 9_007_199_254_740_992.0;
 /// The number of records that are aligned together as one printed table.
 const SCREEN_ROWS: usize = 1_000;
 
@@ -32,21 +32,24 @@ type Records = Table<Value, JsonRecord>;
 
 pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output) -> Result {
     match command {
-        TableCommand::Create { name, key, index, unique } => {
+        TableCommand::Create { name, key, index, unique, types } => {
             let indexes = key.into_iter().fold(Indexes::new(), |all, FieldNames(it)| all.key(it));
             let indexes = index.into_iter().fold(indexes, |all, FieldNames(it)| all.on(it));
             let indexes = unique.into_iter().fold(indexes, |all, FieldNames(it)| all.unique(it));
-            declare(&target.open_or_create().await?, &name, &indexes, out).await?;
+            let table = declare(&target.open_or_create().await?, &name, &indexes, out).await?;
+            if !types.types.is_empty() {
+                table.declare_columns(&BTreeMap::from_iter(types.types)).await?;
+            }
             out.quiet(&json!({ "table": name }))
         }
-        TableCommand::Put { name, path, key } => {
-            let (_kvs, table) = open(target, &name).await?;
-            let put = put(&table, &path, key, out.is_json()).await?;
+        TableCommand::Put { name, path, key, read } => {
+            let (kvs, _) = open(target, &name).await?;
+            let put = put(&kvs, &name, &path, key, read.into(), out.is_json()).await?;
             out.line(put, &json!({ "records": put }))
         }
         TableCommand::Get { name, key } => {
             let (_kvs, table) = open(target, &name).await?;
-            for key in keys(&key) {
+            for key in keys(&table, &key).await? {
                 if let Some(record) = table.get(&key).await? {
                     let json = json!({ "key": key, "record": value(&record)? });
                     return out.line(record.text, &json);
@@ -56,7 +59,7 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
         }
         TableCommand::Delete { name, key } => {
             let (_kvs, table) = open(target, &name).await?;
-            for key in keys(&key) {
+            for key in keys(&table, &key).await? {
                 if table.delete(&key).await? {
                     return out.quiet(&json!({ "deleted": key }));
                 }
@@ -66,20 +69,46 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
         TableCommand::Query { name, conditions, by, descending, limit } => {
             let (_kvs, table) = open(target, &name).await?;
             let info = table.info().await?;
-            let by = by.map(|FieldNames(by)| by);
-            // Try `7` as a number first, and as a string if nothing matches.
-            for read in [as_json, as_text] {
-                let conditions = conditions.iter().map(|text| Condition::parse(text, read));
-                let conditions = conditions.collect::<Result<Vec<_>>>()?;
-                let query = query(&name, &table, &info, &conditions, by.as_deref())?;
-                let query = if descending { query.descending() } else { query };
-                let query = match limit {
-                    Some(limit) => query.limit(limit),
-                    None => query,
-                };
-                if print(query, &info.key, out).await? {
-                    break;
+            let columns = table.columns().await?.unwrap_or_default();
+            let conditions = conditions.iter().map(|text| Condition::parse(text));
+            let conditions = conditions.collect::<Result<Vec<_>>>()?;
+            let fields = match by {
+                None if conditions.is_empty() => &[],
+                by => {
+                    select_index(&name, &info, &conditions, by.as_ref().map(|by| by.0.as_slice()))?
                 }
+            };
+            let query = |plain: Plain| {
+                let query =
+                    words(fields, &conditions).apply(table.find(fields), &columns, fields, plain);
+                let query = query.map_err(Failure::Usage)?;
+                let query = if descending { query.descending() } else { query };
+                Ok::<_, Failure>(limit.into_iter().fold(query, TableQuery::limit))
+            };
+            let kind = |condition: &Condition| {
+                columns.types.get(&condition.field).map(|column| column.kind)
+            };
+            for condition in conditions.iter().filter(|condition| condition.has_literal()) {
+                if kind(condition) == Some(ColumnType::String)
+                    && matches!(condition.predicate, Predicate::Range(..))
+                {
+                    let note =
+                        format!("{} holds strings, so the range is alphabetical", condition.field);
+                    error::note(&note, out.is_json());
+                }
+            }
+            // A column without a type may hold `7` as a string.
+            let untyped = conditions
+                .iter()
+                .find(|condition| condition.has_literal() && kind(condition).is_none());
+            if !print(query(as_json)?, &info.key, out).await?
+                && let Some(Condition { field, .. }) = untyped
+                && print(query(as_text)?, &info.key, out).await?
+            {
+                let note = format!(
+                    "nothing matches as a number or boolean, so {field} was compared as a string, in alphabetical order"
+                );
+                error::note(&note, out.is_json());
             }
             Ok(())
         }
@@ -98,10 +127,19 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
                 true => Indexes::new().unique(fields.clone()),
                 false => Indexes::new().on(fields.clone()),
             };
-            declare(&kvs, &name, &indexes, out).await?;
+            let table = declare(&kvs, &name, &indexes, out).await?;
+            for field in absent_fields(&table, fields.iter().map(String::as_str).collect()).await? {
+                error::note(
+                    &format!("no record has a value for the indexed field {field:?}"),
+                    out.is_json(),
+                );
+            }
             out.quiet(&json!({ "index": fields }))
         }
-        TableCommand::Status { name } => status(&open(target, &name).await?.1.info().await?, out),
+        TableCommand::Status { name } => {
+            let (_kvs, table) = open(target, &name).await?;
+            status(&table.info().await?, &table.columns().await?.unwrap_or_default(), out)
+        }
         TableCommand::Verify { name } => {
             let spinner = progress::spinner(out.is_json(), "verifying");
             let found = open(target, &name).await?.1.verify().await?;
@@ -140,116 +178,70 @@ async fn open(target: &Target, name: &str) -> Result<(Kvs, Records)> {
     }
 }
 
-async fn declare(kvs: &Kvs, name: &str, indexes: &Indexes, out: &Output) -> Result {
+async fn declare(kvs: &Kvs, name: &str, indexes: &Indexes, out: &Output) -> Result<Records> {
     let _spinner = progress::spinner(out.is_json(), "building indexes");
-    kvs.table::<Value, JsonRecord>(name, indexes).await?;
-    Ok(())
+    Ok(kvs.table(name, indexes).await?)
+}
+
+/// Returns those of `fields` for which no record has a value, or none if the table is empty.
+pub(super) async fn absent_fields<'a>(
+    table: &Records,
+    mut fields: Vec<&'a str>,
+) -> Result<Vec<&'a str>> {
+    let (mut rows, mut is_empty) = (table.all().stream(), true);
+    while !fields.is_empty()
+        && let Some(row) = rows.try_next().await?
+    {
+        is_empty = false;
+        if let Value::Object(mut record) = value(&row.record)? {
+            fields.retain(|field| values(&mut record, field).is_empty());
+        }
+    }
+    Ok(if is_empty { Vec::new() } else { fields })
 }
 
 /// Validates the records in a file and then imports them. Returns their number.
 async fn put(
-    table: &Records,
+    kvs: &Kvs,
+    name: &str,
     path: &Path,
     key: Option<FieldNames>,
-    no_progress: bool,
+    options: ReadOptions,
+    is_json: bool,
 ) -> Result<usize> {
-    // The records are assumed to have the table's newest schema version.
-    let info = table.info().await?;
-    let version = info.newest_version();
-    let key = key.map_or_else(|| info.key.clone(), |FieldNames(key)| key);
-    if key.is_empty() {
-        let problem = "the table has no key fields; pass --key FIELDS";
-        return Err(Failure::Usage(problem.to_owned()));
-    }
-    let documents = Documents::read(path, &key)?;
-    documents.notes.iter().for_each(|note| error::note(note, no_progress));
-    check_unique(&documents, &info)?;
-
-    let _spinner = progress::spinner(no_progress, "importing");
-    let total = documents.all.len();
-    let rows = documents.all.into_iter().map(|Document { key, value, .. }| {
-        let key = one_or_list(key.into_iter().map(canonical).collect());
-        (key, JsonRecord { version, text: value.to_string() })
-    });
-    Import::new(table, rows).put().await?;
-    Ok(total)
+    let (source, key) = (input::source(path)?, key.map(|FieldNames(key)| key));
+    let bar = progress::bar(is_json, "reading", Unit::Bytes, Some(0));
+    let load = Load::check(kvs, name, source, key, options, bar.clone()).await?;
+    bar.suspend(|| load.notes.iter().for_each(|note| error::note(note, is_json)));
+    load.write().await
 }
 
-/// Normalizes a key field as the table does: 7.0 becomes 7.
-fn canonical(part: Value) -> Value {
-    let is_whole = |float: &f64| float.fract() == 0.0 && float.abs() < EXACT_INTEGER_MAX;
-    match part.as_f64().filter(is_whole) {
-        Some(float) if part.is_f64() => Value::from(float as i64),
-        _ => part,
-    }
+/// Returns the readings of a key argument, in the order to try them: by the types of the key's columns, `7` as a
+/// number, and `7` as a string.
+async fn keys(table: &Records, parts: &[String]) -> Result<Vec<Value>> {
+    let columns = table.columns().await?.unwrap_or_default();
+    let typed = columns.key.iter().zip(parts).map(|(name, part)| key_part(&columns, name, part));
+    let typed = typed.collect::<Option<Vec<_>>>().filter(|typed| typed.len() == parts.len());
+    let plain = [as_json, as_text].map(|read| parts.iter().map(|part| read(part)).collect());
+    let mut keys: Vec<_> = typed.into_iter().chain(plain).map(one_or_list).collect();
+    keys.dedup();
+    Ok(keys)
 }
 
-/// Rejects a file in which two records would violate a unique index.
-fn check_unique(documents: &Documents, info: &TableInfo) -> Result {
-    let name = |values: &[Value]| serde_json::to_string(values).unwrap_or_default();
-    // If a key repeats, its last record wins.
-    let last: HashMap<_, _> =
-        documents.all.iter().enumerate().map(|(at, it)| (name(&it.key), at)).collect();
-    let stays = |(at, it): &(usize, &Document)| last.get(&name(&it.key)) == Some(at);
-    for index in info.indexes.iter().filter(|index| index.is_unique) {
-        let mut seen = HashMap::new();
-        for (_, document) in documents.all.iter().enumerate().filter(stays) {
-            let values =
-                index.fields.iter().map(|field| field_value(&document.value, field).cloned());
-            let Some(values) = values.collect::<Option<Vec<_>>>() else { continue };
-            if let Some(first) = seen.insert(name(&values), document.position) {
-                let fields = index.fields.join(",");
-                let problem =
-                    format!("{first} has the same {fields}, which violates a unique index");
-                return Err(documents.refused(document, &problem));
+/// Orders the words of `conditions` by the `fields` of a suitable index.
+fn words(fields: &[String], conditions: &[Condition]) -> Words {
+    let mut words = Words::default();
+    for condition in
+        fields.iter().map_while(|field| conditions.iter().find(|it| it.field == *field))
+    {
+        match &condition.predicate {
+            Predicate::Equal(word) => words.equal.push(word.clone()),
+            Predicate::Range(from, to) => {
+                return Words { from: from.clone(), to: to.clone(), ..words };
             }
         }
     }
-    Ok(())
-}
-
-/// Returns a field unless it is missing or `null`. A dotted name such as `team.name` selects a nested field.
-fn field_value<'a>(record: &'a Value, name: &str) -> Option<&'a Value> {
-    let inner = || record.pointer(&format!("/{}", name.replace('.', "/")));
-    record.get(name).or_else(inner).filter(|value| !value.is_null())
-}
-
-fn one_or_list(parts: Vec<Value>) -> Value {
-    match <[Value; 1]>::try_from(parts) {
-        Ok([one]) => one,
-        Err(parts) => Value::Array(parts),
-    }
-}
-
-/// Returns both readings of a key argument, in the order to try them: `7` as a number, then as a string.
-fn keys(parts: &[String]) -> [Value; 2] {
-    [as_json, as_text].map(|read| one_or_list(parts.iter().map(|part| read(part)).collect()))
-}
-
-/// Builds the query for `conditions` on a suitable index.
-fn query(
-    name: &str,
-    table: &Records,
-    info: &TableInfo,
-    conditions: &[Condition],
-    by: Option<&[String]>,
-) -> Result<TableQuery<Value, JsonRecord>> {
-    if conditions.is_empty() && by.is_none() {
-        return Ok(table.all());
-    }
-    let fields = select_index(name, info, conditions, by)?;
-    let mut query = table.find(fields);
-    for field in fields {
-        let predicate = conditions.iter().find(|it| it.field == *field).map(|it| &it.predicate);
-        query = match predicate {
-            Some(Predicate::Equal(value)) => query.equal(value),
-            Some(Predicate::Range(start, end)) => {
-                return Ok(query.range((start.clone(), end.clone())));
-            }
-            None => break,
-        };
-    }
-    Ok(query)
+    words
 }
 
 /// Prints the query's records as JSON or in columns. Returns whether there were any.
@@ -305,9 +297,9 @@ fn columns(rows: &[(Value, Value)], key: &[String], out: &mut Output) -> Result 
     out.table(Some(header), &alignments, cells)
 }
 
-fn status(info: &TableInfo, out: &mut Output) -> Result {
+fn status(info: &TableInfo, columns: &Columns, out: &mut Output) -> Result {
     if out.is_json() {
-        return out.json(info);
+        return out.json(&describe(info, columns));
     }
     let versions =
         info.versions.iter().map(|(version, count)| format!("{count} of version {version}"));
@@ -320,7 +312,11 @@ fn status(info: &TableInfo, out: &mut Output) -> Result {
         let kind = if index.is_unique { "unique" } else { "index" };
         let note = if index.is_ready { "" } else { "\tbeing built" };
         out.plain(format_args!("{kind}\t{}{note}", index.fields.join(",")))
-    })
+    })?;
+    columns
+        .types
+        .iter()
+        .try_for_each(|(name, column)| out.plain(format_args!("column\t{name}\t{}", column.kind)))
 }
 
 fn value(record: &JsonRecord) -> Result<Value> {

@@ -8,7 +8,8 @@ use super::dates::{self, Order};
 use super::names::normalize;
 use crate::cli::demo::model::{Match, Score};
 use crate::cli::demo::season::Season;
-use crate::cli::documents::{is_missing_value, kind};
+use crate::common::columns::is_missing_value;
+use crate::common::records::kind;
 
 /// The maximum length of a team or division name.
 const NAME_BYTES_MAX: usize = 200;

@@ -8,7 +8,7 @@
 //! The parser accepts matches in any order, matches without a score, duplicates, and the layouts of common public data
 //! sets. Ambiguous or invalid input is rejected with its record and field, and then nothing is loaded.
 //!
-//! [`documents`] parses the file into records. [`fields`] converts a record to a match, using [`dates`] and [`names`].
+//! [`RecordFile`] parses the file into records. [`fields`] converts a record to a match, using [`dates`] and [`names`].
 
 mod dates;
 mod fields;
@@ -23,9 +23,8 @@ use csv::StringRecord;
 
 use super::model::Match;
 use super::warnings;
-use crate::cli::documents::{self, Parsed, Record, RecordSpec};
-use crate::common::encoding;
 use crate::common::error::{Failure, Result};
+use crate::common::records::{Record, RecordFile, RecordSpec, Source};
 use dates::Order;
 
 pub(super) use names::{letters, normalize};
@@ -46,14 +45,24 @@ pub(crate) struct Matches {
 
 /// Parses the contents of a file. `name` is used in error messages.
 pub(crate) fn read(bytes: &[u8], name: &str) -> Result<Matches> {
+    let source = Source::spool(name, bytes)?;
+    let note = source.note();
     let read = || {
-        let (text, note) = encoding::decode(bytes)?;
-        let Parsed { mut records, name, .. } = documents::records(&text, &MatchRecords)?;
+        let file = RecordFile::new(source, MatchRecords)?;
+        let mut records = Vec::new();
+        for record in file.records() {
+            let mut record = record?;
+            // The first record keeps all columns, so that notes can name the unused ones.
+            if file.delimiter().is_some() && !records.is_empty() {
+                record.fields.retain(|column, _| fields::is_column(column));
+            }
+            records.push(record);
+        }
         if records.is_empty() {
             return Err("the file has no matches".to_owned());
         }
-        if let Some(name) = name {
-            records.iter_mut().for_each(|record| fields::complete(&mut record.fields, &name));
+        if let Some(name) = file.title() {
+            records.iter_mut().for_each(|record| fields::complete(&mut record.fields, name));
         }
         let mut matches = collect(&records)?;
         matches.notes.extend(note);
@@ -78,17 +87,12 @@ impl RecordSpec for MatchRecords {
         fields::describe_a_match(names)
     }
 
-    fn uses(&self, column: &str) -> bool {
+    fn must_be_unique(&self, column: &str) -> bool {
         fields::is_column(column)
     }
 
     /// Rejects a row in which an unclosed quotation mark has swallowed the following row.
-    fn check(
-        &self,
-        columns: &StringRecord,
-        row: &StringRecord,
-        delimiter: u8,
-    ) -> Result<(), String> {
+    fn check(&self, columns: &[String], row: &StringRecord, delimiter: u8) -> Result<(), String> {
         let is_row = |line: &str| {
             let cells = || line.split(char::from(delimiter));
             cells().count() >= columns.len() && cells().any(dates::is_like)

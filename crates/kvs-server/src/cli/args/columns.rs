@@ -1,0 +1,42 @@
+//! Options on how to read a file of records.
+
+use clap::Args;
+use kvs::{Column, DateOrder, DecimalMark};
+
+use crate::common::columns::{self, ReadOptions};
+
+/// Declared column types.
+#[derive(Debug, Args)]
+pub(crate) struct TypeArgs {
+    /// Declare a column's type, e.g. zip=string: integer, number, boolean, date, datetime or string; repeatable
+    ///
+    /// A date can name its order, as in date=date:mdy, and a number its decimal mark, as in fee=number:comma.
+    #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = columns::declaration)]
+    pub(crate) types: Vec<(String, Column)>,
+}
+
+/// Options that decide what a file leaves open.
+#[derive(Debug, Args)]
+pub(crate) struct ReadArgs {
+    #[command(flatten)]
+    types: TypeArgs,
+    /// How to read a date such as 01/02/03: dmy, mdy or ymd [default: inferred]
+    #[arg(long, value_name = "ORDER", value_parser = columns::date_order)]
+    date_order: Option<DateOrder>,
+    /// The decimal mark: point (1,234.5) or comma (1.234,5) [default: inferred]
+    #[arg(long, value_name = "MARK", value_parser = columns::decimal_mark)]
+    decimal: Option<DecimalMark>,
+    /// Treat this text as a missing value, in all columns; repeatable
+    #[arg(long = "null", value_name = "TEXT", allow_hyphen_values = true)]
+    nulls: Vec<String>,
+    /// Where a JSON object has its records, e.g. data.players [default: the array whose records have the key]
+    #[arg(long, value_name = "PATH")]
+    records: Option<String>,
+}
+
+impl From<ReadArgs> for ReadOptions {
+    fn from(ReadArgs { types, date_order, decimal, nulls, records }: ReadArgs) -> Self {
+        let types = types.types.into_iter().collect();
+        Self { types, date_order, decimal_mark: decimal, nulls, records }
+    }
+}

@@ -1,0 +1,209 @@
+//! Streams records from JSON, JSON Lines and CSV, as written by editors, spreadsheets and public data sources.
+//!
+//! A [`Source`] is text that can be read several times. [`RecordFile`] detects its format, and iterates over its
+//! records while holding only one of them in memory. The parsers are [`json`] and [`delimited`], with [`quotes`].
+
+mod delimited;
+mod json;
+mod quotes;
+mod source;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::sync::Arc;
+
+use csv::StringRecord;
+use serde_json::{Map, Value};
+
+pub(crate) use source::Source;
+
+/// The maximum size of a record or a CSV row in a file.
+const RECORD_BYTES_MAX: usize = 32 << 20;
+
+/// Describes the expected records, so that the parser can tell them from titles and wrapper objects.
+pub(crate) trait RecordSpec: Send + Sync + 'static {
+    /// Returns a name for the records, for error messages.
+    fn what(&self) -> String;
+
+    /// Returns the required columns, for error messages.
+    fn columns(&self) -> String;
+
+    /// Returns whether `names` includes the required fields. Nested fields have dotted names.
+    fn has(&self, names: &[&str]) -> bool;
+
+    /// Returns the dotted path of the records within a JSON object, if the user gave one.
+    fn path(&self) -> Option<&str> {
+        None
+    }
+
+    /// Returns whether a second CSV column with this name is an error. Otherwise it is renamed.
+    fn must_be_unique(&self, _column: &str) -> bool {
+        false
+    }
+
+    /// Validates a CSV row against the header `columns`.
+    fn check(&self, columns: &[String], row: &StringRecord, delimiter: u8) -> Result<(), String>;
+}
+
+/// Expects records that have certain fields.
+pub(crate) struct Keyed {
+    names: Vec<String>,
+    path: Option<String>,
+}
+
+impl Keyed {
+    /// Requires the fields `names`, which may be none.
+    pub(crate) fn new(names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { names: names.into_iter().map(Into::into).collect(), path: None }
+    }
+
+    /// Sets the [path](RecordSpec::path) of the records.
+    pub(crate) fn at(self, path: Option<String>) -> Self {
+        Self { path, ..self }
+    }
+}
+
+impl RecordSpec for Keyed {
+    fn what(&self) -> String {
+        format!("documents with {}", self.columns())
+    }
+
+    fn columns(&self) -> String {
+        self.names.join(", ")
+    }
+
+    fn has(&self, names: &[&str]) -> bool {
+        self.names.iter().all(|name| names.contains(&name.as_str()))
+    }
+
+    fn path(&self) -> Option<&str> {
+        self.path.as_deref()
+    }
+
+    /// Rejects a row with more values than the header has columns, because its cells have probably shifted.
+    fn check(&self, columns: &[String], row: &StringRecord, _: u8) -> Result<(), String> {
+        match row.iter().skip(columns.len()).find(|cell| !cell.trim().is_empty()) {
+            Some(cell) => Err(format!(
+                "{cell:?} is beyond the header's {} columns; quote cells that contain the delimiter",
+                columns.len()
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A record and its position in the file.
+#[derive(Debug)]
+pub(crate) struct Record {
+    pub(crate) position: Position,
+    pub(crate) fields: Map<String, Value>,
+}
+
+/// The 1-based position of a record in its file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Position {
+    Record(usize),
+    Line(u64),
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Record(number) => write!(f, "record {number}"),
+            Self::Line(number) => write!(f, "line {number}"),
+        }
+    }
+}
+
+/// The records of a file. Stop at the first error.
+pub(crate) type Records = Box<dyn Iterator<Item = Result<Record, String>> + Send>;
+
+/// A file of records in a known format.
+pub(crate) struct RecordFile {
+    source: Source,
+    spec: Arc<dyn RecordSpec>,
+    format: Format,
+    /// Notes for the user on how ambiguous input was interpreted.
+    pub(crate) notes: Vec<String>,
+}
+
+enum Format {
+    Json(json::Layout),
+    Delimited(delimited::Layout),
+}
+
+impl RecordFile {
+    /// Detects the format of `source`, and finds the records that `spec` describes.
+    pub(crate) fn new(source: Source, spec: impl RecordSpec) -> Result<Self, String> {
+        let mut notes: Vec<_> = source.note().into_iter().collect();
+        let format = match json::first_byte(&source)? {
+            None => return Err("the file is empty".to_owned()),
+            Some(b'{' | b'[') => Format::Json(json::Layout::of(&source, &spec, &mut notes)?),
+            Some(_) => match delimited::Layout::of(&source, &spec, &mut notes)? {
+                Some(layout) => Format::Delimited(layout),
+                None => return Err(unknown_format(&source, &spec)),
+            },
+        };
+        Ok(Self { source, spec: Arc::new(spec), format, notes })
+    }
+
+    /// Returns the delimiter, if the file is CSV. All values are then the unmodified cells, as strings.
+    pub(crate) fn delimiter(&self) -> Option<u8> {
+        match &self.format {
+            Format::Json(_) => None,
+            Format::Delimited(layout) => Some(layout.delimiter),
+        }
+    }
+
+    /// Returns the `name` field of the JSON object that wraps the records, as in OpenFootball files.
+    pub(crate) fn title(&self) -> Option<&str> {
+        match &self.format {
+            Format::Json(layout) => layout.title.as_deref(),
+            Format::Delimited(_) => None,
+        }
+    }
+
+    /// Reads the records from the start of the file.
+    pub(crate) fn records(&self) -> Records {
+        match &self.format {
+            Format::Json(layout) => layout.records(&self.source),
+            Format::Delimited(layout) => layout.records(&self.source, self.spec.clone()),
+        }
+    }
+}
+
+/// Explains why a file is neither JSON records nor CSV with the expected header.
+fn unknown_format(source: &Source, spec: &impl RecordSpec) -> String {
+    let start = source.start(4 << 10);
+    let problem = match crate::common::json::read(&start) {
+        Ok(value) => return not_an_array(kind(&value), spec),
+        Err(problem) => problem,
+    };
+    let line = start.split(['\r', '\n']).find(|line| !line.trim().is_empty());
+    let line: String = line.unwrap_or_default().chars().take(200).collect();
+    format!(
+        "invalid JSON: {problem}; not CSV either: no line has the columns {}; the first line is {line:?}",
+        spec.columns()
+    )
+}
+
+fn not_an_array(found: &str, spec: &impl RecordSpec) -> String {
+    format!("the file contains {found}, not an array of {}", spec.what())
+}
+
+fn unreadable(error: impl fmt::Display) -> String {
+    format!("cannot read the file: {error}")
+}
+
+/// Returns the type of a JSON value, for error messages.
+pub(crate) fn kind(value: &Value) -> &'static str {
+    match value {
+        Value::Null => "null",
+        Value::Bool(_) => "a boolean",
+        Value::Number(_) => "a number",
+        Value::String(_) => "a string",
+        Value::Array(_) => "an array",
+        Value::Object(_) => "an object",
+    }
+}
