@@ -12,6 +12,7 @@
 mod bad_input;
 mod board;
 mod client;
+mod columns;
 mod connect;
 mod demo;
 mod dump;

@@ -90,7 +90,7 @@ fn counts_what_does_not_fit(run: impl Fn(&[&str]) -> crate::store::Ended, path: 
     run(&["table", "create", "transfers", "--key", "name"]).done();
     run(&["table", "put", "transfers", path]).done();
     let create = ["index", "create", "found", "--table", "transfers", "--text", "name"];
-    run(&[&create[..], &["--integer", "team"]].concat()).done();
+    run(&[&create[..], &["--integer", "team"]].concat()).noted("1 of 2 records are left out");
     let status = run(&["index", "status", "found"]).done();
     assert_eq!(
         status.text(),

@@ -43,7 +43,7 @@ impl Node {
         Self::exchange(&self.resp, &format!("{commands}\r\nQUIT\r\n"))
     }
 
-    fn http(&self, path: &str) -> String {
+    pub(crate) fn http(&self, path: &str) -> String {
         let request = format!("GET {path} HTTP/1.1\r\nHost: kvs\r\nConnection: close\r\n\r\n");
         Self::exchange(&self.http, &request)
     }

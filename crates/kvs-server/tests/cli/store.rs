@@ -17,7 +17,10 @@ pub(crate) struct Store {
 pub(crate) struct Ended {
     pub(crate) code: i32,
     pub(crate) out: Vec<u8>,
+    /// The error output, except for `types`.
     pub(crate) err: String,
+    /// The note with the column types that an import inferred.
+    pub(crate) types: String,
 }
 
 impl Ended {
@@ -33,6 +36,12 @@ impl Ended {
     /// Asserts that the run succeeded.
     pub(crate) fn done(self) -> Self {
         assert_eq!((self.code, self.err.as_str()), (0, ""));
+        self
+    }
+
+    /// Asserts that the run succeeded with a note that contains `note`.
+    pub(crate) fn noted(self, note: &str) -> Self {
+        assert!(self.code == 0 && self.err.contains(note), "{self:?} does not note {note:?}");
         self
     }
 
@@ -148,10 +157,13 @@ impl Store {
 /// Waits for a run to exit.
 pub(crate) fn ended(child: Child) -> Ended {
     let output = child.wait_with_output().unwrap();
+    let err = String::from_utf8(output.stderr).unwrap();
+    let (types, err) = err.split_inclusive('\n').partition(|line| line.contains("column types: "));
     Ended {
         code: output.status.code().expect("the process was not killed by a signal"),
         out: output.stdout,
-        err: String::from_utf8(output.stderr).unwrap(),
+        err,
+        types,
     }
 }
 

@@ -5,13 +5,16 @@ use crate::store::{Ended, Store};
 
 const PLAYERS: &str = "id,name,team,rating\n7,Saka,Arsenal,87\n41,Rice,Arsenal,88\n20,Palmer,Chelsea,86\n9,Jesus,Arsenal,\n";
 
-/// Checks each command's output, or its exit code and error.
+/// Checks each command's output, its note, or its exit code and error.
 fn play(run: impl Fn(&[&str]) -> Ended) {
     let script = [
         ("table create players --key id --index team,rating --unique name", ""),
         ("table create players --key id --index team,rating --unique name", ""),
-        ("table put players players.csv", "4\n"),
-        ("table put players players.csv", "4\n"),
+        (
+            "table put players players.csv",
+            "? 1 of 4 records are left out of the index on team,rating",
+        ),
+        ("table put players players.csv", "? line 5 has no value for rating"),
         (
             "table get players 7",
             "{\"id\":7,\"name\":\"Saka\",\"rating\":87,\"team\":\"Arsenal\"}\n",
@@ -54,7 +57,8 @@ fn play(run: impl Fn(&[&str]) -> Ended) {
         ("table put players twice.json", "! 1 record 8: 7 has the same name"),
         (
             "table status players",
-            "records\t4 of version 1\nkey\tid\nindex\tteam,rating\nunique\tname\nindex\trating\n",
+            "records\t4 of version 1\nkey\tid\nindex\tteam,rating\nunique\tname\nindex\trating\n\
+             column\tid\tinteger\ncolumn\tname\tstring\ncolumn\trating\tinteger\ncolumn\tteam\tstring\n",
         ),
         ("table verify players", "records\t4\nin indexes\t10\n"),
         ("table delete players 7", ""),
@@ -72,6 +76,7 @@ fn play(run: impl Fn(&[&str]) -> Ended) {
         let words: Vec<_> = command.split(' ').collect();
         match expected.strip_prefix("! ").and_then(|failure| failure.split_once(' ')) {
             Some((code, error)) => drop(run(&words).failed(code.parse().unwrap(), error)),
+            None if let Some(note) = expected.strip_prefix("? ") => drop(run(&words).noted(note)),
             None => assert_eq!(run(&words).done().text(), expected, "{command}"),
         }
     }
@@ -124,15 +129,14 @@ fn swap_values(store: &Store, run: impl Fn(&[&str]) -> Ended) {
     assert_eq!(swapped.text(), "{\"id\":499,\"rank\":500}\n");
 }
 
-/// Numeric cells are imported as numbers, whatever else the file contains.
+/// An indexed column stays numeric despite a few strings.
 fn read_numbers(store: &Store, run: impl Fn(&[&str]) -> Ended) {
     run(&["table", "create", "ratings", "--key", "name", "--index", "rating"]).done();
     store.write("ratings.csv", "name, rating\nSaka,87\nRice,n/a\nKai,100\nAnn,ill\n");
     let put = run(&["table", "put", "ratings", "ratings.csv"]);
-    assert_eq!((put.code, put.text()), (0, "4\n"));
     assert_eq!(
-        put.err,
-        "kvs: line 5: \"ill\" is kept as a string, although rating is mostly numeric\n"
+        put.noted("line 5: \"ill\" in rating is not an integer; it is kept as it is").text(),
+        "4\n"
     );
     let best = run(&["table", "query", "ratings", "rating=80.."]).done();
     assert_eq!(best.text(), "name  rating\nSaka      87\nKai      100\n");
@@ -148,7 +152,7 @@ fn read_numbers(store: &Store, run: impl Fn(&[&str]) -> Ended) {
 fn store() -> Store {
     let store = Store::new();
     store.write("players.csv", PLAYERS);
-    store.write("twice.json", r#"{"id": 8, "name": "Saka"}"#);
+    store.write("twice.json", r#"{"id": 8, "name": "Saka", "team": "Arsenal", "rating": 1}"#);
     store
 }
 

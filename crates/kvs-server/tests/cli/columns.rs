@@ -1,0 +1,153 @@
+//! Column types in imports and queries.
+
+use serde_json::{Value, json};
+
+use crate::serve::Node;
+use crate::store::{Ended, Store};
+
+const MATCHES: &str = "id;date;kickoff;zip;fans;xg\r\n\
+    1;14/08/2021;14/08/2021 15:00;02134;12.500;1,5\r\n\
+    2;02/09/2021;02/09/2021 20:45;10001;980;0,25\r\n\
+    3;21/08/2021;21/08/2021 12:30;94110;3.200\r\n;;;\r\n";
+
+fn run(store: &Store, command: &str) -> Ended {
+    store.run(command.split(' '))
+}
+
+/// Returns the keys that a query finds.
+fn keys(store: &Store, query: &str) -> Value {
+    let found = run(store, &format!("table query {query} --json")).done().json();
+    found.iter().map(|row| row["key"].clone()).collect()
+}
+
+fn matches() -> Store {
+    let store = Store::new();
+    run(&store, "table create t --key id --index date --index kickoff --index zip --index fans")
+        .done();
+    let put = store.run_with(&["table", "put", "t", "-"], MATCHES.as_bytes()).done();
+    assert_eq!(
+        put.types,
+        "kvs: column types: date: date, fans: integer, id: integer, kickoff: datetime, xg: number, zip: string\n"
+    );
+    store
+}
+
+#[test]
+fn queries_accept_the_spellings_of_the_file() {
+    let store = matches();
+    for (query, expected) in [
+        ("t date=01/08/2021..31/08/2021", json!([1, 3])),
+        ("t date=2021-09..", json!([2])),
+        ("t date=2-Sep-21", json!([2])),
+        ("t kickoff=21/08/2021", json!([3])),
+        ("t kickoff=..2021-08-21", json!([1, 3])),
+        ("t kickoff=2021-08-14T15:00..2021-08-21T12:00", json!([1])),
+        ("t fans=1.000..", json!([3, 1])),
+        ("t fans=20000..", json!([])),
+        ("t zip=10001", json!([2])),
+    ] {
+        assert_eq!(keys(&store, query), expected, "{query}");
+    }
+    run(&store, "table query t fans=many..")
+        .failed(2, "\"many\" is not an integer, the type of fans");
+    run(&store, "table query t date=08/31/2021").failed(2, "doesn't fit the date order of date");
+
+    // Alone, this file would have an ambiguous date and a numeric zip code.
+    store.write("more.csv", "id,date,kickoff,zip,fans\n4,01/08/2021,01/08/2021 15:00,60601,7\n");
+    assert_eq!(run(&store, "table put t more.csv").done().types, "");
+    let record = &run(&store, "table get t 4").done().json()[0];
+    assert_eq!((&record["date"], &record["zip"]), (&json!("2021-08-01"), &json!("60601")));
+}
+
+#[test]
+fn the_servers_ports_use_the_types() {
+    let store = matches();
+    let node = Node::start(&store, &[]);
+    let put = r#"TABLE.PUT t 4 '{"date":"30/08/2021","zip":60601}'"#;
+    let replies =
+        node.redis(&format!("{put}\r\nTABLE.QUERY t BY date FROM 22/08/2021 TO 01/09/2021"));
+    assert!(replies.contains("*1\r\n*2\r\n$1\r\n4\r\n"), "{replies}");
+    assert!(replies.contains(r#"{"date":"2021-08-30","zip":"60601"}"#), "{replies}");
+    let found = node.http("/v1/tables/t/records?by=zip&equal=10001");
+    assert!(found.contains(r#""date":"2021-09-02""#), "{found}");
+    assert!(node.http("/v1/tables/t").contains(r#""zip":"string""#));
+    assert!(node.http("/v1/tables/t/records?by=fans&from=many").starts_with("HTTP/1.1 400"));
+    let refused = node.redis("TABLE.CREATE d TYPE n integer\r\nTABLE.PUT d 1 '{\"n\":\"x\"}'");
+    assert!(refused.starts_with("+OK\r\n-ERR n must be an integer"), "{refused}");
+}
+
+#[test]
+fn a_table_with_records_but_no_types_keeps_its_behaviour() {
+    let store = Store::new();
+    let node = Node::start(&store, &[]);
+    let run = |command: &str| run(&store, &format!("{command} --connect {}", node.resp));
+    node.redis("TABLE.CREATE t KEY id INDEX zip\r\nTABLE.PUT t 1 '{\"zip\":\"10001\"}'");
+    store.write("more.csv", "id,zip,date\n2,94110,14/08/2021\n3,02134,\n");
+    assert_eq!(run("table put t more.csv").done().types, "");
+    assert_eq!(
+        run("table get t 2").done().json(),
+        [json!({ "id": 2, "zip": 94_110, "date": "14/08/2021" })]
+    );
+    let found = run("table query t zip=10001 --json").noted("zip was compared as a string");
+    assert_eq!(found.json()[0]["key"], 1);
+}
+
+#[test]
+fn doubts_are_reported_with_the_option_that_settles_them() {
+    let store = Store::new();
+    store.write("days.csv", "day,Rating\n01/02/2021,81\n03/02/2021,ill\n");
+    run(&store, "table create t --key day --index rating --type Rating=integer").done();
+    run(&store, "table put t days.csv")
+        .failed(1, "\"01/02/2021\" is ambiguous; decide with --date-order");
+    run(&store, "table put t days.csv --date-order mdy")
+        .failed(1, "line 3: \"ill\" in Rating is not an integer");
+    run(&store, "table put t days.csv --date-order mdy --null ill")
+        .noted("no record has a value for the indexed field \"rating\"; the file has \"Rating\"");
+    assert_eq!(keys(&store, "t"), json!(["2021-01-02", "2021-03-02"]));
+    assert_eq!(
+        run(&store, "table get t 03/02/2021").done().json(),
+        [json!({ "day": "2021-03-02" })]
+    );
+}
+
+#[test]
+fn nested_keys_and_lists_are_indexed() {
+    let store = Store::new();
+    let team =
+        |id, name| json!({ "team": { "id": id }, "lineup": [{ "name": name }, { "name": "Ida" }] });
+    let response = json!({ "errors": [], "response": [team(1, "Kit"), team(2, "Omar")] });
+    store.write("teams.json", response.to_string());
+    run(&store, "table create t --key team.id --index lineup.name").done();
+    run(&store, "table put t teams.json").noted("the records are read from response");
+    assert_eq!(keys(&store, "t lineup.name=Omar"), json!([2]));
+    assert_eq!(keys(&store, "t lineup.name=A..Z"), json!([1, 2]));
+    run(&store, "index create i --text lineup.name").done();
+    run(&store, "index put i teams.json --key team.id --records response").done();
+    assert_eq!(run(&store, "search i omar --json").done().json()[1]["key"], "2");
+}
+
+#[test]
+fn a_search_index_gives_its_fields_their_types() {
+    let store = Store::new();
+    store.write("players.csv", ",Player Name,3P,FG%\n0,Kit Marlow,NA,.5\n1,300,NA\n");
+    store
+        .run([
+            "index",
+            "create",
+            "i",
+            "--text",
+            "Player Name",
+            "--integer",
+            "3P",
+            "--number",
+            "FG%",
+        ])
+        .done();
+    run(&store, "index put i players.csv --key column1")
+        .noted("no record has a value for the indexed field \"3P\"");
+    let found = run(&store, "search i marlow --json").done().json();
+    assert_eq!(
+        found[1]["record"],
+        json!({ "column1": 0, "Player Name": "Kit Marlow", "FG%": 0.5 })
+    );
+}
