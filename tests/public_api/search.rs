@@ -32,9 +32,9 @@ mod root {
     methods! { Highlight { html, marked } }
     fields! { Hit<String> { key, record, score, highlights, .. } }
     methods! { Index<String> {
-        delete::<String>(_, Vec<_>), fields, hashes, is_empty, len,
-        put::<String, String>(_, Vec<_>), replacement, search(_, &str), search_hashes, table,
-        verify,
+        analysis, delete::<String>(_, Vec<_>), fields, hashes, is_empty, len,
+        put::<String, String>(_, Vec<_>), rebuild, replacement, search(_, &str), search_hashes,
+        search_text(_, &str), table, verify,
     } }
     methods! { Indexes {
         answer, carry_out, close, directory, exists, idle, name_of, new, open::<String>,
@@ -47,7 +47,8 @@ mod root {
     methods! { Replacement<String> { publish, put::<String, String>(_, Vec<_>) } }
     methods! { Request { is_query, overwrites } }
     methods! { Search<String> {
-        count(_, &str), highlight, limit, offset, sort(_, &str), sort_descending(_, &str),
+        count(_, &str), filter(_, &str), fresh, highlight, limit, offset, sort(_, &str),
+        sort_descending(_, &str), stream, tie_break(_, &str), weight(_, &str, _),
     } }
     variants! { SearchError {
         NoIndex, OtherFields, Field, Document, Query, Overtaken, Follows, FollowsHashes, Changed,
@@ -56,6 +57,7 @@ mod root {
     methods! { SearchError { is_retryable, outcome } }
     trait_items! { Source {
         begin, end, news, seen, begin_hashes, end_hashes, news_of_hashes, seen_of_hashes,
+        is_upgraded,
     } }
     fields! { Verified { documents, files, bytes, mended, .. } }
 }

@@ -243,6 +243,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::analysis::Analysis;
     use crate::follow::{FollowState, Moment};
     use crate::published::{MANIFEST, Publisher};
     use crate::shared::empty;
@@ -284,7 +285,7 @@ mod tests {
         // The second index starts at a lower position than the first.
         for number in [5, 3] {
             files.delete(MANIFEST).await.unwrap();
-            let (about, meta) = empty(&Fields::new().text("name"), 0).unwrap();
+            let (about, meta) = empty(&Fields::new().text("name"), Analysis::V2, 0).unwrap();
             let moment = Moment { number, changes: 0 };
             let followed = Some(FollowState { table: "t".to_owned(), moment });
             Publisher::take_to_follow(files, env, Some((&about, &meta)), followed).await.unwrap();

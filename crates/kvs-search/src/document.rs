@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use tantivy::schema::{Field, Schema};
+use tantivy::schema::{Field, Schema, Value};
 use tantivy::{TantivyDocument, Term};
 
-use crate::analysis::{WORD_BYTES_MAX, too_long};
+use crate::analysis::{Analysis, WORD_BYTES_MAX, too_long};
 use crate::error::{Result, SearchError};
-use crate::fields::{Fields, KEY, Kind, RECORD};
+use crate::fields::{Fields, KEY, Kind, RECORD, lengths_field};
 
 /// The maximum length of a document key, in bytes.
 pub const KEY_BYTES_MAX: usize = 1_024;
@@ -113,6 +113,7 @@ impl Change {
                             .map_err(|problem| refused(format!("{name}: {problem}")))?;
                     }
                 }
+                handles.add_lengths(&mut document);
                 Ok((Term::from_field_text(handles.key, key), Some(document)))
             }
         }
@@ -125,17 +126,34 @@ pub(crate) struct FieldHandles {
     pub(crate) key: Field,
     pub(crate) record: Field,
     pub(crate) fields: Vec<(String, Kind, Field)>,
+    /// Each text field whose lengths are stored, with the field that stores them.
+    lengths: Vec<(Field, Field)>,
 }
 
 impl FieldHandles {
     pub(crate) fn new(fields: &Fields, schema: &Schema) -> Result<Self> {
         let field = |name: &str| schema.get_field(name);
         let fields = fields.iter().map(|(name, kind)| Ok((name.to_owned(), kind, field(name)?)));
+        let lengths = |(text, _)| Some((text, field(&lengths_field(text)).ok()?));
         Ok(Self {
             key: field(KEY)?,
             record: field(RECORD)?,
             fields: fields.collect::<Result<_>>()?,
+            lengths: schema.fields().filter_map(lengths).collect(),
         })
+    }
+
+    /// Adds the length of each text value, by which a text search recognizes the match of a whole value.
+    fn add_lengths(&self, document: &mut TantivyDocument) {
+        /// Ranking looks at the first 64 positions only, so longer values needn't be told apart.
+        const LENGTH_MAX: usize = 65;
+        for (text, lengths) in &self.lengths {
+            let values = document.get_all(*text).filter_map(|value| value.as_str());
+            let counts = values.map(|value| Analysis::V2.units(value).take(LENGTH_MAX).count());
+            for count in counts.take(LENGTH_MAX).collect::<Vec<_>>() {
+                document.add_u64(*lengths, count as u64);
+            }
+        }
     }
 }
 
@@ -233,7 +251,7 @@ mod tests {
     fn a_word_that_is_too_long_is_rejected_or_skipped() {
         let fields =
             Fields::new().text("name").text_in("report", tantivy::tokenizer::Language::German);
-        let handles = FieldHandles::new(&fields, &fields.schema().unwrap()).unwrap();
+        let handles = FieldHandles::new(&fields, &fields.schema(Analysis::V2).unwrap()).unwrap();
         let word = |letter: &str, bytes: usize| letter.repeat(bytes / letter.len());
         for (field, text, is_fine) in [
             ("name", word("x", WORD_BYTES_MAX), true),

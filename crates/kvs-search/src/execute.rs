@@ -8,25 +8,28 @@ use kvs_core::env::{blocking, quick, uncancelled};
 use kvs_core::{DbaError, limits};
 use metrics::{counter, histogram};
 use tantivy::collector::sort_key::{SortBySimilarityScore, SortByString};
-use tantivy::collector::{Count, SortKeyComputer, TopDocs};
-use tantivy::query::{BooleanQuery, Occur, Query, RangeQuery};
+use tantivy::collector::{Collector, Count, SortKeyComputer, TopDocs};
+use tantivy::query::{AllQuery, BooleanQuery, ConstScoreQuery, Occur, Query, RangeQuery};
 use tantivy::schema::Value;
 use tantivy::{DocAddress, Order, Searcher, TantivyDocument, Term};
 
 use crate::error::{Result, SearchError};
 use crate::facets::{self, Counts};
-use crate::fields::{Fields, Kind};
+use crate::fields::{Fields, KEY, Kind};
 use crate::hashes::EXPIRY_FIELD;
 use crate::highlight::Highlighter;
 use crate::indexes::SEARCHES_MAX;
-use crate::query::{self, order_of, read_hashes};
-use crate::search::{ANSWER_BYTES_MAX, Found, HITS_MAX, Hit, QuerySpec};
+use crate::query::{self, ParsedQuery, QueryTerm, order_of, read_hashes};
+use crate::search::{ANSWER_BYTES_MAX, Found, HITS_MAX, Hit, QuerySpec, SearchOptions};
 use crate::shared::{Shared, Snapshot};
 use crate::sort::ByNumber;
+use crate::text::{Matches, Rank, TextSearch};
 use crate::top_k::TopK;
 
 /// The maximum number of expired hashes removed from the index per batch.
 const EXPIRED_MAX: usize = 1_000;
+/// A page of a stream ends once its documents have this many bytes.
+const PAGE_BYTES: usize = 8 << 20;
 /// A query runs inline only if words × text fields × documents is at most this.
 const QUICK_STEPS: u64 = 2_000_000;
 /// An inline query is also limited to this many hits, and to this average document size.
@@ -35,24 +38,33 @@ const QUICK_BYTES: u64 = 16 << 10;
 
 impl Shared {
     /// Runs a query on the local copy, and returns the documents as JSON.
-    pub(crate) async fn find(self: &Arc<Self>, spec: QuerySpec) -> Result<Found<String>> {
+    pub(crate) async fn find(
+        self: &Arc<Self>,
+        spec: QuerySpec,
+        options: SearchOptions,
+    ) -> Result<Found<String>> {
         let hits = spec.limit.saturating_add(spec.offset);
         limits::at_most("hits in a search result", hits, HITS_MAX).map_err(DbaError::from)?;
         // All searches share the catch-up, so one caller must not cancel it.
-        let this = self.clone();
-        uncancelled(async move { this.follow().await }).await?;
-        let snapshot = self.load(spec.changes).await?;
+        let (this, is_fresh) = (self.clone(), options.is_fresh);
+        uncancelled(async move { this.follow(is_fresh).await }).await?;
+        let snapshot = match is_fresh {
+            true => self.latest().await?,
+            false => self.load(spec.changes).await?,
+        };
         // The semaphore is never closed. The permit is held until the query finishes, even if the caller stops waiting.
         let running = self.searches.clone().acquire_owned().await.ok();
         let (began, now_ms) = (self.env.clock.monotonic(), self.env.clock.now_ms());
         // Run inline only if no other query is running: concurrent queries need the blocking pool's threads.
         let is_alone = self.searches.available_permits() + 1 == SEARCHES_MAX;
         let is_quick = is_alone
+            && !options.is_text
+            && options.filter.is_none()
             && snapshot.document_bytes <= QUICK_BYTES
             && is_quick(&spec, &snapshot.fields, snapshot.searcher.num_docs());
         let find = move || {
             let _running = running;
-            find(&snapshot, spec, now_ms)
+            find(&snapshot, spec, &options, now_ms)
         };
         let found = if is_quick { quick(find).await } else { blocking(find).await };
         let duration = self.env.clock.monotonic().saturating_sub(began);
@@ -87,29 +99,32 @@ fn is_quick(spec: &QuerySpec, fields: &Fields, documents: u64) -> bool {
         && hashes.is_none()
 }
 
-fn find(snapshot: &Arc<Snapshot>, mut spec: QuerySpec, now_ms: u64) -> Result<Found<String>> {
-    let Snapshot { fields, searcher, .. } = &**snapshot;
-    let mut parsed = match (&spec.hashes, &snapshot.hashes) {
-        (None, _) => query::read(&spec.query, fields, searcher)?,
-        (Some(query), Some(schema)) => {
-            spec.sort = query.sort.as_ref().map(|by| order_of(by, schema)).transpose()?;
-            read_hashes(query, schema, fields, searcher)?
-        }
-        (Some(_), None) => return Err(SearchError::NoIndex),
-    };
-    if snapshot.hashes.is_some() {
-        parsed.query = without_expired(parsed.query, searcher, now_ms)?;
-    }
+fn find(
+    snapshot: &Arc<Snapshot>,
+    mut spec: QuerySpec,
+    options: &SearchOptions,
+    now_ms: u64,
+) -> Result<Found<String>> {
+    let (selection, wanted) = select(snapshot, &mut spec, options, now_ms)?;
     spec.counts.sort_unstable();
     spec.counts.dedup();
     let spec = &spec;
     for field in &spec.counts {
-        check_field(fields, field, "counted", |kind| kind == Kind::Keyword)?;
+        snapshot.fields.check(field, "counted", |kind| kind == Kind::Keyword)?;
     }
-    let ranked = rank(snapshot, &*parsed.query, spec)?;
-    let highlighter = spec.highlights.then(|| Highlighter::new(snapshot, parsed.wanted));
+    let is_stream = options.cursor.is_some();
+    let ranked = match is_stream {
+        true => {
+            top(snapshot, &selection, spec, (SortByString::for_field(KEY), Order::Asc), |_| 0.0)?
+        }
+        false => rank(snapshot, &selection, spec)?,
+    };
+    let highlighter = spec.highlights.then(|| Highlighter::new(snapshot, wanted));
     let (mut hits, mut bytes) = (Vec::with_capacity(ranked.hits.len()), 0);
     for (score, address) in ranked.hits {
+        if is_stream && bytes >= PAGE_BYTES {
+            break;
+        }
         let (key, record) = document(snapshot, address)?;
         bytes += record.len();
         limits::at_most("bytes of documents in a search result", bytes, ANSWER_BYTES_MAX)
@@ -127,14 +142,96 @@ fn find(snapshot: &Arc<Snapshot>, mut spec: QuerySpec, now_ms: u64) -> Result<Fo
     Ok(Found { total: ranked.total as u64, hits, counts: counts.collect::<Result<_>>()? })
 }
 
-/// Restricts `query` to hashes that have not expired.
-fn without_expired(
-    query: Box<dyn Query>,
-    searcher: &Searcher,
+/// The documents that a search matches.
+enum Selection {
+    Query(Box<dyn Query>),
+    Text(Matches),
+}
+
+impl Selection {
+    fn collect<C: Collector>(&self, searcher: &Searcher, collector: &C) -> Result<C::Fruit> {
+        Ok(match self {
+            Self::Query(query) => searcher.search(query, collector)?,
+            Self::Text(matches) => matches.collect(searcher, collector)?,
+        })
+    }
+}
+
+/// Returns the matching documents and the terms to highlight. Sets the sort order if the query implies one.
+fn select(
+    snapshot: &Snapshot,
+    spec: &mut QuerySpec,
+    options: &SearchOptions,
     now_ms: u64,
-) -> Result<Box<dyn Query>> {
-    let expired = Box::new(expired_query(searcher, now_ms)?);
-    Ok(Box::new(BooleanQuery::new(vec![(Occur::Must, query), (Occur::MustNot, expired)])))
+) -> Result<(Selection, Vec<QueryTerm>)> {
+    let Snapshot { fields, searcher, .. } = snapshot;
+    let mut filters = Vec::new();
+    if let Some(filter) = &options.filter {
+        filters.push(required(query::read(filter, fields, searcher)?.query));
+    }
+    if snapshot.hashes.is_some() {
+        filters.push((Occur::MustNot, Box::new(expired_query(searcher, now_ms)?)));
+    }
+    let page =
+        options.cursor.as_ref().filter(|cursor| **cursor != Bound::Unbounded).map(|cursor| {
+            let first = cursor.as_ref().map(|key| Term::from_field_text(snapshot.handles.key, key));
+            RangeQuery::new(first, Bound::Unbounded)
+        });
+    let ParsedQuery { query, wanted } = if !options.is_text {
+        parse(snapshot, spec, options)?
+    } else if let Some(mut search) = TextSearch::new(snapshot, &spec.query, options)? {
+        let filter = (!filters.is_empty()).then(|| filtered(Box::new(AllQuery), filters));
+        search.find(filter.as_deref())?;
+        // Unlike a filter, the page must not influence which fallback the search takes.
+        if let Some(page) = &page {
+            search.restrict(page)?;
+        }
+        let is_ranked = spec.sort.is_none() && spec.limit > 0 && options.cursor.is_none();
+        let wanted = if spec.highlights { search.terms() } else { Vec::new() };
+        return Ok((Selection::Text(search.into_matches(is_ranked)?), wanted));
+    } else {
+        // Without words, all documents are tied.
+        if spec.sort.is_none() {
+            (spec.sort, spec.is_descending) = (options.tie_break.clone(), true);
+        }
+        ParsedQuery { query: Box::new(AllQuery), wanted: Vec::new() }
+    };
+    filters.extend(page.map(|page| required(Box::new(page))));
+    Ok((Selection::Query(filtered(query, filters)), wanted))
+}
+
+/// Parses a query in the native syntax or in that of RediSearch.
+fn parse(
+    snapshot: &Snapshot,
+    spec: &mut QuerySpec,
+    options: &SearchOptions,
+) -> Result<ParsedQuery> {
+    let Snapshot { fields, searcher, .. } = snapshot;
+    if let Some(name) = options.weights.keys().chain(&options.tie_break).next() {
+        let problem = "only a text search has weights and a tie-break field".to_owned();
+        return Err(SearchError::Field { name: name.clone(), problem });
+    }
+    match (&spec.hashes, &snapshot.hashes) {
+        (None, _) => query::read(&spec.query, fields, searcher),
+        (Some(query), Some(schema)) => {
+            spec.sort = query.sort.as_ref().map(|by| order_of(by, schema)).transpose()?;
+            read_hashes(query, schema, fields, searcher)
+        }
+        (Some(_), None) => Err(SearchError::NoIndex),
+    }
+}
+
+/// Returns a clause that documents must match, and that doesn't change their scores.
+fn required(query: Box<dyn Query>) -> (Occur, Box<dyn Query>) {
+    (Occur::Must, Box::new(ConstScoreQuery::new(query, 0.0)))
+}
+
+fn filtered(query: Box<dyn Query>, mut filters: Vec<(Occur, Box<dyn Query>)>) -> Box<dyn Query> {
+    if filters.is_empty() {
+        return query;
+    }
+    filters.insert(0, (Occur::Must, query));
+    Box::new(BooleanQuery::new(filters))
 }
 
 fn expired_query(searcher: &Searcher, now_ms: u64) -> Result<RangeQuery> {
@@ -158,16 +255,21 @@ struct Ranked {
     hits: Vec<(f32, DocAddress)>,
 }
 
-fn rank(snapshot: &Snapshot, query: &dyn Query, spec: &QuerySpec) -> Result<Ranked> {
+fn rank(snapshot: &Snapshot, selection: &Selection, spec: &QuerySpec) -> Result<Ranked> {
     let order = if spec.is_descending { Order::Desc } else { Order::Asc };
     let Some(field) = &spec.sort else {
-        return top(snapshot, query, spec, SortBySimilarityScore, |score| *score);
+        return match selection {
+            Selection::Query(_) => top(snapshot, selection, spec, SortBySimilarityScore, |it| *it),
+            Selection::Text(matches) => {
+                top(snapshot, selection, spec, matches.clone(), Rank::score)
+            }
+        };
     };
-    match check_field(&snapshot.fields, field, "sorted by", Kind::is_sorted)? {
+    match snapshot.fields.check(field, "sorted by", Kind::is_sorted)? {
         Kind::Keyword => {
-            top(snapshot, query, spec, (SortByString::for_field(field), order), |_| 0.0)
+            top(snapshot, selection, spec, (SortByString::for_field(field), order), |_| 0.0)
         }
-        _ => top(snapshot, query, spec, (ByNumber::new(field), order), |_| 0.0),
+        _ => top(snapshot, selection, spec, (ByNumber::new(field), order), |_| 0.0),
     }
 }
 
@@ -175,40 +277,24 @@ fn rank(snapshot: &Snapshot, query: &dyn Query, spec: &QuerySpec) -> Result<Rank
 /// change the result.
 fn top<S: SortKeyComputer + Send + 'static>(
     Snapshot { searcher, keys, .. }: &Snapshot,
-    query: &dyn Query,
+    selection: &Selection,
     spec: &QuerySpec,
     by: S,
     score: fn(&S::SortKey) -> f32,
 ) -> Result<Ranked> {
     let counted = Counts(spec.counts.clone());
     if spec.limit == 0 {
-        let (total, counts) = searcher.search(query, &(Count, counted))?;
+        let (total, counts) = selection.collect(searcher, &(Count, counted))?;
         return Ok(Ranked { total, counts, hits: Vec::new() });
     }
     let limit = spec.offset + spec.limit;
     let by = (by, keys.clone());
     let order = by.comparator();
     let first = TopK { each: TopDocs::with_limit(limit).order_by(by), order, limit };
-    let (total, counts, hits) = searcher.search(query, &(Count, counted, first))?;
+    let (total, counts, hits) = selection.collect(searcher, &(Count, counted, first))?;
     let hits = hits.into_iter().skip(spec.offset);
     let hits = hits.map(|((by, _), address)| (score(&by), address)).collect();
     Ok(Ranked { total, counts, hits })
-}
-
-/// Returns the kind of the field `name` if `is_allowed` accepts it, and otherwise an error that lists the fields it
-/// does accept.
-fn check_field(
-    fields: &Fields,
-    name: &str,
-    action: &str,
-    is_allowed: impl Fn(Kind) -> bool,
-) -> Result<Kind> {
-    fields.kind(name).filter(|kind| is_allowed(*kind)).ok_or_else(|| {
-        let right = fields.iter().filter(|(_, kind)| is_allowed(*kind)).map(|(name, _)| name);
-        let right = right.collect::<Vec<_>>().join(", ");
-        let problem = format!("only these fields can be {action}: {right}");
-        SearchError::Field { name: name.to_owned(), problem }
-    })
 }
 
 /// Reads the key and the JSON of the document at `address`.

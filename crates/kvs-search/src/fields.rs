@@ -9,7 +9,7 @@ use tantivy::schema::{
 };
 use tantivy::tokenizer::Language;
 
-use crate::analysis::{KEYWORD, TEXT, name, stemmed};
+use crate::analysis::{Analysis, KEYWORD, name};
 use crate::error::{Result, SearchError};
 
 /// The internal field for the document's key.
@@ -50,6 +50,14 @@ impl Kind {
     /// Returns whether query terms without a field name search this kind of field.
     pub(crate) fn is_text(self) -> bool {
         matches!(self, Self::Text | Self::Stemmed(_))
+    }
+
+    /// Returns the language of a text field with stemming.
+    pub(crate) fn language(self) -> Option<Language> {
+        match self {
+            Self::Stemmed(language) => Some(language),
+            _ => None,
+        }
     }
 
     /// Returns whether hits can be sorted by this kind of field.
@@ -156,8 +164,27 @@ impl Fields {
         self.0.get(name).copied()
     }
 
+    /// Returns the kind of the field `name` if `is_allowed` accepts it, and otherwise an error that lists the fields it
+    /// does accept.
+    pub(crate) fn check(
+        &self,
+        name: &str,
+        action: &str,
+        is_allowed: impl Fn(Kind) -> bool,
+    ) -> Result<Kind> {
+        self.kind(name).filter(|kind| is_allowed(*kind)).ok_or_else(|| {
+            let right = self.iter().filter(|(_, kind)| is_allowed(*kind)).map(|(name, _)| name);
+            let right = right.collect::<Vec<_>>().join(", ");
+            let problem = match right.is_empty() {
+                true => format!("the index has no field that can be {action}"),
+                false => format!("only these fields can be {action}: {right}"),
+            };
+            SearchError::Field { name: name.to_owned(), problem }
+        })
+    }
+
     /// Builds the tantivy schema.
-    pub(crate) fn schema(&self) -> Result<Schema> {
+    pub(crate) fn schema(&self, analysis: Analysis) -> Result<Schema> {
         if self.0.is_empty() || self.0.len() > FIELDS_MAX {
             let problem =
                 format!("an index must have 1 to {FIELDS_MAX} fields, not {}", self.0.len());
@@ -171,9 +198,10 @@ impl Fields {
         schema.add_bytes_field(RECORD, STORED);
         for (name, kind) in self.iter() {
             check_name(name)?;
-            match kind {
-                Kind::Text => schema.add_text_field(name, words(TEXT)),
-                Kind::Stemmed(language) => schema.add_text_field(name, words(&stemmed(language))),
+            let field = match kind {
+                Kind::Text | Kind::Stemmed(_) => {
+                    schema.add_text_field(name, words(&analysis.analyzer(kind.language())))
+                }
                 Kind::Keyword => {
                     let options = strings(KEYWORD, IndexRecordOption::Basic);
                     schema.add_text_field(name, options.set_fast(KEYWORD))
@@ -181,6 +209,9 @@ impl Fields {
                 Kind::Integer => schema.add_i64_field(name, INDEXED | FAST),
                 Kind::Number => schema.add_f64_field(name, INDEXED | FAST),
             };
+            if kind.is_text() && analysis == Analysis::V2 {
+                schema.add_u64_field(&lengths_field(field), FAST);
+            }
         }
         Ok(schema.build())
     }
@@ -200,6 +231,11 @@ impl fmt::Display for Fields {
         }
         Ok(())
     }
+}
+
+/// Returns the name of the internal field that stores how many positions each value of the text field `field` takes.
+pub(crate) fn lengths_field(field: Field) -> String {
+    format!("_lengths_{}", field.field_id())
 }
 
 fn words(analyzer: &str) -> TextOptions {

@@ -13,6 +13,7 @@
 //! committed first, it reads the hashes again.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::DbaError;
@@ -165,6 +166,12 @@ pub trait Source: Send + Sync + 'static {
     async fn seen_of_hashes(&self, _number: u32, _: News) -> Result<()> {
         Err(no_hashes())
     }
+
+    /// Returns whether the store that holds `index` is at feature level 2. Below that level, some nodes may run a
+    /// release that only knows version 1 of the text analysis.
+    async fn is_upgraded(&self, _index: &str) -> Result<bool> {
+        Ok(true)
+    }
 }
 
 /// Returns the error for a source that doesn't support hashes.
@@ -228,16 +235,22 @@ impl Batch {
 
 impl Shared {
     /// Indexes the pending changes of the followed source, if any. With a commit interval, searches may lag: only one
-    /// at a time catches up, and at most once per interval.
-    pub(crate) async fn follow(self: &Arc<Self>) -> Result<()> {
+    /// at a time catches up, and at most once per interval. A search that `is_fresh` never lags.
+    pub(crate) async fn follow(self: &Arc<Self>, is_fresh: bool) -> Result<()> {
         let Some(source) = &self.source else { return Ok(()) };
+        let arrived = self.env.clock.monotonic();
         let mut followed = match self.following.try_lock() {
             Ok(followed) => followed,
-            Err(_) if !self.pause.is_zero() => return Ok(()),
+            Err(_) if !self.pause.is_zero() && !is_fresh => return Ok(()),
             Err(_) => self.following.lock().await,
         };
         let now = self.env.clock.monotonic();
-        if followed.is_some_and(|last| now.saturating_sub(last) < self.pause) {
+        // Fresh searches that waited for the lock together share the next catch-up.
+        let is_recent = |started: Duration| match is_fresh {
+            true => started > arrived,
+            false => now.saturating_sub(started) < self.pause,
+        };
+        if followed.is_some_and(is_recent) {
             return Ok(());
         }
         let Some(mut known) = self.load(0).await?.followed.clone() else { return Ok(()) };

@@ -93,12 +93,24 @@ impl Highlighter {
             if !words.is_empty() {
                 let part =
                     SnippetGenerator::new(words, analyzer, *field, SNIPPET_BYTES).snippet(&text);
-                let (text, marks) = (part.fragment().to_owned(), part.highlighted().to_vec());
+                let (text, marks) = (part.fragment().to_owned(), merged(part.highlighted()));
                 found.insert(name.clone(), Highlight { text, found: marks });
             }
         }
         Ok(found)
     }
+}
+
+/// Merges the ranges that overlap or touch, as those of bigrams do. They are ordered by their start.
+fn merged(ranges: &[Range<usize>]) -> Vec<Range<usize>> {
+    let mut merged = Vec::<Range<usize>>::new();
+    for range in ranges {
+        match merged.last_mut() {
+            Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+            _ => merged.push(range.clone()),
+        }
+    }
+    merged
 }
 
 /// Appends all strings and scalars in `value` to `text`, separated by spaces.

@@ -16,7 +16,7 @@ use crate::hashes::HashSchema;
 use crate::published::current;
 use crate::query::HashQuery;
 use crate::replacement::Replacement;
-use crate::search::{Found, Hit, QuerySpec, Search};
+use crate::search::{Found, Hit, QuerySpec, Search, SearchOptions};
 use crate::shared::Shared;
 use crate::verify::Verified;
 use crate::writer::fields_of;
@@ -74,10 +74,45 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         Search::new(self.shared.clone(), query.into())
     }
 
+    /// Builds a search for text that a person typed, as into a search box. No text is invalid, and a text without words
+    /// matches all documents.
+    ///
+    /// The last word may be unfinished. A word of 4 letters or more may have one typo, and one of 8 or more two. Exact
+    /// matches rank above prefixes, and prefixes above typos. Among equal matches, that of a whole field comes first. If
+    /// no document has all the words, those with the most words match. Only the first 32 words count.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, file::Files};
+    /// # use kvs_search::{Fields, Indexes};
+    /// # use serde_json::{Value, json};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = Store::memory();
+    /// # let entities = Arc::new(LocalEntities::new(Arc::new(store.rows(RowKind::Entity))));
+    /// # let chunks = Arc::new(store.rows(RowKind::Chunk));
+    /// # let files = Files::new(entities, chunks, Indexes::directory("films"), store.env().clone());
+    /// # let indexes = Indexes::new(store.copies(), store.env().clone());
+    /// let fields = Fields::new().text("title").text("plot").integer("votes");
+    /// let films = indexes.open::<Value>("films", files, Some(&fields)).await?;
+    /// films.put([
+    ///     ("1", json!({ "title": "Spider-Man 2", "votes": 700 })),
+    ///     ("2", json!({ "title": "Spider-Man 3", "votes": 900 })),
+    ///     ("3", json!({ "title": "Heroes", "plot": "Spider-Man is missing", "votes": 990 })),
+    /// ]).await?;
+    ///
+    /// let found = films.search_text("spidrman").weight("title", 3.0).tie_break("votes").await?;
+    /// assert!(found.hits.iter().map(|hit| &hit.key).eq(["2", "1", "3"]));
+    /// assert_eq!(films.search_text("spi").filter("votes:<800").fresh().await?.total, 1);
+    /// # Ok::<(), kvs_search::SearchError>(()) }).unwrap();
+    /// ```
+    pub fn search_text(&self, text: impl Into<String>) -> Search<T> {
+        Search::for_text(self.shared.clone(), text.into())
+    }
+
     /// Returns the number of documents.
     pub async fn len(&self) -> Result<u64> {
         let all = QuerySpec { query: "*".to_owned(), ..QuerySpec::default() };
-        Ok(self.shared.ask(all).await?.total)
+        Ok(self.shared.ask(all, SearchOptions::default()).await?.total)
     }
 
     /// Returns whether the index has no documents.
@@ -111,7 +146,8 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
         let (limit, offset, is_descending) = (query.limit, query.offset, query.is_descending);
         let hashes = Some(Box::new(query));
         let spec = QuerySpec { limit, offset, is_descending, hashes, ..QuerySpec::default() };
-        let Found { total, hits, counts } = self.shared.find(spec).await?;
+        let Found { total, hits, counts } =
+            self.shared.find(spec, SearchOptions::default()).await?;
         let nameless = |Hit { key, score, highlights, .. }: Hit<String>| Hit {
             key,
             record: (),
@@ -146,6 +182,45 @@ impl<T: Serialize + DeserializeOwned> Index<T> {
     /// ```
     pub async fn replacement(&self, fields: &Fields) -> Result<Replacement<T>> {
         Replacement::begin(self.shared.clone(), fields).await
+    }
+
+    /// Returns the version of the text analysis that the index was built with, or `None` if it has no text fields.
+    ///
+    /// Version 2 is the newest. Version 1 finds Chinese, Japanese and Korean words only between spaces or punctuation, and
+    /// removes accents before stemming. See [`rebuild`](Self::rebuild).
+    pub async fn analysis(&self) -> Result<Option<u32>> {
+        Ok(self.shared.analysis().await?.map(|analysis| analysis as u32))
+    }
+
+    /// Indexes all documents again with the newest text [analysis](Self::analysis). Returns `false`, and does nothing, if
+    /// the index already has it.
+    ///
+    /// Searches and writes continue. Writes wait only while the new index is stored, which replaces the old one
+    /// atomically.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_core::{RowKind, Store, entity::LocalEntities, file::Files};
+    /// # use kvs_search::{Fields, Indexes};
+    /// # use serde_json::{Value, json};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = Store::memory();
+    /// # let entities = Arc::new(LocalEntities::new(Arc::new(store.rows(RowKind::Entity))));
+    /// # let chunks = Arc::new(store.rows(RowKind::Chunk));
+    /// # let files = Files::new(entities, chunks, Indexes::directory("films"), store.env().clone());
+    /// # let indexes = Indexes::new(store.copies(), store.env().clone());
+    /// let films = indexes.open::<Value>("films", files, Some(&Fields::new().text("title"))).await?;
+    /// # films.put([("1", json!({ "title": "東京物語" }))]).await?;
+    /// films.rebuild().await?;
+    /// assert_eq!(films.analysis().await?, Some(2));
+    /// # Ok::<(), kvs_search::SearchError>(()) }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// Fails on a cluster below feature level 2, and with [`SearchError::Changed`] if the index's fields are replaced
+    /// during the rebuild. The index is then unchanged.
+    pub async fn rebuild(&self) -> Result<bool> {
+        Box::pin(self.shared.rebuild()).await
     }
 
     /// Verifies the checksums of the stored index and of its local copy. Corrupt local files are downloaded again.

@@ -11,6 +11,7 @@ use kvs_core::{Copies, DbaError, stream};
 use tokio::sync::Semaphore;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::analysis::Analysis;
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
 use crate::follow::{FollowState, Moment, Source, no_hashes};
@@ -147,7 +148,7 @@ impl Indexes {
             }
             None => {
                 check_name(name)?;
-                let (about, meta) = empty(fields, 0)?;
+                let (about, meta) = empty(fields, self.analysis(name).await?, 0)?;
                 Publisher::take(&files, &self.env, Some((&about, &meta))).await?;
             }
         }
@@ -180,7 +181,7 @@ impl Indexes {
                 operation: "following a table",
                 on: "on a store without tables",
             })?;
-            let (about, meta) = empty(fields, 0)?;
+            let (about, meta) = empty(fields, self.analysis(name).await?, 0)?;
             let followed = FollowState { table: table.to_owned(), moment: Moment::default() };
             let new = Some((about.as_str(), meta.as_str()));
             Publisher::take_to_follow(&files, &self.env, new, Some(followed)).await?;
@@ -222,7 +223,7 @@ impl Indexes {
             // A random generation keeps this index from using the change log of an earlier one with the same name. It
             // has 31 bits, so that it can still grow.
             let number = u32::try_from(self.env.random.next_u64() >> 33).unwrap_or_default();
-            let (about, meta) = empty(&schema.fields()?, 0)?;
+            let (about, meta) = empty(&schema.fields()?, self.analysis(name).await?, 0)?;
             let followed = Some(FollowState::new_hashes(schema, number)?);
             let new = Some((about.as_str(), meta.as_str()));
             let published =
@@ -301,6 +302,13 @@ impl Indexes {
         self.existing(name, files).await?.reset().await
     }
 
+    /// Rebuilds the index `name` with the old text analysis if the ring is below feature level 2, so that all its nodes
+    /// can read the index. Call this after a restore.
+    #[doc(hidden)]
+    pub async fn downgrade(&self, name: &str, files: Files) -> Result<()> {
+        self.existing(name, files).await?.downgrade().await
+    }
+
     /// Deletes the local copies of indexes that other processes dropped. `names` lists all existing indexes.
     pub async fn retain(&self, names: &[String]) -> Result<()> {
         let open: Vec<_> = locked(&self.open).values().cloned().collect();
@@ -345,6 +353,11 @@ impl Indexes {
         }
     }
 
+    /// Returns the analysis for the new index `name`.
+    async fn analysis(&self, name: &str) -> Result<Analysis> {
+        Analysis::newest(self.source.as_deref(), name).await
+    }
+
     fn known(&self, name: &str) -> Option<Arc<Shared>> {
         locked(&self.open).get(name).cloned()
     }
@@ -383,6 +396,7 @@ impl Indexes {
             changed: Default::default(),
             copying: Default::default(),
             replacing: Default::default(),
+            rebuilding: Default::default(),
             following: Default::default(),
             snapshot: Default::default(),
         });

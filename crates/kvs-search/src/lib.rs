@@ -48,6 +48,10 @@
 //! A [`Search`] can also [sort](Search::sort) the hits, compute [facet counts](Search::count), and
 //! [highlight](Search::highlight) the matching words.
 //!
+//! # Text search
+//! [`Index::search_text`] takes what people type into a search box. It has no syntax, treats the last word as a prefix,
+//! and tolerates typos.
+//!
 //! # How it works
 //! tantivy indexes and searches in a local directory. Each commit is uploaded to the store as immutable files plus a
 //! manifest, and every process that searches downloads them into its own local copy. Queries read that copy, and see
@@ -73,12 +77,13 @@ mod query;
 mod rebuild;
 mod replacement;
 mod request;
+mod reset;
 mod search;
 mod shared;
 mod sort;
 #[cfg(test)]
 mod test_support;
-mod tokenizer;
+mod text;
 mod top_k;
 mod verify;
 mod watermark;

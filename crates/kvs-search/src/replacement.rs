@@ -30,10 +30,18 @@ pub struct Replacement<T> {
     documents: PhantomData<fn() -> T>,
 }
 
-/// The scratch directory of a replacement. An index has at most one at a time.
-struct ScratchDir {
-    local: Local,
+/// The scratch directory of a replacement or a rebuild. An index has at most one at a time.
+pub(crate) struct ScratchDir {
+    pub(crate) local: Local,
     _lock: OwnedMutexGuard<()>,
+}
+
+impl ScratchDir {
+    /// Waits until the directory is free, and empties it.
+    pub(crate) async fn lock(shared: &Shared) -> Result<Self> {
+        let _lock = shared.replacing.clone().lock_owned().await;
+        Ok(Self { local: shared.local.scratch()?, _lock })
+    }
 }
 
 impl Drop for ScratchDir {
@@ -51,9 +59,8 @@ impl<T> Replacement<T> {
             return Err(followed.refusal());
         }
         let changed = changes_of(&manifest)?;
-        let (about, meta) = empty(fields, changed + 1)?;
-        let _lock = shared.replacing.clone().lock_owned().await;
-        let scratch = ScratchDir { local: shared.local.scratch()?, _lock };
+        let (about, meta) = empty(fields, shared.newest_analysis().await?, changed + 1)?;
+        let scratch = ScratchDir::lock(&shared).await?;
         let indexer = Indexer::open(&shared.name, &scratch.local, fields, &meta).await?;
         Ok(Self { shared, about, changed, indexer, scratch, documents: PhantomData })
     }

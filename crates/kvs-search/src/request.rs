@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::document::Change;
 use crate::error::{Result, SearchError};
 use crate::follow::{Batch, Moment};
-use crate::search::{Found, QuerySpec};
+use crate::search::{Found, QuerySpec, SearchOptions};
 use crate::shared::Shared;
 use crate::verify::Verified;
 use crate::wire_error::WireError;
@@ -28,6 +28,10 @@ enum Task {
     Verify,
     /// Changes from the source that the index follows.
     Follow(Moment, Vec<Change>),
+    /// Like `Find`, with options that earlier releases don't know.
+    Search(QuerySpec, SearchOptions),
+    /// Starts or awaits a rebuild. Needs feature level 2.
+    Rebuild,
 }
 
 /// The response to a [`Request`].
@@ -61,7 +65,7 @@ impl Request {
 
     /// Returns whether the request is read-only.
     pub fn is_query(&self) -> bool {
-        !matches!(self.0, Task::Change(_) | Task::Follow(..))
+        !matches!(self.0, Task::Change(_) | Task::Follow(..) | Task::Rebuild)
     }
 
     /// Returns whether the request could overwrite newer writes if it were delayed.
@@ -102,7 +106,9 @@ impl Shared {
                 Ok(false) => Err(SearchError::NoIndex),
                 Err(error) => Err(error),
             },
-            Task::Find(spec) => self.find(spec).await.map(Outcome::Found),
+            Task::Find(spec) => self.find(spec, SearchOptions::default()).await.map(Outcome::Found),
+            Task::Search(spec, options) => self.find(spec, options).await.map(Outcome::Found),
+            Task::Rebuild => self.continue_rebuild().await.map(Outcome::Changed),
             Task::Change(changes) => self.write_locally(changes.into()).await,
             Task::Follow(moment, changes) => {
                 self.write_locally(Batch { changes, moment: Some(moment) }).await
@@ -129,14 +135,23 @@ impl Shared {
     }
 
     /// Runs a query, remotely or locally.
-    pub(crate) async fn ask(self: &Arc<Self>, spec: QuerySpec) -> Result<Found<String>> {
+    pub(crate) async fn ask(
+        self: &Arc<Self>,
+        spec: QuerySpec,
+        options: SearchOptions,
+    ) -> Result<Found<String>> {
         // A remote node must include the writes that this process made through other nodes. The local copy includes
         // them anyway.
-        let changes = self.changed.mark().changes;
-        let request = Request(Task::Find(QuerySpec { changes, ..spec }));
+        let spec = QuerySpec { changes: self.changed.mark().changes, ..spec };
+        let request = Request(match options == SearchOptions::default() {
+            true => Task::Find(spec),
+            false => Task::Search(spec, options.clone()),
+        });
         match (self.forward(&request).await?, request.0) {
             (Some(Answer(Outcome::Found(found))), _) => Ok(found),
-            (None, Task::Find(spec)) => self.find(QuerySpec { changes: 0, ..spec }).await,
+            (None, Task::Find(spec) | Task::Search(spec, _)) => {
+                self.find(QuerySpec { changes: 0, ..spec }, options).await
+            }
             (answer, _) => Err(unexpected_response(answer)),
         }
     }
@@ -161,6 +176,16 @@ impl Shared {
             changed.map_err(|error| error.partly(done > 0))?;
         }
         Ok(())
+    }
+
+    /// Asks the remote to rebuild the index, and waits a few seconds for it. Returns `false` if the rebuild must run
+    /// locally.
+    pub(crate) async fn forward_rebuild(&self) -> Result<bool> {
+        match self.forward(&Request(Task::Rebuild)).await? {
+            Some(Answer(Outcome::Changed(_))) => Ok(true),
+            None => Ok(false),
+            answer => Err(unexpected_response(answer)),
+        }
     }
 
     /// Verifies the index's checksums, remotely or locally.
@@ -202,12 +227,25 @@ mod tests {
             changes: 9,
             hashes: None,
         };
+        let options = SearchOptions {
+            is_text: true,
+            weights: BTreeMap::from([("w".to_owned(), 1.0)]),
+            tie_break: Some("t".to_owned()),
+            filter: Some("f".to_owned()),
+            is_fresh: true,
+            cursor: Some(std::ops::Bound::Excluded("k".to_owned())),
+        };
         let put = Change::Put { key: "k".to_owned(), record: "{}".to_owned() };
         let delete = Change::Delete { key: "k".to_owned() };
         for (task, bytes) in [
             (Task::Find(spec), &b"\x00\x01q\x0a\x01\x01\x01s\x01\x01\x01c\x00\x09"[..]),
             (Task::Change(vec![put, delete.clone()]), b"\x01\x02\x00\x01k\x02{}\x01\x01k"),
             (Task::Verify, b"\x02"),
+            (
+                Task::Search(QuerySpec::default(), options),
+                b"\x04\0\0\0\0\0\0\0\0\x01\x01\x01w\0\0\x80\x3f\x01\x01t\x01\x01f\x01\x01\x02\x01k",
+            ),
+            (Task::Rebuild, b"\x05"),
             (
                 Task::Follow(Moment { number: 1, changes: 9 }, vec![delete]),
                 b"\x03\x01\x09\x01\x01\x01k",

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::future::IntoFuture;
 use std::marker::PhantomData;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use futures_core::future::BoxFuture;
-use kvs_core::DbaError;
+use kvs_core::{BoxStream, DbaError, stream};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, SearchError};
 use crate::highlight::Highlight;
-use crate::query::HashQuery;
+use crate::query::{HashQuery, QUERY_BYTES_MAX};
 use crate::shared::Shared;
 
 /// The maximum of a search's `offset` plus `limit`.
@@ -28,6 +29,7 @@ const HITS_DEFAULT: usize = 10;
 pub struct Search<T> {
     shared: Arc<Shared>,
     spec: QuerySpec,
+    options: SearchOptions,
     documents: PhantomData<fn() -> T>,
 }
 
@@ -46,6 +48,21 @@ pub(crate) struct QuerySpec {
     /// Replaces `query` for an index of hashes. Such queries always run locally.
     #[serde(skip)]
     pub(crate) hashes: Option<Box<HashQuery>>,
+}
+
+/// The options that [`QuerySpec`] lacks, because its encoding is fixed by earlier releases.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SearchOptions {
+    /// Whether the query is typed text, without syntax.
+    pub(crate) is_text: bool,
+    pub(crate) weights: BTreeMap<String, f32>,
+    pub(crate) tie_break: Option<String>,
+    /// A query that the hits must match too.
+    pub(crate) filter: Option<String>,
+    /// Whether the search must see all earlier writes, on any node.
+    pub(crate) is_fresh: bool,
+    /// If set, the hits are in key order and start at this bound. A page may then be shorter than the limit.
+    pub(crate) cursor: Option<Bound<String>>,
 }
 
 /// The result of a search.
@@ -78,7 +95,14 @@ pub struct Hit<T> {
 impl<T> Search<T> {
     pub(crate) fn new(shared: Arc<Shared>, query: String) -> Self {
         let spec = QuerySpec { query, limit: HITS_DEFAULT, ..QuerySpec::default() };
-        Self { shared, spec, documents: PhantomData }
+        Self { shared, spec, options: SearchOptions::default(), documents: PhantomData }
+    }
+
+    pub(crate) fn for_text(shared: Arc<Shared>, mut text: String) -> Self {
+        let end = (0..=QUERY_BYTES_MAX).rfind(|end| text.is_char_boundary(*end));
+        text.truncate(end.unwrap_or_default());
+        let options = SearchOptions { is_text: true, ..SearchOptions::default() };
+        Self { options, ..Self::new(shared, text) }
     }
 
     /// Sets the maximum number of hits. The default is 10.
@@ -117,6 +141,72 @@ impl<T> Search<T> {
         self.spec.highlights = true;
         self
     }
+
+    /// Sets the weight of a text field in a [text search](crate::Index::search_text), from 0 to 10,000. Of two equally
+    /// close matches, the one in the heavier field comes first. The default is 1, and 0 leaves the field out.
+    pub fn weight(mut self, field: impl Into<String>, weight: f32) -> Self {
+        self.options.weights.insert(field.into(), weight);
+        self
+    }
+
+    /// Orders equally good hits of a [text search](crate::Index::search_text) by a numeric field, such as a popularity,
+    /// greatest first.
+    pub fn tie_break(mut self, field: impl Into<String>) -> Self {
+        self.options.tie_break = Some(field.into());
+        self
+    }
+
+    /// Keeps only the documents that also match `query`, in the [query syntax](crate#queries). The filter doesn't affect
+    /// scores or highlights.
+    pub fn filter(mut self, query: impl Into<String>) -> Self {
+        self.options.filter = Some(query.into());
+        self
+    }
+
+    /// Makes the search see every write that has finished, on any node: to the index, or to the table that it follows.
+    ///
+    /// On a cluster, the search then needs a quorum, and may wait up to a second for the next commit. An embedded store
+    /// always behaves this way.
+    pub fn fresh(mut self) -> Self {
+        self.options.is_fresh = true;
+        self
+    }
+}
+
+impl<T: DeserializeOwned + Send + 'static> Search<T> {
+    /// Streams all matching documents, however many there are, in the order of their keys. Ignores the limit, the offset,
+    /// the sort order and facet counts.
+    ///
+    /// Each page reads the index as it is then. No key is returned twice, and a document that matches throughout is
+    /// never skipped.
+    ///
+    /// ```
+    /// # async fn example(films: kvs_search::Index<serde_json::Value>) -> kvs_search::Result<()> {
+    /// let mut hits = films.search("year:>=2000").stream();
+    /// while let Some(hit) = kvs_core::stream::next(&mut hits).await {
+    ///     println!("{}", hit?.record);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn stream(self) -> BoxStream<'static, Hit<T>, SearchError> {
+        let Self { shared, spec, options, .. } = self;
+        let spec = QuerySpec { limit: HITS_MAX, offset: 0, sort: None, counts: Vec::new(), ..spec };
+        stream::pages(Bound::Unbounded, move |cursor| {
+            let options = SearchOptions { cursor: Some(cursor), ..options.clone() };
+            let page = Self {
+                shared: shared.clone(),
+                spec: spec.clone(),
+                options,
+                documents: PhantomData,
+            };
+            Box::pin(async move {
+                let Found { total, hits, .. } = page.await?;
+                let last = hits.last().filter(|_| total > hits.len() as u64);
+                let next = last.map(|hit| Bound::Excluded(hit.key.clone()));
+                Ok((hits, next))
+            })
+        })
+    }
 }
 
 impl<T: DeserializeOwned + Send + 'static> IntoFuture for Search<T> {
@@ -125,7 +215,7 @@ impl<T: DeserializeOwned + Send + 'static> IntoFuture for Search<T> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let Found { total, hits, counts } = self.shared.ask(self.spec).await?;
+            let Found { total, hits, counts } = self.shared.ask(self.spec, self.options).await?;
             let hits = hits.into_iter().map(|hit| {
                 let record = serde_json::from_str(&hit.record).map_err(|error| {
                     SearchError::from(DbaError::decode(std::any::type_name::<T>(), error))

@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 use tokio::task::JoinHandle;
 
+use crate::analysis::Analysis;
 use crate::commit::PendingBatch;
 use crate::directory::View;
 use crate::document::FieldHandles;
@@ -58,7 +59,9 @@ pub(crate) struct Shared {
     pub(crate) copying: AsyncMutex<()>,
     /// Held while a replacement is being built.
     pub(crate) replacing: Arc<AsyncMutex<()>>,
-    /// Held while indexing the source's changes. Stores the time of the last catch-up.
+    /// The rebuild that another process asked for, until that process learns the result.
+    pub(crate) rebuilding: AsyncMutex<Option<JoinHandle<Result<()>>>>,
+    /// Held while indexing the source's changes. Stores the time at which the last catch-up started.
     pub(crate) following: AsyncMutex<Option<Duration>>,
     pub(crate) snapshot: Mutex<Option<CachedSnapshot>>,
 }
@@ -75,8 +78,9 @@ pub(crate) struct CachedSnapshot {
 
 /// A searchable snapshot of one published manifest.
 pub(crate) struct Snapshot {
-    id: FileId,
-    changes: u64,
+    pub(crate) id: FileId,
+    pub(crate) changes: u64,
+    pub(crate) analysis: Analysis,
     pub(crate) fields: Fields,
     pub(crate) followed: Option<FollowState>,
     /// The schema, if the index follows hashes.
@@ -100,6 +104,13 @@ impl Shared {
             Some(snapshot) => Ok(snapshot),
             None => self.refresh(changes).await,
         }
+    }
+
+    /// Returns a snapshot with every commit that any process has finished. Fails while the store is unavailable.
+    pub(crate) async fn latest(&self) -> Result<Arc<Snapshot>> {
+        let _copying = self.copying.lock().await;
+        // No cached snapshot has this many changes, so none is used as a fallback.
+        self.refresh(u64::MAX).await
     }
 
     /// Returns whether the index exists, with the same staleness rules as [`load`](Self::load).
@@ -244,6 +255,7 @@ impl Shared {
             Ok(Arc::new(Snapshot {
                 id,
                 changes,
+                analysis: Analysis::of(searcher.schema()).unwrap_or(Analysis::V1),
                 fields,
                 followed,
                 hashes,
@@ -258,9 +270,9 @@ impl Shared {
 }
 
 /// Returns the field list and tantivy's `meta.json` for an empty index with `opstamp` changes.
-pub(crate) fn empty(fields: &Fields, opstamp: u64) -> Result<(String, String)> {
+pub(crate) fn empty(fields: &Fields, analysis: Analysis, opstamp: u64) -> Result<(String, String)> {
     let failed = |error: serde_json::Error| SearchError::Io(error.into());
-    let mut meta = tantivy::IndexMeta::with_schema(fields.schema()?);
+    let mut meta = tantivy::IndexMeta::with_schema(fields.schema(analysis)?);
     meta.opstamp = opstamp;
     let about = serde_json::to_string(fields).map_err(failed)?;
     Ok((about, serde_json::to_string(&meta).map_err(failed)?))

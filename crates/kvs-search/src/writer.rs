@@ -6,13 +6,16 @@ use std::sync::Arc;
 use kvs_core::env::{Env, blocking};
 use kvs_core::file::{FileId, Files};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value as Json};
 use tantivy::indexer::{IndexWriterOptions, LogMergePolicy};
 use tantivy::query::AllQuery;
-use tantivy::{Index, IndexWriter};
+use tantivy::schema::Schema;
+use tantivy::{Index, IndexWriter, TantivyDocument, Term};
 
-use crate::analysis::analyzers;
+use crate::analysis::{Analysis, FOR_DOCUMENTS};
 use crate::directory::View;
-use crate::document::FieldHandles;
+use crate::document::{Change, FieldHandles};
 use crate::error::{Result, SearchError};
 use crate::fields::Fields;
 use crate::follow::{Batch, FollowState};
@@ -84,19 +87,11 @@ impl Indexer {
                         continue;
                     }
                 }
-                let table = followed.as_ref().and_then(FollowState::table);
-                let ready = batch.changes.iter().map(|change| match batch.moment {
-                    None => change.apply(&self.handles),
-                    Some(_) => change.apply_lenient(&self.handles, &self.name, table),
-                });
+                let ready =
+                    batch.changes.iter().map(|change| self.prepare(change, followed.as_ref()));
                 refused.push(match ready.collect::<Result<Vec<_>>>() {
                     Ok(ready) => {
-                        for (old, new) in ready {
-                            self.index.delete_term(old);
-                            if let Some(document) = new {
-                                self.index.add_document(document)?;
-                            }
-                        }
+                        ready.into_iter().try_for_each(|ready| self.write(ready))?;
                         None
                     }
                     Err(error) => Some(error),
@@ -105,6 +100,31 @@ impl Indexer {
             Ok((self, refused, followed))
         })
         .await
+    }
+
+    /// Applies one change to an index that follows `followed`, or nothing. Blocks.
+    pub(crate) fn apply(&self, change: &Change, followed: Option<&FollowState>) -> Result<()> {
+        self.write(self.prepare(change, followed)?)
+    }
+
+    /// Returns the term to delete and the document to add. An index that follows a source can't reject a change.
+    fn prepare(
+        &self,
+        change: &Change,
+        followed: Option<&FollowState>,
+    ) -> Result<(Term, Option<TantivyDocument>)> {
+        match followed {
+            None => change.apply(&self.handles),
+            Some(followed) => change.apply_lenient(&self.handles, &self.name, followed.table()),
+        }
+    }
+
+    fn write(&self, (old, new): (Term, Option<TantivyDocument>)) -> Result<()> {
+        self.index.delete_term(old);
+        if let Some(document) = new {
+            self.index.add_document(document)?;
+        }
+        Ok(())
     }
 
     /// Flushes all added documents to segments.
@@ -207,9 +227,8 @@ impl Writer {
 /// Opens a tantivy index on `view`, with our analyzers.
 pub(crate) fn open(view: View) -> tantivy::Result<Index> {
     let mut index = Index::open(view)?;
-    let analyzers = analyzers();
-    index.set_tokenizers(analyzers.clone());
-    index.set_fast_field_tokenizers(analyzers);
+    index.set_tokenizers(FOR_DOCUMENTS.clone());
+    index.set_fast_field_tokenizers(FOR_DOCUMENTS.clone());
     Ok(index)
 }
 
@@ -225,9 +244,29 @@ pub(crate) fn changes_of(manifest: &Manifest) -> Result<u64> {
     struct Meta {
         opstamp: u64,
     }
-    let meta: Meta = serde_json::from_str(&manifest.meta)
-        .map_err(|error| kvs_core::DbaError::decode("index segment list", error))?;
-    Ok(meta.opstamp)
+    Ok(decode_meta::<Meta>(&manifest.meta)?.opstamp)
+}
+
+/// Raises the change count in `meta` to at least `changes`. Returns the new `meta` and its count.
+pub(crate) fn with_changes(meta: &str, changes: u64) -> Result<(String, u64)> {
+    let mut meta: Map<String, Json> = decode_meta(meta)?;
+    let changes = meta.get("opstamp").and_then(Json::as_u64).unwrap_or(0).max(changes);
+    meta.insert("opstamp".to_owned(), changes.into());
+    Ok((Json::Object(meta).to_string(), changes))
+}
+
+/// Returns the index's text analysis, or `None` if it has no text fields.
+pub(crate) fn analysis_of(manifest: &Manifest) -> Result<Option<Analysis>> {
+    #[derive(Deserialize)]
+    struct Meta {
+        schema: Schema,
+    }
+    Ok(Analysis::of(&decode_meta::<Meta>(&manifest.meta)?.schema))
+}
+
+fn decode_meta<T: DeserializeOwned>(meta: &str) -> Result<T> {
+    serde_json::from_str(meta)
+        .map_err(|error| kvs_core::DbaError::decode("index segment list", error).into())
 }
 
 #[cfg(test)]
@@ -235,7 +274,6 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::document::Change;
     use crate::shared::Shared;
     use crate::test_support::TestStore;
 

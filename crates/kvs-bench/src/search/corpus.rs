@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::catalog::Rng;
+
 /// The size of the vocabulary.
 const WORDS: u64 = 20_000;
 
@@ -16,18 +18,7 @@ pub(super) struct Document {
     pub(super) goals: i64,
 }
 
-/// A SplitMix64 generator.
-struct Rng(u64);
-
 impl Rng {
-    /// Returns a number below `end`.
-    fn below(&mut self, end: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        (mixed ^ (mixed >> 31)) % end
-    }
-
     /// Returns a word from a skewed distribution.
     fn word(&mut self) -> String {
         let most = self.below(WORDS) + 1;

@@ -1,7 +1,10 @@
-//! Full-text indexes in a store, against plain tantivy on its own directory.
+//! Full-text indexes in a store, against plain tantivy on its own directory, and the quality and speed of text search.
 
 mod baseline;
+#[path = "../../../kvs-search/tests/search/catalog.rs"]
+mod catalog;
 mod corpus;
+mod text;
 
 use std::time::Duration;
 
@@ -29,6 +32,12 @@ pub(crate) struct Settings {
     /// Skips the cluster measurements.
     #[arg(long)]
     quick: bool,
+    /// The number of titles on which the latency of text search is measured.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1_000..))]
+    titles: u64,
+    /// Measures only text search.
+    #[arg(long)]
+    text_only: bool,
 }
 
 /// The number of documents per batch.
@@ -44,8 +53,12 @@ const BASELINE: &str = "tantivy";
 /// Runs the benchmark.
 pub(crate) fn run(settings: &Settings) -> Result {
     let runtime = Builder::new_multi_thread().enable_all().build()?;
-    let report = Report::new(&format!("{} documents", settings.documents), settings.json);
-    report.fill(&runtime, async |report| measure(settings, report).await)
+    if !settings.text_only {
+        let report = Report::new(&format!("{} documents", settings.documents), settings.json);
+        report.fill(&runtime, async |report| measure(settings, report).await)?;
+    }
+    let report = Report::new("text search", settings.json);
+    report.fill(&runtime, async |report| text::measure(settings.titles, report).await)
 }
 
 fn fields() -> Fields {
@@ -161,11 +174,12 @@ fn compare(
     percent: usize,
     goal: f64,
 ) {
-    let at = |times: &mut [Duration]| {
-        times.sort_unstable();
-        let time = times.get(times.len() * percent / 100).copied().unwrap_or_default();
-        1e6 * time.as_secs_f64()
-    };
-    let theirs = Some((BASELINE.to_owned(), at(theirs)));
-    report.add(what, "µs", theirs, at(ours), Some(goal));
+    let theirs = Some((BASELINE.to_owned(), percentile(theirs, percent)));
+    report.add(what, "µs", theirs, percentile(ours, percent), Some(goal));
+}
+
+/// Returns a percentile of `times`, in microseconds.
+fn percentile(times: &mut [Duration], percent: usize) -> f64 {
+    times.sort_unstable();
+    1e6 * times.get(times.len() * percent / 100).copied().unwrap_or_default().as_secs_f64()
 }

@@ -98,6 +98,17 @@ impl Executor {
     ) -> Result<Option<Lifetime>> {
         self.entity(name).with(options.clone()).lifetime(None).await
     }
+
+    /// Returns whether the store is at feature level 2. Asks the owner of `name`, so it also works through a client.
+    #[doc(hidden)]
+    pub async fn is_upgraded(&self, name: impl Into<Vec<u8>>) -> Result<bool> {
+        let probe = Command::Key(KeyCommand::Lifetime { kind: None });
+        match self.entity(name).run::<Option<Lifetime>>(probe).await {
+            Err(failure) if failure.may_be_unsupported() => Ok(false),
+            Err(failure) => Err(failure.into()),
+            Ok(_) => Ok(true),
+        }
+    }
 }
 
 impl Entity {

@@ -20,7 +20,7 @@ use tree::QueryBuilder;
 
 pub use hashes::{HASH_QUERY_BYTES_MAX, HashQuery};
 pub(crate) use hashes::{order_of, read_hashes};
-pub(crate) use terms::QueryTerm;
+pub(crate) use terms::{QueryTerm, Word};
 
 /// The maximum length of a query, in bytes.
 pub const QUERY_BYTES_MAX: usize = 4 << 10;

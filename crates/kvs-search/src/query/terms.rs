@@ -18,6 +18,8 @@ pub(crate) enum Word {
     Wildcard(String),
     /// Any word within this many edits (substitution, insertion, deletion or transposition).
     Fuzzy(String, u8),
+    /// Any word that starts with this one, give or take this many edits.
+    Prefix(String, u8),
 }
 
 impl Word {
@@ -29,6 +31,14 @@ impl Word {
                 let (pattern, found): (Vec<char>, Vec<char>) =
                     (pattern.chars().collect(), found.chars().collect());
                 is_wild(&pattern, &found)
+            }
+            Self::Prefix(word, 0) => found.starts_with(word),
+            Self::Prefix(word, edits) => {
+                let (length, edits) = (word.chars().count(), usize::from(*edits));
+                (length.saturating_sub(edits)..=length + edits).any(|length| {
+                    let start: String = found.chars().take(length).collect();
+                    strsim::osa_distance(word, &start) <= edits
+                })
             }
             Self::Fuzzy(word, letters) => {
                 strsim::osa_distance(word, found) <= usize::from(*letters)

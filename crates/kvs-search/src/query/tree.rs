@@ -1,22 +1,22 @@
 //! Builds a tantivy query from a syntax tree.
 
 use tantivy::query::{
-    AllQuery, BooleanQuery, BoostQuery, EmptyQuery, FuzzyTermQuery, Occur, Query, QueryParser,
-    QueryParserError, RegexQuery,
+    AllQuery, BooleanQuery, BoostQuery, ConstScoreQuery, DisjunctionMaxQuery, EmptyQuery,
+    FuzzyTermQuery, Occur, Query, QueryParser, QueryParserError, RegexQuery, TermQuery,
 };
 use tantivy::query_grammar::{
     Delimiter, UserInputAst, UserInputBound, UserInputLeaf, UserInputLiteral,
 };
-use tantivy::schema::Field;
+use tantivy::schema::{Field, IndexRecordOption};
+use tantivy::tokenizer::{Language, TokenizerManager};
 use tantivy::{Searcher, Term};
 
 use super::negation::Excluded;
 use super::terms::{QueryTerm, Word};
 use super::{character, refused};
-use crate::analysis::keyword;
+use crate::analysis::{FOR_PHRASES, FOR_WORDS, is_in_word, keyword, words};
 use crate::error::{Result, SearchError};
 use crate::fields::{Fields, Kind};
-use crate::tokenizer::is_in_word;
 
 /// The maximum edit distance of a fuzzy term, as in `word~2`.
 const EDITS_MAX: u8 = 2;
@@ -31,8 +31,6 @@ pub(super) struct QueryBuilder<'a> {
     text: &'a str,
     fields: &'a Fields,
     searcher: &'a Searcher,
-    /// Converts the leaves that need no special handling.
-    parser: QueryParser,
     patterns: usize,
     /// The non-negated terms seen so far, for highlighting.
     pub(super) wanted: Vec<QueryTerm>,
@@ -40,11 +38,7 @@ pub(super) struct QueryBuilder<'a> {
 
 impl<'a> QueryBuilder<'a> {
     pub(super) fn new(text: &'a str, fields: &'a Fields, searcher: &'a Searcher) -> Self {
-        let schema = searcher.schema();
-        let analyzers = searcher.index().tokenizers().clone();
-        let mut parser = QueryParser::new(schema.clone(), fields.texts(schema), analyzers);
-        parser.set_conjunction_by_default();
-        Self { text, fields, searcher, parser, patterns: 0, wanted: Vec::new() }
+        Self { text, fields, searcher, patterns: 0, wanted: Vec::new() }
     }
 
     /// Converts a subtree, and records its terms if `wanted`. Returns `None` if it has no searchable terms, as in `&`.
@@ -129,8 +123,7 @@ impl<'a> QueryBuilder<'a> {
             | UserInputLeaf::Set { field, .. } => field.clone().unwrap_or_default(),
             _ => String::new(),
         };
-        let query = self.parser.build_query_from_user_input_ast(leaf.into());
-        let query = query.map_err(|error| self.explain(error, &field))?;
+        let query = self.analyzed(leaf).map_err(|error| self.explain(error, &field))?;
         if query.is::<EmptyQuery>() {
             return Ok(None);
         }
@@ -143,6 +136,31 @@ impl<'a> QueryBuilder<'a> {
             });
         }
         Ok(Some(query))
+    }
+
+    /// Analyzes the text of a leaf, and builds its query.
+    fn analyzed(&self, leaf: UserInputLeaf) -> Result<Box<dyn Query>, QueryParserError> {
+        let build = |analyzers: &TokenizerManager| {
+            let schema = self.searcher.schema();
+            let parser =
+                QueryParser::new(schema.clone(), self.fields.texts(schema), analyzers.clone());
+            parser.build_query_from_user_input_ast(leaf.clone().into())
+        };
+        let UserInputLeaf::Literal(UserInputLiteral { phrase, .. }) = &leaf else {
+            return build(&FOR_WORDS);
+        };
+        let query = build(&FOR_PHRASES)?;
+        // A word with accents has a second stem, which finds the documents that omit them.
+        let has_two_stems = |language| match language {
+            Language::Turkish => !phrase.is_ascii() || phrase.contains('I'),
+            _ => !phrase.is_ascii(),
+        };
+        let mut languages = self.fields.iter().filter_map(|(_, kind)| kind.language());
+        if query.is::<EmptyQuery>() || !languages.any(has_two_stems) {
+            return Ok(query);
+        }
+        let either = [query].into_iter().chain(build(&FOR_WORDS).ok());
+        Ok(Box::new(DisjunctionMaxQuery::new(either.collect())))
     }
 
     fn word(&mut self, mut word: UserInputLiteral, wanted: bool) -> Result<Option<Box<dyn Query>>> {
@@ -168,22 +186,27 @@ impl<'a> QueryBuilder<'a> {
             let problem = "there are too many words with *, ? or ~ for the number of fields";
             return Err(refused(at, problem));
         }
-        let mut any: Vec<(Occur, Box<dyn Query>)> = Vec::new();
+        let mut any: Vec<Box<dyn Query>> = Vec::new();
         for (field, kind) in fields {
             let words = match fuzzy {
-                Some((word, letters)) => self.fuzzy(word, letters, field, at)?,
+                Some((word, letters)) => fuzzy_words(word, letters, kind, at)?,
                 None => wildcards(&word.phrase, kind),
             };
             let all = words.iter().map(|word| Ok((Occur::Must, matching(field, word, at)?)));
             let all: Vec<_> = all.collect::<Result<_>>()?;
             if !all.is_empty() {
-                any.push((Occur::Should, Box::new(BooleanQuery::new(all))));
+                any.push(Box::new(BooleanQuery::new(all)));
             }
             if wanted {
                 self.wanted.extend(words.into_iter().map(|word| QueryTerm { field, word }));
             }
         }
-        Ok(if any.is_empty() { None } else { Some(Box::new(BooleanQuery::new(any))) })
+        Ok(match fuzzy {
+            _ if any.is_empty() => None,
+            // The closest word counts, so that typos in two fields don't add up to an exact match.
+            Some(_) => Some(Box::new(DisjunctionMaxQuery::new(any))),
+            None => Some(Box::new(BooleanQuery::union(any))),
+        })
     }
 
     /// Returns the fields in which to search for `word`.
@@ -205,27 +228,6 @@ impl<'a> QueryBuilder<'a> {
             Some(kind) => Ok(vec![found((name, kind))?]),
             None => Err(self.no_field(name)),
         }
-    }
-
-    /// Analyzes `word` for `field`, and returns a fuzzy pattern for each token.
-    fn fuzzy(&self, word: &str, letters: u8, field: Field, at: usize) -> Result<Vec<Word>> {
-        if letters > EDITS_MAX {
-            let problem = format!("the edit distance can be at most {EDITS_MAX}, as in {word}~2");
-            return Err(refused(at, problem));
-        }
-        if word.chars().count() > FUZZY_LEN_MAX {
-            return Err(refused(
-                at,
-                format!("a word before ~ can have at most {FUZZY_LEN_MAX} letters"),
-            ));
-        }
-        let mut words = Vec::new();
-        self.searcher
-            .index()
-            .tokenizer_for_field(field)?
-            .token_stream(word)
-            .process(&mut |token| words.push(Word::Fuzzy(token.text.clone(), letters)));
-        Ok(words)
     }
 
     /// Converts a parser error into a helpful message with a position.
@@ -262,6 +264,26 @@ fn fuzzy(phrase: &str) -> Option<(&str, u8)> {
     (!word.is_empty()).then_some((word, letters))
 }
 
+/// Analyzes `word` for a field of this kind, and returns a fuzzy pattern for each token.
+fn fuzzy_words(word: &str, letters: u8, kind: Kind, at: usize) -> Result<Vec<Word>> {
+    if letters > EDITS_MAX {
+        let problem = format!("the edit distance can be at most {EDITS_MAX}, as in {word}~2");
+        return Err(refused(at, problem));
+    }
+    if word.chars().count() > FUZZY_LEN_MAX {
+        return Err(refused(
+            at,
+            format!("a word before ~ can have at most {FUZZY_LEN_MAX} letters"),
+        ));
+    }
+    let mut analyzer = if kind.is_text() { words(kind.language()) } else { keyword() };
+    let mut words = Vec::new();
+    analyzer
+        .token_stream(word)
+        .process(&mut |token| words.push(Word::Fuzzy(token.text.clone(), letters)));
+    Ok(words)
+}
+
 /// Folds and splits a wildcard pattern the same way as indexed values.
 fn wildcards(text: &str, kind: Kind) -> Vec<Word> {
     let mut normal = String::new();
@@ -279,7 +301,18 @@ fn wildcards(text: &str, kind: Kind) -> Vec<Word> {
 fn matching(field: Field, word: &Word, at: usize) -> Result<Box<dyn Query>> {
     Ok(match word {
         Word::Fuzzy(word, letters) => {
-            Box::new(FuzzyTermQuery::new(Term::from_field_text(field, word), *letters, true))
+            // A word gets a share of the score for each edit distance that it is within. An exact match scores 1.
+            let term = Term::from_field_text(field, word);
+            let exact = Box::new(TermQuery::new(term.clone(), IndexRecordOption::Basic));
+            let mut within: Vec<Box<dyn Query>> = vec![Box::new(ConstScoreQuery::new(exact, 1.0))];
+            for edits in 1..=*letters {
+                within.push(Box::new(FuzzyTermQuery::new(term.clone(), edits, true)));
+            }
+            let share = 1.0 / within.len() as f32;
+            Box::new(BoostQuery::new(Box::new(BooleanQuery::union(within)), share))
+        }
+        Word::Prefix(word, edits) => {
+            Box::new(FuzzyTermQuery::new_prefix(Term::from_field_text(field, word), *edits, true))
         }
         Word::Wildcard(word) | Word::Exact(word) => {
             // With the flag `s`, a dot also matches a newline.

@@ -3,9 +3,12 @@
 #![cfg(test)]
 
 mod bad_input;
+mod catalog;
 mod matches;
 mod queries;
+mod rebuild;
 mod replace_and_verify;
+mod text;
 mod writers;
 
 use std::ops::Deref;

@@ -44,7 +44,8 @@
 //! to an index go through one node, which commits at most once a second. On a client connection, the servers do all the
 //! work.
 //!
-//! [`Kvs::index_of_table`] creates an index that follows a table automatically.
+//! [`Index::search_text`] takes what people type into a search box. [`Kvs::index_of_table`] creates an index that
+//! follows a table automatically.
 
 #[cfg(feature = "cluster")]
 pub(crate) mod cluster;
@@ -105,7 +106,7 @@ impl Kvs {
 
     /// Opens the full-text index `name`, which follows `table`. If the index doesn't exist, creates it and indexes all
     /// existing records. A search then sees all earlier writes to the table; on a cluster it may lag by a second or
-    /// two. A document's key is the record's key as text, such as `7`.
+    /// two, unless it is [`fresh`](Search::fresh). A document's key is the record's key as text, such as `7`.
     ///
     /// A record that doesn't fit the fields, such as one with a string in an integer field, is not indexed.
     ///
@@ -233,11 +234,17 @@ impl Kvs {
         Ok(self.indexes.remove(name, &files).await?)
     }
 
-    /// Rebuilds all indexes that follow a table or hashes, after an archive was loaded.
+    /// Rebuilds all indexes that follow a table or hashes, and those that some nodes can't read, after an archive was
+    /// loaded.
     pub(crate) async fn rebuild_indexes(&self) -> Result<()> {
         let mut emptied = Vec::new();
         for name in self.indexes().await? {
-            match self.indexes.reset(&name, self.index_files(&name)).await {
+            let reset = async {
+                let is_emptied = self.indexes.reset(&name, self.index_files(&name)).await?;
+                self.indexes.downgrade(&name, self.index_files(&name)).await?;
+                Ok::<_, SearchError>(is_emptied)
+            };
+            match reset.await {
                 Ok(is_emptied) => emptied.extend(is_emptied.then_some(name)),
                 Err(error) if error.is_retryable() => {
                     let source = Box::new(kvs_core::DbaError::Ring {

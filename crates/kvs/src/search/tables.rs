@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use kvs_consistency::{Command, Entities, Executor, Failure, TableCommand};
 use kvs_core::codec::JsonRecord;
 use kvs_core::{CallOptions, DbaError, Outcome, Value};
-use kvs_search::{HashSchema, Moment, News, SearchError, Source};
+use kvs_search::{HashSchema, Indexes, Moment, News, SearchError, Source};
 use kvs_sort::table::{Built, Changes, TableError, TableKey};
 use serde_json::Value as Json;
 
@@ -121,6 +121,10 @@ impl Source for Tables {
 
     async fn seen_of_hashes(&self, number: u32, news: News) -> Result<(), SearchError> {
         Hashes(&self.0).seen(number, &news.last).await
+    }
+
+    async fn is_upgraded(&self, index: &str) -> Result<bool, SearchError> {
+        Ok(self.0.is_upgraded(Indexes::directory(index)).await?)
     }
 }
 

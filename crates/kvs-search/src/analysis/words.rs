@@ -1,4 +1,4 @@
-//! The word tokenizer, and case and accent folding.
+//! The word tokenizer of analysis version 1, and case and accent folding.
 
 use icu_normalizer::properties::CanonicalCombiningClassMapBorrowed;
 use icu_normalizer::{ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed};
@@ -22,7 +22,7 @@ fn is_accent(letter: char) -> bool {
 }
 
 /// Folds the case and accents of a word.
-fn base_form(word: &str) -> String {
+pub(super) fn base_form(word: &str) -> String {
     let mut before = None;
     let letters = NFKD.normalize_iter(word.chars()).filter(|letter| {
         // Keep `й`: it is a separate letter, and the Russian stemmer needs it to recognize endings.
