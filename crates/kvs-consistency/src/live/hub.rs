@@ -69,7 +69,9 @@ impl Executor {
     /// Returns a new [`Hub`] for feeds with entries of type `T`. Keep it and clone it: only the subscriptions of one hub
     /// share their reads.
     pub fn hub<T: Value>(&self) -> Hub<Decoder<T>> {
-        Hub::new(self.clone(), Decoder(PhantomData))
+        // The hub reads raw bytes, so its executor has to claim the type.
+        let typed = T::stored_shapes().map_or_else(|| self.clone(), |it| self.with_shapes(&it));
+        Hub::new(typed, Decoder(PhantomData))
     }
 }
 

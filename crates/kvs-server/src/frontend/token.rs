@@ -129,7 +129,6 @@ impl TokenKeys {
 pub(crate) struct Grant {
     prefixes: Arc<[String]>,
     /// The time from the check until the token expires.
-    #[cfg_attr(not(test), expect(dead_code, reason = "for streams"))]
     pub(crate) ttl: Duration,
 }
 

@@ -4,8 +4,8 @@ use std::convert::Infallible;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -20,8 +20,9 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
+use metrics::counter;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Sleep, sleep, timeout};
 
 use super::listener::Pool;
@@ -33,8 +34,34 @@ pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 const EVICTION_GRACE: Duration = Duration::from_secs(1);
 /// How long the rest of a refused upload is read and discarded before the connection closes.
 const LINGER_MAX: Duration = Duration::from_secs(5);
-/// Size limit of a connection's buffers, and so of a request's line and headers.
-const BUFFER_BYTES_MAX: usize = 64 << 10;
+/// How long the reader of an event stream may accept nothing.
+const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long that reader may be behind while others wait for memory.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(1);
+/// Size limit of a connection's buffers, and so of a request's line and headers. It fits the id of the largest timeline.
+const BUFFER_BYTES_MAX: usize = 128 << 10;
+
+/// The extension that marks a response as an event stream. It tells whether the streams are low on memory.
+#[derive(Clone)]
+pub(super) struct Streaming(pub(super) Arc<dyn Fn() -> bool + Send + Sync>);
+
+/// What responses change about their connection.
+#[derive(Default)]
+struct State {
+    slot: Mutex<Option<OwnedSemaphorePermit>>,
+    refused_upload: AtomicBool,
+    /// An event stream is the last response of its connection.
+    streaming: OnceLock<Streaming>,
+}
+
+impl State {
+    fn start_streaming(&self, streaming: Streaming) {
+        self.streaming.get_or_init(|| streaming);
+        if let Ok(mut slot) = self.slot.lock() {
+            *slot = None;
+        }
+    }
+}
 
 /// Serves requests until the client leaves, the connection times out or is evicted, or the server stops.
 pub(super) async fn serve(
@@ -42,19 +69,30 @@ pub(super) async fn serve(
     from: SocketAddr,
     router: Router,
     pool: Arc<Pool>,
+    slot: Option<OwnedSemaphorePermit>,
     mut stop: watch::Receiver<bool>,
 ) {
     let activity = Activity::default();
-    let mut stream = TimedWrites { stream, activity: activity.clone(), blocked: None };
+    let state = Arc::new(State { slot: Mutex::new(slot), ..State::default() });
+    let mut stream = TimedWrites {
+        stream,
+        activity: activity.clone(),
+        state: state.clone(),
+        blocked: None,
+        backlog: None,
+    };
     let router = TowerToHyperService::new(router);
-    let refused_upload = Arc::new(AtomicBool::new(false));
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(ConnectInfo(from));
-        let (has_body, refused_upload) = (!request.body().is_end_stream(), refused_upload.clone());
+        let (has_body, state) = (!request.body().is_end_stream(), state.clone());
         let (busy, pool, response) = (activity.begin(), pool.clone(), router.call(request));
         async move {
             let mut response = response.await?;
-            refused_upload.store(has_body && !response.status().is_success(), Ordering::Relaxed);
+            let is_refused = has_body && !response.status().is_success();
+            state.refused_upload.store(is_refused, Ordering::Relaxed);
+            if let Some(streaming) = response.extensions_mut().remove() {
+                state.start_streaming(streaming);
+            }
             if pool.is_exhausted() {
                 response.headers_mut().typed_insert(headers::Connection::close());
             }
@@ -81,6 +119,10 @@ pub(super) async fn serve(
             }
             () = &mut expired => return,
             () = stopped(&mut stop), if !is_stopping => {
+                // A stream would never finish. Its reader resumes at another node.
+                if state.streaming.get().is_some() {
+                    return;
+                }
                 is_stopping = true;
                 connection.as_mut().graceful_shutdown();
             }
@@ -88,7 +130,7 @@ pub(super) async fn serve(
     }
     drop(connection);
     // Closing with unread input resets the connection, and a client that is still sending would miss the response.
-    if refused_upload.load(Ordering::Relaxed) && !is_stopping {
+    if state.refused_upload.load(Ordering::Relaxed) && !is_stopping {
         let _ = timeout(LINGER_MAX, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
     }
 }
@@ -156,12 +198,16 @@ impl HttpBody for BusyBody {
     }
 }
 
-/// A stream whose writes fail once the client has accepted nothing for [`CLIENT_TIMEOUT`].
+/// A stream whose writes fail once the client has accepted nothing for [`CLIENT_TIMEOUT`], or sooner if it is the slow
+/// reader of an event stream.
 struct TimedWrites<S> {
     stream: S,
     activity: Activity,
+    state: Arc<State>,
     /// Set while a write waits for the client.
     blocked: Option<(Pin<Box<Sleep>>, Busy)>,
+    /// Set from the first write of an event stream that waits, until all output is sent.
+    backlog: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S: Unpin> TimedWrites<S> {
@@ -174,10 +220,32 @@ impl<S: Unpin> TimedWrites<S> {
             self.blocked = None;
             return Poll::Ready(result);
         }
-        let block = || (Box::pin(sleep(CLIENT_TIMEOUT)), self.activity.begin());
+        let is_streaming = self.state.streaming.get().is_some();
+        let limit = if is_streaming { STREAM_TIMEOUT } else { CLIENT_TIMEOUT };
+        let block = || (Box::pin(sleep(limit)), self.activity.begin());
         let (deadline, _) = self.blocked.get_or_insert_with(block);
-        ready!(deadline.as_mut().poll(cx));
+        if deadline.as_mut().poll(cx).is_pending() {
+            ready!(self.poll_backlog(cx));
+        }
+        if is_streaming {
+            counter!("kvs_http_streams_dropped_total").increment(1);
+        }
         Poll::Ready(Err(ErrorKind::TimedOut.into()))
+    }
+
+    /// Is ready once this is an event stream whose backlog holds memory that others need.
+    fn poll_backlog(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(Streaming(is_low_on_memory)) = self.state.streaming.get() else {
+            return Poll::Pending;
+        };
+        loop {
+            let check = self.backlog.get_or_insert_with(|| Box::pin(sleep(BACKLOG_TIMEOUT)));
+            ready!(check.as_mut().poll(cx));
+            if is_low_on_memory() {
+                return Poll::Ready(());
+            }
+            self.backlog = None;
+        }
     }
 }
 
@@ -213,7 +281,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimedWrites<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.timed(cx, S::poll_flush)
+        // hyper flushes only after it has written all of its output.
+        let flushed = ready!(self.timed(cx, S::poll_flush));
+        self.backlog = None;
+        Poll::Ready(flushed)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -223,6 +294,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimedWrites<S> {
 
 #[cfg(test)]
 mod tests {
+    use axum::Extension;
+    use axum::response::IntoResponse;
     use axum::routing::get;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
     use tokio::task::JoinHandle;
@@ -232,14 +305,21 @@ mod tests {
 
     const LARGE_BYTES: usize = 10_000;
 
+    fn stream(is_low_on_memory: bool) -> impl IntoResponse {
+        (Extension(Streaming(Arc::new(move || is_low_on_memory))), vec![b'x'; LARGE_BYTES])
+    }
+
     fn connect() -> (DuplexStream, JoinHandle<()>) {
         let router = Router::new()
             .route("/slow", get(|| sleep(CLIENT_TIMEOUT * 3)))
+            .route("/stream", get(|| async { stream(false) }))
+            .route("/stream-without-memory", get(|| async { stream(true) }))
             .route("/large", get(|| async { vec![b'x'; LARGE_BYTES] }));
         let (client, server) = duplex(1_000);
         let served = kvs::env::spawn(async move {
             let (_running, stop) = watch::channel(false);
-            serve(server, ([127, 0, 0, 1], 1).into(), router, Arc::new(Pool::new(1)), stop).await;
+            serve(server, ([127, 0, 0, 1], 1).into(), router, Arc::new(Pool::new(1)), None, stop)
+                .await;
         });
         (client, served)
     }
@@ -279,5 +359,17 @@ mod tests {
         let (mut stalled, served) = connect();
         stalled.write_all(request).await.unwrap();
         timeout(CLIENT_TIMEOUT * 2, served).await.unwrap().unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_stream_is_dropped_sooner() {
+        for (path, limit) in
+            [("stream", STREAM_TIMEOUT), ("stream-without-memory", BACKLOG_TIMEOUT)]
+        {
+            let ((mut stalled, served), began) = (connect(), Instant::now());
+            stalled.write_all(format!("GET /{path} HTTP/1.1\r\n\r\n").as_bytes()).await.unwrap();
+            served.await.unwrap();
+            assert_eq!(began.elapsed().as_secs(), limit.as_secs(), "{path}");
+        }
     }
 }

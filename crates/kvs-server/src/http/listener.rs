@@ -2,7 +2,7 @@
 //!
 //! At the limit a new client waits in the accept queue while a slot is freed for it: responses carry `Connection:
 //! close`, and the connection that has been idle longest is closed. A request in progress is never cut off to free a
-//! slot.
+//! slot. An event stream gives its slot back, because streams have their own limit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +17,10 @@ use super::connection;
 use crate::frontend::log_throttle::Throttle;
 use crate::frontend::shutdown::stopped;
 use crate::frontend::tls::Tls;
+
+/// The most bytes that the kernel queues for a client that isn't reading. Its default is 4 MiB per connection.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
 
 /// Serves `router` until `stop` is set and the requests in progress are answered.
 pub(super) async fn serve(
@@ -34,14 +38,13 @@ pub(super) async fn serve(
             let (stream, from) = Listener::accept(&mut listener).await;
             // Without this, each piece of a streamed response waits for a delayed ACK. It fails only if the client is gone.
             let _ = stream.set_nodelay(true);
+            #[cfg(target_os = "linux")]
+            let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
             let slot = pool.admit().await;
             while connections.try_join_next().is_some() {}
             let (stream, stop) = (tls.accept(stream), connections_stop.clone());
-            let served = connection::serve(stream, from, router.clone(), pool.clone(), stop);
-            connections.spawn(async move {
-                served.await;
-                drop(slot);
-            });
+            let (router, pool) = (router.clone(), pool.clone());
+            connections.spawn(connection::serve(stream, from, router, pool, slot, stop));
         }
     };
     tokio::select! {

@@ -16,6 +16,7 @@
 //! - [`route_table`]: the [`route`]s of `/v1`. [`api`]: their handlers. [`openapi`]: the document generated from them.
 //! - [`request`]: extractors. [`response`]: responses and errors. [`cursor`]: pagination.
 //! - [`memory_budget`]: limits on buffered requests. [`transfer`]: streamed uploads and downloads.
+//! - [`events`]: server-sent events.
 //! - [`jobs`]: background backup, restore and compaction. [`archive_dir`]: the directory of backups.
 //! - [`validate`]: rejects input that a route would ignore. [`preconditions`]: conditional requests.
 //! - [`listener`]: accepts and limits connections. [`connection`]: serves one, with timeouts.
@@ -26,6 +27,7 @@ mod auth;
 mod connection;
 mod console;
 mod cursor;
+mod events;
 mod jobs;
 mod listener;
 mod memory_budget;
@@ -54,6 +56,7 @@ use tokio::time::timeout;
 use crate::frontend::auth::Passwords;
 use crate::frontend::tls::Tls;
 
+pub(crate) use events::STREAMS_DEFAULT;
 pub(crate) use router::App;
 
 /// How long requests in progress may take to finish during shutdown.

@@ -24,7 +24,7 @@ const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// An error response: `{"error": "…"}`. For store errors, the JSON also says whether anything may have changed and
 /// whether a retry may succeed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ApiError {
     status: StatusCode,
     error: String,
@@ -56,6 +56,15 @@ impl ApiError {
                 None => Self::from(error),
             }
         }
+    }
+
+    pub(super) fn message(&self) -> &str {
+        &self.error
+    }
+
+    /// Returns whether the same request may succeed later.
+    pub(super) fn is_temporary(&self) -> bool {
+        self.status == StatusCode::SERVICE_UNAVAILABLE || matches!(self.details, Some((_, true)))
     }
 
     /// Creates a 400 response.

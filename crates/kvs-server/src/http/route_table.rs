@@ -6,6 +6,7 @@ use super::api::{
     archives, boards, feed_entries, feeds, files, hashes, jobs, leaderboards, names, records,
     registers, ring, sorted, tables, zsets,
 };
+use super::events;
 use super::route::{Parameter, Route};
 
 const LIMIT: Parameter = ("limit", "integer", "page size; default 100, maximum 10,000");
@@ -29,6 +30,7 @@ pub(super) fn routes() -> Vec<Route> {
         entity_routes(),
         feed_entries::routes(),
         boards::routes(),
+        events::routes(),
         search_routes(),
         file_routes(),
         job_routes(),

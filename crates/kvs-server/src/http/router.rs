@@ -15,6 +15,7 @@ use metrics::histogram;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::events::{STREAMS_DEFAULT, Streams};
 use super::jobs::Jobs;
 use super::memory_budget::MemoryBudget;
 use super::response::ApiError;
@@ -38,6 +39,7 @@ pub(crate) struct App {
     pub(super) transfers: Arc<Semaphore>,
     /// The window of the idempotency keys that clients send.
     pub(super) id_window: IdWindow,
+    pub(super) streams: Arc<Streams>,
     token_keys: TokenKeys,
 }
 
@@ -52,6 +54,7 @@ impl App {
             archives: archives.into(),
             transfers,
             id_window: IdWindow::default(),
+            streams: Arc::new(Streams::new(STREAMS_DEFAULT as usize)),
             token_keys: TokenKeys::default(),
         }
     }
@@ -59,6 +62,11 @@ impl App {
     /// Sets the window of idempotency keys.
     pub(crate) fn with_id_window(self, id_window: IdWindow) -> Self {
         Self { id_window, ..self }
+    }
+
+    /// Sets the limit of concurrent event streams.
+    pub(crate) fn with_streams_max(self, limit: usize) -> Self {
+        Self { streams: Arc::new(Streams::new(limit)), ..self }
     }
 
     /// Accepts the read tokens that these keys have signed.
@@ -132,6 +140,7 @@ async fn ready(State(app): State<App>) -> Response {
 }
 
 async fn metrics(State(app): State<App>) -> Response {
+    app.streams.record_metrics();
     let metrics = app.telemetry.scrape(&*app.node).await;
     ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], metrics).into_response()
 }

@@ -3,13 +3,16 @@
 //! A token is the only credential of its request: a password that a browser attaches as well is ignored. So a page of any
 //! origin may see the response. No such request reaches the audit log.
 
+use std::convert::Infallible;
+
 use axum::extract::rejection::RawPathParamsRejection;
-use axum::extract::{RawPathParams, Request, State};
+use axum::extract::{FromRequestParts, RawPathParams, Request, State};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD,
     CACHE_CONTROL,
 };
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -25,7 +28,8 @@ use crate::frontend::token::{Grant, TokenKeys};
 /// The query parameter that holds a token.
 pub(super) const PARAMETER: &str = "token";
 
-/// The paths under `/v1` whose `GET` routes read only the name in their first path parameter.
+/// The paths under `/v1` whose `GET` routes read the name in their first path parameter. The handlers of
+/// timelines also check the followed feeds.
 const NAMED_IN_PATH: &[&str] = &[
     "boards",
     "feeds",
@@ -37,10 +41,11 @@ const NAMED_IN_PATH: &[&str] = &[
     "registers",
     "sorted",
     "tables",
+    "timelines",
     "zsets",
 ];
-/// The paths whose handlers check the names that they read.
-const CHECKED_BY_HANDLER: &[&str] = &[];
+/// The paths whose handlers check the names that they read, with [`Scope`].
+const CHECKED_BY_HANDLER: &[&str] = &["/v1/events", "/v1/merge"];
 
 /// Returns whether a token can allow a `GET` of `path`.
 pub(super) fn is_readable(path: &str) -> bool {
@@ -135,4 +140,34 @@ fn require(grant: &Grant, name: &[u8]) -> Result<(), ApiError> {
 fn refusal(status: StatusCode, problem: String) -> ApiError {
     counter!("kvs_http_token_refusals_total").increment(1);
     ApiError::new(status, problem)
+}
+
+/// Extracts the names that a request may read: those of its token, or all if it has none.
+pub(super) struct Scope(pub(super) Option<Grant>);
+
+impl<S: Sync> FromRequestParts<S> for Scope {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(Self(parts.extensions.get().cloned()))
+    }
+}
+
+impl Scope {
+    /// Refuses the request unless it may read `name`.
+    pub(super) fn require(&self, name: impl AsRef<[u8]>) -> Result<(), ApiError> {
+        self.0.as_ref().map_or(Ok(()), |grant| require(grant, name.as_ref()))
+    }
+
+    /// Refuses the request unless it may read all of `feeds`. The error doesn't reveal their names.
+    pub(super) fn require_merged<'a>(
+        &self,
+        mut feeds: impl Iterator<Item = &'a [u8]>,
+    ) -> Result<(), ApiError> {
+        if self.0.as_ref().is_none_or(|grant| feeds.all(|feed| grant.covers(feed))) {
+            return Ok(());
+        }
+        let problem = "the token does not cover all the feeds that this read would merge";
+        Err(refusal(StatusCode::FORBIDDEN, problem.to_owned()))
+    }
 }

@@ -95,6 +95,7 @@ pub(crate) async fn run_with(
     let telemetry = Telemetry::start(settings.metrics)?;
     let _reloading = Background::run(certificates.run(hangup));
     let app = http::App::new(startup.clone(), telemetry, settings.archive_dir.clone())
+        .with_streams_max(settings.http_streams_max())
         .with_token_keys(settings.token_keys()?);
     let http = http::listen(
         http_addr,

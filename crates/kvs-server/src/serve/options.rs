@@ -50,6 +50,10 @@ pub(crate) struct ServeOptions {
     /// 4096]
     #[arg(long, env = "KVS_HTTP_MAX_CONNECTIONS", hide_env_values = true, value_name = "N")]
     pub(crate) http_max_connections: Option<u32>,
+    /// Maximum number of event streams, which don't count as HTTP connections; capped at five eighths of the open-file
+    /// limit [default: 50000]
+    #[arg(long, env = "KVS_HTTP_MAX_STREAMS", hide_env_values = true, value_name = "N")]
+    pub(crate) http_max_streams: Option<u32>,
     /// Address that other nodes use to reach this node [default: the RPC address]
     #[arg(long, env = "KVS_ADVERTISE_ADDR", hide_env_values = true, value_name = "HOST:PORT")]
     pub(crate) advertise_addr: Option<String>,
@@ -215,6 +219,7 @@ impl ServeOptions {
             resp_addr: self.resp_addr.or(fallback.resp_addr),
             http_addr: self.http_addr.or(fallback.http_addr),
             http_max_connections: self.http_max_connections.or(fallback.http_max_connections),
+            http_max_streams: self.http_max_streams.or(fallback.http_max_streams),
             advertise_addr: self.advertise_addr.or(fallback.advertise_addr),
             join: self.join.or(fallback.join),
             quorum: self.quorum.or(fallback.quorum),

@@ -21,6 +21,7 @@ use crate::common::store::{DATA_DIR, Durability, StoreArgs};
 use crate::frontend::RedisStrings;
 use crate::frontend::auth::Passwords;
 use crate::frontend::token::TokenKeys;
+use crate::http::STREAMS_DEFAULT;
 
 /// The settings of a node. See [`ServeOptions`] for their meaning.
 #[derive(Clone, Debug, Serialize)]
@@ -33,6 +34,7 @@ pub(super) struct Settings {
     pub(super) resp_addr: SocketAddr,
     pub(super) http_addr: SocketAddr,
     pub(super) http_max_connections: u32,
+    pub(super) http_max_streams: u32,
     pub(super) advertise_addr: Option<String>,
     pub(super) join: Vec<String>,
     pub(super) quorum: Option<Quorum>,
@@ -83,6 +85,7 @@ impl Settings {
             resp_addr: address(options.resp_addr, 6380),
             http_addr: address(options.http_addr, 8343),
             http_max_connections: options.http_max_connections.unwrap_or(4_096),
+            http_max_streams: options.http_max_streams.unwrap_or(STREAMS_DEFAULT),
             advertise_addr: options.advertise_addr,
             join: members.iter().map(|member| member.trim().to_owned()).collect(),
             quorum: options.quorum,
@@ -127,6 +130,7 @@ impl Settings {
         self.hashing()?;
         check_range("--virtual-nodes", self.virtual_nodes.unwrap_or(128), 1, 1_024)?;
         check_range("--http-max-connections", self.http_max_connections, 1, 100_000)?;
+        check_range("--http-max-streams", self.http_max_streams, 0, 1_000_000)?;
         check_range("--weight", self.weight, 1, 1_000)?;
         for (flag, name, min, max) in [
             ("--node-name", &self.node_name, 1, NAME_BYTES_MAX),
@@ -237,15 +241,12 @@ impl Settings {
 
     /// Returns the HTTP connection limit, capped at an eighth of the open-file limit.
     pub(super) fn http_connections_max(&self) -> usize {
-        let (wanted, allowed) = (self.http_max_connections as usize, (open_files_max() / 8).max(1));
-        if wanted > allowed {
-            tracing::info!(
-                "HTTP connections are limited to {allowed}, not {wanted}: raise the open files limit to {} (ulimit -n, \
-                 LimitNOFILE)",
-                wanted * 8
-            );
-        }
-        wanted.min(allowed)
+        share_of_open_files("HTTP connections", self.http_max_connections, 1)
+    }
+
+    /// Returns the limit of event streams, capped at the open files that the engine and HTTP connections leave.
+    pub(super) fn http_streams_max(&self) -> usize {
+        share_of_open_files("event streams", self.http_max_streams, 5)
     }
 
     /// Reads the client passwords, if any are configured.
@@ -284,6 +285,18 @@ impl Settings {
 
 /// The maximum length of a node name or a zone.
 const NAME_BYTES_MAX: usize = 255;
+
+/// Caps `wanted` at this many `eighths` of the open-file limit, and logs if that lowers it.
+fn share_of_open_files(what: &str, wanted: u32, eighths: usize) -> usize {
+    let (wanted, allowed) = (wanted as usize, (open_files_max() / 8).max(1) * eighths);
+    if wanted > allowed {
+        tracing::info!(
+            "{what} are limited to {allowed}, not {wanted}: raise the open files limit to {} (ulimit -n, LimitNOFILE)",
+            wanted.div_ceil(eighths) * 8
+        );
+    }
+    wanted.min(allowed)
+}
 
 fn check_range(flag: &str, found: u32, min: u32, max: u32) -> Result<(), String> {
     if (min..=max).contains(&found) {

@@ -28,6 +28,7 @@ mod corruption;
 mod demo;
 mod disk_full;
 mod entities;
+mod events;
 mod failures;
 mod football;
 mod history;

@@ -104,7 +104,8 @@ pub(super) async fn job_ended(at: &Listening) -> Value {
 async fn each_route_matches_its_example() {
     let (_folder, at) = node().await;
     let routes = route_table::routes();
-    // Covered by other tests: a single-node ring has one replica, and a job may finish before it is stopped.
+    // Covered by other tests: a single-node ring has one replica, a job may finish before it is stopped, and a stream
+    // doesn't end.
     let apart = [
         ("put", "/v1/ring/quorum"),
         ("get", "/v1/ring/plan"),
@@ -112,6 +113,7 @@ async fn each_route_matches_its_example() {
         ("delete", "/v1/ring/members/{member}"),
         ("delete", "/v1/ring/moving"),
         ("delete", "/v1/jobs/{id}"),
+        ("get", "/v1/events"),
     ];
     for route in routes.iter().filter(|route| !apart.contains(&(route.method, route.path))) {
         let (method, example) = (route.method, route.example);

@@ -3,6 +3,7 @@
 mod api;
 mod boards;
 mod connections;
+mod events;
 mod feed_entries;
 mod idempotency;
 mod refusals;

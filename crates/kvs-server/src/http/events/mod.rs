@@ -1,0 +1,186 @@
+//! `GET /v1/events`: server-sent events for feeds, timelines and leaderboards.
+//!
+//! - [`feeds`]: the changes of feeds and timelines, from the node's [`Hub`]. [`tops`]: the best entries of leaderboards.
+//! - [`sse`]: the wire format, keep-alive comments and the end of a stream.
+
+mod feeds;
+mod sse;
+mod tops;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use futures_util::StreamExt;
+use kvs::Kvs;
+use kvs::live::{Hub, Source, Start};
+use metrics::{counter, gauge};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::connection::Streaming;
+use super::request::{Parameters, Store};
+use super::response::{ApiError, ApiResult};
+use super::route::Route;
+use super::router::App;
+use super::tokens::Scope;
+use feeds::FeedEncoder;
+use tops::{TopQuery, Tops};
+
+/// The default limit of concurrent streams.
+pub(crate) const STREAMS_DEFAULT: u32 = 50_000;
+/// How long the reads that start a stream may take.
+const START_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The streams of a node.
+pub(super) struct Streams {
+    limit: usize,
+    permits: Arc<Semaphore>,
+    /// Created on first use, because the HTTP port opens before the store.
+    hub: OnceLock<Hub<FeedEncoder>>,
+    tops: Tops,
+}
+
+impl Streams {
+    pub(super) fn new(limit: usize) -> Self {
+        let permits = Arc::new(Semaphore::new(limit));
+        Self { limit, permits, hub: OnceLock::new(), tops: Tops::default() }
+    }
+
+    /// Updates the gauges for a scrape.
+    pub(super) fn record_metrics(&self) {
+        let hub = self.hub.get();
+        gauge!("kvs_http_streams").set((self.limit - self.permits.available_permits()) as f64);
+        gauge!("kvs_http_streams_limit").set(self.limit as f64);
+        gauge!("kvs_http_stream_feeds").set(hub.map_or(0, Hub::feed_count) as f64);
+        gauge!("kvs_http_stream_buffer_bytes").set(hub.map_or(0, Hub::event_bytes) as f64);
+    }
+
+    async fn open(&self, kvs: Kvs, scope: Scope, query: Query) -> ApiResult {
+        let Ok(permit) = self.permits.clone().try_acquire_owned() else {
+            counter!("kvs_http_streams_refused_total").increment(1);
+            let limit = self.limit;
+            return Err(unavailable(format!(
+                "the limit of {limit} streams is reached (--http-max-streams); retry at another node"
+            )));
+        };
+        let hub = self.hub.get_or_init(|| Hub::new(kvs.entities().clone(), FeedEncoder)).clone();
+        let ttl = scope.0.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
+        let messages = async {
+            Ok::<_, ApiError>(match query {
+                Query::Feeds(source, start) => {
+                    feeds::open(&hub, source, start, scope).await?.boxed()
+                }
+                Query::Top(query) => self.tops.open(kvs, query).await?.boxed(),
+            })
+        };
+        let expiry = Box::pin(tokio::time::sleep(ttl));
+        let messages = timeout(START_TIMEOUT, messages).await;
+        let messages =
+            messages.map_err(|_elapsed| unavailable("the store is not responding"))??;
+        let mut response = sse::response(messages, expiry, permit);
+        response.extensions_mut().insert(Streaming(Arc::new(move || hub.is_low_on_memory())));
+        Ok(response)
+    }
+}
+
+fn unavailable(problem: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, problem)
+}
+
+/// What a request asks for.
+enum Query {
+    Feeds(Source, Start),
+    Top(TopQuery),
+}
+
+impl Query {
+    /// Parses a request, and checks the names in it against its token.
+    fn new(
+        mut parameters: Parameters,
+        id: Option<String>,
+        scope: &Scope,
+    ) -> Result<Self, ApiError> {
+        let feeds: Vec<_> = std::iter::from_fn(|| parameters.take("feed")).collect();
+        let (timeline, board) = (parameters.take("timeline"), parameters.take("board"));
+        feeds.iter().chain(&timeline).chain(&board).try_for_each(|name| scope.require(name))?;
+        let id = id.or(parameters.take("last_event_id")).filter(|id| !id.is_empty());
+        let query = match (feeds.is_empty(), timeline, board) {
+            (false, None, None) => Self::Feeds(Source::feeds(feeds), start(&mut parameters, id)?),
+            (true, Some(name), None) => {
+                Self::Feeds(Source::timeline(name), start(&mut parameters, id)?)
+            }
+            (true, None, Some(name)) => Self::Top(TopQuery::new(name, &mut parameters)?),
+            _ => return Err(ApiError::bad_request("give exactly one of feed, timeline and board")),
+        };
+        match parameters.names().find(|name| *name != super::tokens::PARAMETER) {
+            Some(name) => Err(ApiError::bad_request(format!(
+                "the parameter {name:?} doesn't apply to this kind of stream"
+            ))),
+            None => Ok(query),
+        }
+    }
+}
+
+/// An id overrides `last`, because a browser reconnects with the same URL.
+fn start(parameters: &mut Parameters, id: Option<String>) -> Result<Start, ApiError> {
+    let last = parameters.parse("last")?;
+    match id.map(|id| id.parse()) {
+        None => Ok(last.map_or(Start::Now, Start::Newest)),
+        Some(Ok(id)) => Ok(Start::After(id)),
+        Some(Err(_)) => Err(ApiError::bad_request(
+            "invalid Last-Event-ID; send the id of the last event unchanged, or none to start again",
+        )),
+    }
+}
+
+/// Opens a stream.
+async fn get(
+    State(app): State<App>,
+    store: Result<Store, ApiError>,
+    scope: Scope,
+    headers: HeaderMap,
+    parameters: Parameters,
+) -> Response {
+    let id = headers.get("last-event-id").filter(|id| !id.is_empty());
+    let id = id.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
+    let opened = async {
+        let query = Query::new(parameters, id.clone(), &scope)?;
+        app.streams.open(store?.0, scope, query).await
+    };
+    match opened.await {
+        // A browser never reconnects after an error status, so a temporary failure must not give it one.
+        Err(error) if error.is_temporary() && id.is_some() => sse::retry_later(&error),
+        opened => opened.into_response(),
+    }
+}
+
+/// Returns the route of streams.
+pub(super) fn routes() -> Vec<Route> {
+    let summary = "Streams the changes of feeds or a timeline, or the top of a leaderboard, as server-sent events";
+    vec![
+        Route::get("/v1/events", summary, get)
+            .with(&[
+                ("feed", "string", "a feed to follow; repeatable"),
+                ("timeline", "string", "a timeline to follow"),
+                (
+                    "last",
+                    "integer",
+                    "starts with this many of the newest entries; default 0, maximum 1,000",
+                ),
+                (
+                    "last_event_id",
+                    "string",
+                    "resumes after this event; the header Last-Event-ID overrides it",
+                ),
+                ("board", "string", "a leaderboard, declared board or Redis sorted set to follow"),
+                ("top", "integer", "number of the board's best entries; default 10, maximum 1,000"),
+                ("period", "string", "the period of a declared board; default: the first declared"),
+            ])
+            .repeatable("feed")
+            .transfer()
+            .example_url("/v1/events?feed=match%2F7&last=20"),
+    ]
+}

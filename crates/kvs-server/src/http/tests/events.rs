@@ -1,0 +1,225 @@
+//! Server-sent events.
+
+use kvs::board::{Column, Rules};
+use kvs::env::{Clock, SystemClock};
+use kvs::{CallOptions, Eid};
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+
+use super::api::ask;
+use super::tokens::{LATER_S, app, serve, token};
+use super::*;
+
+/// A client of one stream.
+struct Reader {
+    lines: Lines<BufReader<TcpStream>>,
+    head: String,
+    id: String,
+}
+
+impl Reader {
+    async fn open(at: &Listening, query: &str, id: &str) -> Self {
+        let mut stream = TcpStream::connect(at.address()).await.unwrap();
+        // HTTP/1.0 has no chunks.
+        let request = format!("GET /v1/events?{query} HTTP/1.0\r\nLast-Event-ID: {id}\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let (mut lines, mut head) = (BufReader::new(stream).lines(), String::new());
+        while let Some(line) = lines.next_line().await.unwrap().filter(|line| !line.is_empty()) {
+            head += &line;
+        }
+        assert!(head.contains(" 200 "), "{query}: {head} {:?}", lines.next_line().await);
+        Self { lines, head, id: id.to_owned() }
+    }
+
+    /// Returns the name and the data of the next event, or `None` at the end of the stream.
+    async fn next(&mut self) -> Option<(String, Value)> {
+        let (mut name, mut data) = (String::new(), None);
+        loop {
+            match self.lines.next_line().await.ok()??.split_once(": ") {
+                Some(("event", text)) => name = text.to_owned(),
+                Some(("data", text)) => data = Some(serde_json::from_str(text).unwrap()),
+                Some(("id", text)) => self.id = text.to_owned(),
+                None if data.is_some() => return data.map(|data| (name, data)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Asserts the name of the next event and some of its fields.
+    async fn expect(&mut self, name: &str, fields: Value) {
+        let (found, data) = self.next().await.expect("the stream has ended");
+        let has_fields = fields.as_object().unwrap().iter().all(|(key, it)| data[key] == *it);
+        assert!(found == name && has_fields, "{found} {data}, not {name} {fields}");
+    }
+}
+
+async fn add(kvs: &Kvs, feed: &str, text: &str) {
+    kvs.feed(feed).add(&text.to_owned()).await.unwrap();
+}
+
+#[tokio::test]
+async fn changes_arrive_and_resume_after_any_event() {
+    let kvs = Kvs::memory();
+    let (at, feed) = (serve(app(&kvs), None), kvs.feed::<String>("f"));
+    add(&kvs, "f", "old").await;
+    let mut reader = Reader::open(&at, "feed=f", "").await;
+    assert!(
+        reader.head.contains("text/event-stream") && reader.head.contains("x-accel-buffering: no")
+    );
+    reader.expect("ready", json!({ "feeds": ["f"] })).await;
+
+    let text = "a\r\n\nevent: reset\ndata: b";
+    let events = [
+        ("add", json!({ "feed": "f", "eid": 2, "key": "goal", "value": text })),
+        ("edit", json!({ "eid": 2, "revision": 2, "value": "offside" })),
+        ("remove", json!({ "eid": 2 })),
+        ("trim", json!({ "through": 1 })),
+        ("reset", json!({ "feed": "f", "reason": "deleted" })),
+        ("add", json!({ "eid": 1, "value": "again" })),
+    ];
+    for (step, (name, fields)) in events.into_iter().enumerate() {
+        match step {
+            0 => _ = feed.put("goal", &text.to_owned()).await.unwrap(),
+            1 => _ = feed.put("goal", &"offside".to_owned()).await.unwrap(),
+            2 => assert!(feed.remove(Eid(2)).await.unwrap()),
+            3 => assert_eq!(feed.remove_after(Eid(2)).await.unwrap(), 1),
+            4 => assert!(kvs.entities().remove("f", &CallOptions::default()).await.unwrap()),
+            _ => add(&kvs, "f", "again").await,
+        }
+        // Another server has no buffer of this event.
+        let other = serve(app(&kvs), None);
+        let mut resumed = Reader::open(&other, "feed=f&last=9", &reader.id).await;
+        resumed.expect(name, fields.clone()).await;
+        reader.expect(name, fields).await;
+        assert_eq!(resumed.id, reader.id);
+    }
+    let mut newest = Reader::open(&at, "feed=f&last=1", "").await;
+    newest.expect("ready", json!({})).await;
+    let query = format!("feed=f&last_event_id={}", newest.id);
+    Reader::open(&at, &query, "").await.expect("add", json!({ "value": "again" })).await;
+}
+
+#[tokio::test]
+async fn bad_requests_are_refused() {
+    let kvs = Kvs::memory();
+    let at = serve(app(&kvs), None);
+    kvs.leaderboard::<String>("board").set(&"ann".to_owned(), 1.0).await.unwrap();
+    add(&kvs, "f", "goal").await;
+    let mut other = Reader::open(&at, "feed=other", "").await;
+    other.next().await;
+    let narrow = token(&["match/1"], LATER_S);
+    for (query, id, status) in [
+        ("", "", 400),
+        ("feed=", "", 400),
+        ("feed=f&board=board", "", 400),
+        ("feed=f&top=3", "", 400),
+        ("feed=f&last=1001", "", 400),
+        ("board=board&top=0", "", 400),
+        ("feed=f", "7", 400),
+        ("feed=f", "é", 400),
+        ("feed=f", &other.id, 400),
+        ("feed=board", "", 409),
+        ("board=f", "", 409),
+        (&format!("feed=match/1&feed=match/10&token={narrow}"), "", 403),
+        (&format!("board=board&token={narrow}"), "", 403),
+    ] {
+        let (url, header) = (format!("/v1/events?{query}"), format!("Last-Event-ID: {id}\r\n"));
+        let (found, _, body) = ask(&at, "get", &url, &header, "").await;
+        assert_eq!(found, status, "{query} {id}: {body}");
+    }
+}
+
+#[tokio::test]
+async fn a_token_must_cover_every_feed_of_a_timeline() {
+    let kvs = Kvs::memory();
+    let (at, home) = (serve(app(&kvs), Some("secret")), kvs.timeline::<String>("home"));
+    home.follow(["match/1"]).await.unwrap();
+    let token = token(&["home", "match/"], LATER_S);
+    let query = format!("timeline=home&token={token}");
+    let mut reader = Reader::open(&at, &query, "").await;
+    assert!(reader.head.contains("access-control-allow-origin: *"));
+    reader.expect("ready", json!({ "feeds": ["match/1"] })).await;
+    home.follow(["match/2"]).await.unwrap();
+    reader.expect("following", json!({ "feeds": ["match/1", "match/2"] })).await;
+    add(&kvs, "match/2", "goal").await;
+    reader.expect("add", json!({ "feed": "match/2", "value": "goal" })).await;
+    assert_eq!(ask(&at, "get", &format!("/v1/timelines/home?token={token}"), "", "").await.0, 200);
+
+    home.follow(["private"]).await.unwrap();
+    reader.expect("failed", json!({})).await;
+    assert_eq!(reader.next().await, None);
+    for url in [
+        "events?timeline=home&",
+        "timelines/home?",
+        "timelines/home/following?",
+        "timelines/home/unread?",
+        "merge?feed=private&",
+    ] {
+        let (status, _, body) = ask(&at, "get", &format!("/v1/{url}token={token}"), "", "").await;
+        assert!(status == 403 && !body.contains("private"), "{url}: {body}");
+    }
+}
+
+#[tokio::test]
+async fn a_stream_ends_when_its_token_expires() {
+    let at = serve(app(&Kvs::memory()), Some("secret"));
+    let token = token(&["f"], SystemClock::default().now_ms() / 1_000 + 3_600);
+    let mut reader = Reader::open(&at, &format!("feed=f&token={token}"), "").await;
+    reader.expect("ready", json!({})).await;
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(3_600)).await;
+    tokio::time::resume();
+    reader.expect("expired", json!({})).await;
+    assert_eq!(reader.next().await, None);
+}
+
+#[tokio::test]
+async fn each_kind_of_board_sends_its_top() {
+    let kvs = Kvs::memory();
+    let at = serve(app(&kvs), None);
+    let rules = Rules::new([Column::int("points")]);
+    let declared = kvs.board::<String, i64>("declared", &rules).await.unwrap();
+    for (board, score) in [("plain", json!(3.0)), ("zset", json!(3.0)), ("declared", json!([3]))] {
+        let mut reader = Reader::open(&at, &format!("board={board}&top=1"), "").await;
+        reader.expect("top", json!({ "board": board, "entries": [] })).await;
+        for (member, points) in [("ann", 3), ("bob", 2)] {
+            match board {
+                "plain" => {
+                    _ = kvs
+                        .leaderboard::<String>(board)
+                        .set(&member.to_owned(), points.into())
+                        .await
+                        .unwrap()
+                }
+                "zset" => _ = kvs.zset::<String>(board).add(member, points.into()).await.unwrap(),
+                _ => _ = declared.set(member, points.into()).await.unwrap(),
+            }
+        }
+        let (_, data) = reader.next().await.unwrap();
+        let expected = json!([{ "rank": 1, "member": "ann", "score": score }]);
+        assert_eq!(data["entries"], expected, "{board}");
+    }
+}
+
+#[tokio::test]
+async fn streams_have_their_own_limit_and_end_at_shutdown() {
+    let kvs = Kvs::memory();
+    let at = serve(app(&kvs).with_streams_max(CONNECTIONS_MAX * 2), None);
+    let mut readers = Vec::new();
+    for _ in 0..CONNECTIONS_MAX * 2 {
+        readers.push(Reader::open(&at, "feed=f", "").await);
+    }
+    assert_eq!(ask(&at, "post", "/v1/feeds/f", "", "goal").await.0, 201);
+    for reader in &mut readers {
+        reader.expect("ready", json!({})).await;
+        reader.expect("add", json!({ "value": "goal" })).await;
+    }
+    assert_eq!(ask(&at, "get", "/v1/events?feed=f", "", "").await.0, 503);
+    // A browser that reconnects is told to try again.
+    let id = readers[0].id.clone();
+    assert_eq!(Reader::open(&at, "feed=f", &id).await.next().await, None);
+
+    readers.pop();
+    while ask(&at, "head", "/v1/events?feed=f", "", "").await.0 != 200 {}
+    at.stop().await;
+    assert_eq!(readers[0].next().await, None);
+}
