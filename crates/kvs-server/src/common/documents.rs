@@ -10,6 +10,7 @@ use kvs::Column;
 use serde_json::{Map, Value};
 
 use crate::common::columns::{Known, Misfit, Plan, ReadOptions, Survey, number, untyped, visit};
+use crate::common::coverage::{Coverage, Indexed};
 use crate::common::error::{Failure, Result};
 use crate::common::records::{Keyed, Position, Record, RecordFile, Source, kind};
 
@@ -35,24 +36,6 @@ pub(crate) struct Document {
     pub(crate) key: Vec<Value>,
     pub(crate) fields: Map<String, Value>,
     misfits: Vec<Misfit>,
-}
-
-/// Fields of an index that the documents should have.
-pub(crate) struct Indexed {
-    /// The index, as named in a note.
-    pub(crate) name: String,
-    pub(crate) fields: Vec<String>,
-    pub(crate) needs: Needs,
-}
-
-/// What an index needs to cover a document.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Needs {
-    Nothing,
-    /// A value in each field.
-    Values,
-    /// No string other than a number in any field.
-    Numbers,
 }
 
 impl Documents {
@@ -128,8 +111,7 @@ impl Documents {
     ) -> Result {
         let (mut keys, mut replaced) = (HashSet::new(), 0);
         let mut misfits = BTreeMap::<String, (String, usize)>::new();
-        let mut coverage: Vec<_> = indexes.iter().map(Coverage::new).collect();
-        let mut names = Vec::new();
+        let mut coverage = Coverage::new(indexes);
         for document in self.iter() {
             let mut document = document?;
             each(&mut document)
@@ -140,10 +122,7 @@ impl Documents {
             } else if keys.len() < KEYS_TRACKED_MAX {
                 keys.insert(key);
             }
-            if names.is_empty() {
-                names.extend(document.fields.keys().cloned());
-            }
-            coverage.iter_mut().for_each(|index| index.add(&mut document));
+            coverage.add(&mut document.fields, &document.position);
             for Misfit { column, problem, .. } in document.misfits {
                 misfits.entry(column).or_insert((problem, 0)).1 += 1;
             }
@@ -153,13 +132,7 @@ impl Documents {
             let more = if count > 1 { format!(" (and {} more like this)", count - 1) } else { String::new() };
             format!("{problem}{more}; it is kept as it is, and range queries skip it; --null drops such values")
         }));
-        for note in
-            coverage.iter().filter(|_| count > 0).flat_map(|index| index.notes(count, &names))
-        {
-            if !self.notes.contains(&note) {
-                self.notes.push(note);
-            }
-        }
+        self.notes.extend(coverage.notes());
         if replaced > 0 {
             let at_least = if keys.len() == KEYS_TRACKED_MAX { "at least " } else { "" };
             self.notes.push(format!(
@@ -202,71 +175,4 @@ pub(crate) fn digest(values: &[Value]) -> u64 {
     let mut hasher = DefaultHasher::new();
     values.iter().for_each(|value| canonical(value.clone()).to_string().hash(&mut hasher));
     hasher.finish()
-}
-
-/// Counts the documents that an index leaves out.
-struct Coverage<'a> {
-    index: &'a Indexed,
-    /// Whether some document has each of the index's fields.
-    is_seen: Vec<bool>,
-    left_out: usize,
-    /// The first document that is left out, and the field that causes it.
-    first: Option<(Position, &'a str)>,
-}
-
-impl<'a> Coverage<'a> {
-    fn new(index: &'a Indexed) -> Self {
-        Self { index, is_seen: vec![false; index.fields.len()], left_out: 0, first: None }
-    }
-
-    fn add(&mut self, document: &mut Document) {
-        let index = self.index;
-        let mut cause = None;
-        for (name, is_seen) in index.fields.iter().zip(&mut self.is_seen) {
-            let (mut has_value, mut has_text) = (false, false);
-            visit(&mut document.fields, name, &mut |value| {
-                has_value |=
-                    !value.is_null() && value.as_array().is_none_or(|items| !items.is_empty());
-                has_text |=
-                    value.as_str().is_some_and(|text| text.parse::<serde_json::Number>().is_err());
-            });
-            *is_seen |= has_value;
-            if index.needs == Needs::Values && !has_value
-                || index.needs == Needs::Numbers && has_text
-            {
-                cause.get_or_insert(name.as_str());
-            }
-        }
-        if let Some(name) = cause {
-            self.left_out += 1;
-            self.first.get_or_insert((document.position, name));
-        }
-    }
-
-    /// Describes the gaps of the index. `names` are fields of the file.
-    fn notes(&self, count: usize, names: &[String]) -> Vec<String> {
-        let Indexed { name: index, fields, needs } = self.index;
-        let absent = fields.iter().zip(&self.is_seen).filter(|(_, is_seen)| !**is_seen);
-        let absent = absent.map(|(field, _)| {
-            let is_similar = |name: &&String| {
-                *name != field
-                    && strsim::levenshtein(&name.to_lowercase(), &field.to_lowercase())
-                        <= field.len() / 4
-            };
-            let hint = names.iter().find(is_similar).map(|name| format!("; the file has {name:?}"));
-            format!(
-                "no record has a value for the indexed field {field:?}{}",
-                hint.unwrap_or_default()
-            )
-        });
-        let mut notes: Vec<_> = absent.collect();
-        if let Some((position, field)) =
-            self.first.filter(|_| notes.is_empty() || *needs == Needs::Numbers)
-        {
-            let (left_out, what) =
-                (self.left_out, if *needs == Needs::Values { "value" } else { "number" });
-            notes.push(format!("{left_out} of {count} records are left out of {index}; {position} has no {what} for {field}"));
-        }
-        notes
-    }
 }

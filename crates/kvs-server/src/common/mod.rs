@@ -3,11 +3,13 @@
 //! - [`error`]: failures and exit codes. [`output`]: plain and JSON output. [`signals`]: SIGTERM and SIGINT.
 //! - [`store`]: the flags that select and open an embedded store. [`limits`]: size limit errors for strings.
 //! - [`board`], [`feed`]: the arguments and replies of their commands. [`tree`]: replies, independent of the protocol.
-//! - [`records`]: JSON and CSV files. [`columns`]: column types. [`documents`]: typed records. [`table`]: loading a table.
+//! - [`records`]: JSON and CSV files. [`columns`]: column types. [`documents`]: typed records.
+//! - [`table`]: loading a table. [`coverage`]: records that an index leaves out.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
 pub(crate) mod board;
 pub(crate) mod columns;
+pub(crate) mod coverage;
 pub(crate) mod documents;
 pub(crate) mod encoding;
 pub(crate) mod error;

@@ -102,7 +102,7 @@ fn doubts_are_reported_with_the_option_that_settles_them() {
     run(&store, "table put t days.csv --date-order mdy")
         .failed(1, "line 3: \"ill\" in Rating is not an integer");
     run(&store, "table put t days.csv --date-order mdy --null ill")
-        .noted("no record has a value for the indexed field \"rating\"; the file has \"Rating\"");
+        .noted("no record has a value for the indexed field \"rating\"; did you mean \"Rating\"?");
     assert_eq!(keys(&store, "t"), json!(["2021-01-02", "2021-03-02"]));
     assert_eq!(
         run(&store, "table get t 03/02/2021").done().json(),

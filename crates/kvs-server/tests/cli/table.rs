@@ -38,7 +38,7 @@ fn play(run: impl Fn(&[&str]) -> Ended) {
         ),
         ("table query players team==A", "! 2 contains operators, e.g. 'team=\"=A\"'"),
         ("table query players team=\"=A\"", ""),
-        ("table index players rating", ""),
+        ("table index players rating", "? the record 9 has no value for rating"),
         (
             "table query players rating=80..86",
             "id  name    rating  team\n20  Palmer      86  Chelsea\n",

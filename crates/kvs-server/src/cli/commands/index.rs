@@ -1,14 +1,15 @@
 //! `kvs index` and `kvs search`: full-text indexes of JSON documents.
 
-use kvs::search::{Fields, Hit, Index, Search, SearchError, Verified};
+use kvs::search::{Hit, Index, Search, SearchError, Verified};
 use kvs::{JsonRecord, Kvs, Table};
 use serde_json::{Value, json};
 
 use super::index_put;
-use super::table::absent_fields;
+use super::table::report_gaps;
 use crate::cli::args::{IndexCommand, SearchArgs};
 use crate::cli::target::Target;
-use crate::common::error::{self, Failure, Result};
+use crate::common::coverage::Indexed;
+use crate::common::error::{Failure, Result};
 use crate::common::index_fields::{Kind, fields};
 use crate::common::output::Output;
 
@@ -28,9 +29,9 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
             let kvs = target.open_or_create().await?;
             match table {
                 Some(table) => {
-                    let index = kvs.index_of_table::<Value>(&name, &fields, &table).await?;
-                    let notes = gaps(&kvs, &index, &fields, &table).await?;
-                    notes.iter().for_each(|note| error::note(note, out.is_json()));
+                    kvs.index_of_table::<Value>(&name, &fields, &table).await?;
+                    let table = kvs.entities().existing_table(&*table);
+                    report_gaps(&table, Indexed::of_search(&name, &fields), out).await?;
                 }
                 None => drop(kvs.index::<Value>(&name, &fields).await?),
             }
@@ -121,34 +122,6 @@ pub(crate) async fn search(args: SearchArgs, target: &Target, out: &mut Output) 
         }
     }
     Ok(())
-}
-
-/// Describes the fields that no record of `table` has, and the records that its index leaves out.
-async fn gaps(
-    kvs: &Kvs,
-    index: &Index<Value>,
-    fields: &Fields,
-    table: &str,
-) -> Result<Vec<String>> {
-    let table: Table<Value, JsonRecord> = kvs.entities().existing_table(table);
-    let records = table.len().await?;
-    if records == 0 {
-        return Ok(Vec::new());
-    }
-    let mut notes = Vec::new();
-    for field in absent_fields(&table, fields.names().collect()).await? {
-        notes.push(format!("no record has a value for the indexed field {field:?}"));
-    }
-    let documents = index.len().await.map_err(kvs::Error::from)?;
-    // Concurrent writes make the counts incomparable.
-    if documents < records && table.len().await? == records {
-        notes.push(format!(
-            "{} of {records} records are left out of the index, because a value doesn't fit its field, such as text \
-             in a numeric one",
-            records - documents
-        ));
-    }
-    Ok(notes)
 }
 
 async fn index(target: &Target, name: &str) -> Result<Index<Value>> {

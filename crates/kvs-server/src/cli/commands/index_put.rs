@@ -13,7 +13,8 @@ use crate::cli::input;
 use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
 use crate::common::columns::{Known, ReadOptions};
-use crate::common::documents::{Document, Documents, Indexed, KEYS_TRACKED_MAX, Needs, digest};
+use crate::common::coverage::Indexed;
+use crate::common::documents::{Document, Documents, KEYS_TRACKED_MAX, digest};
 use crate::common::error::{self, Failure, Result};
 use crate::common::output::Output;
 
@@ -83,10 +84,8 @@ fn known(fields: &Fields, key: Vec<String>) -> Known {
 /// Checks the documents, and rejects two whose different field values join to the same key, such as (`a/b`, `c`) and
 /// (`a`, `b/c`).
 fn check(documents: &mut Documents, name: &str, fields: &Fields) -> Result {
-    let fields = fields.names().map(str::to_owned).collect();
-    let indexed = Indexed { name: format!("the index {name:?}"), fields, needs: Needs::Nothing };
     let mut seen = HashMap::new();
-    documents.check(&[indexed], |document| {
+    documents.check(&[Indexed::of_search(name, fields)], |document| {
         let key = key(&document.key);
         // Only a separator within a value can cause that.
         if key.matches(KEY_SEPARATOR).count() < document.key.len() || seen.len() >= KEYS_TRACKED_MAX {

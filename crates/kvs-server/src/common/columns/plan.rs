@@ -2,13 +2,14 @@
 //!
 //! A declared type comes first, then the type that the table remembers, then the narrowest type that fits all values.
 //! The notation (decimal mark, date order) comes from an option, else from the column's own values, else from the
-//! table, else from the file's other columns. If none of these decides, a note names the guess.
+//! file's other columns, else from the table. If none of these decides, a note names the guess.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvs::{Column, ColumnType, DateOrder, DecimalMark};
 use serde_json::{Map, Value};
 
+use super::date::ORDERS;
 use super::evidence::{Evidence, example};
 use super::untyped::Untyped;
 use super::{convert, date, described, is_marker, number, visit};
@@ -146,8 +147,8 @@ impl Survey {
     ) -> Result<Option<Column>, String> {
         let (declared, known) = (self.options.types.get(name), self.known.types.get(name));
         let chosen = declared.and_then(|column| column.decimal_mark).or(self.options.decimal_mark);
-        let mark = chosen
-            .or(pick(&evidence.marks(), [known.and_then(|column| column.decimal_mark), file.mark]));
+        let hints = hints(known, |column| column.decimal_mark, file.mark);
+        let mark = chosen.or(pick(&evidence.marks(), hints));
         let read_mark = mark.unwrap_or(self.usual_mark);
         let mut column = match declared.or(known) {
             Some(column) if column.is_declared => *column,
@@ -211,8 +212,11 @@ impl Survey {
             return Ok(Some(chosen));
         }
         let (known, orders) = (of(&self.known.types), evidence.orders());
-        let order = pick(&orders, [known, file.order]);
-        if known.is_some_and(|known| !orders.contains(&known)) {
+        let order = pick(
+            &orders,
+            hints(self.known.types.get(name), |column| column.date_order, file.order),
+        );
+        if orders.len() < ORDERS.len() && known.zip(order).is_some_and(|(old, new)| old != new) {
             notes.push(format!(
                 "{name} has another date order than before; queries now use that of this file"
             ));
@@ -289,6 +293,18 @@ fn agreed<T: Copy + PartialEq>(columns: impl Iterator<Item = Vec<T>>) -> Option<
     let mut proven = columns.filter_map(|candidates| pick(&candidates, [None, None]));
     let first = proven.next()?;
     proven.all(|other| other == first).then_some(first)
+}
+
+/// Orders the notation that the table remembers for a column and that of the file. A declared one comes first.
+fn hints<T>(
+    known: Option<&Column>,
+    notation: fn(&Column) -> Option<T>,
+    file: Option<T>,
+) -> [Option<T>; 2] {
+    match known {
+        Some(column) if column.is_declared => [notation(column), file],
+        _ => [file, known.and_then(notation)],
+    }
 }
 
 /// Returns the only candidate, or else the first hint that is a candidate.

@@ -13,9 +13,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::common::columns::{Known, ReadOptions};
-use crate::common::documents::{
-    self, Document, Documents, Indexed, KEYS_TRACKED_MAX, Needs, canonical, digest,
-};
+use crate::common::coverage::Indexed;
+use crate::common::documents::{self, Document, Documents, KEYS_TRACKED_MAX, canonical, digest};
 use crate::common::error::{Failure, Result};
 use crate::common::records::{Position, Source};
 pub(crate) use import::Import;
@@ -56,21 +55,13 @@ impl Load {
         if columns.is_none() {
             notes.push("the cluster can't store column types before `kvs ring upgrade`, so each cell is typed on its own".to_owned());
         }
-        let mut indexes: Vec<_> = info
-            .indexes
-            .iter()
-            .map(|index| Indexed {
-                name: format!("the index on {}", index.fields.join(",")),
-                fields: index.fields.clone(),
-                needs: Needs::Values,
-            })
-            .collect();
+        let mut indexes: Vec<_> =
+            info.indexes.iter().map(|index| Indexed::of_table(&index.fields)).collect();
         indexes.extend(search_indexes(kvs, name).await);
-        let ranged = indexes.iter().filter(|index| index.needs != Needs::Nothing);
         let known = Known {
             types: columns.as_ref().map(|columns| columns.types.clone()).unwrap_or_default(),
             key,
-            indexed: ranged.flat_map(|index| index.fields.clone()).collect(),
+            indexed: indexes.iter().flat_map(Indexed::ranged).collect(),
             is_untyped: !is_typed,
             has_records: !info.is_empty(),
         };
@@ -210,11 +201,7 @@ async fn search_indexes(kvs: &Kvs, table: &str) -> Vec<Indexed> {
             && index.table().await.is_ok_and(|followed| followed.as_deref() == Some(table))
             && let Ok(fields) = index.fields().await
         {
-            let is_numeric = |field: &String| fields.is_integer(field) || fields.is_number(field);
-            let (numeric, others) = fields.names().map(str::to_owned).partition(is_numeric);
-            for (fields, needs) in [(numeric, Needs::Numbers), (others, Needs::Nothing)] {
-                found.push(Indexed { name: format!("the search index {name:?}"), fields, needs });
-            }
+            found.push(Indexed::of_search(&name, &fields));
         }
     }
     found

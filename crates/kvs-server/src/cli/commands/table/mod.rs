@@ -19,7 +19,7 @@ use crate::cli::progress::{self, Unit};
 use crate::cli::target::Target;
 use crate::common::columns::ReadOptions;
 use crate::common::columns::query::{Plain, Words, key_part};
-use crate::common::documents::values;
+use crate::common::coverage::{Coverage, Indexed};
 use crate::common::error::{self, Failure, Result};
 use crate::common::output::Output;
 use crate::common::table::{Load, describe, one_or_list};
@@ -128,12 +128,7 @@ pub(crate) async fn run(command: TableCommand, target: &Target, out: &mut Output
                 false => Indexes::new().on(fields.clone()),
             };
             let table = declare(&kvs, &name, &indexes, out).await?;
-            for field in absent_fields(&table, fields.iter().map(String::as_str).collect()).await? {
-                error::note(
-                    &format!("no record has a value for the indexed field {field:?}"),
-                    out.is_json(),
-                );
-            }
+            report_gaps(&table, Indexed::of_table(&fields), out).await?;
             out.quiet(&json!({ "index": fields }))
         }
         TableCommand::Status { name } => {
@@ -183,21 +178,19 @@ async fn declare(kvs: &Kvs, name: &str, indexes: &Indexes, out: &Output) -> Resu
     Ok(kvs.table(name, indexes).await?)
 }
 
-/// Returns those of `fields` for which no record has a value, or none if the table is empty.
-pub(super) async fn absent_fields<'a>(
-    table: &Records,
-    mut fields: Vec<&'a str>,
-) -> Result<Vec<&'a str>> {
-    let (mut rows, mut is_empty) = (table.all().stream(), true);
-    while !fields.is_empty()
-        && let Some(row) = rows.try_next().await?
-    {
-        is_empty = false;
-        if let Value::Object(mut record) = value(&row.record)? {
-            fields.retain(|field| values(&mut record, field).is_empty());
+/// Prints notes on the fields of `index` that no record has, and on the records that it leaves out.
+pub(super) async fn report_gaps(table: &Records, index: Indexed, out: &Output) -> Result {
+    let spinner = progress::spinner(out.is_json(), "checking records");
+    let indexes = [index];
+    let (mut coverage, mut rows) = (Coverage::new(&indexes), table.all().stream());
+    while let Some(TableRow { key, record }) = rows.try_next().await? {
+        if let Value::Object(mut fields) = value(&record)? {
+            coverage.add(&mut fields, &format_args!("the record {key}"));
         }
     }
-    Ok(if is_empty { Vec::new() } else { fields })
+    drop(spinner);
+    coverage.notes().iter().for_each(|note| error::note(note, out.is_json()));
+    Ok(())
 }
 
 /// Validates the records in a file and then imports them. Returns their number.
