@@ -96,7 +96,7 @@ macro_rules! registry {
             }
 
             pub(crate) fn before_upgrade(&self, is_upgraded: impl FnOnce() -> bool) -> Option<Self> {
-                match self {
+                match self.untyped() {
                     $($(Self::$variant(command) => {
                         <$operation>::before_upgrade(command, is_upgraded).map(Self::$variant)
                     })?)*

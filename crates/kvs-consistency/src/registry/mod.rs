@@ -16,6 +16,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::Place;
 use kvs_core::entity::lifecycle::RowLayout;
 use kvs_core::entity::operation::{Context, LifecycleStep, Operation, Since};
+use kvs_core::entity::typed::{TypeCheck, ValueUse};
 
 use crate::protocol::{KeyCommand, LeaseCommand, LedgerCommand, Several, Together, WholeCommand};
 use dispatch::registry;
@@ -170,7 +171,12 @@ impl DataType {
             layout: O::LAYOUT,
             lifecycle: |step| O::lifecycle(step).map(O::into_command),
             is_empty: O::is_empty_header,
-            after_copy: |context| Box::pin(async move { Ok(O::after_copy(context).await?) }),
+            after_copy: |mut context| {
+                // The guard keeps the shapes in a header that the type rewrites.
+                let (usage, is_empty) = (ValueUse::Nothing, O::is_empty_header);
+                context.rows = TypeCheck { claim: None, usage, is_empty }.guard(context.rows);
+                Box::pin(async move { Ok(O::after_copy(context).await?) })
+            },
         }
     }
 }

@@ -91,7 +91,7 @@ async fn edits_are_transactional_and_idempotent() {
 }
 
 #[tokio::test]
-async fn a_dump_has_the_keys() {
+async fn a_dump_and_a_copy_have_the_keys_and_the_shapes() {
     let f = Fixture::new();
     f.feed.put("k", &1).await.unwrap();
     f.feed.put("k", &2).await.unwrap();
@@ -100,8 +100,13 @@ async fn a_dump_has_the_keys() {
         loader.add(clustering, value).await.unwrap();
     }
     loader.finish().await.unwrap();
-    let copy = f.kvs.feed::<u64>("copy");
-    assert_eq!(copy.put("k", &3).await.unwrap(), Written { eid: Eid(1), revision: 3 });
+    f.copy("f", "second").await;
+    for name in ["copy", "second"] {
+        let misread = f.kvs.feed::<String>(name).item("k").await;
+        assert!(matches!(misread, Err(DbaError::TypeMismatch { .. })), "{misread:?}");
+        let written = f.kvs.feed::<u64>(name).put("k", &3).await.unwrap();
+        assert_eq!(written, Written { eid: Eid(1), revision: 3 });
+    }
 }
 
 #[tokio::test]
