@@ -70,7 +70,6 @@ mod gc;
 mod handles;
 mod keyspace;
 mod limits;
-pub mod live;
 mod outbox;
 mod protocol;
 mod registry;

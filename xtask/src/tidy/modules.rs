@@ -172,11 +172,6 @@ pub(super) const COMMANDS: &[Layer] = &[
         "the typed handles, one per data type; deletion and expiry, with their fallbacks for feature level 1",
         &["limits", "protocol", "registry", "command", "outbox", "routing", "executor"],
     ),
-    module(
-        "live",
-        "the hub, which shares the changes of feeds among any number of readers; event ids",
-        &["routing", "executor"],
-    ),
 ];
 
 /// The modules of `kvs-server`, in the same order.

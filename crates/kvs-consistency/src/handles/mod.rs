@@ -6,6 +6,7 @@ mod feed;
 mod hash;
 mod keys;
 mod leaderboard;
+pub mod live;
 mod register;
 mod registers;
 mod sorted;
