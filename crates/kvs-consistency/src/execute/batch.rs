@@ -25,8 +25,10 @@ pub(super) async fn run(
     let mut options = options.clone();
     options.command = None;
     let options = &options;
-    let running = stream::iter(batch.commands)
-        .map(|(Bytes(name), Bytes(command))| run_one(store, name, command, options, env));
+    let may_write = !batch.is_query;
+    let running = stream::iter(batch.commands).map(|(Bytes(name), Bytes(command))| {
+        run_one(store, name, command, may_write, options, env)
+    });
     let mut running = pin!(running.buffered(CONCURRENCY));
     let (mut answers, mut bytes) = (Vec::with_capacity(count), 0);
     while let Some(answer) = running.next().await {
@@ -45,12 +47,14 @@ async fn run_one(
     store: &dyn EntityStore,
     name: Vec<u8>,
     command: Vec<u8>,
+    may_write: bool,
     options: &CallOptions,
     env: &Env,
 ) -> Option<Bytes> {
     let mut is_query = false;
     let answer = match Command::from_bytes(&command) {
-        Ok(command) if command.is_rows_only() => {
+        // A read-only client may send a batch of queries, so the batch's own claim isn't enough.
+        Ok(command) if command.is_rows_only() && (may_write || command.is_query()) => {
             is_query = command.is_query();
             super::run(store, name.into(), &command, options, env).await
         }
@@ -119,5 +123,15 @@ mod tests {
             panic!("a write with an unknown outcome must not be retried")
         };
         assert!(Answer::from_bytes(deleted).failure().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_batch_of_queries_refuses_a_write() {
+        let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+        let add = Command::add_to_feed(Bytes(vec![1, 1, 7])).to_bytes().unwrap();
+        let batch = Several { is_query: true, commands: vec![(Bytes(b"a".to_vec()), Bytes(add))] };
+        let answers = run(batch, &store, &CallOptions::default(), &Env::system()).await;
+        assert!(Answer::from_bytes(answers[0].clone().unwrap().0).failure().is_some());
+        assert!(store.rows().scan(b"a", &kvs_core::Scan::all()).await.unwrap().is_empty());
     }
 }
