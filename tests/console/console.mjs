@@ -98,6 +98,21 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "61.5" }).waitFor({ state: "detached" });
   await fits();
 
+  // Follow a feed in a timeline, and mark its entries as read.
+  await fetch(`${address}v1/feeds/derby%2F${width}`, { method: "POST", body: "<b>Goal</b>" });
+  await fetch(`${address}v1/timelines/home%2F${width}/following/other`, { method: "PUT" });
+  await find(`home/${width}`);
+  await page.getByRole("heading", { name: `home/${width}: a timeline` }).waitFor();
+  await page.getByLabel("Feed to follow").fill(`derby/${width}`);
+  await page.getByRole("button", { name: "Follow", exact: true }).click();
+  await page.getByRole("cell", { name: "<b>Goal</b>" }).waitFor();
+  await page.getByText("1 unread.").waitFor();
+  await fits();
+  await page.getByRole("button", { name: "Mark all as read" }).click();
+  await page.getByText("0 unread.").waitFor();
+  await page.getByRole("button", { name: `Unfollow derby/${width}` }).click();
+  await page.getByRole("cell", { name: "<b>Goal</b>" }).waitFor({ state: "detached" });
+
   // Create a record.
   const key = `greeting ${width}`;
   await find(key);

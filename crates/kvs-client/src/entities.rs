@@ -1,4 +1,4 @@
-//! Remote entities, over `ENTITY.EXEC` and `ENTITY.WAIT`.
+//! Remote entities, over `ENTITY.EXEC`, `ENTITY.READ` and `ENTITY.WAIT`.
 
 use std::sync::{Arc, OnceLock};
 
@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use kvs_consistency::{Answer, Command, Entities, ReadThrottle};
 use kvs_core::entity::Changes;
 use kvs_core::{CallOptions, CommandId, DbaError, Result};
+use redis::cmd;
 
 use crate::servers::{AttemptError, RetryPolicy};
 use crate::subscription::Subscriber;
@@ -13,6 +14,8 @@ use crate::{Connection, Servers};
 
 /// The maximum number of reads that waiters have in flight: half of the pool's connections.
 const WAITER_READS_MAX: u16 = 8;
+/// The size limit of a batch of queries.
+const BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// The entities of a cluster, for [`Executor::remote`](kvs_consistency::Executor::remote).
 ///
@@ -46,6 +49,46 @@ impl Entities for RemoteEntities {
 
     fn changes(&self) -> Option<Arc<Changes>> {
         self.subscriber.changes(&self.servers)
+    }
+
+    /// Sends queries in one request. Writes run individually, because each needs its own command id.
+    async fn run_elsewhere(
+        &self,
+        commands: &[(Arc<[u8]>, Command)],
+        options: &CallOptions,
+    ) -> Vec<Option<Answer>> {
+        if commands.len() < 2 || !commands.iter().all(|(_, command)| command.is_query()) {
+            return Vec::new();
+        }
+        let (mut request, mut bytes) = (cmd("ENTITY.READ"), 0);
+        for (name, query) in commands {
+            let Ok(query) = query.to_bytes() else { break };
+            bytes += name.len() + query.len();
+            if bytes > BATCH_BYTES_MAX {
+                break;
+            }
+            request.arg(&**name).arg(query);
+        }
+        let request = &request;
+        let attempt = |server: Connection| async move {
+            Ok(server.query::<Vec<Vec<u8>>>(request, false).await?)
+        };
+        match self.servers.retry(options, RetryPolicy::ReadOnly, attempt).await {
+            Ok(replies) => {
+                let is_final =
+                    |answer: &Answer| answer.failure().is_none_or(|it| !it.is_retryable());
+                replies
+                    .into_iter()
+                    .map(|it| Some(Answer::from_bytes(it)).filter(is_final))
+                    .collect()
+            }
+            // The deadline has passed, and each query would wait for it again.
+            Err(error) if error.is_retryable() => {
+                vec![Some(Answer::failed(&error.into())); commands.len()]
+            }
+            // A server of an earlier release doesn't know the request.
+            Err(_) => Vec::new(),
+        }
     }
 
     async fn execute(

@@ -28,4 +28,5 @@ pub(crate) mod secret;
 pub(crate) mod signals;
 pub(crate) mod store;
 pub(crate) mod table;
+pub(crate) mod timeline;
 pub(crate) mod tree;

@@ -4,7 +4,7 @@
 use super::api::indexes;
 use super::api::{
     archives, boards, feed_entries, feeds, files, hashes, jobs, leaderboards, names, records,
-    registers, ring, sorted, tables, zsets,
+    registers, ring, sorted, tables, timelines, zsets,
 };
 use super::events;
 use super::route::{Parameter, Route};
@@ -31,6 +31,7 @@ pub(super) fn routes() -> Vec<Route> {
         feed_entries::routes(),
         boards::routes(),
         events::routes(),
+        timelines::routes(),
         search_routes(),
         file_routes(),
         job_routes(),

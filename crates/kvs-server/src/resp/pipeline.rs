@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::commands::{Command, ReplyFuture, Timer};
+use super::commands::{Command, Flag, ReplyFuture, Timer};
 use super::memory::{Memory, RESERVED_BYTES, Share, reply_or_oom};
 use super::request::Request;
 
@@ -34,8 +34,9 @@ pub(crate) enum Keys {
 
 impl Keys {
     /// Extracts a request's keys with its command's key specs. A command without keys affects the connection or the
-    /// server, so it conflicts with all others.
+    /// server, so it conflicts with all others. So does a command that reads keys that it doesn't name.
     pub(crate) fn of(command: Option<&Command>, request: &Request) -> Self {
+        let command = command.filter(|command| !command.has(Flag::ReadsOtherKeys));
         let keys = command.into_iter().flat_map(|command| command.keys(request));
         let mut hashes = keys.map(|key| xxh3_64(key));
         match (hashes.next(), hashes.next()) {

@@ -28,4 +28,5 @@ mod serve;
 mod sorted;
 mod store;
 mod table;
+mod timeline;
 mod token;

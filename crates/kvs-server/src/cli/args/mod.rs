@@ -17,6 +17,7 @@ pub(crate) mod ring;
 mod schema;
 mod sorted;
 pub(crate) mod table;
+pub(crate) mod timeline;
 #[cfg(feature = "server")]
 mod token;
 
@@ -116,6 +117,9 @@ pub(crate) enum Command {
     /// Feeds: numbered entries, read newest first
     #[command(subcommand)]
     Feed(FeedCommand),
+    /// Timelines: the feeds that a reader follows, read as one
+    #[command(subcommand)]
+    Timeline(timeline::TimelineCommand),
     /// Sorted sets: distinct values in order
     #[command(subcommand)]
     Sorted(SortedCommand),
@@ -222,6 +226,7 @@ impl Command {
             Self::Feed(FeedCommand::Watch { .. }) => "feed watch",
             Self::Feed(FeedCommand::Changes { .. }) => "feed changes",
             Self::Feed(_) => "feed",
+            Self::Timeline(_) => "timeline",
             Self::Sorted(_) => "sorted",
             Self::Leaderboard(_) => "leaderboard",
             Self::Board(_) => "board",
@@ -270,6 +275,7 @@ impl Command {
             Self::Feed(FeedCommand::Watch { .. } | FeedCommand::Changes { .. }) => Supports::Server,
             Self::Feed(_) | Self::Sorted(_) | Self::Leaderboard(_) => Supports::Both,
             Self::Board(_)
+            | Self::Timeline(_)
             | Self::Table(_)
             | Self::Schema(_)
             | Self::Ls { .. }

@@ -17,6 +17,7 @@ mod ring;
 mod schema;
 mod sorted;
 mod table;
+mod timeline;
 #[cfg(feature = "server")]
 mod token;
 
@@ -43,6 +44,7 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
         Command::Delete { key } => record::delete(key, &target, out).await,
         Command::Ls { prefix } => list::run(&prefix, &target, out).await,
         Command::Feed(command) => feed::run(command, &target, out).await,
+        Command::Timeline(command) => timeline::run(command, &target, out).await,
         Command::Sorted(command) => sorted::run(command, &target, out).await,
         Command::Leaderboard(command) => leaderboard::run(command, &target, out).await,
         Command::Board(command) => board::run(command, &target, out).await,

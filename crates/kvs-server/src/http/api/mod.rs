@@ -17,4 +17,5 @@ pub(super) mod registers;
 pub(super) mod ring;
 pub(super) mod sorted;
 pub(super) mod tables;
+pub(super) mod timelines;
 pub(super) mod zsets;

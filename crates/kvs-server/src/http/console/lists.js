@@ -1,4 +1,4 @@
-// Paginated views of feeds, leaderboards, boards, sorted sets, hashes, tables and directories.
+// Paginated views of feeds, timelines, leaderboards, boards, sorted sets, hashes, tables and directories.
 
 import { get, path, post, put, remove, upload } from "./api.js";
 import { board } from "./board.js";
@@ -62,6 +62,35 @@ async function feed(name) {
   await list.load();
   return [make("p", {}, live({ feed: name }, list.reload), " ", summary), add, list.element,
     make("p", {}, make("a", { href: url("text"), target: "_blank" }, "Show all as text"))];
+}
+
+async function timeline(name) {
+  const url = (...rest) => path("timelines", name, ...rest);
+  const feedName = (feed) => Array.isArray(feed) ? binaryPreview() : feed;
+  const summary = make("span", { class: "quiet" });
+  const list = pages(["#Time", "Feed", "#ID", "Entry"], async (query) => {
+    const [{ entries, next }, { unread, capped }] = await Promise.all([get(url() + query), get(url("unread"))]);
+    summary.textContent = `${unread.toLocaleString()}${capped ? " or more" : ""} unread.`;
+    return { items: entries, next: next && `&cursor=${next}` };
+  }, ({ feed, eid, time_ms, value, readable }) => [time_ms === null ? "" : time(time_ms, "medium"), feedName(feed), String(eid),
+    value === null ? binaryPreview(readable) : short(typeof value === "string" ? value : JSON.stringify(value), path("feeds", feed, eid))]);
+  // The node returns the whole follow set, so it is paged here.
+  const following = pages(["Followed feed", ""], async (query) => {
+    const start = Number(new URLSearchParams(query).get("from"));
+    const { feeds } = await get(url("following"));
+    return { items: feeds.slice(start, start + PAGE), next: feeds.length > start + PAGE && from(start + PAGE) };
+  }, (feed) => [feedName(feed), Array.isArray(feed) ? "" : button("Unfollow", async () => {
+    await remove(url("following", feed));
+    await load();
+  }, { "aria-label": `Unfollow ${feed}` })]);
+  const load = () => Promise.all([list.load(), following.reload()]);
+  const input = make("input", { name: "feed", required: true });
+  const follow = form(async () => { await put(url("following", input.value)); input.value = ""; await load(); },
+    field("Feed to follow", input), make("button", { class: "main" }, "Follow"));
+  const markAll = button("Mark all as read", async () => { await post(url("mark-all")); await list.reload(); });
+  await load();
+  return [make("p", {}, live({ timeline: name }, list.reload), " ", summary), make("div", { class: "row" }, markAll), list.element,
+    follow, following.element];
 }
 
 async function leaderboard(name) {
@@ -164,6 +193,7 @@ async function directory(name) {
 /** The label and the render function of each collection type. */
 export const LISTS = {
   feed: ["a feed", feed],
+  timeline: ["a timeline", timeline],
   hash: ["a hash", hash],
   leaderboard: ["a leaderboard", leaderboard],
   board: ["a board", board],

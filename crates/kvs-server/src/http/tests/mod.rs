@@ -7,6 +7,7 @@ mod events;
 mod feed_entries;
 mod idempotency;
 mod refusals;
+mod timelines;
 mod tokens;
 
 use std::path::PathBuf;

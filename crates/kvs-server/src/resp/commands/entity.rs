@@ -4,24 +4,29 @@
 //! is its version. The reply is encoded too, and includes the command's own failures. An error reply means that the
 //! command could not be delivered to its entity.
 //!
+//! `ENTITY.READ` runs many queries with one request, and with one request from this node to each owner.
+//!
 //! `ENTITY.WAIT` is a long poll for commits. One connection serves all waiting readers of a client.
 
 use std::time::Duration;
 
-use kvs::entities::{self, Changed, Entities};
+use futures_util::StreamExt;
+use kvs::entities::{self, Answer, Changed, Entities};
 use kvs::limits::check_partition;
-use kvs::{CommandId, DbaError};
+use kvs::{CommandId, DbaError, Raw};
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
-use super::util::args::{args_and_options, number};
+use super::util::args::{LIMIT_MAX, args_and_options, number};
 use super::{CommandResult, ErrorReply, Request};
 use crate::resp::blocking::Input;
 use crate::resp::client::Call;
 use crate::resp::memory::Share;
 
+/// The size from which `ENTITY.READ` adds no more replies.
+const READ_BYTES_MAX: usize = 4 << 20;
 /// The maximum timeout of `ENTITY.WAIT`.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of names in one reply of `ENTITY.WAIT`.
@@ -80,6 +85,38 @@ async fn exec(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// `ENTITY.READ name query [name query…]`
+///
+/// Returns the replies in order. The list ends early if it gets too large, or after a retryable failure, because the
+/// following queries might take as long to fail.
+async fn read(call: &mut Call, request: Request) -> CommandResult {
+    let (pairs, []) = request.get(1..).unwrap_or_default().as_chunks() else {
+        return Err(ErrorReply::arity("entity.read"));
+    };
+    let mut queries = Vec::new();
+    for [name, query] in pairs.iter().take(LIMIT_MAX) {
+        let query = entities::Command::from_bytes(query)?;
+        if !only_reads(&query) {
+            return Err(ErrorReply::new("ERR ENTITY.READ takes only queries; nothing was changed"));
+        }
+        queries.push((name.as_slice().into(), query));
+    }
+    let mut running = call.entities().run_all::<Raw>(queries);
+    let (mut replies, mut bytes) = (Vec::new(), 0);
+    while let Some(result) = running.next().await {
+        let is_retryable = result.as_ref().is_err_and(entities::Failure::is_retryable);
+        let reply = result.map_or_else(|failure| Answer::failed(&failure).into_bytes(), |it| it.0);
+        bytes += reply.len();
+        replies.push(reply);
+        if is_retryable || bytes >= READ_BYTES_MAX {
+            break;
+        }
+    }
+    call.reply.array(replies.len());
+    replies.iter().for_each(|reply| call.reply.bulk(reply));
+    Ok(())
+}
+
 /// `ENTITY.WAIT milliseconds [ADD name|DROP name…]`
 ///
 /// Updates the connection's subscription, and returns the names that may have changed since they were added or last returned. The
@@ -121,10 +158,12 @@ fn id(word: &[u8]) -> Result<CommandId, ErrorReply> {
 /// Returns whether the encoded command of an `ENTITY.EXEC` request only reads.
 fn is_query(request: &Request) -> bool {
     let command = request.get(2).and_then(|bytes| entities::Command::from_bytes(bytes).ok());
+    command.as_ref().is_some_and(only_reads)
+}
+
+fn only_reads(command: &entities::Command) -> bool {
     // A lease changes nothing, but it blocks writers.
-    command.is_some_and(|command| {
-        command.is_query() && !matches!(command, entities::Command::Lease(_))
-    })
+    command.is_query() && !matches!(command, entities::Command::Lease(_))
 }
 
 #[rustfmt::skip]
@@ -134,6 +173,9 @@ pub(crate) const COMMANDS: Group = Group {
         Command::new("ENTITY.EXEC", -3, "name command [ID id]",
             "Executes an encoded entity command from a typed client.",
             &[Write, DenyOom], &[key(1, &[RW, Access, Update])], run!(exec)).read_only_if(is_query),
+        Command::new("ENTITY.READ", -3, "name query [name query…]",
+            "Executes encoded entity queries from a typed client.",
+            &[ReadOnly, NoMulti], &[key(1, &[RO, Access]).range(-1, 2)], run!(read)),
         Command::new("ENTITY.WAIT", -2, "milliseconds [ADD name|DROP name…]",
             "Blocks until a subscribed entity changes, for a typed client.",
             &[ReadOnly, Blocking, NoMulti], &[], run!(wait)),

@@ -31,6 +31,7 @@ mod syntax;
 mod table;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod transaction;
 mod util;
 mod zset;

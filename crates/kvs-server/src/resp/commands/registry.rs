@@ -34,6 +34,7 @@ const GROUPS: &[Group] = &[
     super::string::COMMANDS,
     super::string::modify::COMMANDS,
     super::table::COMMANDS,
+    super::timeline::COMMANDS,
     super::transaction::COMMANDS,
     super::zset::COMMANDS,
     super::zset::combine::COMMANDS,

@@ -32,7 +32,7 @@ pub(crate) struct Command {
     read_only_if: Option<fn(&Request) -> bool>,
 }
 
-/// A property of a command. All but the last three are Redis' command flags.
+/// A property of a command. All but the last four are Redis' command flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flag {
     /// May modify data.
@@ -67,6 +67,8 @@ pub(crate) enum Flag {
     Ordered,
     /// Is logged with its arguments and the client's address.
     Audited,
+    /// Also reads keys that the request doesn't name, so a pipeline orders it with all other commands.
+    ReadsOtherKeys,
 }
 
 impl Flag {
@@ -85,7 +87,7 @@ impl Flag {
             Self::NoAuth => "no_auth",
             Self::NoMandatoryKeys => "no_mandatory_keys",
             Self::NoMulti => "no_multi",
-            Self::NotQueued | Self::Ordered | Self::Audited => return None,
+            Self::NotQueued | Self::Ordered | Self::Audited | Self::ReadsOtherKeys => return None,
         })
     }
 }

@@ -24,6 +24,7 @@ mod remote_transactions;
 #[cfg(feature = "search")]
 mod search;
 mod shutdown;
+mod timelines;
 mod transactions;
 mod wire;
 mod zset;

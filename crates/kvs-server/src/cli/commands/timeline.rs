@@ -1,0 +1,67 @@
+//! `kvs timeline`: several feeds, read as one.
+
+use kvs::Raw;
+use kvs::timeline::{Merge, Timeline, UNREAD_MAX};
+use serde_json::json;
+
+use super::feed::print_fields;
+use crate::cli::args::timeline::{PageArgs, TimelineCommand};
+use crate::cli::target::Target;
+use crate::common::error::{Failure, Result};
+use crate::common::feed::reply::Renderer;
+use crate::common::output::Output;
+use crate::common::timeline;
+use crate::common::tree::Tree;
+
+pub(crate) async fn run(command: TimelineCommand, target: &Target, out: &mut Output) -> Result {
+    match command {
+        TimelineCommand::Follow { name, feeds } => {
+            let added = target.open_or_create().await?.timeline::<Raw>(name).follow(feeds).await?;
+            out.line(added, &json!({ "added": added }))
+        }
+        TimelineCommand::Unfollow { name, feeds } => {
+            let removed = open(target, &name).await?.unfollow(feeds).await?;
+            out.line(removed, &json!({ "removed": removed }))
+        }
+        TimelineCommand::Following { name } => {
+            for feed in open(target, &name).await?.following().await? {
+                print_fields(vec![("feed", Tree::Bytes(feed))], out)?;
+            }
+            Ok(())
+        }
+        TimelineCommand::Page { name, page } => {
+            print_page(open(target, &name).await?.merge().await?, page, out).await
+        }
+        TimelineCommand::Merge { feeds, page } => {
+            print_page(target.open().await?.merge(feeds), page, out).await
+        }
+        TimelineCommand::Mark { name, cursor, all: _ } => {
+            let timeline = open(target, &name).await?;
+            let has_moved = match cursor {
+                Some(cursor) => timeline.mark(&cursor).await?,
+                None => timeline.mark_all().await?,
+            };
+            out.quiet(&json!({ "moved": has_moved }))
+        }
+        TimelineCommand::Marker { name } => match open(target, &name).await?.marker().await? {
+            Some(marker) => out.line(&marker, &json!({ "marker": marker.to_string() })),
+            None => Err(Failure::not_found(format!("timeline {name:?} has no read marker"))),
+        },
+        TimelineCommand::Unread { name } => {
+            let unread = open(target, &name).await?.unread().await?;
+            out.line(unread, &json!({ "unread": unread, "capped": unread == UNREAD_MAX }))
+        }
+    }
+}
+
+async fn open(target: &Target, name: &str) -> Result<Timeline<Raw>> {
+    Ok(target.open().await?.timeline(name))
+}
+
+async fn print_page(merge: Merge<Raw>, page: PageArgs, out: &mut Output) -> Result {
+    let renderer = Renderer::default();
+    for entry in merge.page(page.cursor.as_ref(), page.limit).await?.entries {
+        print_fields(timeline::entry(&renderer, &entry), out)?;
+    }
+    Ok(())
+}

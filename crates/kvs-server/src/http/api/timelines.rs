@@ -1,0 +1,147 @@
+//! `/v1/timelines` and `/v1/merge`: several feeds, read as one.
+
+use std::iter;
+
+use kvs::timeline::{Merge, TimelineCursor, UNREAD_MAX};
+use kvs::{Kvs, Raw};
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::common::feed::reply::Renderer;
+use crate::common::timeline;
+use crate::common::tree::{Tree, list};
+use crate::http::request::{JsonBody, Parameters, Path, Store};
+use crate::http::response::{ApiError, ApiResult, json, no_content};
+use crate::http::route::{Parameter, Route};
+use crate::http::tokens::Scope;
+
+const LIMIT: Parameter = ("limit", "integer", "page size; default 100, maximum 10,000");
+const CURSOR: Parameter =
+    ("cursor", "string", "the `next` value of the previous page, or the cursor of an entry");
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Follow {
+    feeds: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Mark {
+    cursor: String,
+}
+
+/// Reads the follow set. Every route that reveals something about the followed feeds starts here.
+async fn followed(kvs: &Kvs, scope: &Scope, name: &str) -> Result<Merge<Raw>, ApiError> {
+    let merge = kvs.timeline(name).merge().await?;
+    scope.require_merged(merge.feeds())?;
+    Ok(merge)
+}
+
+async fn page(
+    Store(kvs): Store,
+    scope: Scope,
+    Path(name): Path<String>,
+    parameters: Parameters,
+) -> ApiResult {
+    page_of(&followed(&kvs, &scope, &name).await?, parameters).await
+}
+
+async fn merge(Store(kvs): Store, scope: Scope, mut parameters: Parameters) -> ApiResult {
+    let merge = kvs.merge(iter::from_fn(|| parameters.take("feed")));
+    if merge.feeds().len() == 0 {
+        return Err(ApiError::bad_request("name at least one feed, as in ?feed=a&feed=b"));
+    }
+    merge.feeds().try_for_each(|feed| scope.require(feed))?;
+    page_of(&merge, parameters).await
+}
+
+async fn page_of(merge: &Merge<Raw>, mut parameters: Parameters) -> ApiResult {
+    let (cursor, limit) = (parameters.parse::<TimelineCursor>("cursor")?, parameters.limit()?);
+    let page = merge.page(cursor.as_ref(), limit).await?;
+    json(timeline::page(&Renderer::default(), page))
+}
+
+async fn following(Store(kvs): Store, scope: Scope, Path(name): Path<String>) -> ApiResult {
+    let merge = followed(&kvs, &scope, &name).await?;
+    json(json!({ "feeds": list(merge.feeds(), |feed| Tree::Bytes(feed.to_vec())) }))
+}
+
+async fn follow_all(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    JsonBody(Follow { feeds }): JsonBody<Follow>,
+) -> ApiResult {
+    let added = kvs.timeline::<Raw>(name).follow(feeds).await?;
+    json(json!({ "added": added }))
+}
+
+async fn follow(Store(kvs): Store, Path((name, feed)): Path<(String, String)>) -> ApiResult {
+    let added = kvs.timeline::<Raw>(name).follow([feed]).await?;
+    json(json!({ "added": added > 0 }))
+}
+
+async fn unfollow(Store(kvs): Store, Path((name, feed)): Path<(String, String)>) -> ApiResult {
+    match kvs.timeline::<Raw>(&*name).unfollow([&*feed]).await? {
+        0 => Err(ApiError::not_found(format!("the timeline {name:?} doesn't follow {feed:?}"))),
+        _ => no_content(),
+    }
+}
+
+async fn mark(
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    JsonBody(Mark { cursor }): JsonBody<Mark>,
+) -> ApiResult {
+    let has_moved = kvs.timeline::<Raw>(name).mark(&cursor.parse::<TimelineCursor>()?).await?;
+    json(json!({ "moved": has_moved }))
+}
+
+async fn mark_all(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+    let has_moved = kvs.timeline::<Raw>(name).mark_all().await?;
+    json(json!({ "moved": has_moved }))
+}
+
+async fn unread(Store(kvs): Store, scope: Scope, Path(name): Path<String>) -> ApiResult {
+    let marker = kvs.timeline::<Raw>(&*name).marker().await?;
+    let unread = followed(&kvs, &scope, &name).await?.unread(marker.as_ref()).await?;
+    let marker = marker.map(|marker| marker.to_string());
+    json(json!({ "unread": unread, "capped": unread == UNREAD_MAX, "marker": marker }))
+}
+
+/// Returns the routes of timelines. A test runs their examples in this order.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/timelines/{timeline}/following", "Follows feeds atomically, up to 4,000 in all, and returns how many are new", follow_all)
+            .example_url("/v1/timelines/home/following")
+            .example_body(r#"{"feeds":["league/1","league/2"]}"#)
+            .example_response(200, r#"{"added":2}"#),
+        Route::put("/v1/timelines/{timeline}/following/{feed}", "Follows a feed and returns whether it is new", follow)
+            .example_url("/v1/timelines/home/following/league%2F3")
+            .example_response(200, r#"{"added":true}"#),
+        Route::delete("/v1/timelines/{timeline}/following/{feed}", "Unfollows a feed", unfollow)
+            .example_url("/v1/timelines/home/following/league%2F2"),
+        Route::get("/v1/timelines/{timeline}/following", "Returns the followed feeds, sorted by name", following)
+            .example_url("/v1/timelines/home/following")
+            .example_response(200, r#"{"feeds":["league/1","league/3"]}"#),
+        Route::get("/v1/timelines/{timeline}", "Returns a page of the followed feeds' entries, newest first, each with its feed and cursor", page)
+            .with(&[CURSOR, LIMIT])
+            .example_url("/v1/timelines/home?limit=20")
+            .example_response(200, r#"{"entries":[],"next":null}"#),
+        Route::put("/v1/timelines/{timeline}/marker", "Moves the read marker forward to an entry's cursor, and returns whether it moved", mark)
+            .example_url("/v1/timelines/home/marker")
+            .example_body(r#"{"cursor":"1700000000000.3.bGVhZ3VlLzE"}"#)
+            .example_response(200, r#"{"moved":true}"#),
+        Route::post("/v1/timelines/{timeline}/mark-all", "Moves the read marker forward to the newest entry, and returns whether it moved", mark_all)
+            .example_url("/v1/timelines/home/mark-all")
+            .example_response(200, r#"{"moved":false}"#),
+        Route::get("/v1/timelines/{timeline}/unread", "Returns the read marker and the number of newer entries, up to 1,000", unread)
+            .example_url("/v1/timelines/home/unread")
+            .example_response(200, r#"{"unread":0,"capped":false,"marker":"1700000000000.3.bGVhZ3VlLzE"}"#),
+        Route::get("/v1/merge", "Returns a page of the given feeds' entries, in the form of a timeline", merge)
+            .with(&[("feed", "string", "a feed to read; repeatable"), CURSOR, LIMIT])
+            .repeatable("feed")
+            .example_url("/v1/merge?feed=league%2F1&feed=league%2F2")
+            .example_response(200, r#"{"entries":[],"next":null}"#),
+    ]
+}
