@@ -142,6 +142,8 @@ mod timelines {
 
     methods! { Executor { merge::<String>(_, Vec<&str>), timeline::<String>(_, &str) } }
     methods! { Merge<String> { feeds, page, unread, with } }
+    methods! { kvs_consistency::Board<String, i64> { entries } }
+    methods! { kvs_consistency::ZSet<String> { all } }
     methods! { Timeline<String> {
         follow(_, Vec<&str>), following, mark, mark_all, marker, merge, page,
         unfollow(_, Vec<&str>), unread, watch_following, with,

@@ -82,7 +82,7 @@ impl Failure {
     }
 
     /// Returns whether anything may have changed.
-    fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> Outcome {
         match self {
             Self::Interrupted { .. } | Self::Incomplete { .. } | Self::Output(_) => {
                 Outcome::Unknown
@@ -92,7 +92,8 @@ impl Failure {
         }
     }
 
-    fn is_retryable(&self) -> bool {
+    /// Returns whether the same command may succeed later.
+    pub(crate) fn is_retryable(&self) -> bool {
         match self {
             Self::Server(error) => error.is_retryable(),
             Self::Incomplete { source: Some(error), .. } => error.is_retryable(),

@@ -5,6 +5,7 @@
 //! - [`board`], [`feed`]: the arguments and replies of their commands. [`tree`]: replies, independent of the protocol.
 //! - [`records`]: JSON and CSV files. [`columns`]: column types. [`documents`]: typed records.
 //! - [`table`]: loading a table. [`coverage`]: records that an index leaves out.
+//! - [`export`]: export and import, with a plug-in per data type.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
 pub(crate) mod board;
@@ -13,6 +14,7 @@ pub(crate) mod coverage;
 pub(crate) mod documents;
 pub(crate) mod encoding;
 pub(crate) mod error;
+pub(crate) mod export;
 pub(crate) mod feed;
 pub(crate) mod id_window;
 #[cfg(feature = "search")]

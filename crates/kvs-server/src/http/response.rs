@@ -14,7 +14,7 @@ use kvs::{BoxStream, DbaError, LeaderboardError, Outcome, RegisterError, TableEr
 use serde::Serialize;
 use serde_json::json;
 
-use crate::common::error::not_strings;
+use crate::common::error::{Failure, not_strings, one_line};
 
 /// The result of a handler.
 pub(super) type ApiResult = Result<Response, ApiError>;
@@ -65,6 +65,26 @@ impl ApiError {
     /// Returns whether the same request may succeed later.
     pub(super) fn is_temporary(&self) -> bool {
         self.status == StatusCode::SERVICE_UNAVAILABLE || matches!(self.details, Some((_, true)))
+    }
+
+    /// Creates the response for the failure of code that the command line shares.
+    pub(super) fn from_failure(failure: Failure) -> Self {
+        let (error, details) =
+            (one_line(&failure), Some((failure.outcome(), failure.is_retryable())));
+        let status = match failure {
+            Failure::NotFound(_) => StatusCode::NOT_FOUND,
+            Failure::Store(source) | Failure::Incomplete { source: Some(source), .. } => {
+                Self::from(source).status
+            }
+            Failure::Refused(_) | Failure::Usage(_) | Failure::Incomplete { .. } => {
+                StatusCode::BAD_REQUEST
+            }
+            Failure::Input { source, .. } if source.kind() == std::io::ErrorKind::TimedOut => {
+                StatusCode::REQUEST_TIMEOUT
+            }
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self { status, error, details }
     }
 
     /// Creates a 400 response.

@@ -3,8 +3,8 @@
 #[cfg(feature = "search")]
 use super::api::indexes;
 use super::api::{
-    archives, boards, feed_entries, feeds, files, hashes, jobs, leaderboards, names, records,
-    registers, ring, sorted, tables, timelines, zsets,
+    archives, boards, export, feed_entries, feeds, files, hashes, jobs, leaderboards, names,
+    records, registers, ring, sorted, tables, timelines, zsets,
 };
 use super::events;
 use super::route::{Parameter, Route};
@@ -33,6 +33,7 @@ pub(super) fn routes() -> Vec<Route> {
         events::routes(),
         timelines::routes(),
         search_routes(),
+        export::routes(),
         file_routes(),
         job_routes(),
     ];

@@ -16,6 +16,7 @@ mod columns;
 mod connect;
 mod demo;
 mod dump;
+mod export;
 mod feed;
 mod file;
 mod leaderboard;

@@ -285,6 +285,7 @@ impl Operation for BoardCommand {
             } => ValueUse::Nothing,
             Self::Declare { .. }
             | Self::Submit { .. }
+            | Self::Restore { .. }
             | Self::Remove { .. }
             | Self::Read { .. } => ValueUse::Members,
             _ => ValueUse::Nothing,

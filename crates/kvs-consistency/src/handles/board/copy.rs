@@ -40,7 +40,8 @@ where
                 let is_last = |page: &Option<Page<OrderedBytes>>| {
                     page.as_ref().is_none_or(|page| page.total < next)
                 };
-                let page = paging.read(&board.entity, query, is_last).await;
+                let entity = board.entity.clone().of_members::<M>();
+                let page = paging.read(&entity, query, is_last).await;
                 let page = page.map_err(|failure| board.error(failure))?;
                 let next = (!is_last(&page)).then_some((next, Some(period), paging));
                 let no_reply = || board.error(Failure::invalid_command("the query got no reply"));

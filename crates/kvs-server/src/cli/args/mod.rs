@@ -4,6 +4,7 @@ pub(crate) mod board;
 mod columns;
 mod demo;
 mod dump;
+mod export;
 mod feed;
 mod file;
 mod idempotency;
@@ -34,6 +35,7 @@ use ring::RingCommand;
 
 pub(crate) use demo::DemoArgs;
 pub(crate) use dump::DumpCommand;
+pub(crate) use export::{ExportArgs, ImportArgs};
 pub(crate) use feed::FeedCommand;
 pub(crate) use file::FileCommand;
 pub(crate) use idempotency::IdArgs;
@@ -75,8 +77,8 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Print the record KEY
     ///
-    /// Reads a typed string, as stored by `kvs put` and by applications. Use --raw for records stored by `RING.PUT` or
-    /// `kvs load`, which are plain bytes.
+    /// Reads a typed string, as stored by `kvs put` and by applications. Use --raw for records stored by `RING.PUT`,
+    /// which are plain bytes.
     Get {
         /// Key of up to 1,024 bytes
         key: String,
@@ -149,6 +151,16 @@ pub(crate) enum Command {
     /// and * for all documents. Case and accents are ignored.
     #[cfg(feature = "search")]
     Search(SearchArgs),
+    /// Write an entity or the results of a search as CSV or JSON Lines
+    ///
+    /// `kvs import` reads the file back unchanged. In CSV, an apostrophe goes before text that a spreadsheet would evaluate.
+    /// To back up a whole store, use `kvs dump save`.
+    Export(ExportArgs),
+    /// Import an export, or any CSV, JSON or JSON Lines file, and print the number of records
+    ///
+    /// The whole file is parsed before anything is written. A record replaces the one with the same key or member. To
+    /// restore a backup, use `kvs dump load`.
+    Import(ImportArgs),
     /// Back up and restore a store or a cluster as one zip file
     #[command(subcommand)]
     Dump(DumpCommand),
@@ -158,6 +170,9 @@ pub(crate) enum Command {
     Compact,
     /// Load 6,508 football matches into a server, one record per match
     ///
+    /// For example data, prefer `kvs demo`. To restore a backup, use `kvs dump load`. To load your own
+    /// file, use `kvs import`.
+    ///
     /// Each record is plain JSON, which `kvs get --raw` and `RING.GET` can read. Its key is:
     ///
     /// match/<division>/<season>/<date>/<home team>-<away team>
@@ -166,7 +181,7 @@ pub(crate) enum Command {
     /// UNKNOWN or a lost connection) is retried at the next --connect address until --patience runs out.
     /// The first record that cannot be written stops the load with exit code 1. Writes are idempotent, so
     /// it is safe to run the command again.
-    #[command(verbatim_doc_comment)]
+    #[command(verbatim_doc_comment, hide = true)]
     Load(LoadArgs),
     /// Administer a cluster: status, membership, quorum, upgrades and disaster recovery
     #[cfg(feature = "server")]
@@ -237,6 +252,8 @@ impl Command {
             Self::Index(_) => "index",
             #[cfg(feature = "search")]
             Self::Search(_) => "search",
+            Self::Export(_) => "export",
+            Self::Import(_) => "import",
             Self::Dump(_) => "dump",
             Self::Compact => "compact",
             Self::Load(_) => "load",
@@ -283,6 +300,8 @@ impl Command {
             | Self::Demo(_)
             | Self::Completions { .. }
             | Self::Man { .. }
+            | Self::Export(_)
+            | Self::Import(_)
             | Self::Dump(_)
             | Self::Compact => Supports::Both,
             #[cfg(feature = "search")]

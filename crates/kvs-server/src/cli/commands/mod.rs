@@ -2,6 +2,7 @@
 
 mod board;
 mod dump;
+mod export;
 mod feed;
 mod file;
 #[cfg(feature = "search")]
@@ -55,6 +56,8 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
         Command::Index(command) => index::run(command, &target, out).await,
         #[cfg(feature = "search")]
         Command::Search(args) => index::search(args, &target, out).await,
+        Command::Export(args) => export::export(args, &target, out).await,
+        Command::Import(args) => export::import(args, &target, out).await,
         Command::Dump(command) => dump::run(command, &target, out).await,
         Command::Compact => {
             let spinner = progress::spinner(out.is_json(), "compacting");

@@ -40,7 +40,7 @@ fn bound(text: &str, unbounded: &[&str]) -> Result<Bound<Score>, String> {
 }
 
 /// Parses a number. The board checks that it is finite and fits its column.
-fn number(text: &str) -> Result<Number, String> {
+pub(crate) fn number(text: &str) -> Result<Number, String> {
     let text = text.trim();
     if let Ok(integer) = text.parse() {
         return Ok(Number::Int(integer));

@@ -52,7 +52,6 @@ pub(crate) fn parse(text: &str, order: Option<DateOrder>) -> Option<Parsed> {
 
 impl Parsed {
     /// Returns the Unix time in milliseconds. A time without an offset counts as UTC.
-    #[cfg_attr(not(test), expect(dead_code, reason = "for imports of feeds"))]
     pub(crate) fn unix_ms(&self) -> i64 {
         let since = self.time.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0));
         since.as_millis() as i64

@@ -3,6 +3,7 @@
 
 pub(super) mod archives;
 pub(super) mod boards;
+pub(super) mod export;
 pub(super) mod feed_entries;
 pub(super) mod feeds;
 pub(super) mod files;

@@ -4,6 +4,7 @@ mod api;
 mod boards;
 mod connections;
 mod events;
+mod export;
 mod feed_entries;
 mod idempotency;
 mod refusals;

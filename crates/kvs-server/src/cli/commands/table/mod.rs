@@ -21,6 +21,7 @@ use crate::common::columns::ReadOptions;
 use crate::common::columns::query::{Plain, Words, key_part};
 use crate::common::coverage::{Coverage, Indexed};
 use crate::common::error::{self, Failure, Result};
+use crate::common::export::{self, ImportOptions};
 use crate::common::output::Output;
 use crate::common::table::{Load, describe, one_or_list};
 use filter::{Condition, Predicate, as_json, as_text, select_index};
@@ -203,6 +204,12 @@ async fn put(
     is_json: bool,
 ) -> Result<usize> {
     let (source, key) = (input::source(path)?, key.map(|FieldNames(key)| key));
+    if export::is_export(&source) {
+        let (kind, key) = (Some(Records::TYPE.to_owned()), key.unwrap_or_default());
+        let options = ImportOptions { kind, key, ..ImportOptions::default() };
+        let bar = progress::bar(is_json, "importing", Unit::Records, None);
+        return Ok(export::import(kvs, name, source, options, bar).await?.records as usize);
+    }
     let bar = progress::bar(is_json, "reading", Unit::Bytes, Some(0));
     let load = Load::check(kvs, name, source, key, options, bar.clone()).await?;
     bar.suspend(|| load.notes.iter().for_each(|note| error::note(note, is_json)));

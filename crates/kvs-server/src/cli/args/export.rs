@@ -1,0 +1,79 @@
+//! Arguments of `kvs export` and `kvs import`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use kvs::board::Period;
+
+use super::columns::ReadArgs;
+use crate::common::export::Format;
+use crate::common::paths;
+
+/// What to export, and where to.
+#[derive(Debug, Args)]
+pub(crate) struct ExportArgs {
+    /// Name of a table, feed, leaderboard, board, sorted set, hash, timeline or search index
+    pub(crate) name: String,
+    /// File format: csv or jsonl [default: csv if the output file ends in .csv, otherwise jsonl]
+    #[arg(long)]
+    pub(crate) format: Option<Format>,
+    /// Write to this file, which is replaced only once the export is complete [default: stdout]
+    #[arg(short, long, value_name = "PATH", value_parser = paths::parser())]
+    pub(crate) output: Option<PathBuf>,
+    /// Write only the records, without the _kvs description that lets `kvs import` restore them unchanged
+    #[arg(long)]
+    pub(crate) bare: bool,
+    /// Export at most N records
+    #[arg(long, value_name = "N")]
+    pub(crate) limit: Option<usize>,
+    /// Board: export only this period, e.g. week:-1 [default: all periods]
+    #[arg(long)]
+    pub(crate) period: Option<Period>,
+    /// Index: export the documents that match this query [default: all documents]
+    #[arg(long, allow_hyphen_values = true)]
+    pub(crate) query: Option<String>,
+    /// Index: export the documents that match these words, as typed into a search box
+    #[arg(long, value_name = "WORDS", allow_hyphen_values = true)]
+    pub(crate) text: Option<String>,
+    /// Index: sort by this keyword or numeric field, in ascending order
+    #[arg(long, value_name = "FIELD")]
+    pub(crate) sort: Option<String>,
+    /// Index: sort in descending order
+    #[arg(long, requires = "sort")]
+    pub(crate) descending: bool,
+}
+
+/// The file to import, and how to read one that is not an export.
+#[derive(Debug, Args)]
+pub(crate) struct ImportArgs {
+    /// Name to import into; it is created if it doesn't exist
+    pub(crate) name: String,
+    /// An export, or any CSV, JSON or JSON Lines file; - for stdin
+    #[arg(value_parser = paths::parser())]
+    pub(crate) path: PathBuf,
+    /// Type to create: table, feed, leaderboard, board, sorted, zset, hash, timeline or index [default: the export's, or
+    /// that of NAME]
+    #[arg(long = "as", value_name = "TYPE")]
+    pub(crate) kind: Option<String>,
+    /// Column with the members of a leaderboard, board or zset [default: member]
+    #[arg(long, value_name = "COLUMN")]
+    pub(crate) member: Option<String>,
+    /// Column with the scores; for a board, one for each of its columns [default: score, or the board's column names]
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    pub(crate) score: Vec<String>,
+    /// Columns that form the key of a record or a feed entry, or the column with the fields of a hash
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    pub(crate) key: Vec<String>,
+    /// Column with the values of a feed, sorted set or hash [default: value; for a feed with other columns, the whole
+    /// record as JSON]
+    #[arg(long, value_name = "COLUMN")]
+    pub(crate) value: Option<String>,
+    /// Column with the times of a feed's entries, oldest first [default: the time of the import]
+    #[arg(long, value_name = "COLUMN")]
+    pub(crate) time: Option<String>,
+    /// Add the entries of a feed's export with new numbers and times
+    #[arg(long)]
+    pub(crate) append: bool,
+    #[command(flatten)]
+    pub(crate) read: ReadArgs,
+}

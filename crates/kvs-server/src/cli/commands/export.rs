@@ -1,0 +1,88 @@
+//! `kvs export` and `kvs import`.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+
+use futures_util::TryStreamExt;
+use kvs::BoxStream;
+use serde_json::json;
+
+use crate::cli::args::{ExportArgs, ImportArgs};
+use crate::cli::input;
+use crate::cli::progress::{self, Unit};
+use crate::cli::target::Target;
+use crate::common::error::{self, Failure, Result};
+use crate::common::export::{self, Chunk, Format, ImportOptions, Selection};
+use crate::common::output::Output;
+
+type Chunks = BoxStream<'static, Chunk, Failure>;
+
+pub(crate) async fn export(args: ExportArgs, target: &Target, out: &mut Output) -> Result {
+    let ExportArgs { name, format, output, bare, limit, period, query, text, sort, descending } =
+        args;
+    let output = output.filter(|path| path != Path::new("-"));
+    let is_csv = output
+        .as_ref()
+        .and_then(|path| path.extension())
+        .is_some_and(|it| it.eq_ignore_ascii_case("csv"));
+    let format = format.unwrap_or(if is_csv { Format::Csv } else { Format::JsonLines });
+    let selection = Selection { name, limit, period, query, text, sort, is_descending: descending };
+    let kvs = target.open().await?;
+    let mut chunks = export::export(&kvs, &selection, format, bare).await?;
+    if let Some(path) = output {
+        let records = save(chunks, &path, out.is_json()).await?;
+        return out.line(records, &json!({ "records": records }));
+    }
+    while let Some(Chunk { text, .. }) = chunks.try_next().await? {
+        out.plain(text.strip_suffix('\n').unwrap_or(&text))?;
+    }
+    Ok(())
+}
+
+/// Writes an export to `path`, and returns its number of records. A failure leaves an existing file as it was.
+async fn save(chunks: Chunks, path: &Path, no_progress: bool) -> Result<u64> {
+    let failed = |source| Failure::input(path.display().to_string(), source);
+    // A rename would replace a link, a pipe or a device.
+    if fs::symlink_metadata(path).is_ok_and(|found| !found.is_file()) {
+        return write(chunks, &File::create(path).map_err(failed)?, path, no_progress).await;
+    }
+    let mut builder = tempfile::Builder::new();
+    let directory = path.parent().unwrap_or(Path::new("."));
+    let file = builder
+        .prefix(".kvs-export-")
+        .make_in(directory, |path| File::create_new(path))
+        .map_err(failed)?;
+    if let Ok(replaced) = fs::metadata(path) {
+        file.as_file().set_permissions(replaced.permissions()).map_err(failed)?;
+    }
+    let records = write(chunks, file.as_file(), path, no_progress).await?;
+    file.as_file().sync_all().map_err(failed)?;
+    file.persist(path).map_err(|error| failed(error.error))?;
+    Ok(records)
+}
+
+async fn write(mut chunks: Chunks, mut file: &File, path: &Path, no_progress: bool) -> Result<u64> {
+    let (bar, mut total) = (progress::bar(no_progress, "exporting", Unit::Rows, None), 0);
+    while let Some(Chunk { text, records }) = chunks.try_next().await? {
+        let written = file.write_all(text.as_bytes());
+        written.map_err(|source| Failure::input(path.display().to_string(), source))?;
+        total += records;
+        bar.set_position(total);
+    }
+    Ok(total)
+}
+
+pub(crate) async fn import(args: ImportArgs, target: &Target, out: &mut Output) -> Result {
+    let ImportArgs { name, path, kind, member, score, key, value, time, append, read } = args;
+    let options =
+        ImportOptions { kind, member, score, key, value, time, append, read: read.into() };
+    let source = input::source(&path)?;
+    let kvs = target.open_or_create().await?;
+    let bar = progress::bar(out.is_json(), "importing", Unit::Records, None);
+    let imported = export::import(&kvs, &name, source, options, bar).await;
+    kvs.shutdown().await;
+    let imported = imported?;
+    imported.notes.iter().for_each(|note| error::note(note, out.is_json()));
+    out.line(imported.records, &json!({ "type": imported.kind, "records": imported.records }))
+}

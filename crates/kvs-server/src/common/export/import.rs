@@ -1,0 +1,274 @@
+//! Imports a file: first validates all of it, then writes it in batches.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use indicatif::ProgressBar;
+use kvs::env::blocking;
+use kvs::{Kvs, Outcome};
+use serde::de::DeserializeOwned;
+
+use super::input::Input;
+use super::reader::{self, Records};
+use super::row::Row;
+use super::types;
+use crate::common::columns::ReadOptions;
+use crate::common::error::{Failure, Result, one_line};
+use crate::common::records::{Position, Source};
+
+/// The size from which a batch is written.
+const BATCH_BYTES: usize = 2 << 20;
+
+/// How to import a file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ImportOptions {
+    /// The type to import into. The default is that of the export, or of the existing entity.
+    pub(crate) kind: Option<String>,
+    pub(crate) member: Option<String>,
+    pub(crate) score: Vec<String>,
+    pub(crate) key: Vec<String>,
+    pub(crate) value: Option<String>,
+    pub(crate) time: Option<String>,
+    /// Whether the entries of a feed's export get new numbers and times.
+    pub(crate) append: bool,
+    /// How to read the numbers and dates of a file that is not an export.
+    pub(crate) read: ReadOptions,
+}
+
+impl ImportOptions {
+    /// Returns each option that names columns, with those columns.
+    pub(super) fn columns(&self) -> [(&'static str, &[String]); 5] {
+        [
+            ("member", self.member.as_slice()),
+            ("score", &self.score),
+            ("key", &self.key),
+            ("value", self.value.as_slice()),
+            ("time", self.time.as_slice()),
+        ]
+    }
+}
+
+/// The result of an import.
+#[derive(Debug)]
+pub(crate) struct Imported {
+    /// The type of the entity.
+    pub(crate) kind: &'static str,
+    /// The number of records in the file.
+    pub(crate) records: u64,
+    /// Notes for the user on how the file was read.
+    pub(crate) notes: Vec<String>,
+}
+
+/// Returns whether `source` is an export.
+pub(crate) fn is_export(source: &Source) -> bool {
+    !matches!(reader::open(source.reader()), Ok(None))
+}
+
+/// Imports `source` into the entity `name`, creating it if necessary. `progress` counts the written records.
+///
+/// # Errors
+/// The message gives the position in the file, and says how many records were written.
+pub(crate) async fn import(
+    kvs: &Kvs,
+    name: &str,
+    source: Source,
+    options: ImportOptions,
+    progress: ProgressBar,
+) -> Result<Imported> {
+    let mut input = blocking(move || Input::open(source)).await?;
+    let data_type = types::for_import(kvs, name, &input, &options).await?;
+    if input.description.is_none() && !data_type.reads_files_itself() {
+        let options = options.clone();
+        input = blocking(move || input.find_records(&options).map(|()| input)).await?;
+    }
+    let (kvs, name) = (kvs.clone(), name.to_owned());
+    let mut job = Job { kvs, name, options, input, progress };
+    let records = data_type.import(&mut job).await?;
+    Ok(Imported { kind: data_type.name(), records, notes: job.input.notes })
+}
+
+/// Writes the rows of a file to one entity.
+#[async_trait]
+pub(super) trait Importer: Clone + Send + Sync + 'static {
+    /// A parsed row.
+    type Item: Send + Sync + 'static;
+
+    /// The maximum number of items in one write.
+    const BATCH_MAX: usize = 1_000;
+
+    /// Returns whether a column of a CSV file that is not an export needs its type inferred, as a score does. The others
+    /// keep their text.
+    fn is_typed(&self, _column: &str) -> bool {
+        false
+    }
+
+    /// Parses the next row. The validation pass uses a clone of the importer.
+    fn parse(&mut self, row: Row) -> Result<Self::Item, String>;
+
+    /// Creates the entity, after the whole file was found valid.
+    async fn begin(&mut self) -> Result {
+        Ok(())
+    }
+
+    /// Returns whether two adjacent items may be in the same write.
+    fn can_batch(_one: &Self::Item, _next: &Self::Item) -> bool {
+        true
+    }
+
+    /// Writes items. After a refusal, it must be safe to write the same items one by one.
+    async fn write(&mut self, items: &[Self::Item]) -> Result;
+
+    /// Runs after the last write, and returns notes for the user.
+    async fn finish(&mut self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Returns whether importing the same file again adds nothing twice.
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+}
+
+/// An import in progress.
+pub(super) struct Job {
+    pub(super) kvs: Kvs,
+    pub(super) name: String,
+    pub(super) options: ImportOptions,
+    pub(super) input: Input,
+    pub(super) progress: ProgressBar,
+}
+
+impl Job {
+    /// Returns the declaration in the export, or the default for any other file.
+    pub(super) fn declaration<T: DeserializeOwned + Default>(&self) -> Result<T> {
+        let declaration = self.input.description.as_ref().map(|it| it.declaration());
+        declaration
+            .unwrap_or_else(|| Ok(T::default()))
+            .map_err(|problem| self.input.refused(problem))
+    }
+
+    /// Validates and writes all rows, and returns their number.
+    pub(super) async fn run<I: Importer>(&mut self, mut importer: I) -> Result<u64> {
+        let (input, options, checker) =
+            (self.input.clone(), self.options.read.clone(), importer.clone());
+        let (total, rows);
+        (self.input, total, rows) = blocking(move || validate(input, options, checker)).await?;
+        self.progress.set_length(total);
+        importer.begin().await?;
+        let mut written = 0;
+        match write_all(&mut importer, rows, &mut written, &self.progress).await {
+            Ok(notes) => self.input.notes.extend(notes),
+            Err((position, failure)) => {
+                let is_repeatable = importer.is_repeatable();
+                return Err(self.stopped(position, failure, written, total, is_repeatable));
+            }
+        }
+        Ok(total)
+    }
+
+    /// Adds to `failure` where the import stopped, and what it changed.
+    fn stopped(
+        &self,
+        position: Option<Position>,
+        failure: Failure,
+        written: u64,
+        total: u64,
+        is_repeatable: bool,
+    ) -> Failure {
+        let position = position.map(|position| format!("{position}: ")).unwrap_or_default();
+        let problem = format!("{}: {position}{}", self.input.source.name(), one_line(&failure));
+        let is_unknown = failure.outcome() == Outcome::Unknown;
+        if written == 0 && !is_unknown && !failure.is_retryable() {
+            return Failure::Refused(format!("{problem}; no record was imported"));
+        }
+        let maybe = if is_unknown { ", and possibly some that follow" } else { "" };
+        let advice = match is_repeatable {
+            true => "it is safe to import the file again",
+            false => "importing the whole file again would add them twice",
+        };
+        let what = format!(
+            "{problem}; the first {written} of {total} records were imported{maybe}; {advice}"
+        );
+        let source = match failure {
+            Failure::Store(error) => Some(error),
+            Failure::Server(error) => Some(error.into()),
+            _ => None,
+        };
+        Failure::Incomplete { what, source }
+    }
+}
+
+/// Parses the whole file. Returns it with its number of rows, and those rows from the start.
+fn validate<I: Importer>(
+    mut input: Input,
+    options: ReadOptions,
+    mut importer: I,
+) -> Result<(Input, u64, Records)> {
+    let columns = importer.clone();
+    input.infer(options, Arc::new(move |column| columns.is_typed(column)))?;
+    let count = |mut rows: Records| {
+        rows.try_fold(0, |total, row| parse(&mut importer, row).map(|_| total + 1))
+    };
+    let total = input.rows().and_then(count).map_err(|problem| input.refused(problem))?;
+    let rows = input.rows().map_err(|problem| input.refused(problem))?;
+    Ok((input, total, rows))
+}
+
+fn parse<I: Importer>(
+    importer: &mut I,
+    row: Result<(Position, Row), String>,
+) -> Result<(Position, I::Item), String> {
+    let (position, row) = row?;
+    let item = importer.parse(row).map_err(|problem| format!("{position}: {problem}"))?;
+    Ok((position, item))
+}
+
+/// Writes all rows, and counts them in `written`. An error comes with the position of the first row that may be missing.
+async fn write_all<I: Importer>(
+    importer: &mut I,
+    mut rows: Records,
+    written: &mut u64,
+    progress: &ProgressBar,
+) -> Result<Vec<String>, (Option<Position>, Failure)> {
+    loop {
+        let batch;
+        (batch, rows) = blocking(move || (next_batch(&mut rows, I::BATCH_MAX), rows)).await;
+        if batch.is_empty() {
+            return importer.finish().await.map_err(|failure| (None, failure));
+        }
+        let parsed: Result<(Vec<_>, Vec<_>), _> =
+            batch.into_iter().map(|row| parse(importer, row)).collect();
+        let (positions, items) = parsed.map_err(|problem| (None, Failure::Refused(problem)))?;
+        let (runs, mut positions): (Vec<_>, _) =
+            (items.chunk_by(I::can_batch).collect(), positions.iter());
+        for run in runs {
+            let positions: Vec<_> = positions.by_ref().take(run.len()).copied().collect();
+            match importer.write(run).await {
+                Ok(()) => *written += run.len() as u64,
+                // Find the row that was refused. This also splits a batch that is too large.
+                Err(failure)
+                    if failure.outcome() == Outcome::NotApplied && !failure.is_retryable() =>
+                {
+                    for (position, item) in positions.into_iter().zip(run.chunks(1)) {
+                        importer.write(item).await.map_err(|failure| (Some(position), failure))?;
+                        *written += 1;
+                    }
+                }
+                Err(failure) => return Err((positions.first().copied(), failure)),
+            }
+        }
+        progress.set_position(*written);
+    }
+}
+
+fn next_batch(rows: &mut Records, rows_max: usize) -> Vec<Result<(Position, Row), String>> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < rows_max
+        && bytes < BATCH_BYTES
+        && let Some(row) = rows.next()
+    {
+        bytes += row.as_ref().map_or(BATCH_BYTES, |(_, row)| row.size());
+        batch.push(row);
+    }
+    batch
+}

@@ -1,0 +1,26 @@
+//! Export and import, for the command line and HTTP. `docs/IMPORT.md` describes the files.
+//!
+//! A data type turns its contents into [`row`]s and back, and knows nothing about files. A file format turns rows into
+//! text and back, and knows nothing about data types.
+//!
+//! - [`types`]: one plug-in per data type. [`values`]: stored values and members as fields of a row.
+//! - [`writer`] and [`reader`]: CSV and JSON Lines. [`description`]: the type and declaration in a file.
+//! - [`columns`] and [`cell`]: rows as CSV.
+//! - [`import`]: validates a file, then writes it in batches. [`input`]: an export or any other file, as rows.
+
+mod cell;
+mod columns;
+mod description;
+mod import;
+mod input;
+mod reader;
+mod row;
+#[cfg(test)]
+mod tests;
+mod types;
+mod values;
+mod writer;
+
+pub(crate) use import::{ImportOptions, import, is_export};
+pub(crate) use types::Selection;
+pub(crate) use writer::{Chunk, Format, export};

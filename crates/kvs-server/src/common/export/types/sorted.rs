@@ -1,0 +1,61 @@
+//! Sorted sets: `value`, in ascending order.
+
+use async_trait::async_trait;
+use kvs::{Kvs, OrderedBytes, SortedSet};
+use serde_json::Value;
+
+use super::{DataType, Export, Selection};
+use crate::common::error::Result;
+use crate::common::export::import::{Importer, Job};
+use crate::common::export::input::Role;
+use crate::common::export::row::Row;
+use crate::common::export::values::Values;
+
+pub(super) struct SortedSets;
+
+#[async_trait]
+impl DataType for SortedSets {
+    fn name(&self) -> &'static str {
+        "sorted"
+    }
+
+    fn options(&self) -> &'static [&'static str] {
+        &["value"]
+    }
+
+    async fn export(&self, kvs: &Kvs, selection: &Selection) -> Result<Export> {
+        let values = Values::of(kvs, &selection.name).await?;
+        let elements = kvs.sorted::<OrderedBytes>(&*selection.name).flatten();
+        Ok(Export::new(values.declaration(Value::Null), ["value"], elements, move |element| {
+            Ok(values.with_member(Row::default(), "value", &element))
+        }))
+    }
+
+    async fn import(&self, job: &mut Job) -> Result<u64> {
+        let [value] = job.input.columns([Role::VALUE], &job.options)?;
+        let values = Values::for_import(job).await?;
+        let entities = values.entities(job);
+        job.run(Elements { set: entities.sorted(&*job.name), values, value }).await
+    }
+}
+
+#[derive(Clone)]
+struct Elements {
+    set: SortedSet<OrderedBytes>,
+    values: Values,
+    value: String,
+}
+
+#[async_trait]
+impl Importer for Elements {
+    type Item = OrderedBytes;
+
+    fn parse(&mut self, mut row: Row) -> Result<Self::Item, String> {
+        self.values.member(&mut row, &self.value)
+    }
+
+    async fn write(&mut self, items: &[Self::Item]) -> Result {
+        self.set.insert_all(items).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,168 @@
+//! `/v1/export` and `/v1/import`: an entity as a CSV or JSON Lines file.
+
+use std::io::{Seek, Write};
+
+use axum::body::Body;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::response::IntoResponse;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use indicatif::ProgressBar;
+use kvs::env::blocking;
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use crate::common::columns::{self, ReadOptions};
+use crate::common::error::Failure;
+use crate::common::export::{self, Format, ImportOptions, Selection};
+use crate::common::records::Source;
+use crate::http::request::{Parameters, Path, Store};
+use crate::http::response::{ApiError, ApiResult, json};
+use crate::http::route::Route;
+use crate::http::transfer::Transfer;
+
+/// The largest body of an import.
+const BODY_BYTES_MAX: u64 = 16 << 30;
+
+/// Limits the imports that parse and write at the same time, each of which holds a batch and its largest record.
+static IMPORTS: Semaphore = Semaphore::const_new(4);
+
+/// Returns the routes, in the order in which their examples run.
+pub(in crate::http) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/import/{name}", "Imports the body: an export, or any CSV, JSON or JSON Lines file", import)
+            .transfer()
+            .with(&[
+                ("as", "string", "the type to create: table, feed, leaderboard, board, sorted, zset, hash, timeline or index; by default the export's, or that of the name"),
+                ("member", "string", "the column with the members"),
+                ("score", "string", "the column with the scores; for a board, one for each of its columns, separated by commas"),
+                ("key", "string", "the columns that form a key, separated by commas"),
+                ("value", "string", "the column with the values"),
+                ("time", "string", "the column with the times of a feed's entries"),
+                ("append", "boolean", "adds the entries of a feed's export with new numbers and times"),
+                ("type", "string", "declares a column's type, e.g. zip=string; repeatable"),
+                ("date_order", "string", "dmy, mdy or ymd; inferred by default"),
+                ("decimal", "string", "point or comma; inferred by default"),
+                ("null", "string", "text that marks a missing value"),
+                ("records", "string", "where a JSON object has its records, e.g. data.players"),
+            ])
+            .repeatable("type")
+            .example_url("/v1/import/scorers?as=leaderboard&member=player&score=goals")
+            .example_body("player,goals\nann,3\nbob,5\n")
+            .example_response(200, r#"{"type":"leaderboard","records":2,"notes":["column types: goals: integer"]}"#),
+        Route::get("/v1/export/{name}", "Downloads an entity, or the results of a search, as CSV or JSON Lines", export)
+            .transfer()
+            .with(&[
+                ("format", "string", "csv or jsonl; default jsonl"),
+                ("bare", "boolean", "omits the `_kvs` description"),
+                ("limit", "integer", "the maximum number of records; all by default"),
+                ("period", "string", "only this period of a board"),
+                ("query", "string", "the documents of an index that match this query"),
+                ("text", "string", "the documents of an index that match these words, as typed into a search box"),
+                ("sort", "string", "sorts search results by this field"),
+                ("descending", "boolean", "reverses the order of `sort`"),
+            ])
+            .example_url("/v1/export/scorers?format=csv&bare")
+            .example_response(200, "rank,member,score\n1,bob,5.0\n2,ann,3.0\n"),
+    ]
+}
+
+async fn export(
+    transfer: Transfer,
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+) -> ApiResult {
+    let (format, is_bare) =
+        (parameters.parse("format")?.unwrap_or_default(), parameters.flag("bare")?);
+    let selection = Selection {
+        name,
+        limit: parameters.parse("limit")?,
+        period: parameters.parse("period")?,
+        query: parameters.take("query"),
+        text: parameters.take("text"),
+        sort: parameters.take("sort"),
+        is_descending: parameters.flag("descending")?,
+    };
+    let chunks = export::export(&kvs, &selection, format, is_bare).await;
+    let mut chunks = chunks.map_err(ApiError::from_failure)?.map_ok(|chunk| chunk.text);
+    // An error here still gets a status. After the head is sent, it can only cut the response short.
+    let first = chunks.try_next().await.map_err(ApiError::from_failure)?;
+    let (content_type, extension) = match format {
+        Format::Csv => ("text/csv; charset=utf-8", "csv"),
+        Format::JsonLines => ("application/x-ndjson", "jsonl"),
+    };
+    let file = selection.name.replace(|it: char| !it.is_ascii_alphanumeric(), "_");
+    let headers = [
+        (CONTENT_TYPE, content_type.to_owned()),
+        (CONTENT_DISPOSITION, format!("attachment; filename=\"{file:.100}.{extension}\"")),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
+    ];
+    Ok((headers, transfer.send(stream::iter(first.map(Ok)).chain(chunks))).into_response())
+}
+
+async fn import(
+    transfer: Transfer,
+    Store(kvs): Store,
+    Path(name): Path<String>,
+    mut parameters: Parameters,
+    body: Body,
+) -> ApiResult {
+    let list = |names: Option<String>| {
+        names.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect()
+    };
+    let options = ImportOptions {
+        kind: parameters.take("as"),
+        member: parameters.take("member"),
+        score: list(parameters.take("score")),
+        key: list(parameters.take("key")),
+        value: parameters.take("value"),
+        time: parameters.take("time"),
+        append: parameters.flag("append")?,
+        read: read_options(&mut parameters).map_err(ApiError::bad_request)?,
+    };
+    let source = spool(&transfer, body).await.map_err(ApiError::from_failure)?;
+    // The semaphore is never closed.
+    let _running = IMPORTS.acquire().await.ok();
+    let imported = export::import(&kvs, &name, source, options, ProgressBar::hidden()).await;
+    let imported = imported.map_err(ApiError::from_failure)?;
+    json(json!({ "type": imported.kind, "records": imported.records, "notes": imported.notes }))
+}
+
+fn read_options(parameters: &mut Parameters) -> Result<ReadOptions, String> {
+    let types =
+        std::iter::from_fn(|| parameters.take("type")).map(|text| columns::declaration(&text));
+    Ok(ReadOptions {
+        types: types.collect::<Result<_, _>>()?,
+        date_order: parameters
+            .take("date_order")
+            .as_deref()
+            .map(columns::date_order)
+            .transpose()?,
+        decimal_mark: parameters
+            .take("decimal")
+            .as_deref()
+            .map(columns::decimal_mark)
+            .transpose()?,
+        nulls: parameters.take("null").into_iter().collect(),
+        records: parameters.take("records"),
+    })
+}
+
+/// Copies the body to a temporary file, because an import reads it more than once.
+async fn spool(transfer: &Transfer, body: Body) -> Result<Source, Failure> {
+    let failed = |source| Failure::input("cannot receive the body; nothing was done", source);
+    let (mut chunks, mut bytes) = (transfer.receive(body), 0);
+    let mut file = blocking(tempfile::tempfile).await.map_err(failed)?;
+    while let Some(chunk) = chunks.try_next().await.map_err(failed)? {
+        bytes += chunk.len() as u64;
+        if bytes > BODY_BYTES_MAX {
+            let gib = BODY_BYTES_MAX >> 30;
+            return Err(Failure::Refused(format!(
+                "the body is larger than {gib} GiB; nothing was done. Use `kvs import`"
+            )));
+        }
+        file = blocking(move || file.write_all(&chunk).map(|()| file)).await.map_err(failed)?;
+    }
+    file.rewind().map_err(failed)?;
+    blocking(move || Source::open("the body", file)).await
+}

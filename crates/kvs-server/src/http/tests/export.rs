@@ -1,0 +1,31 @@
+//! Tests `/v1/export` and `/v1/import`.
+
+use super::api::{ask, node};
+
+#[tokio::test]
+async fn an_export_is_imported_under_another_name() {
+    let (_dir, at) = node().await;
+    let post = async |url: &str, body: &str| ask(&at, "post", url, "", body).await;
+    assert_eq!(post("/v1/import/a%22%0A?as=hash", "field,value\nsum,=1+1\n").await.0, 200);
+    let (status, head, file) = ask(&at, "get", "/v1/export/a%22%0A?format=csv", "", "").await;
+    assert_eq!(status, 200);
+    assert!(
+        head.contains("filename=\"a__.csv\"") && file.ends_with("\nsum,'=1+1,\n"),
+        "{head}{file}"
+    );
+    assert_eq!(post("/v1/import/b", &file).await.0, 200);
+    assert_eq!(ask(&at, "get", "/v1/export/b?format=csv", "", "").await.2, file);
+
+    let (status, _, error) = post("/v1/import/c", &format!("{file}cut")).await;
+    assert!(
+        status == 400 && error.contains("line 3") && error.contains(r#""changed":"no""#),
+        "{error}"
+    );
+    assert_eq!(ask(&at, "get", "/v1/export/c", "", "").await.0, 404);
+    let (status, _, error) =
+        post("/v1/import/b", &format!("{file}{},1,\n", "f".repeat(2_000))).await;
+    assert!(
+        status == 400 && error.contains("first 1 of 2") && error.contains(r#""changed":"unknown""#),
+        "{error}"
+    );
+}
