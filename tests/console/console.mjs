@@ -161,9 +161,9 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await go("Search");
   if (made.ok) {
     await fetch(`${index}/documents/1`, { method: "PUT", body: JSON.stringify({ title: "Salzburg" }) });
-    await page.getByLabel("Query").fill("salzburg");
-    await page.keyboard.press("Enter");
+    await page.getByLabel("Query").fill("salzbrug:");
     await page.getByText("1 found").waitFor();
+    await page.getByLabel("Use search syntax").check();
     await page.getByLabel("Query").fill("title:[");
     await page.keyboard.press("Enter");
     await page.getByRole("alert").waitFor();

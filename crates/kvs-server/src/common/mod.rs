@@ -6,6 +6,7 @@
 //! - [`records`]: JSON and CSV files. [`columns`]: column types. [`documents`]: typed records.
 //! - [`table`]: loading a table. [`coverage`]: records that an index leaves out.
 //! - [`export`]: export and import, with a plug-in per data type.
+//! - [`search_request`]: the options of a search.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
 pub(crate) mod board;
@@ -26,6 +27,8 @@ pub(crate) mod paths;
 pub(crate) mod period;
 pub(crate) mod records;
 pub(crate) mod score;
+#[cfg(feature = "search")]
+pub(crate) mod search_request;
 pub(crate) mod secret;
 pub(crate) mod signals;
 pub(crate) mod store;

@@ -272,7 +272,11 @@ fn search_routes() -> Vec<Route> {
             .example_url("/v1/indexes/reports"),
         Route::get("/v1/indexes/{index}/documents", "Searches an index, best match first", indexes::search)
             .with(&[
-                ("query", "string", "the search query; matches all documents by default"),
+                ("query", "string", "the search query; matches all documents by default. With `text`, it filters the hits"),
+                ("text", "string", "text from a search box: it has no syntax, the last word is a prefix, and typos are tolerated"),
+                ("weights", "string", "with `text`: the weights of text fields, e.g. title:3,plot:0.5"),
+                ("tie_break", "string", "with `text`: a numeric field that orders equally good hits, greatest first"),
+                ("fresh", "boolean", "waits until all earlier writes are searchable"),
                 ("sort", "string", "sorts by this field"),
                 DESCENDING,
                 ("highlight", "boolean", "returns HTML snippets with the matched words marked"),
@@ -281,6 +285,9 @@ fn search_routes() -> Vec<Route> {
             ])
             .example_url("/v1/indexes/reports/documents?query=goals&sort=team")
             .example_response(200, r#"{"total":1,"hits":[{"key":"1","document":{"title":"Late goals","team":"Arsenal"},"score":0.0,"highlights":{}}]}"#),
+        Route::post("/v1/indexes/{index}/rebuild", "Moves an index of an earlier release to the newest text analysis", indexes::rebuild)
+            .example_url("/v1/indexes/reports/rebuild")
+            .example_response(200, r#"{"rebuilt":false}"#),
         Route::delete("/v1/indexes/{index}/documents/{key}", "Deletes a document if it exists", indexes::delete)
             .example_url("/v1/indexes/reports/documents/1"),
     ]

@@ -39,6 +39,11 @@ fn finds_matches(run: impl Fn(&[&str]) -> crate::store::Ended) {
         (lines[0].as_str(), lines[3].as_str()),
         ("14 found", "14\tdivision\tÖsterreichische Bundesliga")
     );
+    let typed = ["search", "matches", "--text", "salzbrug (", "--filter=home_score:>=5", "--json"];
+    let options = ["--weight=home_team:2", "--tie-break=home_score", "--fresh", "--limit=1"];
+    let found = run(&[&typed[..], &options].concat()).done().json();
+    assert_eq!((&found[0], found.len()), (&json!({ "total": 14 }), 2));
+    assert_eq!(run(&["index", "rebuild", "matches"]).done().text(), "already up to date\n");
     run(&["search", "matches", "salzburg AND"])
         .failed(1, "at character 10: there is nothing after AND");
     run(&["search", "none", "salzburg"])

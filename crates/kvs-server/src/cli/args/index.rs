@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::columns::ReadArgs;
+use crate::common::search_request::weight;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IndexCommand {
@@ -61,6 +62,14 @@ pub(crate) enum IndexCommand {
         /// Index name
         name: String,
     },
+    /// Move an index of an earlier release to the newest text analysis
+    ///
+    /// Searches and writes continue during the rebuild. A cluster must be at
+    /// feature level 2. Does nothing if the index is up to date.
+    Rebuild {
+        /// Index name
+        name: String,
+    },
     /// Delete an index and all its documents
     Drop {
         /// Index name
@@ -76,6 +85,21 @@ pub(crate) struct SearchArgs {
     /// Search query
     #[arg(allow_hyphen_values = true)]
     pub(crate) query: String,
+    /// Treat the query as text from a search box: no syntax, the last word is a prefix, typos are tolerated
+    #[arg(long)]
+    pub(crate) text: bool,
+    /// Weights of text fields, e.g. title:3,plot:0.5; the default is 1, and 0 leaves a field out
+    #[arg(long, value_name = "FIELD:WEIGHT", value_delimiter = ',', value_parser = weight, requires = "text")]
+    pub(crate) weight: Vec<(String, f32)>,
+    /// Order equally good matches by this numeric field, greatest first
+    #[arg(long, value_name = "FIELD", requires = "text")]
+    pub(crate) tie_break: Option<String>,
+    /// Keep only the documents that also match this query, e.g. year:>=2000
+    #[arg(long, value_name = "QUERY", allow_hyphen_values = true)]
+    pub(crate) filter: Option<String>,
+    /// On a cluster, wait until all earlier writes are searchable
+    #[arg(long)]
+    pub(crate) fresh: bool,
     /// Print at most N documents
     #[arg(long, value_name = "N", default_value_t = 10)]
     pub(crate) limit: usize,

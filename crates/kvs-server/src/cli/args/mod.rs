@@ -149,6 +149,8 @@ pub(crate) enum Command {
     /// All words must match unless they are joined by OR: köln OR mainz. More syntax: "austria wien" (phrase), sal*
     /// (prefix), salzbrug~ (fuzzy), division:"serie a" (field), home_score:[5 TO *] (range), salzburg NOT home_score:0,
     /// and * for all documents. Case and accents are ignored.
+    ///
+    /// With --text, the query is what a person types into a search box, and has no syntax.
     #[cfg(feature = "search")]
     Search(SearchArgs),
     /// Write an entity or the results of a search as CSV or JSON Lines

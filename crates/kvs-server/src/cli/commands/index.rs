@@ -1,17 +1,19 @@
 //! `kvs index` and `kvs search`: full-text indexes of JSON documents.
 
-use kvs::search::{Hit, Index, Search, SearchError, Verified};
+use kvs::search::{Hit, Index, SearchError, Verified};
 use kvs::{JsonRecord, Kvs, Table};
 use serde_json::{Value, json};
 
 use super::index_put;
 use super::table::report_gaps;
 use crate::cli::args::{IndexCommand, SearchArgs};
+use crate::cli::progress;
 use crate::cli::target::Target;
 use crate::common::coverage::Indexed;
-use crate::common::error::{Failure, Result};
+use crate::common::error::{self, Failure, Result};
 use crate::common::index_fields::{Kind, fields};
 use crate::common::output::Output;
+use crate::common::search_request::SearchRequest;
 
 pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output) -> Result {
     match command {
@@ -61,6 +63,11 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
             let documents = index.len().await.map_err(kvs::Error::from)?;
             let fields = index.fields().await.map_err(kvs::Error::from)?;
             let table = index.table().await.map_err(kvs::Error::from)?;
+            let analysis = index.analysis().await.map_err(kvs::Error::from)?;
+            if analysis == Some(1) && !out.is_json() {
+                let note = "the index uses the text analysis of an earlier release; `kvs index rebuild` updates it";
+                error::note(note, false);
+            }
             let records = match &table {
                 Some(table) => {
                     let table: Table<Value, JsonRecord> = kvs.entities().existing_table(&**table);
@@ -76,8 +83,18 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
                     "documents\t{documents}\nfields\t{fields}{}",
                     source.unwrap_or_default()
                 ),
-                &json!({ "documents": documents, "fields": fields, "table": table, "records": records }),
+                &json!({ "documents": documents, "fields": fields, "table": table, "records": records, "analysis": analysis }),
             )
+        }
+        IndexCommand::Rebuild { name } => {
+            let spinner = progress::spinner(out.is_json(), "rebuilding");
+            let kvs = target.open().await?;
+            let rebuilt =
+                existing::<Value>(&kvs, &name).await?.rebuild().await.map_err(kvs::Error::from)?;
+            kvs.shutdown().await;
+            drop(spinner);
+            let plain = if rebuilt { "rebuilt" } else { "already up to date" };
+            out.line(plain, &json!({ "index": name, "rebuilt": rebuilt }))
         }
         IndexCommand::Drop { name } => {
             if !target.open().await?.remove_index(&name).await? {
@@ -89,16 +106,22 @@ pub(crate) async fn run(command: IndexCommand, target: &Target, out: &mut Output
 }
 
 pub(crate) async fn search(args: SearchArgs, target: &Target, out: &mut Output) -> Result {
-    let SearchArgs { name, query, limit, offset, sort, descending, count, highlight } = args;
-    let mut search = index(target, &name).await?.search(query).limit(limit).offset(offset);
-    search = match sort {
-        Some(field) if descending => search.sort_descending(field),
-        Some(field) => search.sort(field),
-        None => search,
+    let highlight = args.highlight;
+    let request = SearchRequest {
+        query: args.query,
+        is_text: args.text,
+        weights: args.weight,
+        tie_break: args.tie_break,
+        filter: args.filter,
+        is_fresh: args.fresh,
+        limit: Some(args.limit),
+        offset: args.offset,
+        sort: args.sort,
+        is_descending: args.descending,
+        counts: args.count,
+        highlights: highlight,
     };
-    search = count.into_iter().fold(search, Search::count);
-    search = if highlight { search.highlight() } else { search };
-    let found = search.await.map_err(kvs::Error::from)?;
+    let found = request.on(&index(target, &args.name).await?).await.map_err(kvs::Error::from)?;
     out.line(format_args!("{} found", found.total), &json!({ "total": found.total }))?;
     for Hit { key, record, score, highlights, .. } in found.hits {
         let mut line = json!({ "key": key, "record": record, "score": score });

@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 use crate::common::index_fields::{Kind, fields};
+use crate::common::search_request::{SearchRequest, weight};
 use crate::http::request::{JsonBody, Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, json, no_content};
 
@@ -69,26 +70,43 @@ pub(in crate::http) async fn info(Store(kvs): Store, Path(name): Path<String>) -
     json(json!({ "documents": documents, "fields": fields }))
 }
 
+/// Moves an index to the newest text analysis.
+pub(in crate::http) async fn rebuild(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
+    let index = index(&kvs, &name).await?;
+    // The rebuild continues even if the client disconnects.
+    let rebuilt = uncancelled(async move { index.rebuild().await }).await?;
+    json(json!({ "rebuilt": rebuilt }))
+}
+
 /// Searches an index.
 pub(in crate::http) async fn search(
     Store(kvs): Store,
     Path(name): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult {
-    let query = parameters.take("query").unwrap_or_else(|| "*".to_owned());
-    let mut search = index(&kvs, &name).await?.search(query).limit(parameters.limit()?);
-    if let Some(offset) = parameters.parse("offset")? {
-        search = search.offset(offset);
-    }
-    let is_descending = parameters.flag("descending")?;
-    search = match parameters.take("sort") {
-        Some(field) if is_descending => search.sort_descending(field),
-        Some(field) => search.sort(field),
-        None => search,
+    let (text, query) = (parameters.take("text"), parameters.take("query"));
+    let is_text = text.is_some();
+    let (query, filter) = match text {
+        Some(text) => (text, query),
+        None => (query.unwrap_or_else(|| "*".to_owned()), None),
     };
-    if parameters.flag("highlight")? {
-        search = search.highlight();
-    }
+    let weights = parameters.take("weights");
+    let weights = weights.iter().flat_map(|all| all.split(',')).map(weight);
+    let request = SearchRequest {
+        query,
+        is_text,
+        weights: weights.collect::<Result<_, _>>().map_err(ApiError::bad_request)?,
+        tie_break: parameters.take("tie_break"),
+        filter,
+        is_fresh: parameters.flag("fresh")?,
+        limit: Some(parameters.limit()?),
+        offset: parameters.parse("offset")?.unwrap_or(0),
+        sort: parameters.take("sort"),
+        is_descending: parameters.flag("descending")?,
+        counts: Vec::new(),
+        highlights: parameters.flag("highlight")?,
+    };
+    let search = request.on(&index(&kvs, &name).await?);
     let Found { total, hits, .. } = search.await?;
     json(json!({ "total": total, "hits": hits.iter().map(to_json).collect::<Vec<_>>() }))
 }

@@ -11,6 +11,7 @@ use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, text};
 use super::{CommandResult, ErrorReply, Request, shown};
 use crate::common::index_fields::{Kind, fields};
+use crate::common::search_request::SearchRequest;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
 use crate::resp::store;
@@ -93,29 +94,46 @@ async fn delete(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
-/// `SEARCH.QUERY index query [LIMIT n] [OFFSET n] [SORT field [DESC]] [COUNT field] [HIGHLIGHT]`
+/// `SEARCH.QUERY index query [TEXT [WEIGHT field weight] … [TIEBREAK field]] [FILTER query] [FRESH] [LIMIT n] [OFFSET n]
+/// [SORT field [DESC]] [COUNT field] [HIGHLIGHT]`
 async fn query(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name, query], mut options) = args_and_options(request, "search.query")?;
-    let mut search = index(call, name).await?.search(text(query, "a query")?);
-    let (mut counts, mut highlights) = (false, false);
+    let mut search = SearchRequest::default();
     while !options.is_empty() {
-        search = if options.next_is("LIMIT") {
-            search.limit(options.limit()?)
-        } else if options.next_is("OFFSET") {
-            search.offset(options.limit()?)
-        } else if options.next_is("SORT") {
+        if options.next_is("TEXT") {
+            search.is_text = true;
+        } else if options.next_is("WEIGHT") {
             let field = text(options.value()?, "a field")?;
-            if options.next_is("DESC") { search.sort_descending(field) } else { search.sort(field) }
+            let weight = text(options.value()?, "a weight")?.parse().ok();
+            let weight = weight.ok_or_else(|| ErrorReply::new("ERR a weight must be a number"))?;
+            search.weights.push((field, weight));
+        } else if options.next_is("TIEBREAK") {
+            search.tie_break = Some(text(options.value()?, "a field")?);
+        } else if options.next_is("FILTER") {
+            search.filter = Some(text(options.value()?, "a query")?);
+        } else if options.next_is("FRESH") {
+            search.is_fresh = true;
+        } else if options.next_is("LIMIT") {
+            search.limit = Some(options.limit()?);
+        } else if options.next_is("OFFSET") {
+            search.offset = options.limit()?;
+        } else if options.next_is("SORT") {
+            search.sort = Some(text(options.value()?, "a field")?);
+            search.is_descending = options.next_is("DESC");
         } else if options.next_is("COUNT") {
-            counts = true;
-            search.count(text(options.value()?, "a field")?)
+            search.counts.push(text(options.value()?, "a field")?);
         } else if options.next_is("HIGHLIGHT") {
-            highlights = true;
-            search.highlight()
+            search.highlights = true;
         } else {
             return Err(ErrorReply::syntax());
-        };
+        }
     }
+    search.query = match search.is_text {
+        true => String::from_utf8_lossy(&query).into_owned(),
+        false => text(query, "a query")?,
+    };
+    let (counts, highlights) = (!search.counts.is_empty(), search.highlights);
+    let search = search.on(&index(call, name).await?);
     let Found { total, hits, counts: counted, .. } = search.await?;
     let reply = &mut call.reply;
     reply.map(if counts { 3 } else { 2 });
@@ -192,6 +210,14 @@ async fn verify(call: &mut Call, request: Request) -> CommandResult {
     Ok(())
 }
 
+/// `SEARCH.REBUILD index`
+async fn rebuild(call: &mut Call, request: Request) -> CommandResult {
+    let [_, name] = args(request, "search.rebuild")?;
+    let rebuilt = index(call, name).await?.rebuild().await?;
+    call.reply.integer(rebuilt.into());
+    Ok(())
+}
+
 /// `SEARCH.DROP index`
 async fn drop(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.drop")?;
@@ -241,9 +267,11 @@ pub(crate) const COMMANDS: Group = Group {
             &[ReadOnly, NoMulti], &[], run!(list)),
         Command::new("SEARCH.PUT", -4, "index key document [key document…]", "Adds or replaces documents in an index.",
             &[Write, DenyOom, NoMulti], &[], run!(put)),
-        Command::new("SEARCH.QUERY", -3, "index query [LIMIT n] [OFFSET n] [SORT field [DESC]] [COUNT field] [HIGHLIGHT]",
+        Command::new("SEARCH.QUERY", -3, "index query [TEXT [WEIGHT field weight] [TIEBREAK field]] [FILTER query] [FRESH] [LIMIT n] [OFFSET n] [SORT field [DESC]] [COUNT field] [HIGHLIGHT]",
             "Searches an index.",
             &[ReadOnly, NoMulti], &[], run!(query)),
+        Command::new("SEARCH.REBUILD", 2, "index", "Moves an index to the newest text analysis.",
+            &[Write, DenyOom, NoMulti], &[], run!(rebuild)),
         Command::new("SEARCH.VERIFY", 2, "index", "Verifies an index's files, and repairs this node's copy.",
             &[ReadOnly, NoMulti], &[], run!(verify)),
     ],

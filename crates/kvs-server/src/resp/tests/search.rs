@@ -69,7 +69,7 @@ async fn invalid_requests_are_rejected() {
         ),
         (
             "SEARCH.QUERY notes a SORT text",
-            "-ERR invalid field \"text\": only these fields can be sorted by: ",
+            "-ERR invalid field \"text\": the index has no field that can be sorted by",
         ),
         ("SEARCH.QUERY notes a LIMIT 10001", "-ERR 10001 exceeds the limit of 10000"),
         ("SEARCH.EXEC notes x", "-ERR"),
@@ -108,5 +108,63 @@ async fn applications_have_the_same_handles_over_the_port() {
     let here = kvs.existing_index::<Value>("players").await.unwrap();
     assert_eq!(here.search("saka").await.unwrap().hits[0].key, "9");
     assert!(remote.remove_index("players").await.unwrap());
+    kvs.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fresh_text_search_sees_the_last_write_to_a_table() {
+    let directory = tempfile::tempdir().unwrap();
+    let kvs = node_in(directory.path()).await;
+    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    let table = remote.table::<u8, Value>("players", &kvs::Indexes::new()).await.unwrap();
+    let fields = Fields::new().text("name").integer("goals");
+    let index = remote.index_of_table::<Value>("players", &fields, "players").await.unwrap();
+    table.put(&1, &json!({ "name": "Kit O'Neill", "goals": 3 })).await.unwrap();
+    assert_eq!(index.search_text("oneil").fresh().await.unwrap().total, 1);
+
+    table.put(&2, &json!({ "name": "Ida O'Neill", "goals": 9 })).await.unwrap();
+    let request =
+        "SEARCH.QUERY players oneill: TEXT WEIGHT name 2 TIEBREAK goals FRESH LIMIT 1\r\n";
+    let replies = Raw::connect(&listening).await.replies_to(request).await.replace("\r\n", " ");
+    assert!(replies.starts_with("*4 $5 total :2 $4 hits *1 *6 $3 key $1 2 "), "{replies}");
+    kvs.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_new_analysis_needs_feature_level_2() {
+    let directory = tempfile::tempdir().unwrap();
+    let (backup, embedded) = (directory.path().join("backup.zip"), Kvs::memory());
+    let fields = Fields::new().text("name");
+    let clubs = embedded.index::<Value>("clubs", &fields).await.unwrap();
+    clubs.put([("1", json!({ "name": "FC東京" }))]).await.unwrap();
+    embedded.save(&backup, |_| {}).await.unwrap();
+
+    let mut config =
+        ClusterConfig::new(directory.path().join("node"), "127.0.0.1:0".parse().unwrap());
+    config.node.level = kvs::cluster::Level::BASE;
+    let kvs = Kvs::cluster(config).await.unwrap();
+    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let remote = Kvs::connect([listening.address().to_string()], None).await.unwrap();
+    remote.load(&backup, |_| {}).await.unwrap();
+    for name in ["created", "clubs"] {
+        let index = remote.index::<Value>(name, &fields).await.unwrap();
+        assert_eq!(index.analysis().await.unwrap(), Some(1), "{name}");
+    }
+    let table = remote.table::<u8, Value>("cities", &kvs::Indexes::new()).await.unwrap();
+    table.put(&1, &json!({ "name": "東京都" })).await.unwrap();
+    let cities = remote.index_of_table::<Value>("cities", &fields, "cities").await.unwrap();
+    let mut raw = Raw::connect(&listening).await;
+    let refused = raw.replies_to("SEARCH.REBUILD clubs\r\n").await;
+    assert!(refused.contains("kvs ring upgrade"), "{refused}");
+
+    raw.replies_to("RING.UPGRADE\r\n").await;
+    let clubs = remote.existing_index::<Value>("clubs").await.unwrap();
+    assert!(clubs.rebuild().await.unwrap());
+    assert_eq!(clubs.search("東京").await.unwrap().total, 1);
+    raw.assert_reply("SEARCH.REBUILD clubs\r\nSEARCH.REBUILD cities\r\n", ":0\r\n:1\r\n").await;
+    // The rebuilt index still follows its table.
+    table.put(&2, &json!({ "name": "京都府" })).await.unwrap();
+    assert_eq!(cities.search("京都").fresh().await.unwrap().total, 2);
     kvs.shutdown().await;
 }

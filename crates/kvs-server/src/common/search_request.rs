@@ -1,0 +1,52 @@
+//! A search and its options, as every front end accepts them.
+
+use kvs::search::{Index, Search};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The parsed options of a search. The methods of [`Search`] describe them.
+#[derive(Default)]
+pub(crate) struct SearchRequest {
+    pub(crate) query: String,
+    /// Whether `query` is typed text, without syntax.
+    pub(crate) is_text: bool,
+    pub(crate) weights: Vec<(String, f32)>,
+    pub(crate) tie_break: Option<String>,
+    pub(crate) filter: Option<String>,
+    pub(crate) is_fresh: bool,
+    pub(crate) limit: Option<usize>,
+    pub(crate) offset: usize,
+    pub(crate) sort: Option<String>,
+    pub(crate) is_descending: bool,
+    pub(crate) counts: Vec<String>,
+    pub(crate) highlights: bool,
+}
+
+impl SearchRequest {
+    /// Builds the search on `index`.
+    pub(crate) fn on<T: Serialize + DeserializeOwned>(self, index: &Index<T>) -> Search<T> {
+        let mut search =
+            if self.is_text { index.search_text(self.query) } else { index.search(self.query) };
+        for (field, weight) in self.weights {
+            search = search.weight(field, weight);
+        }
+        search = self.tie_break.into_iter().fold(search, Search::tie_break);
+        search = self.filter.into_iter().fold(search, Search::filter);
+        search = self.limit.into_iter().fold(search, Search::limit).offset(self.offset);
+        search = self.counts.into_iter().fold(search, Search::count);
+        search = match self.sort {
+            Some(field) if self.is_descending => search.sort_descending(field),
+            Some(field) => search.sort(field),
+            None => search,
+        };
+        search = if self.is_fresh { search.fresh() } else { search };
+        if self.highlights { search.highlight() } else { search }
+    }
+}
+
+/// Parses a field and its weight: `title:3` or `title=3`.
+pub(crate) fn weight(text: &str) -> Result<(String, f32), String> {
+    let parts = text.rsplit_once([':', '=']);
+    let parsed = parts.and_then(|(field, weight)| Some((field.to_owned(), weight.parse().ok()?)));
+    parsed.ok_or_else(|| format!("{text:?} is not a field with a weight, such as title:3"))
+}
