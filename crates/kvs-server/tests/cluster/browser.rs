@@ -1,0 +1,73 @@
+//! Runs the browser scripts in `tests/console`.
+
+use std::env;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+
+use crate::libraries::command;
+use crate::until;
+
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/console");
+
+/// Returns the command for a browser script. If no browser is installed, reports the skipped test and returns `None`.
+pub(crate) fn browser(program: &str) -> Option<Command> {
+    let paths = env::var_os("PATH").unwrap_or_default();
+    let browser = env::split_paths(&paths).map(|path| path.join("chromium")).find(|it| it.exists());
+    let program = Path::new(PROGRAMS).join(program);
+    let (Some(libraries), Some(browser)) = (env::var_os("TEST_LIBRARIES"), browser) else {
+        // The test harness would capture the output of `eprintln!`.
+        let (program, mut stderr) = (program.display(), io::stderr());
+        writeln!(stderr, "SKIPPED {program}: `cargo xtask test` installs its dependencies")
+            .unwrap();
+        return None;
+    };
+    let mut command = command(&program, Path::new(&libraries)).unwrap();
+    command.env("CHROMIUM", browser);
+    Some(command)
+}
+
+/// A child process, killed on drop.
+pub(crate) struct Started(pub(crate) Child);
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// A running script.
+pub(crate) struct Script {
+    process: Started,
+    output: PathBuf,
+}
+
+impl Script {
+    /// Starts `program`, with its output in a file in `directory`.
+    pub(crate) fn start(mut program: Command, directory: &Path) -> Self {
+        let output = directory.join("output");
+        let file = File::create(&output).unwrap();
+        program.stdout(file.try_clone().unwrap()).stderr(file);
+        Self { process: Started(program.spawn().unwrap()), output }
+    }
+
+    /// Waits until the script prints `line`.
+    #[track_caller]
+    pub(crate) fn wait_for(&mut self, line: &str) {
+        let shown = || fs::read_to_string(&self.output).unwrap();
+        until(shown, || {
+            assert!(self.process.0.try_wait().unwrap().is_none(), "{}", shown());
+            shown().lines().any(|shown| shown == line).then_some(())
+        });
+    }
+
+    /// Waits for the script, and asserts that it succeeds.
+    #[track_caller]
+    pub(crate) fn finish(mut self) {
+        let shown = || fs::read_to_string(&self.output).unwrap();
+        let status = until(shown, || self.process.0.try_wait().unwrap());
+        assert!(status.success(), "{}", shown());
+    }
+}
