@@ -4,8 +4,9 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use kvs::{Json, Kvs};
-use serde_json::{Value, json};
+use kvs::Kvs;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::browser::{Script, Started, browser};
@@ -13,6 +14,14 @@ use crate::cluster::{Cluster, stdout_of};
 use crate::until;
 
 const KVS: &str = env!("CARGO_BIN_EXE_kvs");
+
+#[derive(Serialize, Deserialize)]
+struct Fixture {
+    date: String,
+    home: String,
+    away: String,
+    score: Option<(u16, u16)>,
+}
 
 #[test]
 fn the_page_shows_a_season_until_its_final_table() {
@@ -47,22 +56,23 @@ fn a_copy_of_the_page_resumes_at_another_node() {
     let retry = |write: &dyn Fn() -> bool| {
         until(|| "no write is accepted".to_owned(), || write().then_some(()));
     };
-    let put = |home: &str, score: Value| {
-        let value = json!({ "date": "2016-05-02", "home": home, "away": "guests", "score": score });
-        retry(&|| runtime.block_on(feed.put(home, &Json(value.clone()))).is_ok());
+    let put = |key: &str, score| {
+        let [date, home, away] = ["2016-05-02", key, "guests"].map(str::to_owned);
+        let fixture = Fixture { date, home, away, score };
+        retry(&|| runtime.block_on(feed.put(key, &fixture)).is_ok());
     };
     let score = |team: &str| retry(&|| runtime.block_on(table.set(&team.to_owned(), 3.0)).is_ok());
 
-    put("edited", Value::Null);
-    put("removed", Value::Null);
+    put("edited", None);
+    put("removed", None);
     score("Ants");
     let mut script = Script::start(program, directory.path());
     script.wait_for("streaming");
     cluster[0].kill();
-    put("edited", json!([2, 2]));
-    put("added", Value::Null);
+    put("edited", Some((2, 2)));
+    put("added", None);
     retry(&|| runtime.block_on(feed.remove_item("removed")).is_ok());
-    put("<b>last</b>", Value::Null);
+    put("<b>last</b>", None);
     score("Bees");
     script.finish();
 }

@@ -7,7 +7,9 @@ use clap::Args;
 use crate::cli::demo::season::Season;
 use crate::common::paths;
 #[cfg(feature = "server")]
-use crate::{common::period::Period, serve::Listen};
+use crate::common::period::Period;
+#[cfg(feature = "server")]
+use crate::serve::Listen;
 
 /// The matches to load and the report to print.
 #[derive(Debug, Default, Args)]
