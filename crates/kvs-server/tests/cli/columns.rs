@@ -20,10 +20,12 @@ fn keys(store: &Store, query: &str) -> Value {
     found.iter().map(|row| row["key"].clone()).collect()
 }
 
+const CREATE: &str =
+    "table create t --key id --index date --index kickoff --index zip --index fans";
+
 fn matches() -> Store {
     let store = Store::new();
-    run(&store, "table create t --key id --index date --index kickoff --index zip --index fans")
-        .done();
+    run(&store, CREATE).done();
     let put = store.run_with(&["table", "put", "t", "-"], MATCHES.as_bytes()).done();
     assert_eq!(
         put.types,
@@ -61,8 +63,10 @@ fn queries_accept_the_spellings_of_the_file() {
 
 #[test]
 fn the_servers_ports_use_the_types() {
-    let store = matches();
+    let store = Store::new();
     let node = Node::start(&store, &[]);
+    run(&store, &format!("{CREATE} --connect {}", node.resp)).done();
+    store.run_with(&["table", "put", "t", "-", "--connect", &node.resp], MATCHES.as_bytes()).done();
     let put = r#"TABLE.PUT t 4 '{"date":"30/08/2021","zip":60601}'"#;
     let replies =
         node.redis(&format!("{put}\r\nTABLE.QUERY t BY date FROM 22/08/2021 TO 01/09/2021"));
