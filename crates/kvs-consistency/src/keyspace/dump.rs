@@ -213,7 +213,7 @@ mod tests {
     #[tokio::test]
     async fn a_new_load_replaces_an_interrupted_one() {
         let entities = local();
-        entities.feed::<String>("small").add(&"one".to_owned()).await.unwrap();
+        entities.sorted::<String>("small").insert(&"one".to_owned()).await.unwrap();
         let small = rows(&entities, "small").await;
         drop(load_large(&entities, &small[0].1).await.unwrap());
         let mut copy = entities.load("copy");

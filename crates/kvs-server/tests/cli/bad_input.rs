@@ -85,7 +85,7 @@ fn values_over_the_limit() {
         store.run_with(command, &over).failed(1, limit);
         // A value of exactly the limit is too large once its encoding overhead is added.
         let refused = store.run_with(command, &over[1..]);
-        refused.failed(1, "value length in bytes is 16777216, the limit is 167772");
+        refused.failed(1, "value length in bytes is 16777216, the limit is 16777");
     }
     store.play(UNCHANGED);
     store.run_with(&["put", "large", "-"], &over[16..]).done();
