@@ -1,7 +1,7 @@
 //! Restates size limit errors in terms of the user's string, without its encoding overhead.
 
+use kvs::DbaError;
 use kvs::limits::LimitError;
-use kvs::{DbaError, LeaderboardError};
 
 /// The prefixes of the limits that apply to an encoded string.
 const STRING_LIMITS: [&str; 3] = ["value ", "element ", "member "];
@@ -16,15 +16,6 @@ pub(crate) fn for_string(bytes: usize) -> impl Fn(DbaError) -> DbaError {
             let limit = limit.saturating_sub(found - bytes);
             DbaError::Limit(LimitError { what, found: bytes, limit })
         }
-        error => error,
-    }
-}
-
-/// Like [`for_string`], for a leaderboard member.
-pub(crate) fn for_member(member: &str) -> impl Fn(LeaderboardError) -> LeaderboardError {
-    let for_string = for_string(member.len());
-    move |error| match error {
-        LeaderboardError::Dba(error) => LeaderboardError::Dba(for_string(error)),
         error => error,
     }
 }

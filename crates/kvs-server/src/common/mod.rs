@@ -7,9 +7,11 @@
 //! - [`table`]: loading a table. [`coverage`]: records that an index leaves out.
 //! - [`export`]: export and import, with a plug-in per data type.
 //! - [`search_request`]: the options of a search.
+//! - [`codec`]: the values of any Rust type as text. [`leaderboard`], [`sorted`]: handles that use it.
 //! - Parsers for user input: [`encoding`], [`id_window`], [`index_fields`], [`json`], [`paths`], [`period`], [`score`], [`secret`].
 
 pub(crate) mod board;
+pub(crate) mod codec;
 pub(crate) mod columns;
 pub(crate) mod coverage;
 pub(crate) mod documents;
@@ -21,6 +23,7 @@ pub(crate) mod id_window;
 #[cfg(feature = "search")]
 pub(crate) mod index_fields;
 pub(crate) mod json;
+pub(crate) mod leaderboard;
 pub(crate) mod limits;
 pub(crate) mod output;
 pub(crate) mod paths;
@@ -31,6 +34,7 @@ pub(crate) mod score;
 pub(crate) mod search_request;
 pub(crate) mod secret;
 pub(crate) mod signals;
+pub(crate) mod sorted;
 pub(crate) mod store;
 pub(crate) mod table;
 pub(crate) mod timeline;

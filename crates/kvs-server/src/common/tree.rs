@@ -4,7 +4,10 @@ use std::fmt::{self, Display};
 
 use kvs::board::Number;
 use serde::{Serialize, Serializer};
-use serde_json::json;
+use serde_json::{Value, json};
+
+#[cfg(feature = "server")]
+use super::codec::to_text;
 
 /// A reply, or a part of one.
 pub(crate) enum Tree {
@@ -16,16 +19,19 @@ pub(crate) enum Tree {
     Number(Number),
     /// Text, or binary data. In JSON, binary data is an array of bytes.
     Bytes(Vec<u8>),
+    /// A value or member of any type. In RESP and plain text, it is text.
+    Json(Value),
     List(Vec<Tree>),
     Map(Vec<(&'static str, Tree)>),
 }
 
 impl Tree {
-    /// Turns the columns of all scores into strings, which no JSON library rounds.
+    /// Turns all members and the columns of all scores into strings, which no JSON library rounds.
     #[cfg(feature = "server")]
     pub(crate) fn quote_scores(&mut self) {
         match self {
             Self::Number(number) => *self = text(*number),
+            Self::Json(json) => *self = text(to_text(json.take())),
             Self::List(items) => items.iter_mut().for_each(Self::quote_scores),
             Self::Map(fields) => fields.iter_mut().for_each(|(_, value)| value.quote_scores()),
             _ => {}
@@ -47,6 +53,7 @@ impl Serialize for Tree {
                 Ok(text) => text.serialize(serializer),
                 Err(_) => bytes.serialize(serializer),
             },
+            Self::Json(json) => json.serialize(serializer),
             Self::List(items) => items.serialize(serializer),
             Self::Map(fields) => {
                 serializer.collect_map(fields.iter().map(|(name, value)| (name, value)))
@@ -61,6 +68,7 @@ impl Display for Tree {
         match self {
             Self::Null => f.write_str("-"),
             Self::Bytes(bytes) => f.write_str(&String::from_utf8_lossy(bytes)),
+            Self::Json(Value::String(text)) => f.write_str(text),
             Self::Count(count) => count.fmt(f),
             tree => json!(tree).fmt(f),
         }

@@ -15,6 +15,7 @@ pub(crate) mod ring_status;
 pub(crate) mod shutdown;
 pub(crate) mod tls;
 pub(crate) mod token;
+pub(crate) mod typed_values;
 
 pub(crate) use node::Node;
 pub(crate) use redis_strings::RedisStrings;

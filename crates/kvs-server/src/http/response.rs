@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::common::error::{Failure, not_strings, one_line};
+use crate::frontend::typed_values;
 
 /// The result of a handler.
 pub(super) type ApiResult = Result<Response, ApiError>;
@@ -181,6 +182,16 @@ pub(super) fn no_content() -> ApiResult {
 /// Returns a 200 response with a binary body.
 pub(super) fn bytes(bytes: Vec<u8>) -> ApiResult {
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
+}
+
+/// Returns a 200 response with the value of the register or hash `name`: as text if it has the stored shape of a Rust type,
+/// and otherwise as bytes.
+pub(super) async fn value(kvs: &kvs::Kvs, name: &str, mut value: Vec<u8>) -> ApiResult {
+    let options = kvs::CallOptions::default();
+    match typed_values::render(kvs.entities(), name.as_bytes(), &options, vec![&mut value]).await? {
+        true => text(String::from_utf8_lossy(&value).into_owned()),
+        false => bytes(value),
+    }
 }
 
 /// Adds the `kvs-expires-in` header, rounded up to whole seconds, if the value has a TTL.

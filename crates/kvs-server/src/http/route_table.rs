@@ -15,6 +15,8 @@ const AFTER: Parameter = (
     "string",
     "the `next` cursor of the previous page; keep the other parameters unchanged",
 );
+const STRINGS: Parameter =
+    ("strings", "boolean", "returns members of any type as strings, in the form that a path takes");
 const DESCENDING: Parameter = ("descending", "boolean", "reverses the order");
 const PREFIX: Parameter = ("prefix", "string", "only names with this prefix");
 const TYPED: Parameter = (
@@ -177,7 +179,7 @@ fn entity_routes() -> Vec<Route> {
             .example_url("/v1/sorted/teams/Arsenal")
             .example_response(200, r#"{"added":true}"#),
         Route::get("/v1/sorted/{set}", "Returns a page of elements in order", sorted::list)
-            .with(&[("after", "string", "starts after this element"), DESCENDING, LIMIT])
+            .with(&[("after", "string", "starts after this element"), DESCENDING, LIMIT, STRINGS])
             .example_url("/v1/sorted/teams")
             .example_response(200, r#"{"elements":["Arsenal"],"more":false}"#),
         Route::delete("/v1/sorted/{set}/{element}", "Removes an element", sorted::remove)
@@ -193,7 +195,7 @@ fn entity_routes() -> Vec<Route> {
             .example_body(r#"{"delta":2}"#)
             .example_response(200, r#"{"score":42.0}"#),
         Route::get("/v1/leaderboards/{board}", "Returns a page of standings, highest score first", leaderboards::list)
-            .with(&[("from", "integer", "starts at this rank"), LIMIT])
+            .with(&[("from", "integer", "starts at this rank"), LIMIT, STRINGS])
             .example_url("/v1/leaderboards/cup?limit=3")
             .example_response(200, r#"{"standings":[{"rank":1,"member":"ann","score":42.0}],"next":null}"#),
         Route::get("/v1/leaderboards/{board}/{member}", "Returns a member and its neighbours", leaderboards::get)

@@ -12,6 +12,7 @@
 
 use std::mem;
 
+use crate::common::codec::to_text;
 use crate::common::tree::Tree;
 
 /// The protocol version of a connection's replies.
@@ -161,6 +162,7 @@ impl Reply {
             Tree::Percent(percent) => self.bulk(percent.to_string()),
             Tree::Number(number) => self.bulk(number.to_string()),
             Tree::Bytes(bytes) => self.bulk(bytes),
+            Tree::Json(json) => self.bulk(to_text(json)),
             Tree::List(items) => {
                 self.array(items.len());
                 items.into_iter().for_each(|item| self.tree(item));

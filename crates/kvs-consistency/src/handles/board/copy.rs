@@ -21,7 +21,7 @@ where
     /// Streams all entries of the period, best first, a page at a time. On a cluster, the stream reads one snapshot; see
     /// [`Feed::all`](crate::Feed::all). [`restore`](Self::restore) has an example.
     pub fn entries(&self) -> BoxStream<'static, Entry<M, S>, BoardError> {
-        let board = self.clone();
+        let board = Self { entity: self.entity.clone().of_members::<M>(), ..self.clone() };
         stream::lazy_pages((1, None, Paging::FIRST), move |(rank, period, mut paging)| {
             let board = board.clone();
             Box::pin(async move {

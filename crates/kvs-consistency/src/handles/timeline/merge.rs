@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use futures_util::StreamExt;
 use kvs_core::codec::Bytes;
+use kvs_core::entity::typed::Claim;
 use kvs_core::limits::at_most;
 use kvs_core::{CallOptions, DbaError, Result, Value};
 use kvs_feed::timeline::{FOLLOWS_MAX, TimelineCursor};
 use kvs_feed::{Eid, EntryStamp, FeedCommand, FeedItem, FeedRange, ItemPage};
 
 use super::selection::{Position, Selection};
-use crate::executor::{Executor, run_all};
+use crate::executor::{Executor, claim_for, run_all};
 use crate::handles::feed::decode;
 use crate::limits::checked_limit;
 use crate::registry::{Command, Failure};
@@ -35,6 +36,7 @@ impl Executor {
             executor: self.clone(),
             feeds,
             options: CallOptions::default(),
+            claim: self.claim().or_else(|| T::stored_shapes().as_ref().map(Claim::of)),
             ignores_other_types: false,
             entries: PhantomData,
         }
@@ -95,6 +97,7 @@ pub struct Merge<T> {
     /// Sorted and distinct.
     feeds: Vec<Arc<[u8]>>,
     options: CallOptions,
+    claim: Option<Claim>,
     ignores_other_types: bool,
     entries: PhantomData<fn() -> T>,
 }
@@ -134,7 +137,7 @@ impl<T: Value> Merge<T> {
         cursor: Option<&TimelineCursor>,
         count: usize,
     ) -> Result<TimelinePage<T>> {
-        let TimelinePage { entries, next } = self.encoded_page(cursor, count).await?;
+        let TimelinePage { entries, next } = self.encoded_page(cursor, count, &self.claim).await?;
         let entries = entries.into_iter().map(|TimelineEntry { feed, item }| {
             Ok(TimelineEntry { feed, item: item.try_map(decode)? })
         });
@@ -153,7 +156,7 @@ impl<T: Value> Merge<T> {
                 let range = FeedRange { after: after(head.feed), ..FeedRange::default() };
                 (head.feed, FeedCommand::Count { range, cap })
             });
-            self.query(queries.collect(), |_, count: u64| unread += count).await?;
+            self.query(queries.collect(), &None, |_, count: u64| unread += count).await?;
             if unread >= UNREAD_MAX {
                 return Ok(UNREAD_MAX);
             }
@@ -163,13 +166,14 @@ impl<T: Value> Merge<T> {
 
     /// Returns the position of the newest entry.
     pub(super) async fn newest(&self) -> Result<Option<TimelineCursor>> {
-        Ok(self.encoded_page(None, 1).await?.entries.first().map(TimelineEntry::cursor))
+        Ok(self.encoded_page(None, 1, &None).await?.entries.first().map(TimelineEntry::cursor))
     }
 
     async fn encoded_page(
         &self,
         cursor: Option<&TimelineCursor>,
         count: usize,
+        claim: &Option<Claim>,
     ) -> Result<TimelinePage<Bytes>> {
         if checked_limit(count)? == 0 {
             return Ok(TimelinePage { entries: Vec::new(), next: cursor.cloned() });
@@ -177,7 +181,7 @@ impl<T: Value> Merge<T> {
         let mut selection = Selection::new(count, self.bounds(cursor, count).await?);
         while let Some((bounds, limit)) = selection.next_round() {
             let queries = bounds.into_iter().map(|bound| read_below(bound, limit, true));
-            self.query(queries.collect(), |feed, page| selection.add(feed, page)).await?;
+            self.query(queries.collect(), claim, |feed, page| selection.add(feed, page)).await?;
         }
         let has_more = selection.has_more();
         let entries = selection.into_entries();
@@ -205,7 +209,7 @@ impl<T: Value> Merge<T> {
         let add = |feed, page: ItemPage<Bytes>| {
             bounds.extend(page.items.first().map(|item| just_above(feed, item.stamp())));
         };
-        self.query(queries, add).await?;
+        self.query(queries, &None, add).await?;
         Ok(bounds)
     }
 
@@ -216,7 +220,7 @@ impl<T: Value> Merge<T> {
         let add = |feed, head: Option<EntryStamp>| {
             heads.extend(head.map(|stamp| Position::new(feed, stamp)));
         };
-        self.query(queries.collect(), add).await?;
+        self.query(queries.collect(), &None, add).await?;
         Ok(heads)
     }
 
@@ -224,12 +228,17 @@ impl<T: Value> Merge<T> {
     async fn query<A: Value>(
         &self,
         queries: Vec<(usize, FeedCommand)>,
+        claim: &Option<Claim>,
         mut reply: impl FnMut(usize, A),
     ) -> Result<()> {
         at_most("feeds in a merge", self.feeds.len(), FOLLOWS_MAX)?;
         let (feeds, commands): (Vec<_>, Vec<_>) = queries
             .into_iter()
-            .map(|(feed, query)| (feed, (self.name(feed), Command::Feed(query))))
+            .map(|(feed, query)| {
+                let (name, query) = (self.name(feed), Command::Feed(query));
+                let claim = claim_for(claim, &query, &self.executor, &name);
+                (feed, (name, query.with_claim(claim)))
+            })
             .unzip();
         let mut replies = run_all::<A>(self.executor.router(), commands, self.options.clone());
         for feed in feeds {

@@ -5,14 +5,15 @@ use std::path::Path;
 use comfy_table::CellAlignment::{Left, Right};
 use kvs::board::{BoardError, BoardInfo, Mode, Page, PeriodInfo, Rules, Submission, Submitted};
 use kvs::limits::VALUE_BYTES_MAX;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cli::args::board::{BoardCommand, Declaration, Submit, SubmitOptions};
 use crate::cli::input;
 use crate::cli::target::Target;
 use crate::common::board::parse::{self, JsonSubmission};
 use crate::common::board::query::{self, PageQuery};
-use crate::common::board::{self, Score, reply};
+use crate::common::board::{Score, reply};
+use crate::common::codec::to_text;
 use crate::common::error::{Failure, Result};
 use crate::common::output::Output;
 
@@ -22,7 +23,7 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
         BoardCommand::Info { name } => {
             let board = query::board(target.open().await?.entities(), &*name, None);
             let undeclared = || Failure::not_found(format!("board {name:?} is not declared"));
-            print_info(board.info().await?.ok_or_else(undeclared)?, out)
+            print_info(board.raw().info().await?.ok_or_else(undeclared)?, out)
         }
         BoardCommand::Set(args) => submit_one(Mode::Set, args, target, out).await,
         BoardCommand::Add(args) => submit_one(Mode::Add, args, target, out).await,
@@ -44,17 +45,17 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
         }
         BoardCommand::Get { name, member, view } => {
             let board = view.board(target.open().await?.entities(), &*name);
-            let page = query::around(&board, &member, 0, false).await.map_err(reading(&name))?;
+            let page = board.around(&member, 0, false).await.map_err(reading(&name))?;
             print_page(containing(page, &name, &member)?, false, out)
         }
         BoardCommand::Around { name, member, n, fill, view } => {
             let board = view.board(target.open().await?.entities(), &*name);
-            let page = query::around(&board, &member, n, fill).await.map_err(reading(&name))?;
+            let page = board.around(&member, n, fill).await.map_err(reading(&name))?;
             print_page(containing(page, &name, &member)?, false, out)
         }
         BoardCommand::Among { name, members, view } => {
             let board = view.board(target.open().await?.entities(), &*name);
-            print_page(query::among(&board, &members).await.map_err(reading(&name))?, true, out)
+            print_page(board.among(&members).await.map_err(reading(&name))?, true, out)
         }
         BoardCommand::Remove { name, member } => {
             let board = query::board(target.open().await?.entities(), &*name, None);
@@ -65,12 +66,12 @@ pub(crate) async fn run(command: BoardCommand, target: &Target, out: &mut Output
         }
         BoardCommand::Clear { name } => {
             let board = query::board(target.open().await?.entities(), name, None);
-            let removed = board.clear().await?;
+            let removed = board.raw().clear().await?;
             out.line(removed, &json!({ "removed": removed }))
         }
         BoardCommand::Close { name, season } => {
             let board = query::board(target.open().await?.entities(), name, Some(season));
-            out.quiet(&reply::period(&board.close_season().await?))
+            out.quiet(&reply::period(&board.raw().close_season().await?))
         }
     }
 }
@@ -86,7 +87,7 @@ async fn declare(declaration: Declaration, target: &Target, out: &mut Output) ->
     rules.keep = keep.unwrap_or(rules.keep);
     rules.limit = limit;
     let board = query::board(target.open_or_create().await?.entities(), name, None);
-    out.quiet(&json!({ "created": board.declare(&rules).await? }))
+    out.quiet(&json!({ "created": board.raw().declare(&rules).await? }))
 }
 
 async fn submit_one(mode: Mode, args: Submit, target: &Target, out: &mut Output) -> Result {
@@ -107,7 +108,7 @@ async fn submit(
     let options = id.options()?;
     let board = view.board(target.open().await?.entities(), name).with(options);
     let members: Vec<_> = submissions.iter().map(|entry| entry.member.clone()).collect();
-    let results = board::submit(&board, mode, submissions).await?;
+    let results = board.submit(mode, &submissions).await?;
     if out.is_json() {
         return results.iter().try_for_each(|result| out.json(&reply::submitted(result)));
     }
@@ -137,7 +138,7 @@ fn read_submissions(file: &Path) -> Result<Vec<Submission<String, Score>>> {
 }
 
 /// Returns `page`, the result of a lookup of `member`, unless it is empty.
-fn containing(page: Page<String, Score>, name: &str, member: &str) -> Result<Page<String, Score>> {
+fn containing(page: Page<Value, Score>, name: &str, member: &str) -> Result<Page<Value, Score>> {
     if page.entries.is_empty() { Err(no_member(name, member)) } else { Ok(page) }
 }
 
@@ -154,7 +155,7 @@ fn reading(name: &str) -> impl FnOnce(BoardError) -> Failure {
 }
 
 /// Prints entries under the names of their columns. `with_list_rank` adds each entry's rank within the page's list.
-fn print_page(page: Page<String, Score>, with_list_rank: bool, out: &mut Output) -> Result {
+fn print_page(page: Page<Value, Score>, with_list_rank: bool, out: &mut Output) -> Result {
     if out.is_json() {
         return page.entries.into_iter().try_for_each(|entry| out.json(&reply::entry(entry)));
     }
@@ -167,7 +168,7 @@ fn print_page(page: Page<String, Score>, with_list_rank: bool, out: &mut Output)
         columns.into_iter().map(|(title, alignment)| (title.to_owned(), alignment)).unzip();
     let rows = page.entries.into_iter().map(|entry| {
         let mut row = Vec::from_iter(with_list_rank.then(|| entry.list_rank.to_string()));
-        row.extend([entry.rank.to_string(), entry.member]);
+        row.extend([entry.rank.to_string(), to_text(entry.member)]);
         row.extend(entry.score.iter().map(ToString::to_string));
         row.extend(with_data.then(|| String::from_utf8_lossy(&entry.data).into_owned()));
         row

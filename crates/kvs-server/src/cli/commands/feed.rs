@@ -3,8 +3,8 @@
 use futures_util::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use kvs::{
-    AddOptions, Added, Eid, Entry, EntryRef, Feed, FeedRange, FeedStart, Kvs, Raw, Retention,
-    Value as _, Written,
+    AddOptions, Added, CallOptions, Eid, Entry, EntryRef, Feed, FeedEvent, FeedRange, FeedStart,
+    Kvs, Raw, Retention, Written,
 };
 use serde_json::json;
 
@@ -13,8 +13,7 @@ use crate::cli::input;
 use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
 use crate::common::feed::reply::{self, Fields, Renderer};
-use crate::common::feed::{self, query, without_metadata};
-use crate::common::limits;
+use crate::common::feed::{self, FeedHandle, query, without_metadata};
 use crate::common::output::Output;
 use crate::common::tree::Tree;
 
@@ -22,10 +21,10 @@ pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output)
     match command {
         FeedCommand::Add { id, value, key, if_head, once } => {
             let value = input::text(value)?;
-            let feed = feed(target.open_or_create().await?, &id).with(once.options()?);
+            let feed = handle(target.open_or_create().await?, &id, once.options()?);
             let options = AddOptions { key, if_head: if_head.map(Eid) };
-            let added = feed::add(&feed, &Raw(value.to_bytes()?), options).await;
-            match added.map_err(limits::for_string(value.len()))? {
+            let added = feed.write(&value, |feed, value| feed::add(feed, value, options.clone()));
+            match added.await? {
                 Added::New(eid) => out.line(eid, &json!({ "eid": eid })),
                 Added::Exists(eid) => out.line(eid, &json!({ "eid": eid, "exists": true })),
                 Added::Conflict { head } => Err(Failure::Refused(feed::conflict(head))),
@@ -33,16 +32,19 @@ pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output)
         }
         FeedCommand::Put { id, key, value, once } => {
             let value = input::text(value)?;
-            let feed = feed(target.open_or_create().await?, &id).with(once.options()?);
-            let written = feed.put(key, &Raw(value.to_bytes()?)).await;
-            print_written(written.map_err(limits::for_string(value.len()))?, out)
+            let feed = handle(target.open_or_create().await?, &id, once.options()?);
+            let key = key.as_str();
+            let written =
+                feed.write(&value, |feed, value| async move { feed.put(key, &value).await });
+            print_written(written.await?, out)
         }
         FeedCommand::Edit { id, entry, value, key, once } => {
             let (entry, value) = (parse_entry(entry, key)?, input::text(value)?);
-            let feed = feed(target.open().await?, &id).with(once.options()?);
-            let written = feed.edit(entry.clone(), &Raw(value.to_bytes()?)).await;
-            let written = written.map_err(limits::for_string(value.len()))?;
-            print_written(written.ok_or_else(|| missing(&id, &entry))?, out)
+            let feed = handle(target.open().await?, &id, once.options()?);
+            let entry = &entry;
+            let written = feed
+                .write(&value, |feed, value| async move { feed.edit(entry.clone(), &value).await });
+            print_written(written.await?.ok_or_else(|| missing(&id, entry))?, out)
         }
         FeedCommand::All { id, from, limit, since, until, oldest_first, long } => {
             let mut reader = Reader::open(target, &id, out).await?;
@@ -61,18 +63,18 @@ pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output)
         }
         FeedCommand::Head { id } => {
             let mut reader = Reader::open(target, &id, out).await?;
-            let entry = reader.feed.head().await?;
-            reader.print_or(entry, "entries")
+            let entry = reader.feed.raw.head().await?;
+            reader.print_or(entry, "entries").await
         }
         FeedCommand::Next { id, eid } => {
             let mut reader = Reader::open(target, &id, out).await?;
-            let entry = reader.feed.next(Eid(eid)).await?;
-            reader.print_or(entry, &format!("entry older than {eid}"))
+            let entry = reader.feed.raw.next(Eid(eid)).await?;
+            reader.print_or(entry, &format!("entry older than {eid}")).await
         }
         FeedCommand::Prev { id, eid } => {
             let mut reader = Reader::open(target, &id, out).await?;
-            let entry = reader.feed.prev(Eid(eid)).await?;
-            reader.print_or(entry, &format!("entry newer than {eid}"))
+            let entry = reader.feed.raw.prev(Eid(eid)).await?;
+            reader.print_or(entry, &format!("entry newer than {eid}")).await
         }
         FeedCommand::Len { id } => {
             let len = feed(target.open().await?, &id).len().await?;
@@ -112,14 +114,14 @@ pub(crate) async fn run(command: FeedCommand, target: &Target, out: &mut Output)
 /// Prints the entries of a feed.
 struct Reader<'a> {
     name: &'a str,
-    feed: Feed<Raw>,
+    feed: FeedHandle,
     renderer: Renderer,
     out: &'a mut Output,
 }
 
 impl<'a> Reader<'a> {
     async fn open(target: &Target, name: &'a str, out: &'a mut Output) -> Result<Self> {
-        let feed = feed(target.open().await?, name);
+        let feed = handle(target.open().await?, name, CallOptions::default());
         Ok(Self { name, feed, renderer: Renderer::default(), out })
     }
 
@@ -127,17 +129,17 @@ impl<'a> Reader<'a> {
         let limit = limit.unwrap_or(usize::MAX);
         if !long && range == (FeedRange { from: range.from, ..FeedRange::default() }) {
             // This read works at every feature level.
-            let mut entries = self.feed.all(range.from).take(limit);
+            let mut entries = self.feed.raw.all(range.from).take(limit);
             while let Some(entry) = entries.try_next().await? {
-                self.print(&entry)?;
+                self.print(&entry).await?;
             }
             return Ok(());
         }
-        let mut items = self.feed.items(range).take(limit);
+        let mut items = self.feed.raw.items(range).take(limit);
         while let Some(item) = items.try_next().await? {
             match long {
-                true => print_fields(self.renderer.item(&item), self.out)?,
-                false => self.print(&without_metadata(item))?,
+                true => self.print_item(&item).await?,
+                false => self.print(&without_metadata(item)).await?,
             }
         }
         Ok(())
@@ -146,29 +148,37 @@ impl<'a> Reader<'a> {
     async fn get(&mut self, entry: EntryRef, long: bool) -> Result {
         let name = self.name;
         if long {
-            let item = self.feed.item(entry.clone()).await?.ok_or_else(|| missing(name, &entry))?;
-            return print_fields(self.renderer.item(&item), self.out);
+            let item =
+                self.feed.raw.item(entry.clone()).await?.ok_or_else(|| missing(name, &entry))?;
+            return self.print_item(&item).await;
         }
-        let found = feed::get(&self.feed, entry.clone()).await?;
-        self.print(&found.ok_or_else(|| missing(name, &entry))?)
+        let found = feed::get(&self.feed.raw, entry.clone()).await?;
+        self.print(&found.ok_or_else(|| missing(name, &entry))?).await
     }
 
     async fn watch(&mut self, after: Option<u64>) -> Result {
         let after = match after {
             Some(eid) => Some(Eid(eid)),
-            None => self.feed.head().await?.map(|newest| newest.eid),
+            None => self.feed.raw.head().await?.map(|newest| newest.eid),
         };
-        let mut entries = self.feed.watch(after);
+        let mut entries = self.feed.raw.watch(after);
         while let Some(entry) = entries.try_next().await? {
-            self.print(&entry)?;
+            self.print(&entry).await?;
             self.out.flush()?;
         }
         Ok(())
     }
 
     async fn changes(&mut self, start: FeedStart) -> Result {
-        let mut changes = self.feed.changes(start).await?;
+        let mut changes = self.feed.raw.changes(start).await?;
         while let Some(change) = changes.try_next().await? {
+            match &change.event {
+                FeedEvent::Added(item) | FeedEvent::Edited(item) => {
+                    self.feed.refresh(&mut self.renderer, &item.value).await?;
+                }
+                FeedEvent::Reset(_) => self.renderer = Renderer::default(),
+                _ => {}
+            }
             print_fields(self.renderer.change(&change), self.out)?;
             self.out.flush()?;
         }
@@ -176,19 +186,30 @@ impl<'a> Reader<'a> {
     }
 
     /// Prints an entry's id and value.
-    fn print(&mut self, entry: &Entry<Raw>) -> Result {
+    async fn print(&mut self, entry: &Entry<Raw>) -> Result {
+        self.feed.refresh(&mut self.renderer, &entry.value).await?;
         let value = self.renderer.value(&entry.value);
         let value = value.map_err(Failure::reading("feed", self.name))?;
         print_fields(vec![("eid", Tree::Count(entry.eid.0)), ("value", value)], self.out)
     }
 
     /// Prints an entry, or fails because the feed has no such `what`.
-    fn print_or(&mut self, entry: Option<Entry<Raw>>, what: &str) -> Result {
+    async fn print_or(&mut self, entry: Option<Entry<Raw>>, what: &str) -> Result {
         match entry {
-            Some(entry) => self.print(&entry),
+            Some(entry) => self.print(&entry).await,
             None => Err(Failure::not_found(format!("feed {:?} has no {what}", self.name))),
         }
     }
+
+    /// Prints an entry with its time, key and revision.
+    async fn print_item(&mut self, item: &kvs::FeedItem<Raw>) -> Result {
+        self.feed.refresh(&mut self.renderer, &item.value).await?;
+        print_fields(self.renderer.item(item), self.out)
+    }
+}
+
+fn handle(kvs: Kvs, id: &str, options: CallOptions) -> FeedHandle {
+    FeedHandle::new(kvs.entities(), id.as_bytes(), options)
 }
 
 fn feed(kvs: Kvs, id: &str) -> Feed<Raw> {

@@ -1,26 +1,25 @@
 //! `kvs leaderboard`: members by score, with ranks.
 
 use comfy_table::CellAlignment::{Left, Right};
-use kvs::{DbaError, Kvs, Leaderboard, Standing};
-use serde_json::json;
+use kvs::{CallOptions, DbaError, Kvs, Standing};
+use serde_json::{Value, json};
 
 use crate::cli::args::LeaderboardCommand;
 use crate::cli::target::Target;
+use crate::common::codec::{Codec, to_text};
 use crate::common::error::{Failure, Result};
-use crate::common::limits;
+use crate::common::leaderboard::Leaderboard;
 use crate::common::output::Output;
 
 pub(crate) async fn run(command: LeaderboardCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         LeaderboardCommand::Set { id, member, score } => {
-            let before = board(target.open_or_create().await?, &id).set(&member, score).await;
-            let before = before.map_err(limits::for_member(&member))?;
+            let before = board(target.open_or_create().await?, &id).set(&member, score).await?;
             out.quiet(&json!({ "member": member, "score": score, "before": before }))
         }
         LeaderboardCommand::Add { id, member, delta, once } => {
-            let board = board(target.open_or_create().await?, &id).with(once.options()?);
-            let score = board.add(&member, delta).await;
-            let score = score.map_err(limits::for_member(&member))?;
+            let board = board_with(target.open_or_create().await?, &id, once.options()?);
+            let score = board.add(&member, delta).await?;
             out.line(score, &json!({ "member": member, "score": score }))
         }
         LeaderboardCommand::Top { id, n } => {
@@ -50,8 +49,12 @@ pub(crate) async fn run(command: LeaderboardCommand, target: &Target, out: &mut 
     }
 }
 
-fn board(kvs: Kvs, id: &str) -> Leaderboard<String> {
-    kvs.leaderboard(id)
+fn board(kvs: Kvs, id: &str) -> Leaderboard {
+    board_with(kvs, id, CallOptions::default())
+}
+
+fn board_with(kvs: Kvs, id: &str, options: CallOptions) -> Leaderboard {
+    Leaderboard(Codec::new(kvs.entities(), id).with(options))
 }
 
 fn reading(id: &str) -> impl FnOnce(DbaError) -> Failure {
@@ -62,11 +65,12 @@ fn no_member(id: &str, member: &str) -> Failure {
     Failure::not_found(format!("leaderboard {id:?} has no member {member:?}"))
 }
 
-fn print(standings: &[Standing<String>], out: &mut Output) -> Result {
+fn print(standings: &[Standing<Value>], out: &mut Output) -> Result {
     if out.is_json() {
         return standings.iter().try_for_each(|standing| out.json(standing));
     }
-    let rows =
-        standings.iter().map(|it| [it.rank.to_string(), it.member.clone(), it.score.to_string()]);
+    let rows = standings
+        .iter()
+        .map(|it| [it.rank.to_string(), to_text(it.member.clone()), it.score.to_string()]);
     out.columns(None, [Right, Left, Right], rows)
 }

@@ -1,22 +1,22 @@
 //! `kvs sorted`: distinct values in order.
 
 use futures_util::{StreamExt, TryStreamExt};
-use kvs::{DbaError, Kvs, SortedSet};
+use kvs::{DbaError, Kvs, Order};
 use serde_json::json;
 
 use crate::cli::args::SortedCommand;
 use crate::cli::input;
 use crate::cli::target::Target;
+use crate::common::codec::{Codec, to_text};
 use crate::common::error::{Failure, Result};
-use crate::common::limits;
 use crate::common::output::Output;
+use crate::common::sorted::SortedSet;
 
 pub(crate) async fn run(command: SortedCommand, target: &Target, out: &mut Output) -> Result {
     match command {
         SortedCommand::Insert { id, value } => {
             let value = input::text(value)?;
-            let inserted = set(target.open_or_create().await?, &id).insert(&value).await;
-            let inserted = inserted.map_err(limits::for_string(value.len()))?;
+            let inserted = set(target.open_or_create().await?, &id).insert(&value).await?;
             out.quiet(&json!({ "inserted": inserted }))
         }
         SortedCommand::Remove { id, value } => {
@@ -28,22 +28,23 @@ pub(crate) async fn run(command: SortedCommand, target: &Target, out: &mut Outpu
         }
         SortedCommand::Flatten { id, limit, descending } => {
             let set = set(target.open().await?, &id);
-            let values = if descending { set.descending() } else { set.flatten() };
+            let order = if descending { Order::Descending } else { Order::Ascending };
+            let values = set.list(None, order).await.map_err(reading(&id))?;
             let mut values = values.take(limit.unwrap_or(usize::MAX));
             while let Some(value) = values.try_next().await.map_err(reading(&id))? {
-                out.line(&value, &json!({ "value": value }))?;
+                out.line(to_text(value.clone()), &json!({ "value": value }))?;
             }
             Ok(())
         }
         SortedCommand::Len { id } => {
-            let len = set(target.open().await?, &id).len().await?;
+            let len = set(target.open().await?, &id).0.sorted().len().await?;
             out.line(len, &json!({ "len": len }))
         }
     }
 }
 
-fn set(kvs: Kvs, id: &str) -> SortedSet<String> {
-    kvs.sorted(id)
+fn set(kvs: Kvs, id: &str) -> SortedSet {
+    SortedSet(Codec::new(kvs.entities(), id))
 }
 
 fn reading(id: &str) -> impl FnOnce(DbaError) -> Failure {

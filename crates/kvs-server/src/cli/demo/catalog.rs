@@ -6,14 +6,14 @@ use std::future::ready;
 
 use futures_util::TryStreamExt;
 use kvs::entities::Executor;
-use kvs::{OrderedBytes, Result, SortedSet};
+use kvs::{DbaError, OrderedBytes, Result, SortedSet};
 
 use super::season::Season;
 
 /// The sets `teams` and `tables`.
 pub(crate) struct Catalog {
     pub(crate) teams: SortedSet<String>,
-    pub(crate) tables: SortedSet<(String, Season)>,
+    tables: SortedSet<(String, Season)>,
     /// `tables` as raw bytes, for skipping elements of other types that a client may have added.
     any_tables: SortedSet<OrderedBytes>,
 }
@@ -28,11 +28,30 @@ impl Catalog {
         }
     }
 
+    /// Lists a league table, even if a client has created the set with another type.
+    pub(crate) async fn add_table(&self, division: &str, season: Season) -> Result<()> {
+        let table = (division.to_owned(), season);
+        match self.tables.insert(&table).await {
+            Err(DbaError::TypeMismatch { .. }) => {
+                self.any_tables.insert(&OrderedBytes::new(&table)?).await?
+            }
+            added => added?,
+        };
+        Ok(())
+    }
+
+    /// Removes a league table from the list.
+    pub(crate) async fn remove_table(&self, division: &str, season: Season) -> Result<()> {
+        self.any_tables.remove(&OrderedBytes::new(&(division, season))?).await?;
+        Ok(())
+    }
+
     /// Returns the seasons of a division, oldest first.
     pub(crate) async fn seasons(&self, division: &str) -> Result<Vec<Season>> {
-        let of = |season| (division.to_owned(), season);
-        let tables = self.tables.range(of(Season::FIRST)..=of(Season::LAST));
-        let mut seasons: Vec<_> = tables.map_ok(|(_, season)| season).try_collect().await?;
+        let of = |season| OrderedBytes::new(&(division, season));
+        let tables = self.any_tables.range(of(Season::FIRST)?..=of(Season::LAST)?);
+        let season = |table: OrderedBytes| ready(table.decode::<(String, Season)>().map(|it| it.1));
+        let mut seasons: Vec<_> = tables.and_then(season).try_collect().await?;
         seasons.sort();
         Ok(seasons)
     }

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, hash_map};
 use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use kvs::entities::Executor;
-use kvs::{Eid, Entry, Feed, Raw, Result, Value, Versioned};
+use kvs::{DbaError, Eid, Entry, Feed, Raw, Result, Value, Versioned};
 use serde::Serialize;
 
 use super::catalog::Catalog;
@@ -156,12 +156,12 @@ impl Loader<'_> {
         for season in self.catalog.seasons(division).await? {
             if !tables.contains_key(&season) {
                 self.set(division, season, &Table::new()).await?;
-                self.catalog.tables.remove(&(division.to_owned(), season)).await?;
+                self.catalog.remove_table(division, season).await?;
             }
         }
         for (season, table) in &tables {
             self.set(division, *season, table).await?;
-            self.catalog.tables.insert(&(division.to_owned(), *season)).await?;
+            self.catalog.add_table(division, *season).await?;
         }
         let listed: HashSet<_> = incoming.iter().map(|(_, game)| game.id()).collect();
         let notes = [
@@ -201,7 +201,7 @@ impl Loader<'_> {
         let Moves { moved, outdated } = Moves::of(&newest, incoming);
         for [old, _] in &moved {
             if let Some(Entry { eid, .. }) = newest.remove(&old.id()) {
-                feed.remove(eid).await?;
+                feed.raw.remove(eid).await?;
             }
         }
         let (mut added, mut new_ones) = (Vec::new(), HashSet::new());
@@ -211,7 +211,7 @@ impl Loader<'_> {
             let new = old.map_or_else(|| (*incoming).clone(), |old| incoming.merged_with(old));
             let is_stored = old == Some(&new) && !respelled.contains(&id);
             if !is_stored && !outdated.contains(&id) {
-                let eid = feed.add(&Raw(Versioned(new.clone()).to_bytes()?)).await?;
+                let eid = feed.add(&new).await?;
                 match newest.insert(id.clone(), Entry { eid, value: new }) {
                     Some(old) => replaced.push(old.eid),
                     None => drop(new_ones.insert(id)),
@@ -221,7 +221,7 @@ impl Loader<'_> {
             self.bar.inc(1);
         }
         for eid in replaced {
-            feed.remove(eid).await?;
+            feed.raw.remove(eid).await?;
         }
         let mut matches: Vec<_> = newest.into_values().map(|entry| entry.value).collect();
         matches.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
@@ -295,7 +295,7 @@ struct Stored {
 async fn stored(feed: &MatchFeed) -> Result<Stored> {
     let mut stored =
         Stored { newest: HashMap::new(), replaced: Vec::new(), respelled: HashSet::new() };
-    let mut entries = feed.all(None);
+    let mut entries = feed.raw.all(None);
     while let Some(Entry { eid, value: Raw(bytes) }) = entries.try_next().await? {
         // Skip entries of other types, which any client may have added.
         let Ok(Versioned(game)) = Versioned::<Match>::from_bytes(&bytes) else { continue };
@@ -314,15 +314,33 @@ async fn stored(feed: &MatchFeed) -> Result<Stored> {
     Ok(stored)
 }
 
-/// A feed of matches, read as raw bytes so that entries of other types can be skipped.
-type MatchFeed = Feed<Raw>;
+/// A feed of matches, which a client may have created with another type.
+struct MatchFeed {
+    matches: Feed<Versioned<Match>>,
+    /// The feed as raw bytes, for skipping entries of other types.
+    raw: Feed<Raw>,
+}
+
+impl MatchFeed {
+    fn new(entities: &Executor, name: &str) -> Self {
+        Self { matches: entities.feed(name), raw: entities.feed(name) }
+    }
+
+    async fn add(&self, game: &Match) -> Result<Eid> {
+        let game = Versioned(game.clone());
+        Ok(match self.matches.add(&game).await {
+            Err(DbaError::TypeMismatch { .. }) => self.raw.add(&Raw(game.to_bytes()?)).await?,
+            added => added?,
+        })
+    }
+}
 
 fn team_feed(entities: &Executor, team: &str) -> MatchFeed {
-    entities.feed(format!("team/{team}"))
+    MatchFeed::new(entities, &format!("team/{team}"))
 }
 
 fn division_feed(entities: &Executor, division: &str) -> MatchFeed {
-    entities.feed(format!("division/{division}"))
+    MatchFeed::new(entities, &format!("division/{division}"))
 }
 
 /// Returns all matches of a team, newest first.
@@ -390,7 +408,7 @@ mod tests {
             kvs.register(standings::totals("Cup", season)).set(&totals).await.unwrap();
             let board = kvs.leaderboard(standings::name("Cup", season));
             board.set(&team.to_owned(), 1.0).await.unwrap();
-            catalog.tables.insert(&("Cup".to_owned(), season)).await.unwrap();
+            catalog.add_table("Cup", season).await.unwrap();
         }
 
         let file = Matches { matches, repeated: 0, notes: Vec::new() };

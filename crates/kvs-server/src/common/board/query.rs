@@ -3,11 +3,11 @@
 use std::ops::Bound;
 
 use clap::Args;
-use kvs::Board;
 use kvs::board::{BoardError, Page, Period, RankStyle};
 use kvs::entities::Executor;
+use serde_json::Value;
 
-use super::{Score, parse};
+use super::{Board, Score, parse};
 
 /// The default number of neighbours on each side of a member.
 pub(crate) const AROUND: usize = 2;
@@ -18,11 +18,7 @@ pub(crate) fn board(
     name: impl Into<Vec<u8>>,
     period: Option<Period>,
 ) -> Board {
-    let board: Board = entities.existing_board(name);
-    match period {
-        Some(period) => board.period(period),
-        None => board,
-    }
+    Board::new(entities, name, period, RankStyle::Position)
 }
 
 /// The period that a reply describes, and how to rank its ties.
@@ -41,7 +37,7 @@ impl View {
     /// Returns a handle to the board `name` with this view.
     pub(crate) fn board(self, entities: &Executor, name: impl Into<Vec<u8>>) -> Board {
         let ranks = if self.shared { RankStyle::Shared } else { RankStyle::Position };
-        board(entities, name, self.period).ranks(ranks)
+        Board::new(entities, name, self.period, ranks)
     }
 }
 
@@ -60,8 +56,8 @@ impl ScoreRange {
     /// Counts the entries in the range.
     pub(crate) async fn count(self, board: &Board) -> Result<u64, BoardError> {
         match self.bounds() {
-            Some(bounds) => board.count::<Score>(bounds).await,
-            None => board.len().await,
+            Some(bounds) => board.raw().count::<Score>(bounds).await,
+            None => board.raw().len().await,
         }
     }
 
@@ -111,34 +107,23 @@ impl PageQuery {
     pub(crate) async fn read(
         self,
         board: &Board,
-    ) -> Result<(Page<String, Score>, Option<u64>), BoardError> {
+    ) -> Result<(Page<Value, Score>, Option<u64>), BoardError> {
         let Self { selection, from, limit } = self;
-        let page = match selection {
-            Selection::All => board.page(from, limit).await?,
-            Selection::Range(bounds) => board.range::<Score>(bounds, from - 1, limit).await?,
-            Selection::TopPercent(percent) => board.top_percent(percent, from - 1, limit).await?,
-        };
+        let selection = &selection;
+        let page = board.read(|board, _| async move {
+            match selection {
+                Selection::All => board.page(from, limit).await,
+                Selection::Range(bounds) => {
+                    board.range::<Score>(bounds.clone(), from - 1, limit).await
+                }
+                Selection::TopPercent(percent) => {
+                    board.top_percent(*percent, from - 1, limit).await
+                }
+            }
+        });
+        let page = page.await?;
         let next = from.saturating_add(page.entries.len() as u64);
         let next = (next <= page.total).then_some(next);
         Ok((page, next))
     }
-}
-
-/// Reads a member and `n` neighbours on each side. `fill` takes more from one side if the other has too few.
-pub(crate) async fn around(
-    board: &Board,
-    member: &str,
-    n: usize,
-    fill: bool,
-) -> Result<Page<String, Score>, BoardError> {
-    if fill { board.around_filled(member, n).await } else { board.around(member, n).await }
-}
-
-/// Ranks the given members, in one snapshot.
-pub(crate) async fn among(
-    board: &Board,
-    members: &[String],
-) -> Result<Page<String, Score>, BoardError> {
-    let members: Vec<&str> = members.iter().map(String::as_str).collect();
-    board.among(members).await
 }

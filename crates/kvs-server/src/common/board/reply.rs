@@ -1,6 +1,7 @@
 //! The replies of board commands.
 
 use kvs::board::{BoardInfo, Column, Entry, PeriodInfo, Submitted};
+use serde_json::Value;
 
 use super::Score;
 use crate::common::tree::{Tree, count, list, text};
@@ -58,7 +59,7 @@ pub(crate) fn submitted(result: &Submitted<Score>) -> Tree {
 
 /// Describes a page. `next` is the position at which the next page starts.
 #[cfg(feature = "server")]
-pub(crate) fn page(page: kvs::board::Page<String, Score>, next: Option<u64>) -> Tree {
+pub(crate) fn page(page: kvs::board::Page<Value, Score>, next: Option<u64>) -> Tree {
     Tree::Map(vec![
         ("period", period(&page.period)),
         ("columns", list(&page.columns, text)),
@@ -69,10 +70,10 @@ pub(crate) fn page(page: kvs::board::Page<String, Score>, next: Option<u64>) -> 
 }
 
 /// Describes an entry.
-pub(crate) fn entry(entry: Entry<String, Score>) -> Tree {
+pub(crate) fn entry(entry: Entry<Value, Score>) -> Tree {
     Tree::Map(vec![
         ("rank", Tree::Count(entry.rank)),
-        ("member", Tree::Bytes(entry.member.into_bytes())),
+        ("member", Tree::Json(entry.member)),
         ("score", score(entry.score)),
         ("data", if entry.data.is_empty() { Tree::Null } else { Tree::Bytes(entry.data) }),
         ("list_rank", Tree::Count(entry.list_rank)),

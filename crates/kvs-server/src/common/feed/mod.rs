@@ -1,22 +1,24 @@
 //! The parts of feeds that the command line, the Redis port and HTTP share.
 //!
-//! - [`query`]: times and ranges. [`reply`]: the fields of each reply.
+//! - [`FeedHandle`]: reads and writes entries of any type. [`query`]: times and ranges. [`reply`]: the fields of each reply.
 
+mod handle;
 pub(crate) mod query;
 pub(crate) mod reply;
 
+pub(crate) use handle::FeedHandle;
 use kvs::{AddOptions, Added, DbaError, Eid, EntryRef, Feed, Raw};
 
 /// Adds an entry. Without options, it uses the plain command, which works at every feature level.
 pub(crate) async fn add(
-    feed: &Feed<Raw>,
-    value: &Raw,
+    feed: Feed<Raw>,
+    value: Raw,
     options: AddOptions,
 ) -> Result<Added, DbaError> {
     if options == AddOptions::default() {
-        return feed.add(value).await.map(Added::New);
+        return feed.add(&value).await.map(Added::New);
     }
-    feed.add_with(value, options).await
+    feed.add_with(&value, options).await
 }
 
 /// Returns an entry's id and value. By id, this works at every feature level.

@@ -4,27 +4,46 @@ use kvs::{
     DbaError, Eid, FeedChange, FeedEvent, FeedInfo, FeedItem, Raw, ResetReason, Value as _, Written,
 };
 
+use crate::common::codec::Codec;
 use crate::common::tree::{Tree, count, text};
 
 /// The fields of a [`Tree::Map`].
 pub(crate) type Fields = Vec<(&'static str, Tree)>;
 
-/// Renders the entries of a feed.
+/// Renders the entries of a feed. The default renders strings.
 #[derive(Clone, Default)]
 pub(crate) struct Renderer {
     /// Whether values keep their stored encoding.
-    pub(crate) is_raw: bool,
+    is_raw: bool,
+    /// The feed's type, once it is known.
+    codec: Option<Codec>,
 }
 
 impl Renderer {
+    /// Creates a renderer that keeps the stored encoding.
+    #[cfg(feature = "server")]
+    pub(crate) fn raw() -> Self {
+        Self { is_raw: true, codec: None }
+    }
+
+    pub(super) fn of(codec: Codec) -> Self {
+        Self { is_raw: false, codec: Some(codec) }
+    }
+
+    /// Returns whether the feed's type is known, and `value` has it.
+    pub(super) fn knows(&self, value: &Raw) -> bool {
+        self.codec.is_some() && self.value(value).is_ok()
+    }
+
     /// Renders a value.
     ///
     /// # Errors
-    /// Fails if the value isn't a string.
+    /// Fails if the value doesn't have the feed's type.
     pub(crate) fn value(&self, Raw(bytes): &Raw) -> Result<Tree, DbaError> {
-        match self.is_raw {
-            true => Ok(Tree::Bytes(bytes.clone())),
-            false => String::from_bytes(bytes).map(|text| Tree::Bytes(text.into_bytes())),
+        match &self.codec {
+            _ if self.is_raw => Ok(Tree::Bytes(bytes.clone())),
+            Some(codec) => codec.value_to_json(bytes).map(Tree::Json),
+            None => String::from_bytes(bytes).map(|text| Tree::Bytes(text.into_bytes())),
         }
     }
 

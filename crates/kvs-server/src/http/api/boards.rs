@@ -1,17 +1,17 @@
-//! `/v1/boards`: boards with declared rules, whose members are strings.
+//! `/v1/boards`: boards with declared rules.
 
 use std::fmt::Display;
 use std::str::FromStr;
 
+use kvs::Kvs;
 use kvs::board::{BoardError, Column, Page, Rules};
-use kvs::{Board, Kvs};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::common::board::parse::{self, JsonData, JsonScore, JsonSubmission};
 use crate::common::board::query::{self, PageQuery, ScoreRange, View};
 use crate::common::board::reply;
-use crate::common::board::{self, Score};
+use crate::common::board::{Board, Score};
 use crate::common::tree::{Tree, list};
 use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, created, json, no_content};
@@ -65,14 +65,14 @@ async fn declare(
     JsonBody(declaration): JsonBody<Declaration>,
 ) -> ApiResult {
     let rules = declaration.into_rules()?;
-    let is_created = query::board(kvs.entities(), name, None).declare(&rules).await?;
+    let is_created = query::board(kvs.entities(), name, None).raw().declare(&rules).await?;
     let body = json!({ "created": is_created });
     if is_created { created(body) } else { json(body) }
 }
 
 /// Returns the rules and the readable periods.
 async fn info(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
-    match query::board(kvs.entities(), &*name, None).info().await? {
+    match query::board(kvs.entities(), &*name, None).raw().info().await? {
         Some(info) => json(reply::info(info)),
         None => Err(ApiError::not_found(format!("the board {name:?} is not declared"))),
     }
@@ -96,8 +96,8 @@ async fn submit(
     JsonBody(Submit { mode, score, data }): JsonBody<Submit>,
 ) -> ApiResult {
     let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
-    let submissions = vec![JsonSubmission { member, score, data }.into()];
-    let results = board::submit(&board.with(options), parsed(&mode)?, submissions).await?;
+    let submissions = [JsonSubmission { member, score, data }.into()];
+    let results = board.with(options).submit(parsed(&mode)?, &submissions).await?;
     respond(results.first().map_or(Tree::Null, reply::submitted), quoted)
 }
 
@@ -118,8 +118,8 @@ async fn submit_all(
     JsonBody(SubmitAll { mode, entries }): JsonBody<SubmitAll>,
 ) -> ApiResult {
     let Target { board, quoted, .. } = Target::new(&kvs, name, &mut parameters)?;
-    let submissions = entries.into_iter().map(Into::into).collect();
-    let results = board::submit(&board.with(options), parsed(&mode)?, submissions).await?;
+    let submissions: Vec<_> = entries.into_iter().map(Into::into).collect();
+    let results = board.with(options).submit(parsed(&mode)?, &submissions).await?;
     respond(Tree::Map(vec![("results", list(&results, reply::submitted))]), quoted)
 }
 
@@ -145,7 +145,7 @@ async fn get(
 ) -> ApiResult {
     let target = Target::new(&kvs, name, &mut parameters)?;
     let n = parameters.parse("around")?.unwrap_or(query::AROUND);
-    let page = query::around(&target.board, &member, n, parameters.flag("fill")?).await;
+    let page = target.board.around(&member, n, parameters.flag("fill")?).await;
     let page = page.map_err(|error| target.error(error))?;
     if page.entries.is_empty() {
         return Err(missing(&target.name, &member));
@@ -201,14 +201,14 @@ async fn remove(Store(kvs): Store, Path((name, member)): Path<(String, String)>)
 
 /// Removes all members from the open periods.
 async fn clear(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
-    let removed = query::board(kvs.entities(), name, None).clear().await?;
+    let removed = query::board(kvs.entities(), name, None).raw().clear().await?;
     json(json!({ "removed": removed }))
 }
 
 /// Closes a season.
 async fn close(Store(kvs): Store, Path((name, season)): Path<(String, String)>) -> ApiResult {
     let season = parse::season(&season).map_err(ApiError::bad_request)?;
-    let closed = query::board(kvs.entities(), name, Some(season)).close_season().await?;
+    let closed = query::board(kvs.entities(), name, Some(season)).raw().close_season().await?;
     json(reply::period(&closed))
 }
 
@@ -228,11 +228,11 @@ impl Target {
     }
 
     async fn among(self, members: &[String]) -> ApiResult {
-        let page = query::among(&self.board, members).await.map_err(|error| self.error(error))?;
+        let page = self.board.among(members).await.map_err(|error| self.error(error))?;
         self.respond(page, None)
     }
 
-    fn respond(&self, page: Page<String, Score>, next: Option<u64>) -> ApiResult {
+    fn respond(&self, page: Page<Value, Score>, next: Option<u64>) -> ApiResult {
         respond(reply::page(page, next), self.quoted)
     }
 
@@ -279,7 +279,7 @@ const SHARED: Parameter =
 const STRINGS: Parameter = (
     "strings",
     "boolean",
-    "returns the columns of scores as strings, for clients that round integers above 2^53",
+    "returns members and the columns of scores as strings, for clients that round integers above 2^53",
 );
 const MIN: Parameter =
     ("min", "string", "the lowest score or its first columns, e.g. 70,30; a leading ( excludes it");

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use kvs::{AddOptions, Added, Condition, Eid, EntryRef, Feed, Raw, Retention, Written};
+use kvs::{
+    AddOptions, Added, Condition, Eid, EntryRef, Feed, FeedItem, Kvs, Raw, Retention, Written,
+};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::feeds::{missing, value};
-use crate::common::feed::query;
-use crate::common::feed::reply::{self, Renderer};
-use crate::common::limits;
+use super::feeds::{missing, reader};
+use crate::common::feed::reply;
+use crate::common::feed::{FeedHandle, query};
 use crate::common::tree::Tree;
 use crate::http::preconditions::{self, Preconditions};
 use crate::http::request::{FullBody, JsonBody, Parameters, Path, Store, WriteOptions};
@@ -22,7 +23,7 @@ use crate::http::router::App;
 /// Extracts the entry that a path selects, by `{eid}` or by `{key}`.
 struct Selected {
     name: String,
-    feed: Feed<Raw>,
+    kvs: Kvs,
     entry: EntryRef,
 }
 
@@ -40,7 +41,7 @@ impl FromRequestParts<App> for Selected {
         let Store(kvs) = Store::from_request_parts(parts, app).await?;
         let Path(Segments { feed, eid, key }) = Path::from_request_parts(parts, app).await?;
         let entry = eid.map_or_else(|| key.unwrap_or_default().into(), |eid| Eid(eid).into());
-        Ok(Self { feed: kvs.feed(&*feed), name: feed, entry })
+        Ok(Self { kvs, name: feed, entry })
     }
 }
 
@@ -60,48 +61,56 @@ async fn list(
     let (since, until) = (parameters.parse("since")?, parameters.parse("until")?);
     let (from, limit) = (parameters.parse("from")?, parameters.limit()?);
     let range = query::range(since, until, from, parameters.flag("oldest_first")?);
-    let items = kvs.feed::<Raw>(&*feed).items(range);
-    let (items, next) = page(items, limit, |item| item.value.0.len()).await?;
-    json(Renderer::default().page(&items, next.map(|item| item.eid)))
+    let size = |item: &FeedItem<Raw>| item.value.0.len();
+    let query = |feed: Feed<Raw>| page(feed.items(range), limit, size);
+    let ((items, next), renderer) = reader(&kvs, &feed).read(query).await?;
+    json(renderer.page(&items, next.map(|item| item.eid)))
 }
 
-async fn get(Selected { name, feed, entry }: Selected) -> ApiResult {
-    let item = feed.item(entry.clone()).await?.ok_or_else(|| missing(&name, &entry))?;
-    json(Tree::Map(Renderer::default().item(&item)))
+async fn get(Selected { name, kvs, entry }: Selected) -> ApiResult {
+    let entry = &entry;
+    let item = |feed: Feed<Raw>| async move { feed.item(entry.clone()).await };
+    let (item, renderer) = reader(&kvs, &name).read(item).await?;
+    json(Tree::Map(renderer.item(&item.ok_or_else(|| missing(&name, entry))?)))
 }
 
 async fn put(
-    Selected { name, feed, entry }: Selected,
+    Selected { name, kvs, entry }: Selected,
     WriteOptions(options): WriteOptions,
     preconditions: Preconditions,
     body: FullBody,
 ) -> ApiResult {
     let condition = preconditions.on_existence().ok_or_else(|| preconditions.unsupported())?;
-    let for_string = limits::for_string(body.0.len());
-    let (feed, value) = (feed.with(options), value(body)?);
-    let written = match (entry.clone(), condition) {
-        (EntryRef::Key(key), Condition::Always) => feed.put(key, &value).await.map(Some),
-        (EntryRef::Key(key), Condition::IfAbsent) => {
-            feed.add_with(&value, AddOptions::default().key(key)).await.map(|added| match added {
-                Added::New(eid) => Some(Written { eid, revision: 1 }),
-                Added::Exists(_) | Added::Conflict { .. } => None,
-            })
+    let (entry, value) = (&entry, body.text("an entry")?);
+    let write = |feed: Feed<Raw>, value: Raw| async move {
+        match (entry.clone(), condition) {
+            (EntryRef::Key(key), Condition::Always) => feed.put(key, &value).await.map(Some),
+            (EntryRef::Key(key), Condition::IfAbsent) => {
+                feed.add_with(&value, AddOptions::default().key(key)).await.map(|added| match added
+                {
+                    Added::New(eid) => Some(Written { eid, revision: 1 }),
+                    Added::Exists(_) | Added::Conflict { .. } => None,
+                })
+            }
+            (entry, _) => feed.edit(entry, &value).await,
         }
-        (entry, _) => feed.edit(entry, &value).await,
     };
-    match written.map_err(for_string)? {
+    let written =
+        FeedHandle::new(kvs.entities(), name.as_bytes(), options).write(&value, write).await?;
+    match written {
         Some(written) if written.revision == 1 => created(reply::written(written)),
         Some(written) => json(reply::written(written)),
-        None if condition == Condition::Always => Err(missing(&name, &entry)),
+        None if condition == Condition::Always => Err(missing(&name, entry)),
         None => Err(preconditions::failed()),
     }
 }
 
 async fn remove(
-    Selected { name, feed, entry }: Selected,
+    Selected { name, kvs, entry }: Selected,
     WriteOptions(options): WriteOptions,
 ) -> ApiResult {
-    feed.with(options).remove_item(entry.clone()).await?.ok_or_else(|| missing(&name, &entry))?;
+    let feed = kvs.feed::<Raw>(&*name).with(options);
+    feed.remove_item(entry.clone()).await?.ok_or_else(|| missing(&name, &entry))?;
     no_content()
 }
 

@@ -4,12 +4,11 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use kvs::{AddOptions, Added, Eid, Entry, EntryRef, Raw, Value as _};
+use kvs::{AddOptions, Added, CallOptions, DbaError, Eid, Entry, EntryRef, Feed, Kvs, Raw};
 use serde_json::json;
 
-use crate::common::feed::reply::Renderer;
+use crate::common::feed::{self, FeedHandle};
 use crate::common::tree::Tree;
-use crate::common::{feed, limits};
 use crate::http::request::{FullBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, created, json, no_content, page};
 use crate::http::transfer::Transfer;
@@ -21,9 +20,9 @@ pub(in crate::http) async fn list(
     mut parameters: Parameters,
 ) -> ApiResult {
     let (from, limit) = (parameters.parse("from")?.map(Eid), parameters.limit()?);
-    let entries = kvs.feed::<Raw>(&*feed).all(from);
-    let (entries, next) = page(entries, limit, |entry| entry.value.0.len()).await?;
-    let renderer = Renderer::default();
+    let size = |entry: &Entry<Raw>| entry.value.0.len();
+    let query = |feed: Feed<Raw>| page(feed.all(from), limit, size);
+    let ((entries, next), renderer) = reader(&kvs, &feed).read(query).await?;
     let entries: Vec<_> = entries.iter().map(|entry| Tree::Map(renderer.entry(entry))).collect();
     json(json!({ "entries": entries, "next": next.map(|entry| entry.eid.0) }))
 }
@@ -34,8 +33,13 @@ pub(in crate::http) async fn text(
     Store(kvs): Store,
     Path(feed): Path<String>,
 ) -> ApiResult {
-    let renderer = Renderer::default();
-    let mut lines = kvs.feed::<Raw>(&*feed).all(None).map(move |entry| {
+    let start = |feed: Feed<Raw>| async move {
+        let mut entries = feed.all(None).fuse();
+        let first = entries.try_next().await?;
+        Ok::<_, DbaError>(stream::iter(first.map(Ok)).chain(entries).boxed())
+    };
+    let (entries, renderer) = reader(&kvs, &feed).read(start).await?;
+    let mut lines = entries.map(move |entry| {
         let Entry { eid, value } = entry?;
         renderer.value(&value).map(|value| format!("{eid}\t{value}\n"))
     });
@@ -54,9 +58,11 @@ pub(in crate::http) async fn add(
     body: FullBody,
 ) -> ApiResult {
     let (key, if_head) = (parameters.take("key"), parameters.parse("if_head")?.map(Eid));
-    let for_string = limits::for_string(body.0.len());
-    let (feed, value) = (kvs.feed(&*name).with(options), value(body)?);
-    match feed::add(&feed, &value, AddOptions { key, if_head }).await.map_err(for_string)? {
+    let (value, conditions) = (body.text("an entry")?, AddOptions { key, if_head });
+    let add = |feed: Feed<Raw>, value: Raw| feed::add(feed, value, conditions.clone());
+    let added =
+        FeedHandle::new(kvs.entities(), name.as_bytes(), options).write(&value, add).await?;
+    match added {
         Added::New(eid) => created(json!({ "eid": eid })),
         Added::Exists(eid) => json(json!({ "eid": eid, "exists": true })),
         Added::Conflict { head } => Err(ApiError::new(StatusCode::CONFLICT, feed::conflict(head))),
@@ -68,8 +74,10 @@ pub(in crate::http) async fn get(
     Store(kvs): Store,
     Path((feed, eid)): Path<(String, u64)>,
 ) -> ApiResult {
-    match kvs.feed::<Raw>(&*feed).get(Eid(eid)).await? {
-        Some(entry) => json(Tree::Map(Renderer::default().entry(&entry))),
+    let get = |feed: Feed<Raw>| async move { feed.get(Eid(eid)).await };
+    let (entry, renderer) = reader(&kvs, &feed).read(get).await?;
+    match entry {
+        Some(entry) => json(Tree::Map(renderer.entry(&entry))),
         None => Err(missing(&feed, &Eid(eid).into())),
     }
 }
@@ -85,9 +93,9 @@ pub(in crate::http) async fn remove(
     }
 }
 
-/// Encodes a request's body as an entry.
-pub(super) fn value(body: FullBody) -> Result<Raw, ApiError> {
-    Ok(Raw(body.text("an entry")?.to_bytes()?))
+/// Returns a handle with the default options.
+pub(super) fn reader(kvs: &Kvs, name: &str) -> FeedHandle {
+    FeedHandle::new(kvs.entities(), name.as_bytes(), CallOptions::default())
 }
 
 pub(super) fn missing(name: &str, entry: &EntryRef) -> ApiError {

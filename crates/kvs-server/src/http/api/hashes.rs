@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use kvs::Raw;
+use kvs::{CallOptions, Raw};
 use serde_json::{Value, json};
 
+use crate::frontend::typed_values;
 use crate::http::request::{FullBody, JsonBody, Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, bytes, json, no_content};
+use crate::http::response::{self, ApiError, ApiResult, json, no_content};
 
 /// Returns a page of fields and values. A value that is not UTF-8 is returned as null.
 pub(in crate::http) async fn list(
@@ -15,7 +16,9 @@ pub(in crate::http) async fn list(
     mut parameters: Parameters,
 ) -> ApiResult {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(0), parameters.limit()?);
-    let (fields, next) = kvs.hash::<Raw>(&*hash).page(from, limit).await?;
+    let (mut fields, next) = kvs.hash::<Raw>(&*hash).page(from, limit).await?;
+    let values = fields.iter_mut().map(|(_, Raw(value))| value).collect();
+    typed_values::render(kvs.entities(), hash.as_bytes(), &CallOptions::default(), values).await?;
     let fields = fields.into_iter().map(|(field, Raw(value))| {
         let field = String::from_utf8_lossy(&field).into_owned();
         json!({ "field": field, "value": String::from_utf8(value).ok() })
@@ -29,7 +32,7 @@ pub(in crate::http) async fn get(
     Path((hash, field)): Path<(String, String)>,
 ) -> ApiResult {
     match kvs.hash::<Raw>(&*hash).get(&field).await? {
-        Some(Raw(value)) => bytes(value),
+        Some(Raw(value)) => response::value(&kvs, &hash, value).await,
         None => Err(missing(&hash, &field)),
     }
 }

@@ -1,18 +1,19 @@
-//! `/v1/leaderboards`: leaderboards whose members are strings.
+//! `/v1/leaderboards`: leaderboards.
 
-use kvs::Standing;
+use kvs::{CallOptions, Kvs, Standing};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::common::limits;
+use crate::common::codec::{Codec, to_text};
+use crate::common::leaderboard::Leaderboard;
 use crate::http::request::{JsonBody, Parameters, Path, Store, WriteOptions};
 use crate::http::response::{ApiError, ApiResult, json, no_content, page};
 
 /// The default number of neighbours on each side of a member.
 const AROUND: usize = 2;
 
-fn to_json(standing: &Standing<String>) -> Value {
-    json!({ "rank": standing.rank, "member": standing.member, "score": standing.score })
+fn handle(kvs: &Kvs, board: &str, options: CallOptions) -> Leaderboard {
+    Leaderboard(Codec::new(kvs.entities(), board).with(options))
 }
 
 /// Returns a page of standings, highest score first.
@@ -22,10 +23,14 @@ pub(in crate::http) async fn list(
     mut parameters: Parameters,
 ) -> ApiResult {
     let (from, limit) = (parameters.parse("from")?.unwrap_or(1), parameters.limit()?);
-    let standings = kvs.leaderboard::<String>(&*board).standings_from(from);
-    let page = page(standings, limit, |standing| standing.member.len()).await;
+    let as_strings = parameters.flag("strings")?;
+    let standings = handle(&kvs, &board, CallOptions::default()).standings_from(from).await;
+    let standings = standings.map_err(ApiError::reading("leaderboard", &board))?;
+    let page = page(standings, limit, |standing| standing.member.to_string().len()).await;
     let (standings, next) = page.map_err(ApiError::reading("leaderboard", &board))?;
-    let standings: Vec<_> = standings.iter().map(to_json).collect();
+    let quoted = |it: Standing<Value>| Standing { member: to_text(it.member).into(), ..it };
+    let standings =
+        if as_strings { standings.into_iter().map(quoted).collect() } else { standings };
     json(json!({ "standings": standings, "next": next.map(|standing| standing.rank) }))
 }
 
@@ -36,11 +41,11 @@ pub(in crate::http) async fn get(
     mut parameters: Parameters,
 ) -> ApiResult {
     let around = parameters.parse("around")?.unwrap_or(AROUND);
-    let standings = kvs.leaderboard::<String>(&*board).around(&member, around).await?;
+    let standings = handle(&kvs, &board, CallOptions::default()).around(&member, around).await?;
     if standings.is_empty() {
         return Err(missing(&board, &member));
     }
-    json(json!({ "standings": standings.iter().map(to_json).collect::<Vec<_>>() }))
+    json(json!({ "standings": standings }))
 }
 
 /// The body of a request to set a score.
@@ -57,8 +62,8 @@ pub(in crate::http) async fn set(
     WriteOptions(options): WriteOptions,
     JsonBody(Score { score }): JsonBody<Score>,
 ) -> ApiResult {
-    let before = kvs.leaderboard::<String>(&*board).with(options).set(&member, score).await;
-    json(json!({ "before": before.map_err(limits::for_member(&member))? }))
+    let before = handle(&kvs, &board, options).set(&member, score).await?;
+    json(json!({ "before": before }))
 }
 
 /// The body of a request to add to a score.
@@ -75,8 +80,8 @@ pub(in crate::http) async fn add(
     WriteOptions(options): WriteOptions,
     JsonBody(Delta { delta }): JsonBody<Delta>,
 ) -> ApiResult {
-    let score = kvs.leaderboard::<String>(&*board).with(options).add(&member, delta).await;
-    json(json!({ "score": score.map_err(limits::for_member(&member))? }))
+    let score = handle(&kvs, &board, options).add(&member, delta).await?;
+    json(json!({ "score": score }))
 }
 
 /// Removes a member.
@@ -84,7 +89,7 @@ pub(in crate::http) async fn remove(
     Store(kvs): Store,
     Path((board, member)): Path<(String, String)>,
 ) -> ApiResult {
-    match kvs.leaderboard::<String>(&*board).remove(&member).await? {
+    match handle(&kvs, &board, CallOptions::default()).remove(&member).await? {
         Some(_score) => no_content(),
         None => Err(missing(&board, &member)),
     }

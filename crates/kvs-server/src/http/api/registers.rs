@@ -5,14 +5,14 @@ use kvs::{Expiry, Lifetime, Raw};
 use crate::common::period::Period;
 use crate::http::preconditions::{self, Preconditions};
 use crate::http::request::{FullBody, Parameters, Path, Store};
-use crate::http::response::{ApiError, ApiResult, bytes, expiring, no_content};
+use crate::http::response::{self, ApiError, ApiResult, expiring, no_content};
 
 /// Returns the value of a register and its remaining TTL.
 pub(in crate::http) async fn get(Store(kvs): Store, Path(name): Path<String>) -> ApiResult {
     let register = kvs.register::<Raw>(&*name);
     let left = register.lifetime().await?.and_then(|Lifetime { left, .. }| left);
     match register.get().await? {
-        Some(Raw(value)) => expiring(bytes(value)?, left),
+        Some(Raw(found)) => expiring(response::value(&kvs, &name, found).await?, left),
         None => Err(ApiError::not_found(format!("the register {name:?} has no value"))),
     }
 }

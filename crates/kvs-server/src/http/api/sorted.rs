@@ -1,12 +1,16 @@
-//! `/v1/sorted`: sorted sets of strings.
+//! `/v1/sorted`: sorted sets.
 
-use std::ops::Bound::{Excluded, Unbounded};
-
+use kvs::{Kvs, Order};
 use serde_json::json;
 
-use crate::common::limits;
+use crate::common::codec::{Codec, to_text};
+use crate::common::sorted::SortedSet;
 use crate::http::request::{Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, json, no_content, page};
+
+fn handle(kvs: &Kvs, name: &str) -> SortedSet {
+    SortedSet(Codec::new(kvs.entities(), name))
+}
 
 /// Returns a page of elements in order.
 pub(in crate::http) async fn list(
@@ -14,15 +18,17 @@ pub(in crate::http) async fn list(
     Path(name): Path<String>,
     mut parameters: Parameters,
 ) -> ApiResult {
-    let after = parameters.take("after").map_or(Unbounded, Excluded);
+    let after = parameters.take("after");
     let (is_descending, limit) = (parameters.flag("descending")?, parameters.limit()?);
-    let set = kvs.sorted::<String>(&*name);
-    let elements = match is_descending {
-        false => set.range((after, Unbounded)),
-        true => set.range_descending((Unbounded, after)),
-    };
-    let (elements, next) =
-        page(elements, limit, String::len).await.map_err(ApiError::reading("sorted set", &name))?;
+    let as_strings = parameters.flag("strings")?;
+    let order = if is_descending { Order::Descending } else { Order::Ascending };
+    let elements = handle(&kvs, &name).list(after.as_deref(), order).await;
+    let elements = elements.map_err(ApiError::reading("sorted set", &name))?;
+    let page = page(elements, limit, |element| element.to_string().len()).await;
+    let (mut elements, next) = page.map_err(ApiError::reading("sorted set", &name))?;
+    if as_strings {
+        elements = elements.into_iter().map(|element| to_text(element).into()).collect();
+    }
     json(json!({ "elements": elements, "more": next.is_some() }))
 }
 
@@ -31,8 +37,8 @@ pub(in crate::http) async fn insert(
     Store(kvs): Store,
     Path((set, element)): Path<(String, String)>,
 ) -> ApiResult {
-    let inserted = kvs.sorted::<String>(&*set).insert(&element).await;
-    json(json!({ "added": inserted.map_err(limits::for_string(element.len()))? }))
+    let inserted = handle(&kvs, &set).insert(&element).await;
+    json(json!({ "added": inserted? }))
 }
 
 /// Removes an element.
@@ -40,7 +46,7 @@ pub(in crate::http) async fn remove(
     Store(kvs): Store,
     Path((set, element)): Path<(String, String)>,
 ) -> ApiResult {
-    match kvs.sorted::<String>(&*set).remove(&element).await? {
+    match handle(&kvs, &set).remove(&element).await? {
         true => no_content(),
         false => {
             Err(ApiError::not_found(format!("the sorted set {set:?} has no element {element:?}")))

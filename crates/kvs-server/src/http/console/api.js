@@ -56,7 +56,8 @@ export const remove = (path) => send("DELETE", path, nothing);
 /** Returns a value's bytes and its TTL in seconds, or null if it has no TTL. */
 export const getValue = (path) => send("GET", path, async (response) => {
   const seconds = response.headers.get("kvs-expires-in");
-  return { bytes: new Uint8Array(await response.arrayBuffer()), seconds: seconds === null ? null : Number(seconds) };
+  const is_text = response.headers.get("content-type")?.startsWith("text/") ?? false;
+  return { bytes: new Uint8Array(await response.arrayBuffer()), is_text, seconds: seconds === null ? null : Number(seconds) };
   // The value may be several MiB, so allow more time.
 }, { timeout: 4 * TIMEOUT });
 

@@ -95,7 +95,7 @@ async function timeline(name) {
 
 async function leaderboard(name) {
   const list = pages(["#Rank", "Member", "#Score", ""], async (query) => {
-    const { standings, next } = await get(path("leaderboards", name) + query);
+    const { standings, next } = await get(`${path("leaderboards", name)}${query}&strings`);
     return { items: standings, next: from(next) };
   }, ({ rank, member, score }) => [String(rank), short(member), String(score),
     removeButton(member, () => remove(path("leaderboards", name, member)), () => list.load())]);
@@ -111,7 +111,7 @@ async function leaderboard(name) {
 
 async function sorted(name) {
   const list = pages(["Element", ""], async (query) => {
-    const { elements, more } = await get(path("sorted", name) + query);
+    const { elements, more } = await get(`${path("sorted", name)}${query}&strings`);
     return { items: elements, next: more && `&after=${encodeURIComponent(elements.at(-1))}` };
   }, (element) => [short(element), removeButton(element, () => remove(path("sorted", name, element)), () => list.load())]);
   const element = make("input", { name: "element", required: true });

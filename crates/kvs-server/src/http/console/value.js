@@ -19,9 +19,9 @@ function decodeText(all) {
 }
 
 /** Shows the start of a value that cannot be edited, and the reason. */
-function preview(all, text) {
+function preview(all, text, is_rendered) {
   const start = all.slice(0, PREVIEW_BYTES);
-  const why = text === null ? "the value is binary" : all.length > EDIT_BYTES_MAX ? "the value is too large" : "the value has mixed line endings, which the browser would alter";
+  const why = is_rendered ? "an application stores it as a Rust type" : text === null ? "the value is binary" : all.length > EDIT_BYTES_MAX ? "the value is too large" : "the value has mixed line endings, which the browser would alter";
   const shown = text === null ? [...start].map((byte) => byte.toString(16).padStart(2, "0")).join(" ") : text.slice(0, PREVIEW_BYTES);
   return [make("p", {}, `${all.length.toLocaleString()} bytes. Read-only, because ${why}.`),
     make("pre", {}, shown, all.length > PREVIEW_BYTES ? " …" : "")];
@@ -39,7 +39,9 @@ export function editor(kind, name, found, then) {
   // A textarea normalizes line endings to LF, so restore them on save.
   const end = text?.includes("\r\n") ? "\r\n" : "\n";
   const value = () => input.value.replaceAll("\n", end);
-  const is_editable = text !== null && all.length <= EDIT_BYTES_MAX && value() === text;
+  // The node sends a register as text only if it has rendered a Rust type, which saving the text would replace.
+  const is_rendered = kind === "register" && Boolean(found?.is_text);
+  const is_editable = !is_rendered && text !== null && all.length <= EDIT_BYTES_MAX && value() === text;
 
   const save = button("Save", async () => {
     const left = expires_at && Math.round((expires_at - Date.now()) / 1000);
@@ -52,7 +54,7 @@ export function editor(kind, name, found, then) {
 
   return [
     expires_at ? make("p", {}, `Expires at ${time(expires_at, "medium")}. Editing keeps the TTL.`) : null,
-    is_editable ? field(`Value of the ${kind}`, input) : preview(all, text),
+    is_editable ? field(`Value of the ${kind}`, input) : preview(all, text, is_rendered),
     make("div", { class: "row" }, is_editable ? save : make("a", { href: `${at}?${typed}`, download: name }, "Download"),
       found && removeButton(`the ${kind}`, () => remove(at), then)),
   ];

@@ -9,6 +9,7 @@ mod feed_entries;
 mod idempotency;
 mod refusals;
 mod timelines;
+mod shapes;
 mod tokens;
 
 use std::path::PathBuf;

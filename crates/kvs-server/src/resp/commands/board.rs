@@ -1,11 +1,10 @@
-//! Boards with declared rules and string members: `BOARD.*`.
+//! Boards with declared rules: `BOARD.*`.
 //!
 //! The columns of a score are returned as strings, because some client libraries round integer replies above 2^53.
 
 use std::fmt::Display;
 use std::str::FromStr;
 
-use kvs::Board;
 use kvs::board::{BoardError, Column, Period, Rules, Submission};
 
 use super::key_spec::KeyFlag::*;
@@ -15,7 +14,7 @@ use super::spec::{Command, Group, run};
 use super::util::args::{Options, args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, Request};
 use crate::common::board::query::{self, PageQuery, ScoreRange, View};
-use crate::common::board::{self, Score, parse, reply};
+use crate::common::board::{Board, Score, parse, reply};
 use crate::common::tree::{Tree, list};
 use crate::resp::client::Call;
 
@@ -52,7 +51,7 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let is_created = handle(call, key, None).declare(&rules).await?;
+    let is_created = handle(call, key, None).raw().declare(&rules).await?;
     call.reply.count(is_created.into());
     Ok(())
 }
@@ -60,7 +59,7 @@ async fn declare(call: &mut Call, request: Request) -> CommandResult {
 /// `BOARD.INFO key`
 async fn info(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "board.info")?;
-    let info = handle(call, key, None).info().await?;
+    let info = handle(call, key, None).raw().info().await?;
     call.reply.tree(info.map_or(Tree::Null, reply::info));
     Ok(())
 }
@@ -78,7 +77,7 @@ async fn submit(call: &mut Call, request: Request) -> CommandResult {
             view_option(&mut options, &mut view)?;
         }
     }
-    let results = board::submit(&handle_with(call, key, view), mode, vec![submission]).await?;
+    let results = handle_with(call, key, view).submit(mode, &[submission]).await?;
     call.reply.tree(results.first().map_or(Tree::Null, reply::submitted));
     Ok(())
 }
@@ -101,7 +100,7 @@ async fn submit_all(call: &mut Call, request: Request) -> CommandResult {
         submission.data = has_data.then(|| options.value()).transpose()?;
         submissions.push(submission);
     }
-    let results = board::submit(&handle_with(call, key, view), mode, submissions).await?;
+    let results = handle_with(call, key, view).submit(mode, &submissions).await?;
     call.reply.tree(list(&results, reply::submitted));
     Ok(())
 }
@@ -118,7 +117,7 @@ async fn remove(call: &mut Call, request: Request) -> CommandResult {
 /// `BOARD.CLEAR key`
 async fn clear(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "board.clear")?;
-    let removed = handle(call, key, None).clear().await?;
+    let removed = handle(call, key, None).raw().clear().await?;
     call.reply.count(removed);
     Ok(())
 }
@@ -127,7 +126,7 @@ async fn clear(call: &mut Call, request: Request) -> CommandResult {
 async fn close(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "board.close")?;
     let season = options.parse_with(parse::season)?;
-    let closed = handle(call, key, Some(season)).close_season().await?;
+    let closed = handle(call, key, Some(season)).raw().close_season().await?;
     call.reply.tree(reply::period(&closed));
     Ok(())
 }
@@ -139,7 +138,10 @@ async fn get(call: &mut Call, request: Request) -> CommandResult {
     while !options.is_empty() {
         view_option(&mut options, &mut view)?;
     }
-    let entry = handle_with(call, key, view).get(member.as_str()).await?;
+    let mut entry = handle_with(call, key, view).among(&[member]).await?.entries.pop();
+    if let Some(entry) = &mut entry {
+        entry.list_rank = entry.rank;
+    }
     call.reply.tree(entry.map_or(Tree::Null, reply::entry));
     Ok(())
 }
@@ -196,7 +198,7 @@ async fn around(call: &mut Call, request: Request) -> CommandResult {
             view_option(&mut options, &mut view)?;
         }
     }
-    let page = query::around(&handle_with(call, key, view), &member, n, fill).await?;
+    let page = handle_with(call, key, view).around(&member, n, fill).await?;
     call.reply.tree(reply::page(page, None));
     Ok(())
 }
@@ -211,7 +213,7 @@ async fn among(call: &mut Call, request: Request) -> CommandResult {
     while members.is_empty() || !options.is_empty() {
         members.push(text(options.value()?, "a member")?);
     }
-    let page = query::among(&handle_with(call, key, view), &members).await?;
+    let page = handle_with(call, key, view).among(&members).await?;
     call.reply.tree(reply::page(page, None));
     Ok(())
 }

@@ -6,9 +6,11 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt};
+use kvs::entities::Waiter;
 use kvs::limits::VALUE_BYTES_MAX;
-use kvs::{AddOptions, Added, Eid, Entry, EntryRef, Feed, Raw, Value as _};
+use kvs::{AddOptions, Added, DbaError, Eid, Entry, EntryRef, Feed, Raw};
 use tokio::time::timeout;
 
 use super::key_spec::KeyFlag::*;
@@ -18,6 +20,7 @@ use super::spec::{Command, Group, run};
 use super::util::args::{LIMIT_MAX, Options, args, args_and_options, number, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
+use crate::common::feed::FeedHandle;
 use crate::common::feed::reply::Renderer;
 use crate::common::tree::Tree;
 use crate::common::{feed, limits};
@@ -61,19 +64,71 @@ impl WriteOptions {
         Ok(Self { is_raw, add })
     }
 
-    /// Returns the stored encoding of a value.
-    pub(super) fn encode(&self, value: Vec<u8>) -> Result<Raw, ErrorReply> {
-        Ok(Raw(if self.is_raw { value } else { text(value, "an entry")?.to_bytes()? }))
+    /// Runs `write` with the stored encoding of `value`.
+    pub(super) async fn write<T, F>(
+        &self,
+        call: &Call,
+        id: Vec<u8>,
+        value: Vec<u8>,
+        write: impl Fn(Feed<Raw>, Raw) -> F,
+    ) -> Result<T, ErrorReply>
+    where
+        F: Future<Output = Result<T, DbaError>>,
+    {
+        if self.is_raw {
+            let for_string = limits::for_string(value.len());
+            return Ok(write(feed(call, id), Raw(value)).await.map_err(for_string)?);
+        }
+        Ok(handle(call, &id).write(&text(value, "an entry")?, write).await?)
     }
+}
+
+fn handle(call: &Call, id: &[u8]) -> FeedHandle {
+    FeedHandle::new(call.entities(), id, call.options())
+}
+
+/// Runs `query`, and returns its result with the renderer for the entries in it.
+pub(super) async fn read<T, F>(
+    call: &Call,
+    id: Vec<u8>,
+    is_raw: bool,
+    query: impl Fn(Feed<Raw>) -> F,
+) -> Result<(T, Renderer), DbaError>
+where
+    F: Future<Output = Result<T, DbaError>>,
+{
+    match is_raw {
+        true => Ok((query(feed(call, id)).await?, Renderer::raw())),
+        false => handle(call, &id).read(query).await,
+    }
+}
+
+/// Like [`read`], for a query that blocks. The feed may be created during the wait, so its type is fetched afterwards.
+pub(super) async fn read_blocking<T>(
+    call: &mut Call,
+    id: &[u8],
+    is_raw: bool,
+    query: impl for<'a> Fn(&'a mut Call, Feed<Raw>) -> BoxFuture<'a, Result<T, DbaError>>,
+) -> Result<(T, Renderer), DbaError> {
+    let feed = handle(call, id);
+    if is_raw {
+        return Ok((query(call, feed.raw).await?, Renderer::raw()));
+    }
+    match query(call, feed.of_strings()).await {
+        Err(DbaError::TypeMismatch { .. }) => {}
+        found => return Ok((found?, Renderer::default())),
+    }
+    let found = query(call, feed.raw.clone()).await?;
+    Ok((found, feed.renderer().await?))
 }
 
 /// `FEED.ADD fid value [KEY key] [IFHEAD eid] [RAW] [ID text]`
 async fn add(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, value], options) = args_and_options(request, "feed.add")?;
     let options = WriteOptions::parse(call, options, true)?;
-    let for_string = limits::for_string(value.len());
-    let value = options.encode(value)?;
-    match feed::add(&feed(call, id), &value, options.add).await.map_err(for_string)? {
+    let add = |feed: Feed<Raw>, value: Raw| feed::add(feed, value, options.add.clone());
+    let added = options.write(call, id, value, add).await?;
+    match added {
         Added::New(Eid(eid)) | Added::Exists(Eid(eid)) => call.reply.count(eid),
         Added::Conflict { head } => {
             return Err(ErrorReply(format!("CONFLICT {}", feed::conflict(head))));
@@ -97,13 +152,17 @@ async fn all(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let feed = feed(call, id);
-    let page = feed.page(from, limit.unwrap_or(LIMIT_MAX)).await;
+    let query = |feed: Feed<Raw>| async move {
+        match feed.page(from, limit.unwrap_or(LIMIT_MAX)).await {
+            Err(error @ DbaError::TypeMismatch { .. }) => Err(error),
+            page => Ok((page, feed)),
+        }
+    };
+    let ((page, feed), renderer) = read(call, id, raw, query).await?;
     let entries = match limit {
         Some(_) => page?,
         None => collect::all(page, || feed.all(from), |entry| entry.value.0.len()).await?,
     };
-    let renderer = Renderer { is_raw: raw };
     call.reply.array(entries.len());
     entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, &renderer))
 }
@@ -124,7 +183,23 @@ async fn watch(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let (eid, limit) = (Eid(number(&eid)?), limit.unwrap_or(LIMIT_MAX));
-    let (waiter, feed) = (call.entities().waiter([id.clone()]), feed(call, id));
+    let (entries, renderer) = read_blocking(call, &id, raw, |call, feed| {
+        let waiter = call.entities().waiter([id.clone()]);
+        newer(call, waiter, feed, (eid, limit), wait).boxed()
+    })
+    .await?;
+    call.reply.array(entries.len());
+    entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, &renderer))
+}
+
+/// Waits for entries after `eid`, and returns up to `limit` of them.
+async fn newer(
+    call: &mut Call,
+    waiter: Waiter,
+    feed: Feed<Raw>,
+    (eid, limit): (Eid, usize),
+    wait: Option<Duration>,
+) -> Result<Vec<Entry<Raw>>, DbaError> {
     let reader = feed.clone();
     let has_entries = waiter.read(async move { reader.prev(eid).await }).await?.is_some();
     let mut new_entries = feed.watch(Some(eid));
@@ -144,16 +219,15 @@ async fn watch(call: &mut Call, request: Request) -> CommandResult {
         entries.push(entry);
         next = new_entries.try_next().now_or_never().and_then(Result::ok).flatten();
     }
-    let renderer = Renderer { is_raw: raw };
-    call.reply.array(entries.len());
-    entries.into_iter().try_for_each(|entry| reply_entry(&mut call.reply, entry, &renderer))
+    Ok(entries)
 }
 
 /// `FEED.GET fid [KEY] entry [RAW]`
 async fn get(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "feed.get")?;
-    let (entry, renderer) = (next_entry(&mut options)?, renderer(options)?);
-    let entry = feed::get(&feed(call, id), entry).await?;
+    let entry = &next_entry(&mut options)?;
+    let get = |feed: Feed<Raw>| async move { feed::get(&feed, entry.clone()).await };
+    let (entry, renderer) = read(call, id, is_raw(options)?, get).await?;
     call.reply.tree(entry.map_or(Ok(Tree::Null), |entry| value(&entry, &renderer))?);
     Ok(())
 }
@@ -161,24 +235,26 @@ async fn get(call: &mut Call, request: Request) -> CommandResult {
 /// `FEED.HEAD fid [RAW]`
 async fn head(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], options) = args_and_options(request, "feed.head")?;
-    let renderer = renderer(options)?;
-    let entry = feed(call, id).head().await?;
+    let head = |feed: Feed<Raw>| async move { feed.head().await };
+    let (entry, renderer) = read(call, id, is_raw(options)?, head).await?;
     reply_optional(&mut call.reply, entry, &renderer)
 }
 
 /// `FEED.NEXT fid eid [RAW]`
 async fn next(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, eid], options) = args_and_options(request, "feed.next")?;
-    let renderer = renderer(options)?;
-    let entry = feed(call, id).next(Eid(number(&eid)?)).await?;
+    let (is_raw, eid) = (is_raw(options)?, Eid(number(&eid)?));
+    let next = |feed: Feed<Raw>| async move { feed.next(eid).await };
+    let (entry, renderer) = read(call, id, is_raw, next).await?;
     reply_optional(&mut call.reply, entry, &renderer)
 }
 
 /// `FEED.PREV fid eid [RAW]`
 async fn prev(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, eid], options) = args_and_options(request, "feed.prev")?;
-    let renderer = renderer(options)?;
-    let entry = feed(call, id).prev(Eid(number(&eid)?)).await?;
+    let (is_raw, eid) = (is_raw(options)?, Eid(number(&eid)?));
+    let prev = |feed: Feed<Raw>| async move { feed.prev(eid).await };
+    let (entry, renderer) = read(call, id, is_raw, prev).await?;
     reply_optional(&mut call.reply, entry, &renderer)
 }
 
@@ -234,10 +310,10 @@ pub(super) fn next_entry(options: &mut Options) -> Result<EntryRef, ErrorReply> 
 }
 
 /// Parses the last option of a read, `RAW`.
-pub(super) fn renderer(mut options: Options) -> Result<Renderer, ErrorReply> {
+pub(super) fn is_raw(mut options: Options) -> Result<bool, ErrorReply> {
     let is_raw = options.next_is("RAW");
     options.end()?;
-    Ok(Renderer { is_raw })
+    Ok(is_raw)
 }
 
 fn value(Entry { eid, value }: &Entry<Raw>, renderer: &Renderer) -> Result<Tree, ErrorReply> {

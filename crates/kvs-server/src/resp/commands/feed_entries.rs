@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use futures_util::TryStreamExt;
-use kvs::{FeedStart, Retention};
+use futures_util::{FutureExt, TryStreamExt};
+use kvs::{ChangePage, DbaError, Feed, FeedStart, Raw, Retention};
 
-use super::feed::{WATCH_MAX, WriteOptions, feed, next_entry, renderer};
+use super::feed::{WATCH_MAX, WriteOptions, feed, is_raw, next_entry, read, read_blocking};
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
@@ -14,8 +14,7 @@ use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, number, text};
 use super::{CommandResult, ErrorReply, Request};
 use crate::common::feed::query;
-use crate::common::feed::reply::{self, Renderer};
-use crate::common::limits;
+use crate::common::feed::reply;
 use crate::common::period::Period;
 use crate::common::tree::{self, Tree, list};
 use crate::resp::client::Call;
@@ -26,9 +25,10 @@ const PAGE: usize = 100;
 /// `FEED.PUT fid key value [RAW] [ID text]`
 async fn put(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id, key, value], options) = args_and_options(request, "feed.put")?;
-    let (key, for_string) = (text(key, "an entry's key")?, limits::for_string(value.len()));
-    let value = WriteOptions::parse(call, options, false)?.encode(value)?;
-    let written = feed(call, id).put(key, &value).await.map_err(for_string)?;
+    let key = &text(key, "an entry's key")?;
+    let options = WriteOptions::parse(call, options, false)?;
+    let put = |feed: Feed<Raw>, value: Raw| async move { feed.put(key, &value).await };
+    let written = options.write(call, id, value, put).await?;
     call.reply.tree(reply::written(written));
     Ok(())
 }
@@ -37,9 +37,9 @@ async fn put(call: &mut Call, request: Request) -> CommandResult {
 async fn edit(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "feed.edit")?;
     let (entry, value) = (next_entry(&mut options)?, options.value()?);
-    let for_string = limits::for_string(value.len());
-    let value = WriteOptions::parse(call, options, false)?.encode(value)?;
-    let written = feed(call, id).edit(entry, &value).await.map_err(for_string)?;
+    let (entry, options) = (&entry, WriteOptions::parse(call, options, false)?);
+    let edit = |feed: Feed<Raw>, value: Raw| async move { feed.edit(entry.clone(), &value).await };
+    let written = options.write(call, id, value, edit).await?;
     call.reply.tree(written.map_or(Tree::Null, reply::written));
     Ok(())
 }
@@ -47,8 +47,9 @@ async fn edit(call: &mut Call, request: Request) -> CommandResult {
 /// `FEED.ENTRY fid [KEY] entry [RAW]`
 async fn entry(call: &mut Call, request: Request) -> CommandResult {
     let ([_, id], mut options) = args_and_options(request, "feed.entry")?;
-    let (entry, renderer) = (next_entry(&mut options)?, renderer(options)?);
-    let item = feed(call, id).item(entry).await?;
+    let entry = &next_entry(&mut options)?;
+    let item = |feed: Feed<Raw>| async move { feed.item(entry.clone()).await };
+    let (item, renderer) = read(call, id, is_raw(options)?, item).await?;
     call.reply.tree(item.map_or(Tree::Null, |item| Tree::Map(renderer.item(&item))));
     Ok(())
 }
@@ -76,8 +77,9 @@ async fn range(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let range = query::range(since, until, from, is_oldest_first);
-    let page = feed(call, id).range(range, limit).await?;
-    call.reply.tree(Renderer { is_raw }.page(&page.items, page.next));
+    let page = |feed: Feed<Raw>| async move { feed.range(range, limit).await };
+    let (page, renderer) = read(call, id, is_raw, page).await?;
+    call.reply.tree(renderer.page(&page.items, page.next));
     Ok(())
 }
 
@@ -127,7 +129,25 @@ async fn changes(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let mut pages = feed(call, id).change_pages(start).await?;
+    let (page, renderer) = read_blocking(call, &id, is_raw, |call, feed| {
+        next_changes(call, feed, start, wait).boxed()
+    })
+    .await?;
+    call.reply.tree(page.map_or(Tree::Null, |page| {
+        let changes = list(&page.changes, |change| Tree::Map(renderer.change(change)));
+        Tree::Map(vec![("changes", changes), ("position", tree::text(page.position))])
+    }));
+    Ok(())
+}
+
+/// Waits for changes from `start` on.
+async fn next_changes(
+    call: &mut Call,
+    feed: Feed<Raw>,
+    start: FeedStart,
+    wait: Duration,
+) -> Result<Option<ChangePage<Raw>>, DbaError> {
+    let mut pages = feed.change_pages(start).await?;
     // The first page is ready at once, so existing changes are returned however short the timeout is.
     let mut page = pages.try_next().await?;
     if page.as_ref().is_some_and(|page| page.changes.is_empty() && !page.more)
@@ -135,12 +155,7 @@ async fn changes(call: &mut Call, request: Request) -> CommandResult {
     {
         page = next?;
     }
-    let renderer = Renderer { is_raw };
-    call.reply.tree(page.map_or(Tree::Null, |page| {
-        let changes = list(&page.changes, |change| Tree::Map(renderer.change(change)));
-        Tree::Map(vec![("changes", changes), ("position", tree::text(page.position))])
-    }));
-    Ok(())
+    Ok(page)
 }
 
 #[rustfmt::skip]

@@ -8,10 +8,12 @@ use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
 use super::string::modify;
+use super::string::rendered;
 use super::util::args::{LIMIT_MAX, args, args_and_options};
 use super::util::collect::streamed;
 use super::util::glob;
 use super::{CommandResult, ErrorReply, Request};
+use crate::frontend::typed_values;
 use crate::resp::client::Call;
 use crate::resp::reply::Protocol;
 use crate::resp::request::decimal;
@@ -61,8 +63,9 @@ async fn hsetnx(call: &mut Call, request: Request) -> CommandResult {
 /// `HGET key field`
 async fn hget(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field] = args(request, "hget")?;
-    let value = hash(call, key).get(field).await?;
-    call.reply.bulk_or_null(value.map(|Raw(value)| value));
+    let value = hash(call, key.clone()).get(field).await?;
+    let value = rendered(call, &key, value.map(|Raw(value)| value)).await?;
+    call.reply.bulk_or_null(value);
     Ok(())
 }
 
@@ -70,7 +73,9 @@ async fn hget(call: &mut Call, request: Request) -> CommandResult {
 async fn hmget(call: &mut Call, mut request: Request) -> CommandResult {
     let fields = request.split_off(request.len().min(2));
     let [_, key] = args(request, "hmget")?;
-    let values = hash(call, key).get_all(fields).await?;
+    let mut values = hash(call, key.clone()).get_all(fields).await?;
+    let found = values.iter_mut().flatten().map(|Raw(value)| value).collect();
+    typed_values::render(call.entities(), &key, &call.options(), found).await?;
     call.reply.array(values.len());
     for value in values {
         call.reply.bulk_or_null(value.map(|Raw(value)| value));
@@ -100,7 +105,16 @@ async fn hvals(call: &mut Call, request: Request) -> CommandResult {
 }
 
 async fn all(call: &Call, key: Vec<u8>) -> Result<Vec<(Vec<u8>, Raw)>, ErrorReply> {
-    streamed(hash(call, key).all(), "HSCAN", |(field, Raw(value))| field.len() + value.len()).await
+    let all = hash(call, key.clone()).all();
+    let mut all = streamed(all, "HSCAN", |(field, Raw(value))| field.len() + value.len()).await?;
+    render(call, &key, &mut all).await?;
+    Ok(all)
+}
+
+/// Renders the typed values among the `fields` of the hash `key`.
+async fn render(call: &Call, key: &[u8], fields: &mut [(Vec<u8>, Raw)]) -> Result<bool, DbaError> {
+    let values = fields.iter_mut().map(|(_, Raw(value))| value).collect();
+    typed_values::render(call.entities(), key, &call.options(), values).await
 }
 
 /// `HKEYS key`
@@ -199,8 +213,9 @@ async fn hscan(call: &mut Call, request: Request) -> CommandResult {
         }
     }
     let (mut fields, next) =
-        hash(call, key).page(from, count.clamp(SCAN_PAGE_MIN, LIMIT_MAX)).await?;
+        hash(call, key.clone()).page(from, count.clamp(SCAN_PAGE_MIN, LIMIT_MAX)).await?;
     fields.retain(|(field, _)| glob::matches(&pattern, field, false));
+    render(call, &key, &mut fields).await?;
     call.reply.array(2);
     call.reply.bulk(next.unwrap_or_default().to_string());
     call.reply.array(fields.len() * if with_values { 2 } else { 1 });
@@ -216,7 +231,7 @@ async fn hscan(call: &mut Call, request: Request) -> CommandResult {
 /// `HRANDFIELD key [count [WITHVALUES]]`. Returns consecutive fields from a random position.
 async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     let ([_, key], mut options) = args_and_options(request, "hrandfield")?;
-    let hash = hash(call, key);
+    let hash = hash(call, key.clone());
     if options.is_empty() {
         let field = random_fields(call, &hash, 1).await?.pop();
         call.reply.bulk_or_null(field.map(|(field, _)| field));
@@ -231,6 +246,7 @@ async fn hrandfield(call: &mut Call, request: Request) -> CommandResult {
     }
     let mut fields =
         if wanted == 0 { Vec::new() } else { random_fields(call, &hash, wanted).await? };
+    render(call, &key, &mut fields).await?;
     if count < 0 && !fields.is_empty() {
         // A negative count asks for exactly that many fields, with repeats.
         let random = &call.server.env.random;

@@ -1,8 +1,9 @@
-//! Leaderboards with string members: `LEADERBOARD.*`.
+//! Leaderboards: `LEADERBOARD.*`.
 //!
 //! Scores are returned as the shortest strings that parse back to the same numbers.
 
-use kvs::{Leaderboard, Standing};
+use kvs::Standing;
+use serde_json::Value;
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
@@ -10,7 +11,8 @@ use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
 use super::util::args::{args, args_and_options, limit, text};
 use super::{CommandResult, ErrorReply, Request};
-use crate::common::limits;
+use crate::common::codec::{Codec, to_text};
+use crate::common::leaderboard::Leaderboard;
 use crate::common::score;
 use crate::resp::client::Call;
 use crate::resp::reply::Reply;
@@ -20,8 +22,8 @@ const TOP: usize = 10;
 /// The default `n` of `LEADERBOARD.AROUND`.
 const AROUND: usize = 2;
 
-fn board(call: &Call, id: Vec<u8>) -> Leaderboard<String> {
-    call.entities().leaderboard(id).with(call.options())
+fn board(call: &Call, id: Vec<u8>) -> Leaderboard {
+    Leaderboard(Codec::new(call.entities(), id).with(call.options()))
 }
 
 /// `LEADERBOARD.SET id member score [ID text]`
@@ -30,7 +32,7 @@ async fn set(call: &mut Call, request: Request) -> CommandResult {
     call.take_id(&mut options)?;
     options.end()?;
     let (member, score) = (text(member, "a member")?, number(&score)?);
-    let before = board(call, id).set(&member, score).await.map_err(limits::for_member(&member))?;
+    let before = board(call, id).set(&member, score).await?;
     call.reply.bulk_or_null(before.map(|score| score.to_string()));
     Ok(())
 }
@@ -41,7 +43,7 @@ async fn add(call: &mut Call, request: Request) -> CommandResult {
     call.take_id(&mut options)?;
     options.end()?;
     let (member, delta) = (text(member, "a member")?, number(&delta)?);
-    let score = board(call, id).add(&member, delta).await.map_err(limits::for_member(&member))?;
+    let score = board(call, id).add(&member, delta).await?;
     call.reply.bulk(score.to_string());
     Ok(())
 }
@@ -57,7 +59,7 @@ async fn remove(call: &mut Call, request: Request) -> CommandResult {
 /// `LEADERBOARD.CLEAR id`
 async fn clear(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "leaderboard.clear")?;
-    let board = board(call, id);
+    let board = board(call, id).0.leaderboard();
     let removed = board.clear().await?;
     // Frees the name. If this fails, a later cleanup does it.
     let _ = board.cleanup().await;
@@ -86,7 +88,7 @@ async fn rank(call: &mut Call, request: Request) -> CommandResult {
 /// `LEADERBOARD.LEN id`
 async fn len(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "leaderboard.len")?;
-    let len = board(call, id).len().await?;
+    let len = board(call, id).0.leaderboard().len().await?;
     call.reply.count(len);
     Ok(())
 }
@@ -112,12 +114,12 @@ async fn around(call: &mut Call, request: Request) -> CommandResult {
 }
 
 /// Writes each standing as its rank, member and score.
-fn reply_standings(reply: &mut Reply, standings: Vec<Standing<String>>) {
+fn reply_standings(reply: &mut Reply, standings: Vec<Standing<Value>>) {
     reply.array(standings.len());
     for Standing { rank, member, score } in standings {
         reply.array(3);
         reply.count(rank);
-        reply.bulk(member);
+        reply.bulk(to_text(member));
         reply.bulk(score.to_string());
     }
 }

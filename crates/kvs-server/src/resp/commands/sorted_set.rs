@@ -1,8 +1,7 @@
-//! Sorted sets of strings: `SORTED.*`.
+//! Sorted sets: `SORTED.*`.
 
-use std::ops::Bound::{Excluded, Unbounded};
-
-use kvs::{Order, SortedSet};
+use futures_util::{StreamExt, TryFutureExt, TryStreamExt};
+use kvs::Order;
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
@@ -11,18 +10,19 @@ use super::spec::{Command, Group, run};
 use super::util::args::{LIMIT_MAX, args, args_and_options, text};
 use super::util::collect;
 use super::{CommandResult, ErrorReply, Request};
-use crate::common::limits;
+use crate::common::codec::{Codec, to_text};
+use crate::common::sorted::SortedSet;
 use crate::resp::client::Call;
 
-fn set(call: &Call, id: Vec<u8>) -> SortedSet<String> {
-    call.entities().sorted(id).with(call.options())
+fn set(call: &Call, id: Vec<u8>) -> SortedSet {
+    SortedSet(Codec::new(call.entities(), id).with(call.options()))
 }
 
 /// `SORTED.INSERT ns value`
 async fn insert(call: &mut Call, request: Request) -> CommandResult {
     let [_, id, value] = args(request, "sorted.insert")?;
     let value = text(value, "an element")?;
-    let inserted = set(call, id).insert(&value).await.map_err(limits::for_string(value.len()))?;
+    let inserted = set(call, id).insert(&value).await?;
     call.reply.integer(inserted.into());
     Ok(())
 }
@@ -38,7 +38,7 @@ async fn remove(call: &mut Call, request: Request) -> CommandResult {
 /// `SORTED.LEN ns`
 async fn len(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "sorted.len")?;
-    let len = set(call, id).len().await?;
+    let len = set(call, id).0.sorted().len().await?;
     call.reply.count(len);
     Ok(())
 }
@@ -46,7 +46,7 @@ async fn len(call: &mut Call, request: Request) -> CommandResult {
 /// `SORTED.CLEAR ns`
 async fn clear(call: &mut Call, request: Request) -> CommandResult {
     let [_, id] = args(request, "sorted.clear")?;
-    let set = set(call, id);
+    let set = set(call, id).0.sorted();
     let removed = set.clear().await?;
     // Frees the name. If this fails, a later cleanup does it.
     let _ = set.cleanup().await;
@@ -69,20 +69,15 @@ async fn flatten(call: &mut Call, request: Request) -> CommandResult {
             return Err(ErrorReply::syntax());
         }
     }
-    let after = after.map_or(Unbounded, Excluded);
-    let (bounds, order) = match descending {
-        false => ((after, Unbounded), Order::Ascending),
-        true => ((Unbounded, after), Order::Descending),
-    };
+    let order = if descending { Order::Descending } else { Order::Ascending };
     let set = set(call, id);
-    let page = set.page(bounds.clone(), order, limit.unwrap_or(LIMIT_MAX)).await;
+    let page = set.page(after.as_deref(), order, limit.unwrap_or(LIMIT_MAX)).await;
+    let page = page.map(|page| page.into_iter().map(to_text).collect::<Vec<_>>());
     let elements = match limit {
         Some(_) => page?,
         None => {
-            let stream = || match order {
-                Order::Ascending => set.range(bounds),
-                Order::Descending => set.range_descending(bounds),
-            };
+            let elements = async move { set.list(after.as_deref(), order).await };
+            let stream = || elements.try_flatten_stream().map_ok(to_text).boxed();
             collect::all(page, stream, String::len).await?
         }
     };

@@ -5,7 +5,7 @@ use redis::{FromRedisValue, cmd};
 
 use super::*;
 
-async fn connect(listening: &Listening) -> MultiplexedConnection {
+pub(super) async fn connect(listening: &Listening) -> MultiplexedConnection {
     let url = format!("redis://{}/?protocol=resp3", listening.address());
     client(&url).await.unwrap()
 }
@@ -24,12 +24,19 @@ async fn try_query<T: FromRedisValue>(
 }
 
 /// Sends a request and returns its reply, which must not be an error.
-async fn query<T: FromRedisValue>(redis: &mut MultiplexedConnection, request: &str) -> T {
+pub(super) async fn query<T: FromRedisValue>(
+    redis: &mut MultiplexedConnection,
+    request: &str,
+) -> T {
     try_query(redis, request).await.unwrap_or_else(|error| panic!("{request}: {error}"))
 }
 
 /// Asserts that each request fails with an error that contains `expected`.
-async fn assert_errors(redis: &mut MultiplexedConnection, requests: &[&str], expected: &str) {
+pub(super) async fn assert_errors(
+    redis: &mut MultiplexedConnection,
+    requests: &[&str],
+    expected: &str,
+) {
     for request in requests {
         let error = try_query::<redis::Value>(redis, request).await.unwrap_err();
         let message = format!("{} {}", error.code().unwrap_or("ERR"), error.detail().unwrap_or(""));

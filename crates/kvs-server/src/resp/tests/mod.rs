@@ -23,6 +23,7 @@ mod remote;
 mod remote_transactions;
 #[cfg(feature = "search")]
 mod search;
+mod shapes;
 mod shutdown;
 mod timelines;
 mod transactions;

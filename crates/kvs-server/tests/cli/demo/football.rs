@@ -170,10 +170,15 @@ fn feeds_and_leaderboards(store: &Store) {
     );
     // Other commands use a different default data directory.
     store.run(["put", "key", "value"]).done();
-    // The entries are matches, not strings.
-    let all = kvs(&["feed", "all", "team/Leicester City"]);
-    all.failed(
-        1,
-        "kvs: feed \"team/Leicester City\" holds a value of another type, not a string (",
+    // The entries are matches, which are shown as JSON.
+    let head = kvs(&["feed", "head", "team/Leicester City"]).done();
+    let game: serde_json::Value =
+        serde_json::from_str(head.text().split_once('\t').unwrap().1).unwrap();
+    assert!(
+        game["home_team"] == "Leicester City" || game["away_team"] == "Leicester City",
+        "{game}"
     );
+    assert!(game["date"].is_string() && game["score"]["home"].is_u64(), "{game}");
+    kvs(&["feed", "add", "team/Leicester City", "a text"])
+        .failed(1, "holds values of type Match (version 2), not strings");
 }

@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, TryStreamExt};
-use kvs::{Condition, DbaError, Expiry, Raw, Register};
+use kvs::{Condition, DbaError, Encoded, Expiry, Raw, Register};
 
 use self::batch::Strings;
 use super::key_spec::KeyFlag::{self, *};
@@ -25,7 +25,7 @@ use super::util::collect::REPLY_BYTES_MAX;
 use super::util::multi_key;
 use super::{CommandResult, ErrorReply, Request, is};
 use crate::common::limits;
-use crate::frontend::RedisStrings;
+use crate::frontend::{RedisStrings, typed_values};
 use crate::resp::client::Call;
 use crate::resp::request::decimal;
 
@@ -38,8 +38,23 @@ pub(super) fn register(call: &Call, key: Vec<u8>) -> Register<Raw> {
 pub(super) async fn value(call: &Call, key: Vec<u8>) -> Result<Option<Vec<u8>>, DbaError> {
     match call.server.strings {
         RedisStrings::Ring => call.server.records.get(&key).await,
-        RedisStrings::Entity => Ok(register(call, key).get().await?.map(|Raw(bytes)| bytes)),
+        RedisStrings::Entity => {
+            let value = call.entities().register(&*key).with(call.options()).get().await?;
+            rendered(call, &key, value.map(|Raw(bytes)| bytes)).await
+        }
     }
+}
+
+/// Returns the value of the register or hash `key` as clients see it. See [`typed_values::render`].
+pub(super) async fn rendered(
+    call: &Call,
+    key: &[u8],
+    mut value: Option<Vec<u8>>,
+) -> Result<Option<Vec<u8>>, DbaError> {
+    if let Some(value) = value.as_mut().filter(|value| Encoded::is_tagged(value)) {
+        typed_values::render(call.entities(), key, &call.options(), vec![value]).await?;
+    }
+    Ok(value)
 }
 
 /// `GET key`
@@ -164,11 +179,13 @@ async fn mset(call: &mut Call, request: Request) -> CommandResult {
 /// `MGET key [key …]`. A key of another type reads as null, as in Redis.
 async fn mget(call: &mut Call, request: Request) -> CommandResult {
     call.reply.array(request.len().saturating_sub(1));
-    let mut values = Strings::of(call).values(request.into_iter().skip(1).collect());
-    while let Some(value) = values.next().await {
+    let mut values = Strings::of(call).values(request.iter().skip(1).cloned().collect());
+    let mut keys = request.iter().skip(1);
+    while let Some((value, key)) = values.next().await.zip(keys.next()) {
         let value = match value {
             Err(DbaError::WrongType { .. }) => None,
-            value => value?,
+            value if call.server.strings == RedisStrings::Ring => value?,
+            value => rendered(call, key, value?).await?,
         };
         call.reply.bulk_or_null(value);
         if call.reply.len() > REPLY_BYTES_MAX {

@@ -1,0 +1,41 @@
+//! HTTP reads and writes the values of Rust types as JSON.
+
+use kvs::board::{Column, Rules};
+use kvs::{ClusterConfig, Kvs};
+
+use super::api::{SingleNode, ask};
+use super::*;
+
+#[tokio::test]
+async fn typed_entities_are_json() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = ClusterConfig::new(directory.path(), "127.0.0.1:0".parse().unwrap());
+    let kvs = Kvs::cluster(config).await.unwrap();
+    let node = Arc::new(SingleNode(kvs.clone()));
+    let at = listening(node, PathBuf::new(), Passwords::default()).await;
+    let send = async |method: &str, url: &str, body: &str| {
+        let (status, _, body) = ask(&at, method, url, "", body).await;
+        (status, serde_json::from_str::<Value>(&body).unwrap())
+    };
+
+    kvs.feed::<(u8, u8)>("scores").add(&(0, 0)).await.unwrap();
+    assert_eq!(send("post", "/v1/feeds/scores", "[3, 0]").await.0, 201);
+    assert_eq!(send("get", "/v1/feeds/scores", "").await.1["entries"][0]["value"], json!([3, 0]));
+    assert_eq!(send("post", "/v1/feeds/scores", "3:0").await.0, 400);
+
+    kvs.leaderboard::<u64>("ids").set(&7, 1.0).await.unwrap();
+    assert_eq!(send("get", "/v1/leaderboards/ids/7", "").await.1["standings"][0]["member"], 7);
+    let (_, page) = send("get", "/v1/leaderboards/ids?strings", "").await;
+    assert_eq!(page["standings"][0]["member"], "7");
+
+    // The board is still empty, and already has its type.
+    let board = kvs.board::<u64, i64>("race", &Rules::new([Column::int("points")])).await.unwrap();
+    let submit = r#"{"mode":"set","score":[25]}"#;
+    assert_eq!(send("post", "/v1/boards/race/members/ann", submit).await.0, 400);
+    assert_eq!(send("post", "/v1/boards/race/members/44", submit).await.0, 200);
+    assert_eq!(send("get", "/v1/boards/race/members", "").await.1["entries"][0]["member"], 44);
+    assert_eq!(board.top(1).await.unwrap().entries[0].member, 44);
+
+    kvs.register("best").set(&vec![1_u32, 300]).await.unwrap();
+    assert_eq!(send("get", "/v1/registers/best", "").await, (200, json!([1, 300])));
+}
