@@ -175,3 +175,9 @@ mod live {
     methods! { Leaderboard<String> { watch_top } }
     methods! { ZSet<String> { watch_top } }
 }
+
+mod shapes {
+    use kvs_consistency::{Executor, Typed};
+
+    methods! { Executor { as_text, shapes(_, &str, _), with_shapes } }
+}

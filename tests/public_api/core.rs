@@ -18,7 +18,7 @@ mod root {
     variants! { DbaError {
         Limit, Deadline, WrongType, Encode, Decode, ResumeToken, CommandForgotten, CommandReused,
         CommandAhead, Changed, Apart, DiskFull, Halfway, Folder, LostWrites, Engine, Poisoned,
-        Unsupported, Quorum, Ring, WritesBlocked, NotOwner, Io, ..
+        Unsupported, Quorum, Ring, WritesBlocked, NotOwner, Io, TypeMismatch, ..
     } }
     methods! { DbaError { decode(_, &str), encode(_, &str), is_conflict, is_retryable, outcome } }
     methods! { Key { check, clustering, new(&str, &str), partition } }
@@ -42,18 +42,22 @@ mod root {
 
 mod codec {
     use kvs_core::codec::{
-        Bytes, Encoded, Initial, Json, JsonRecord, Raw, Record, Schema, Value, Versioned,
+        Bytes, Encoded, Initial, Json, JsonRecord, Raw, Record, Schema, Shapes, Value, Versioned,
     };
 
     fields! { Bytes(0) }
     fields! { Encoded(0) }
-    methods! { Encoded { check, decode::<String>, new::<String>, version } }
+    methods! { Encoded { check, decode::<String>, is_tagged, new::<String>, version } }
     fields! { Json<String>(0) }
     fields! { JsonRecord { version, text } }
     fields! { Raw(0) }
     trait_items! { Record { to_record, from_record } }
     trait_items! { Schema { VERSION, type Previous, migrate } }
-    trait_items! { Value { encode_into, from_bytes, to_bytes } }
+    methods! { Shapes {
+        is_text, member_from_json, member_to_json, of_member::<String>, value_from_json,
+        value_to_json,
+    } }
+    trait_items! { Value { encode_into, from_bytes, stored_shapes, to_bytes } }
     fields! { Versioned<String>(0) }
 }
 
@@ -64,6 +68,16 @@ mod codec_ordered {
 
     fields! { OrderedBytes(0) }
     methods! { OrderedBytes { decode::<String>, new::<String> } }
+}
+
+mod entity_typed {
+    use kvs_core::entity::header::is_kind;
+    use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse, shapes_in, stamp, without_shapes};
+
+    methods! { Claim { TEXT, as_bytes, from_encoded, of } }
+    fields! { TypeCheck { claim, usage, is_empty } }
+    methods! { TypeCheck { guard, verify } }
+    variants! { ValueUse { Nothing, Values, Members, WritesAnyType, Replaces, ReadsAndReplaces, .. } }
 }
 
 mod conformance {

@@ -6,12 +6,12 @@ mod root {
     use kvs::{
         AddOptions, Added, Backend, Batch, BoxStream, CallOptions, ChangePage, ClusterConfig,
         CommandId, Condition, Consistency, Counter, Dba, DbaError, Durability, ENTRY_KEY_BYTES_MAX,
-        Eid, EntityName, Entry, EntryRef, EntryStamp, Error, Expiry, ExpiryCondition, Feed,
-        FeedChange, FeedEvent, FeedInfo, FeedItem, FeedPosition, FeedRange, FeedStart, FileError,
-        FileInfo, Files, Hash, Indexes, Initial, ItemPage, Json, JsonRecord, Key, KeyOf, Kvs,
-        Leaderboard, LeaderboardError, Lifetime, Options, Order, OrderedBytes, Outcome, Raw,
+        Eid, Encoded, EntityName, Entry, EntryRef, EntryStamp, Error, Expiry, ExpiryCondition,
+        Feed, FeedChange, FeedEvent, FeedInfo, FeedItem, FeedPosition, FeedRange, FeedStart,
+        FileError, FileInfo, Files, Hash, Indexes, Initial, ItemPage, Json, JsonRecord, Key, KeyOf,
+        Kvs, Leaderboard, LeaderboardError, Lifetime, Options, Order, OrderedBytes, Outcome, Raw,
         Record, RecordPage, RecordPlace, RecordRow, Register, RegisterError, Registers,
-        ResetReason, Result, Retention, Scan, Schema, Session, SortedSet, Standing, Table,
+        ResetReason, Result, Retention, Scan, Schema, Session, Shapes, SortedSet, Standing, Table,
         TableError, TableInfo, TableQuery, TableRow, Transaction, Value, Versioned, Written, ZSet,
         collections,
     };

@@ -77,7 +77,6 @@ mod reply;
 mod routing;
 mod transaction;
 
-pub use command::typed::Typed;
 pub use execute::{apply, execute, start};
 pub use executor::{Executor, Transaction, Waiter};
 pub use gc::collect_garbage;
@@ -88,6 +87,7 @@ pub use protocol::{
     EntityRows, Follower, KeyCommand, LeaseCommand, LedgerCommand, Mark, Marks, Several, Together,
     Unchanged, Watched, WholeCommand,
 };
+pub use registry::typed::Typed;
 pub use registry::{Command, Failure};
 pub use reply::Answer;
 pub use routing::{Entities, EntityHandler, EntityRegion, NodeEntities, REGION, ReadThrottle};

@@ -24,8 +24,7 @@ use kvs_core::entity::operation::Output;
 use kvs_core::{CallOptions, DbaError, Result, Value};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::command::typed;
-use crate::registry::{Failure, WireError};
+use crate::registry::{Failure, WireError, typed};
 
 const VALUE: u8 = 0x01;
 const FAILED: u8 = 0x02;

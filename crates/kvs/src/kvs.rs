@@ -169,8 +169,16 @@ impl Kvs {
 
     /// Returns the record `key`, or `None` if it doesn't exist.
     ///
+    /// <div class="warning">
+    ///
+    /// A record doesn't store its type. Reading it as another type may return a wrong value without an error: `101u32` reads as
+    /// `-51i64`, and two swapped fields swap their values. Change a record's type only through [`Versioned`](crate::Versioned),
+    /// or use a [register](Self::register), which checks the type.
+    ///
+    /// </div>
+    ///
     /// # Errors
-    /// Fails with a decode error if the record has a different type or a newer schema version.
+    /// Fails with a decode error if the record has a newer schema version, or if its bytes aren't a valid `T`.
     pub async fn get<T: Value>(&self, key: impl Into<Key>) -> Result<Option<T>> {
         self.get_with(key, &CallOptions::default()).await
     }
@@ -202,7 +210,7 @@ impl Kvs {
         Ok(bytes.map(|bytes| T::from_bytes(&bytes)).transpose()?)
     }
 
-    /// Sets the record `key`. The encoded value can be at most 16 MiB.
+    /// Sets the record `key`. The encoded value can be at most 16 MiB. Its type isn't stored; see [`get`](Self::get).
     ///
     /// # Errors
     /// Refuses a value that the default encoding could not decode again. Store such types as [`Json`](crate::Json).

@@ -208,7 +208,7 @@ pub(super) const CORE: &[Layer] = &[
     module("page_stream", "turns pages into a stream of rows", &["error", "scan", "page"]),
     module("heads", "the first row of each partition, for listing entities", &["page"]),
     module("env", "injectable clock, randomness, tasks and network", &[]),
-    module("codec", "value encodings and schema versions", &["error"]),
+    module("codec", "value encodings, schema versions and shapes", &["limits", "error"]),
     module("session", "session tokens", &["limits", "error", "codec"]),
     module("command_id", "the ids that make retries safe", &["error", "env"]),
     module("idempotency_key", "the same, chosen by the caller", &["limits", "error", "codec"]),
@@ -236,7 +236,7 @@ pub(super) const CORE: &[Layer] = &[
     ),
     module("stream", "streaming scans over a `Dba`", &["scan", "page", "page_stream", "dba"]),
     module("records", "pages of a ring's records and snapshots", &["key", "dba"]),
-    module("format", "stored keys and envelopes", &["error", "key", "scan"]),
+    module("format", "stored keys and envelopes", &["limits", "error", "key", "scan"]),
     module(
         "data_dir",
         "the data directory's lock, free space and record of lost writes",

@@ -17,7 +17,6 @@
 pub(crate) mod dump;
 mod idempotent;
 pub(crate) mod key;
-pub(crate) mod typed;
 
 use std::sync::Arc;
 
@@ -31,7 +30,7 @@ use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
 use crate::protocol::KeyCommand;
-use crate::registry::{Command, Failure};
+use crate::registry::{Command, Failure, typed};
 use crate::reply::Answer;
 
 const VERSION: u8 = 1;

@@ -17,7 +17,7 @@ macro_rules! registry {
             $($(#[$doc])* $variant $(($payload))? $({ $($fields)* })? $(($operation))?,)*
             /// Another command, with the type of its values. It has no number: the type precedes the encoded command.
             #[serde(skip)]
-            Typed(Box<crate::command::typed::Typed>),
+            Typed(Box<typed::Typed>),
         }
 
         $($(impl Registered for $operation {

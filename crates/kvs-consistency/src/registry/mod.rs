@@ -9,6 +9,7 @@
 mod dispatch;
 mod failure;
 mod feed;
+pub(crate) mod typed;
 mod wire_error;
 
 use futures_util::future::BoxFuture;

@@ -14,8 +14,8 @@ use kvs_core::entity::operation::Since;
 use kvs_core::entity::typed::{Claim, TypeCheck, ValueUse};
 use kvs_core::{DbaError, EntityStore, Result};
 
+use super::Command;
 use crate::protocol::KeyCommand;
-use crate::registry::Command;
 
 const TAG: u8 = 0x03;
 
@@ -37,7 +37,7 @@ impl Command {
     }
 
     /// Attaches a claim that arrived from another process, if the command can have one.
-    pub(super) fn with_encoded_claim(self, claim: Option<&[u8]>) -> Result<Self> {
+    pub(crate) fn with_encoded_claim(self, claim: Option<&[u8]>) -> Result<Self> {
         let is_idempotent = matches!(self, Self::Key(KeyCommand::Idempotent { .. }));
         if claim.is_some() && !self.takes_claim() && !is_idempotent {
             return Err(DbaError::decode("command", "it has a type, but touches no values"));
@@ -89,7 +89,7 @@ impl Command {
     }
 
     /// Returns the bytes that precede the encoded command, which are none without a claim.
-    pub(super) fn encode_claim(&self) -> Result<Vec<u8>> {
+    pub(crate) fn encode_claim(&self) -> Result<Vec<u8>> {
         let Self::Typed(typed) = self else { return Ok(Vec::new()) };
         let claim = typed.claim.as_bytes();
         let length =
@@ -115,7 +115,6 @@ mod tests {
     use kvs_core::Value;
 
     use super::*;
-    use crate::reply::digest;
 
     #[test]
     fn a_claim_precedes_the_unchanged_command() {
@@ -130,7 +129,7 @@ mod tests {
             let typed = get().with_claim(claim);
             assert_eq!(typed.to_bytes().unwrap(), bytes);
             assert_eq!(Command::from_bytes(bytes).unwrap(), typed);
-            assert_eq!(digest(bytes), digest(&get().to_bytes().unwrap()));
+            assert_eq!(split(bytes).1, get().to_bytes().unwrap());
         }
         for invalid in [&[3, 0, 9, 1, 4, 0][..], &[3, 0, 0, 3, 0, 0, 1, 4, 0], &[3, 0, 0, 1, 0]] {
             assert!(Command::from_bytes(invalid).is_err(), "{invalid:?}");
