@@ -31,7 +31,7 @@ impl Renderer {
     }
 
     /// Returns whether the feed's type is known, and `value` has it.
-    pub(super) fn knows(&self, value: &Raw) -> bool {
+    pub(crate) fn knows(&self, value: &Raw) -> bool {
         self.codec.is_some() && self.value(value).is_ok()
     }
 

@@ -8,14 +8,14 @@ use kvs::live::{Encoder, Hub, SharedEvent, Source, Start, Subscription, Update};
 use kvs::{DbaError, FeedChange, Raw};
 use serde_json::{Value, json};
 
+use super::renderers::Renderers;
 use super::sse::{self, Message};
-use crate::common::feed::reply::Renderer;
 use crate::common::tree::Tree;
 use crate::http::response::ApiError;
 use crate::http::tokens::Scope;
 
 /// Encodes a change as the `event` and `data` lines of a server-sent event.
-pub(super) struct FeedEncoder;
+pub(super) struct FeedEncoder(pub(super) Renderers);
 
 impl Encoder for FeedEncoder {
     type Event = Box<str>;
@@ -25,7 +25,7 @@ impl Encoder for FeedEncoder {
         feed: &[u8],
         changes: Vec<FeedChange<Raw>>,
     ) -> Result<Vec<(Box<str>, usize)>, DbaError> {
-        let renderer = Renderer::default();
+        let renderer = self.0.get(feed, &changes).await?;
         let encode = |change: FeedChange<Raw>| {
             let (name, mut fields) = renderer.event(&change.event);
             fields.insert(0, ("feed", Tree::Bytes(feed.to_vec())));

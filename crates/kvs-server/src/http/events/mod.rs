@@ -4,6 +4,7 @@
 //! - [`sse`]: the wire format, keep-alive comments and the end of a stream.
 
 mod feeds;
+mod renderers;
 mod sse;
 mod tops;
 
@@ -27,6 +28,7 @@ use super::route::Route;
 use super::router::App;
 use super::tokens::Scope;
 use feeds::FeedEncoder;
+use renderers::Renderers;
 use tops::{TopQuery, Tops};
 
 /// The default limit of concurrent streams.
@@ -66,7 +68,8 @@ impl Streams {
                 "the limit of {limit} streams is reached (--http-max-streams); retry at another node"
             )));
         };
-        let hub = self.hub.get_or_init(|| Hub::new(kvs.entities().clone(), FeedEncoder)).clone();
+        let encoder = || FeedEncoder(Renderers::new(kvs.entities().clone()));
+        let hub = self.hub.get_or_init(|| Hub::new(kvs.entities().clone(), encoder())).clone();
         let ttl = scope.0.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
         let messages = async {
             Ok::<_, ApiError>(match query {

@@ -16,6 +16,8 @@ use tokio::time::sleep;
 use super::sse::{self, Message};
 use super::unavailable;
 use crate::common::board::query;
+use crate::common::codec::Codec;
+use crate::common::leaderboard::Leaderboard;
 use crate::common::tree::{self, Tree};
 use crate::http::request::Parameters;
 use crate::http::response::ApiError;
@@ -63,10 +65,12 @@ impl TopQuery {
                 page.collect()
             }
             (Some("board"), _) | (_, Some(_)) => {
-                let page = query::board(kvs.entities(), &*board, period).top(top as usize).await?;
+                let handle = query::board(kvs.entities(), &*board, period);
+                let page =
+                    handle.read(|board, _| async move { board.top(top as usize).await }).await?;
                 let page = page.entries.into_iter().map(|it| {
                     let score = tree::list(it.score, Tree::Number);
-                    let mut entry = entry(it.rank, json!(it.member), json!(score));
+                    let mut entry = entry(it.rank, it.member, json!(score));
                     if let Some(fields) = entry.as_object_mut().filter(|_| !it.data.is_empty()) {
                         fields.insert("data".to_owned(), json!(Tree::Bytes(it.data)));
                     }
@@ -75,10 +79,9 @@ impl TopQuery {
                 page.collect()
             }
             _ => {
-                let page = kvs.leaderboard::<String>(&*board).top(top as usize).await?;
-                page.into_iter()
-                    .map(|it| entry(it.rank, json!(it.member), json!(it.score)))
-                    .collect()
+                let page =
+                    Leaderboard(Codec::new(kvs.entities(), &*board)).top(top as usize).await?;
+                page.into_iter().map(|it| entry(it.rank, it.member, json!(it.score))).collect()
             }
         };
         Ok(sse::fields("top", json!({ "board": board, "entries": entries })).into())
