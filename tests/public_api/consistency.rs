@@ -144,6 +144,7 @@ mod timelines {
     methods! { Merge<String> { feeds, page, unread, with } }
     methods! { kvs_consistency::Board<String, i64> { entries } }
     methods! { kvs_consistency::ZSet<String> { all } }
+    methods! { Merge<String> { as_text, feeds, page, unread, with } }
     methods! { Timeline<String> {
         follow(_, Vec<&str>), following, mark, mark_all, marker, merge, page,
         unfollow(_, Vec<&str>), unread, watch_following, with,

@@ -1,25 +1,80 @@
-//! The replies of timeline commands, which the command line, the Redis port and HTTP share.
+//! The pages of timeline commands, which the command line, the Redis port and HTTP share.
 
-use kvs::Raw;
-use kvs::timeline::TimelineEntry;
-#[cfg(feature = "server")]
-use kvs::timeline::TimelinePage;
+use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::try_join_all;
+use kvs::entities::Executor;
+use kvs::timeline::{Merge, TimelineCursor, TimelineEntry, TimelinePage};
+use kvs::{CallOptions, DbaError, Raw};
+
+use crate::common::feed::FeedHandle;
 use crate::common::feed::reply::{Fields, Renderer};
 use crate::common::tree::{Tree, text};
 
 /// The default number of entries on a page.
 pub(crate) const COUNT_DEFAULT: usize = 20;
+/// The number of feeds whose types are fetched concurrently.
+const TYPES_AT_ONCE: usize = 32;
 
-/// Describes an entry: its cursor, its feed, and its fields in that feed.
-pub(crate) fn entry(renderer: &Renderer, entry: &TimelineEntry<Raw>) -> Fields {
-    let place = [("cursor", text(entry.cursor())), ("feed", Tree::Bytes(entry.feed.clone()))];
-    place.into_iter().chain(renderer.item(&entry.item)).collect()
+/// A page, with the renderers of its feeds.
+pub(crate) struct Page {
+    page: TimelinePage<Raw>,
+    /// The renderer of the feeds that aren't in `typed`.
+    default: Renderer,
+    typed: BTreeMap<Vec<u8>, Renderer>,
 }
 
-/// Describes a page: its entries, and the cursor of the next page.
-#[cfg(feature = "server")]
-pub(crate) fn page(renderer: &Renderer, page: TimelinePage<Raw>) -> Tree {
-    let entries = page.entries.into_iter().map(|it| Tree::Map(entry(renderer, &it))).collect();
-    Tree::Map(vec![("entries", Tree::List(entries)), ("next", page.next.map_or(Tree::Null, text))])
+impl Page {
+    /// Reads a page. The types of its feeds are fetched only if one of them doesn't hold strings.
+    pub(crate) async fn read(
+        entities: &Executor,
+        merge: &Merge<Raw>,
+        cursor: Option<&TimelineCursor>,
+        count: usize,
+    ) -> Result<Self, DbaError> {
+        let (default, mut typed) = (Renderer::default(), BTreeMap::new());
+        let strings = merge.as_text();
+        match strings.page(cursor, count).await {
+            Err(DbaError::TypeMismatch { .. }) => {}
+            page => return Ok(Self { page: page?, default, typed }),
+        }
+        let page = merge.page(cursor, count).await?;
+        let feeds: BTreeSet<Vec<u8>> = page.entries.iter().map(|it| it.feed.clone()).collect();
+        let feeds = Vec::from_iter(feeds);
+        for feeds in feeds.chunks(TYPES_AT_ONCE) {
+            let mut loading = Vec::new();
+            for feed in feeds {
+                let handle = FeedHandle::new(entities, feed, CallOptions::default());
+                loading.push(async move { handle.renderer().await });
+            }
+            let renderers = try_join_all(loading).await?;
+            typed.extend(feeds.iter().cloned().zip(renderers));
+        }
+        Ok(Self { page, default, typed })
+    }
+
+    /// Wraps a page whose values keep their stored encoding.
+    #[cfg(feature = "server")]
+    pub(crate) fn raw(page: TimelinePage<Raw>) -> Self {
+        Self { page, default: Renderer::raw(), typed: BTreeMap::new() }
+    }
+
+    /// Describes each entry: its cursor, its feed, and its fields in that feed.
+    pub(crate) fn entries(&self) -> Vec<Fields> {
+        let describe = |entry: &TimelineEntry<Raw>| -> Fields {
+            let renderer = self.typed.get(&entry.feed).unwrap_or(&self.default);
+            let place =
+                [("cursor", text(entry.cursor())), ("feed", Tree::Bytes(entry.feed.clone()))];
+            place.into_iter().chain(renderer.item(&entry.item)).collect()
+        };
+        self.page.entries.iter().map(describe).collect()
+    }
+
+    /// Describes the page: its entries, and the cursor of the next page.
+    #[cfg(feature = "server")]
+    pub(crate) fn into_tree(self) -> Tree {
+        let entries = self.entries().into_iter().map(Tree::Map).collect();
+        let next = self.page.next.map_or(Tree::Null, text);
+        Tree::Map(vec![("entries", Tree::List(entries)), ("next", next)])
+    }
 }

@@ -110,6 +110,14 @@ impl<T: Value> Merge<T> {
         Self { options, ..self }
     }
 
+    /// Returns a merge that refuses to read a feed whose stored type isn't a string. See [`Executor::as_text`].
+    #[must_use]
+    pub fn as_text(&self) -> Self {
+        let (executor, feeds, options) =
+            (self.executor.clone(), self.feeds.clone(), self.options.clone());
+        Self { executor, feeds, options, claim: Some(Claim::TEXT), ..*self }
+    }
+
     /// Reads a name of another type as an empty feed, so that one key can't break the timelines of all its followers.
     pub(super) fn ignoring_other_types(self) -> Self {
         Self { ignores_other_types: true, ..self }

@@ -1,16 +1,15 @@
 //! `kvs timeline`: several feeds, read as one.
 
-use kvs::Raw;
 use kvs::timeline::{Merge, Timeline, UNREAD_MAX};
+use kvs::{Kvs, Raw};
 use serde_json::json;
 
 use super::feed::print_fields;
 use crate::cli::args::timeline::{PageArgs, TimelineCommand};
 use crate::cli::target::Target;
 use crate::common::error::{Failure, Result};
-use crate::common::feed::reply::Renderer;
 use crate::common::output::Output;
-use crate::common::timeline;
+use crate::common::timeline::Page;
 use crate::common::tree::Tree;
 
 pub(crate) async fn run(command: TimelineCommand, target: &Target, out: &mut Output) -> Result {
@@ -30,10 +29,12 @@ pub(crate) async fn run(command: TimelineCommand, target: &Target, out: &mut Out
             Ok(())
         }
         TimelineCommand::Page { name, page } => {
-            print_page(open(target, &name).await?.merge().await?, page, out).await
+            let kvs = target.open().await?;
+            print_page(&kvs, kvs.timeline(name).merge().await?, page, out).await
         }
         TimelineCommand::Merge { feeds, page } => {
-            print_page(target.open().await?.merge(feeds), page, out).await
+            let kvs = target.open().await?;
+            print_page(&kvs, kvs.merge(feeds), page, out).await
         }
         TimelineCommand::Mark { name, cursor, all: _ } => {
             let timeline = open(target, &name).await?;
@@ -58,10 +59,7 @@ async fn open(target: &Target, name: &str) -> Result<Timeline<Raw>> {
     Ok(target.open().await?.timeline(name))
 }
 
-async fn print_page(merge: Merge<Raw>, page: PageArgs, out: &mut Output) -> Result {
-    let renderer = Renderer::default();
-    for entry in merge.page(page.cursor.as_ref(), page.limit).await?.entries {
-        print_fields(timeline::entry(&renderer, &entry), out)?;
-    }
-    Ok(())
+async fn print_page(kvs: &Kvs, merge: Merge<Raw>, page: PageArgs, out: &mut Output) -> Result {
+    let page = Page::read(kvs.entities(), &merge, page.cursor.as_ref(), page.limit).await?;
+    page.entries().into_iter().try_for_each(|entry| print_fields(entry, out))
 }

@@ -7,8 +7,7 @@ use kvs::{Kvs, Raw};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::common::feed::reply::Renderer;
-use crate::common::timeline;
+use crate::common::timeline::Page;
 use crate::common::tree::{Tree, list};
 use crate::http::request::{JsonBody, Parameters, Path, Store};
 use crate::http::response::{ApiError, ApiResult, json, no_content};
@@ -44,7 +43,7 @@ async fn page(
     Path(name): Path<String>,
     parameters: Parameters,
 ) -> ApiResult {
-    page_of(&followed(&kvs, &scope, &name).await?, parameters).await
+    page_of(&kvs, &followed(&kvs, &scope, &name).await?, parameters).await
 }
 
 async fn merge(Store(kvs): Store, scope: Scope, mut parameters: Parameters) -> ApiResult {
@@ -53,13 +52,12 @@ async fn merge(Store(kvs): Store, scope: Scope, mut parameters: Parameters) -> A
         return Err(ApiError::bad_request("name at least one feed, as in ?feed=a&feed=b"));
     }
     merge.feeds().try_for_each(|feed| scope.require(feed))?;
-    page_of(&merge, parameters).await
+    page_of(&kvs, &merge, parameters).await
 }
 
-async fn page_of(merge: &Merge<Raw>, mut parameters: Parameters) -> ApiResult {
+async fn page_of(kvs: &Kvs, merge: &Merge<Raw>, mut parameters: Parameters) -> ApiResult {
     let (cursor, limit) = (parameters.parse::<TimelineCursor>("cursor")?, parameters.limit()?);
-    let page = merge.page(cursor.as_ref(), limit).await?;
-    json(timeline::page(&Renderer::default(), page))
+    json(Page::read(kvs.entities(), merge, cursor.as_ref(), limit).await?.into_tree())
 }
 
 async fn following(Store(kvs): Store, scope: Scope, Path(name): Path<String>) -> ApiResult {

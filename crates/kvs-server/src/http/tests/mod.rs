@@ -8,8 +8,8 @@ mod export;
 mod feed_entries;
 mod idempotency;
 mod refusals;
-mod timelines;
 mod shapes;
+mod timelines;
 mod tokens;
 
 use std::path::PathBuf;

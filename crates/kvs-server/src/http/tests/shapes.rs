@@ -22,6 +22,8 @@ async fn typed_entities_are_json() {
     assert_eq!(send("post", "/v1/feeds/scores", "[3, 0]").await.0, 201);
     assert_eq!(send("get", "/v1/feeds/scores", "").await.1["entries"][0]["value"], json!([3, 0]));
     assert_eq!(send("post", "/v1/feeds/scores", "3:0").await.0, 400);
+    let (_, merged) = send("get", "/v1/merge?feed=scores", "").await;
+    assert_eq!(merged["entries"][0]["value"], json!([3, 0]));
 
     kvs.leaderboard::<u64>("ids").set(&7, 1.0).await.unwrap();
     assert_eq!(send("get", "/v1/leaderboards/ids/7", "").await.1["standings"][0]["member"], 7);

@@ -9,8 +9,7 @@ use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
 use super::util::args::{Options, args, args_and_options, number};
 use super::{CommandResult, ErrorReply, Request};
-use crate::common::feed::reply::Renderer;
-use crate::common::timeline::{self, COUNT_DEFAULT};
+use crate::common::timeline::{COUNT_DEFAULT, Page};
 use crate::resp::client::Call;
 
 fn handle(call: &Call, name: Vec<u8>) -> Timeline<Raw> {
@@ -63,20 +62,24 @@ async fn merge(call: &mut Call, request: Request) -> CommandResult {
 }
 
 async fn reply_page(call: &mut Call, merge: &Merge<Raw>, mut options: Options) -> CommandResult {
-    let (mut count, mut from, mut renderer) = (None, None, Renderer::default());
+    let (mut count, mut from, mut is_raw) = (None, None, false);
     while !options.is_empty() {
         if count.is_none() && options.next_is("COUNT") {
             count = Some(options.limit()?);
         } else if from.is_none() && options.next_is("CURSOR") {
             from = Some(options.parse::<TimelineCursor>()?);
-        } else if !renderer.is_raw && options.next_is("RAW") {
-            renderer.is_raw = true;
+        } else if !is_raw && options.next_is("RAW") {
+            is_raw = true;
         } else {
             return Err(ErrorReply::syntax());
         }
     }
-    let page = merge.page(from.as_ref(), count.unwrap_or(COUNT_DEFAULT)).await?;
-    call.reply.tree(timeline::page(&renderer, page));
+    let (from, count) = (from.as_ref(), count.unwrap_or(COUNT_DEFAULT));
+    let page = match is_raw {
+        true => Page::raw(merge.page(from, count).await?),
+        false => Page::read(call.entities(), merge, from, count).await?,
+    };
+    call.reply.tree(page.into_tree());
     Ok(())
 }
 
