@@ -8,7 +8,7 @@ pub const HEAD_BYTES: usize = 512;
 /// One page of head rows. A partition's head row is the row with the empty clustering key.
 #[derive(Default)]
 pub struct Heads {
-    /// The head rows, with values truncated to [`HEAD_BYTES`].
+    /// The head rows, with values truncated to [`HEAD_BYTES`]. An entity's header comes without its shapes.
     pub rows: Vec<StoredRow>,
     /// Stored key prefixes of the partitions that have rows but no head row.
     pub headless: Vec<Vec<u8>>,

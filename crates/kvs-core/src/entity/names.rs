@@ -160,6 +160,21 @@ mod tests {
         prop::collection::vec(prop_oneof![Just(0), Just(1), Just(255), Just(b'a')], 1..4)
     }
 
+    #[tokio::test]
+    async fn long_shapes_do_not_hide_the_type_or_the_expiry() {
+        let store = Store::memory().rows(RowKind::Entity);
+        let plain = header::encode_bytes("register", &[7; 1_000]).unwrap();
+        let typed = crate::format::typed::with_shapes(&plain, Some(&[0; 1_000]));
+        for (name, expiry) in [("a", None), ("b", Some(1 << 50))] {
+            let header = header::with_expiry(typed.clone(), expiry);
+            store.put(&Key::new(name, header::CLUSTERING), header).await.unwrap();
+        }
+        let heads = store.heads(&[], &[], 10).await.unwrap();
+        let names = Names::of(&heads, 0, 0, 1_000).unwrap().names;
+        assert_eq!(Vec::from_iter(names.iter().map(|name| &*name.kind)), ["register"; 2]);
+        assert_eq!(KeyCount::of(&heads, 0, 0, 1_000).unwrap().expiring, 1);
+    }
+
     proptest! {
         /// Each entity is listed once and in order, and partitions without a header are not listed.
         #[test]

@@ -31,10 +31,15 @@ pub(crate) fn shapes(header: &[u8]) -> Option<&[u8]> {
     split(header).0
 }
 
+/// Returns the parts of a header before and after its shapes: the expiry wrapper, if any, and the plain header.
+pub(crate) fn around_shapes(header: &[u8]) -> [&[u8]; 2] {
+    let (expiring, _) = header.split_at(header.len() - expiry::split(header).1.len());
+    [expiring, split(header).1]
+}
+
 /// Returns the same header with other shapes, or without any. A header that would exceed the size of a row gets none.
 pub(crate) fn with_shapes(header: &[u8], shapes: Option<&[u8]>) -> Vec<u8> {
-    let (expiring, _) = header.split_at(header.len() - expiry::split(header).1.len());
-    let (_, plain) = split(header);
+    let [expiring, plain] = around_shapes(header);
     if let Some(shapes) = shapes
         && let Ok(length) = u16::try_from(shapes.len())
         && expiring.len() + TYPED.len() + 2 + shapes.len() + plain.len() <= VALUE_BYTES_MAX

@@ -4,7 +4,8 @@ use std::ops::{Bound, ControlFlow};
 
 use super::StoredRows;
 use crate::error::Result;
-use crate::format::stored_key;
+use crate::format::envelope::Envelope;
+use crate::format::{stored_key, typed};
 use crate::heads::{HEAD_BYTES, Heads};
 use crate::options::CallOptions;
 use crate::page::StoredRow;
@@ -43,8 +44,7 @@ impl StoredRows {
                         rest = next.map(|next| (Bound::Included(next), range.1.clone()));
                         return ControlFlow::Break(());
                     }
-                    let value = value.get(..HEAD_BYTES).unwrap_or(value).to_vec();
-                    heads.rows.push(StoredRow { key: key.to_vec(), value });
+                    heads.rows.push(StoredRow { key: key.to_vec(), value: truncate(value) });
                     ControlFlow::Continue(())
                 })?;
             }
@@ -52,4 +52,21 @@ impl StoredRows {
         });
         scan.await
     }
+}
+
+/// Cuts a stored value to [`HEAD_BYTES`]. An entity's shapes are left out first, because its type name follows them.
+fn truncate(stored: &[u8]) -> Vec<u8> {
+    let parts = match Envelope::decode(stored) {
+        Ok(Envelope { payload, .. }) if typed::shapes(payload).is_some() => {
+            let (envelope, _) = stored.split_at(stored.len() - payload.len());
+            let [expiring, plain] = typed::around_shapes(payload);
+            [envelope, expiring, plain]
+        }
+        _ => [stored, &[], &[]],
+    };
+    let mut head = Vec::new();
+    for part in parts {
+        head.extend_from_slice(part.get(..HEAD_BYTES - head.len()).unwrap_or(part));
+    }
+    head
 }

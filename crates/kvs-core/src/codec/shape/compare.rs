@@ -4,7 +4,7 @@
 //! may be renamed, and variants appended. A type that lacks the last variants, or has narrower integers, is compatible too:
 //! it fails on a value that it can't hold instead of misreading it, and old and new programs can run side by side.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{MEMBER, Node, Shape, Shapes};
 
@@ -202,9 +202,10 @@ fn flatten(shape: &Shape, index: usize, levels: usize) -> Vec<Part<'_>> {
 
 /// Fails if a name is at different positions in `old` and `new`.
 fn check_positions(what: &str, old: &[Part<'_>], new: &[Part<'_>]) -> Result<(), String> {
+    let positions: BTreeMap<_, _> = new.iter().enumerate().map(|(to, part)| (part.0, to)).collect();
     for (from, (name, _)) in old.iter().enumerate() {
         let is_in_place = name.is_empty() || new.get(from).is_some_and(|part| part.0 == *name);
-        if !is_in_place && let Some(to) = new.iter().position(|part| part.0 == *name) {
+        if !is_in_place && let Some(to) = positions.get(name) {
             return Err(format!("{what} `{name}` moved from position {} to {}", from + 1, to + 1));
         }
     }

@@ -11,7 +11,7 @@ mod to_json;
 mod trace;
 
 use std::any::{TypeId, type_name};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
@@ -106,6 +106,14 @@ impl Shape {
     /// Returns the node at `index`. Only a corrupt shape has an invalid index.
     fn node(&self, index: usize) -> &Node {
         self.nodes.get(index).unwrap_or(&Node::Unit)
+    }
+
+    /// Returns whether a struct has two fields of one name. Nested, they would multiply the size of an encoded value.
+    fn repeats_a_field(&self) -> bool {
+        self.nodes.iter().any(|node| {
+            let Node::Struct(fields) = node else { return false };
+            BTreeSet::from_iter(fields.iter().map(|(name, _)| name)).len() < fields.len()
+        })
     }
 
     /// Returns whether the JSON of the node at `index` can be `null`.
@@ -288,6 +296,9 @@ impl TryFrom<Vec<Shape>> for Shapes {
     fn try_from(mut shapes: Vec<Shape>) -> Result<Self> {
         if shapes.is_empty() {
             return Err(DbaError::encode("shapes", "there are none"));
+        }
+        if shapes.iter().any(Shape::repeats_a_field) {
+            return Err(DbaError::encode("shapes", "a struct has two fields of the same name"));
         }
         shapes.sort_by_key(|shape| shape.version);
         let encoded = postcard::to_io(&shapes, Vec::new());

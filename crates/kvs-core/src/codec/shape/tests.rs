@@ -203,6 +203,17 @@ fn invalid_input_is_refused() {
 }
 
 #[test]
+fn corrupt_shapes_take_bounded_work() {
+    let shapes = |nodes| Shapes::try_from(vec![Shape { version: 1, name: "T".to_owned(), nodes }]);
+    assert!(shapes(vec![Node::Struct(vec![("a".to_owned(), 0); 2])]).is_err());
+    // 1,000 items take no bytes, but their names would take 16 MB.
+    let long_name = Node::Struct(vec![("a".repeat(16_000), 2)]);
+    let list = shapes(vec![Node::List(1), long_name, Node::Unit]).unwrap();
+    assert!(list.value_to_json(&[1, 1, 1]).is_ok());
+    assert!(list.value_to_json(&[1, 1, 0xE8, 0x07]).is_err());
+}
+
+#[test]
 fn stored_format_is_stable() {
     let encoded = |shapes: Option<Shapes>| shapes.unwrap().encoded().to_vec();
     assert_eq!(encoded(String::stored_shapes()), Shapes::text(false));

@@ -15,6 +15,8 @@ use crate::codec::{Bytes, Error, ordered};
 
 /// The maximum number of JSON values in a result, which bounds its memory.
 const VALUES_MAX: usize = 1 << 21;
+/// A field or variant name counts as one more value for each this many bytes.
+const NAME_BYTES_PER_VALUE: usize = 64;
 
 /// Decodes a value's body.
 pub(super) fn from_postcard(shape: &Shape, body: &[u8]) -> Result<Json, Error> {
@@ -49,6 +51,13 @@ impl ToJson<'_> {
         Self { node, depth: self.depth + 1, ..self }
     }
 
+    /// Takes `values` from the budget.
+    fn spend<E: serde::de::Error>(self, values: usize) -> Result<(), E> {
+        let left = self.budget.get().checked_sub(values).filter(|_| self.depth <= DEPTH_MAX);
+        self.budget.set(left.ok_or_else(|| E::custom("it is too large or too deep"))?);
+        Ok(())
+    }
+
     fn field<'de, A: SeqAccess<'de>>(self, node: usize, fields: &mut A) -> Result<Json, A::Error> {
         let field = fields.next_element_seed(self.child(node))?;
         field.ok_or_else(|| A::Error::custom("a field is missing"))
@@ -68,8 +77,7 @@ impl<'de> DeserializeSeed<'de> for ToJson<'_> {
     type Value = Json;
 
     fn deserialize<D: Deserializer<'de>>(self, input: D) -> Result<Json, D::Error> {
-        let left = self.budget.get().checked_sub(1).filter(|_| self.depth <= DEPTH_MAX);
-        self.budget.set(left.ok_or_else(|| D::Error::custom("it is too large or too deep"))?);
+        self.spend::<D::Error>(1)?;
         Ok(match self.shape.node(self.node) {
             Node::Unit => Json::Null,
             Node::Bool => bool::deserialize(input)?.into(),
@@ -92,8 +100,7 @@ impl<'de> DeserializeSeed<'de> for ToJson<'_> {
             Node::String => String::deserialize(input)?.into(),
             Node::Bytes => {
                 let Bytes(bytes) = Bytes::deserialize(input)?;
-                let left = self.budget.get().checked_sub(bytes.len());
-                self.budget.set(left.ok_or_else(|| D::Error::custom("it is too large"))?);
+                self.spend::<D::Error>(bytes.len())?;
                 bytes.into()
             }
             Node::Option(_) => input.deserialize_option(self)?,
@@ -142,6 +149,7 @@ impl<'de> Visitor<'de> for ToJson<'_> {
             Node::Struct(fields) => {
                 let mut object = Map::new();
                 for (name, node) in fields {
+                    self.spend::<A::Error>(name.len() / NAME_BYTES_PER_VALUE)?;
                     object.insert(name.clone(), self.field(*node, &mut input)?);
                 }
                 Ok(Json::Object(object))
@@ -173,6 +181,7 @@ impl<'de> Visitor<'de> for ToJson<'_> {
             _ => None,
         };
         let (name, node) = variant.ok_or_else(|| A::Error::custom("it has an unknown variant"))?;
+        self.spend::<A::Error>(name.len() / NAME_BYTES_PER_VALUE)?;
         let content = content.newtype_variant_seed(self.child(*node))?;
         Ok(match self.shape.node(*node) {
             Node::Unit => json!(name),
