@@ -127,6 +127,8 @@ impl NodeEntities {
         let (mut sent, mut bytes) = (Vec::new(), 0);
         for index in indexes {
             let Some((name, command)) = commands.get(index) else { continue };
+            // A client attaches claims at any feature level, but an older node can't decode them.
+            let command = if self.checks_types(name) { command } else { command.untyped() };
             // An invalid command reports its error when it is run individually.
             let Ok(encoded) =
                 command.check_level(&*self.store, name).and_then(|()| command.to_bytes())

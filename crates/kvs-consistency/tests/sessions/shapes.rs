@@ -4,9 +4,9 @@ use std::fmt::{Debug, Display};
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
-use kvs_consistency::{Condition, Executor, Expiry, ExpiryCondition};
+use kvs_consistency::{Command, Condition, Executor, Expiry, ExpiryCondition, FeedCommand};
 use kvs_core::codec::ordered::OrderedBytes;
-use kvs_core::codec::{Encoded, Initial, Raw};
+use kvs_core::codec::{Bytes, Encoded, Initial, Raw};
 use kvs_core::entity::LocalEntities;
 use kvs_core::env::Env;
 use kvs_core::{CallOptions, DbaError, RowKind, Schema, Store, Value, Versioned};
@@ -231,6 +231,26 @@ async fn data_from_before_the_upgrade_gets_no_shape() {
     }
     assert_eq!([stored(kvs, "old").await, stored(kvs, "set").await], [None, None]);
     assert_eq!(stored(kvs, "new").await.as_deref(), Some("Event"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_carries_no_claims_before_the_upgrade() {
+    let cluster = Cluster::at_level(3, 1, Level::BASE).await;
+    let kvs = cluster.entities(0);
+    let add = Command::Feed(FeedCommand::Add { entry: Bytes(String::new().to_bytes().unwrap()) });
+    // The command as a client sends it, which doesn't know the feature level.
+    let add = Command::from_bytes(&[&[3, 0, 0][..], &add.to_bytes().unwrap()].concat()).unwrap();
+    let names: Vec<_> = (0..12).map(|n| format!("feed {n}")).collect();
+    for name in &names {
+        // Gives the bucket an owner, without which nothing is batched.
+        kvs.register::<u8>(&**name).get().await.unwrap();
+    }
+    let adds = names.iter().map(|name| (Arc::from(name.as_bytes()), add.clone()));
+    kvs.run_all::<Raw>(adds.collect()).try_collect::<Vec<_>>().await.unwrap();
+    cluster.upgrade();
+    for name in &names {
+        assert_eq!(stored(kvs, name).await, None);
+    }
 }
 
 #[tokio::test]
