@@ -191,6 +191,10 @@ impl Entities for Handles {
         open.run(name, command).await
     }
 
+    fn checks_types(&self, _: &[u8]) -> bool {
+        true
+    }
+
     fn is_transaction(&self) -> bool {
         true
     }

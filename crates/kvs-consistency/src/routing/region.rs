@@ -135,6 +135,10 @@ fn failure_reply(failure: Failure) -> Result<Raw, kvs_sharding::Failure> {
 /// All reads go to the owner, which is fresh enough for any session. Each reply advances the command's session.
 #[async_trait]
 impl Entities for EntityRegion {
+    fn checks_types(&self, _: &[u8]) -> bool {
+        true
+    }
+
     async fn execute(
         &self,
         name: &Arc<[u8]>,

@@ -34,6 +34,10 @@ struct Owner {
 
 #[async_trait]
 impl Entities for Owner {
+    fn checks_types(&self, _: &[u8]) -> bool {
+        true
+    }
+
     async fn execute(
         &self,
         name: &Arc<[u8]>,

@@ -23,10 +23,6 @@ struct Counting {
 
 #[async_trait]
 impl Entities for Counting {
-    fn checks_types(&self, _: &[u8]) -> bool {
-        false
-    }
-
     async fn execute(
         &self,
         name: &Arc<[u8]>,
