@@ -116,8 +116,9 @@ async fn the_stored_format_is_pinned() {
         rows.iter().map(|(key, value)| format!("{}={}", hex(key), hex(value))).collect();
     let (season, head) = ("81 0000000000000000 04 00000001", "7ffffffffffffffc 0000000000000001");
     let (declaration, series) = ("01 0170 00 00 00 0104 03555443 0a 00", "01 01 02 040200000500");
+    let shapes = "0105 7479706564 0008 0100027538010208";
     for row in [
-        format!("= 0105626f617264 0101 00 00 {declaration} {series} 01 01 00"),
+        format!("= {shapes} 0105626f617264 0101 00 00 {declaration} {series} 01 01 00"),
         format!("{season} = 0101 04010001050105"),
         format!("{season} 00000000 00 07 = {head} 64"),
         format!("{season} 00000000 01 02 {head} 07 ="),

@@ -152,7 +152,7 @@ async fn a_token_must_cover_every_feed_of_a_timeline() {
         "timelines/home?",
         "timelines/home/following?",
         "timelines/home/unread?",
-        "merge?feed=private&",
+        "merge?feed=match/1&feed=other&",
     ] {
         let (status, _, body) = ask(&at, "get", &format!("/v1/{url}token={token}"), "", "").await;
         assert!(status == 403 && !body.contains("private"), "{url}: {body}");
