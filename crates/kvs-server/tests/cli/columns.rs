@@ -40,6 +40,8 @@ fn queries_accept_the_spellings_of_the_file() {
     for (query, expected) in [
         ("t date=01/08/2021..31/08/2021", json!([1, 3])),
         ("t date=2021-09..", json!([2])),
+        ("t date=2021-08..2021-08", json!([1, 3])),
+        ("t kickoff=..2021", json!([1, 3, 2])),
         ("t date=2-Sep-21", json!([2])),
         ("t kickoff=21/08/2021", json!([3])),
         ("t kickoff=..2021-08-21", json!([1, 3])),

@@ -19,7 +19,7 @@ use crate::common::records::{Position, Record};
 const INFERRED_MAX: usize = 20_000;
 
 /// The user's choices on how to read a file.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ReadOptions {
     /// Declared types.
     pub(crate) types: BTreeMap<String, Column>,

@@ -169,6 +169,9 @@ impl Field<'_> {
             }
         };
         let [from, to] = words;
+        // A year or a month includes its last day. `~` sorts after every character of a date.
+        let period = to.filter(|word| kind.is_temporal() && is_iso_like(word));
+        let end = end.or_else(|| period.map(|word| format!("{word}~")));
         Ok([bound(from, start)?, bound(to, end)?])
     }
 

@@ -29,22 +29,34 @@ pub(super) fn value(cell: &str, is_text_column: bool) -> Option<Box<RawValue>> {
     json.map(RawValue::to_owned).or_else(|| to_raw_value(unescape(cell, is_text_column)).ok())
 }
 
-/// Parses a cell that is exactly one JSON value other than a string.
+/// Parses a number with a decimal comma.
+pub(super) fn comma_number(cell: &str) -> Option<Box<RawValue>> {
+    let text = Some(cell.replacen(',', ".", 1)).filter(|text| text.parse::<f64>().is_ok())?;
+    json(&text).map(RawValue::to_owned)
+}
+
+/// Parses a cell that is exactly one JSON value other than a string, or a boolean as spreadsheets save it.
 pub(super) fn json(cell: &str) -> Option<&RawValue> {
+    let cell = match cell {
+        "TRUE" => "true",
+        "FALSE" => "false",
+        cell => cell,
+    };
     let starts_json = |it: char| it.is_ascii_digit() || "-[{tfn".contains(it);
     let value: &RawValue =
         serde_json::from_str(Some(cell).filter(|it| it.starts_with(starts_json))?).ok()?;
     (value.get().len() == cell.len()).then_some(value)
 }
 
-/// Appends a line of cells. It also quotes `;` and tabs, at which a spreadsheet might otherwise start a cell.
+/// Appends a line of cells. It also quotes `;` and tabs, at which a spreadsheet might otherwise start a cell, and a
+/// leading `{`, with which a header would look like JSON.
 pub(super) fn write_line(out: &mut String, cells: impl IntoIterator<Item = impl AsRef<str>>) {
     for (index, cell) in cells.into_iter().enumerate() {
         let cell = cell.as_ref();
         if index > 0 {
             out.push(',');
         }
-        if cell.contains([',', ';', '\t', '"', '\r', '\n']) {
+        if cell.contains([',', ';', '\t', '"', '\r', '\n']) || cell.starts_with('{') {
             out.extend(["\"", &cell.replace('"', "\"\""), "\""]);
         } else {
             out.push_str(cell);

@@ -61,7 +61,7 @@ pub(crate) struct Imported {
 
 /// Returns whether `source` is an export.
 pub(crate) fn is_export(source: &Source) -> bool {
-    !matches!(reader::open(source.reader()), Ok(None))
+    !matches!(reader::open(source), Ok(None))
 }
 
 /// Imports `source` into the entity `name`, creating it if necessary. `progress` counts the written records.
@@ -77,6 +77,10 @@ pub(crate) async fn import(
 ) -> Result<Imported> {
     let mut input = blocking(move || Input::open(source)).await?;
     let data_type = types::for_import(kvs, name, &input, &options).await?;
+    if input.description.is_some() && options.read != ReadOptions::default() {
+        let note = "the file is an export, so the options for types and notations were ignored";
+        input.notes.push(note.to_owned());
+    }
     if input.description.is_none() && !data_type.reads_files_itself() {
         let options = options.clone();
         input = blocking(move || input.find_records(&options).map(|()| input)).await?;

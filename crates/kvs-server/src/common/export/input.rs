@@ -51,7 +51,7 @@ impl Input {
             types: None,
             notes: Vec::new(),
         };
-        let export = reader::open(this.source.reader()).map_err(|problem| this.refused(problem))?;
+        let export = reader::open(&this.source).map_err(|problem| this.refused(problem))?;
         if let Some((description, mut rows)) = export {
             let first = rows.next().transpose().map_err(|problem| this.refused(problem))?;
             this.names = first.map(|(_, row)| row.0.into_iter().map(|(name, _)| name).collect());
@@ -93,9 +93,7 @@ impl Input {
     /// Reads the rows from the start.
     pub(super) fn rows(&self) -> Result<Records, String> {
         let Some(file) = &self.file else {
-            return Ok(reader::open(self.source.reader())?
-                .ok_or("the file changed during the import")?
-                .1);
+            return Ok(reader::open(&self.source)?.ok_or("the file changed during the import")?.1);
         };
         let types = self.types.clone();
         Ok(Box::new(file.records().map(move |record| {

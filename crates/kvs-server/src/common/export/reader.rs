@@ -1,6 +1,6 @@
-//! Reads an export back.
+//! Reads an export back, also after a spreadsheet has saved it.
 
-use std::io::{self, BufRead, BufReader, Read, Take};
+use std::io::{self, BufRead, Read, Take};
 
 use csv::{ReaderBuilder, StringRecord};
 use kvs::limits::VALUE_BYTES_MAX;
@@ -8,7 +8,7 @@ use kvs::limits::VALUE_BYTES_MAX;
 use super::cell;
 use super::description::{Description, MARKER};
 use super::row::{self, Row};
-use crate::common::records::Position;
+use crate::common::records::{Position, Source};
 
 /// The longest record. JSON takes up to six bytes for each byte of a string.
 const RECORD_BYTES_MAX: u64 = 7 * VALUE_BYTES_MAX as u64;
@@ -19,20 +19,15 @@ const HEADER_BYTES_MAX: u64 = 8 << 20;
 pub(super) type Records = Box<dyn Iterator<Item = Result<(Position, Row), String>> + Send>;
 
 /// Starts reading an export. Returns `None` for any other file.
-pub(super) fn open(
-    file: impl Read + Send + 'static,
-) -> Result<Option<(Description, Records)>, String> {
-    let mut file = BufReader::new(file);
+pub(super) fn open(source: &Source) -> Result<Option<(Description, Records)>, String> {
+    let mut file = source.reader();
     let start = file.fill_buf().map_err(|error| error.to_string())?;
-    let text = start.strip_prefix("\u{feff}".as_bytes()).unwrap_or(start);
-    let first_name = text.strip_prefix(b"{").map(<[u8]>::trim_ascii_start);
+    let first_name = start.strip_prefix(b"{").map(<[u8]>::trim_ascii_start);
     let is_export = first_name.map(|name| name.starts_with(format!("\"{MARKER}\"").as_bytes()));
-    let bom_bytes = start.len() - text.len();
-    file.consume(bom_bytes);
     match is_export {
         Some(true) => json_lines(file).map(Some),
         Some(false) => Ok(None),
-        None => csv(file),
+        None => b",;\t".iter().find_map(|&it| csv(source, it).transpose()).transpose(),
     }
 }
 
@@ -63,11 +58,12 @@ fn json_lines(mut file: impl BufRead + Send + 'static) -> Result<(Description, R
     Ok((description, Box::new(first.into_iter().chain(rest))))
 }
 
-fn csv(file: impl Read + Send + 'static) -> Result<Option<(Description, Records)>, String> {
+fn csv(source: &Source, delimiter: u8) -> Result<Option<(Description, Records)>, String> {
     let mut reader = ReaderBuilder::new()
+        .delimiter(delimiter)
         .has_headers(false)
         .flexible(true)
-        .from_reader(file.take(HEADER_BYTES_MAX));
+        .from_reader(source.reader().take(HEADER_BYTES_MAX));
     let mut header = StringRecord::new();
     if reader.read_record(&mut header).is_err() {
         return Ok(None);
@@ -82,8 +78,8 @@ fn csv(file: impl Read + Send + 'static) -> Result<Option<(Description, Records)
     let is_text: Vec<_> = names.iter().map(|name| description.text.contains(name)).collect();
     // The reader counts the LF of a CRLF only with the next record.
     let line_offset = u64::from(reader.position().line() == 1);
-    let mut cells = StringRecord::new();
-    let mut next = move || {
+    let (mut cells, is_complete) = (StringRecord::new(), source.ends_with_line_break());
+    let mut next = move || loop {
         let position = Position::Line(reader.position().line() + line_offset);
         reader.get_mut().set_limit(RECORD_BYTES_MAX);
         let read = reader.read_record(&mut cells);
@@ -91,19 +87,27 @@ fn csv(file: impl Read + Send + 'static) -> Result<Option<(Description, Records)
         if !read.map_err(|error| format!("{position}: {}", io::Error::from(error)))? {
             return Ok(None);
         }
-        if cells.len() != names.len() {
+        if cells.iter().all(str::is_empty) {
+            continue;
+        }
+        // Spreadsheets may omit empty cells at the end, but a cut file or an unclosed quote also shortens a row.
+        let may_be_short = is_complete && !cells.as_slice().contains('\n');
+        if cells.len() > names.len() || cells.len() < names.len() && !may_be_short {
             let (found, expected) = (cells.len(), names.len());
             return Err(format!("{position}: the row has {found} cells instead of {expected}"));
         }
         let mut row = Row::default();
         for (index, ((name, is_text), cell)) in names.iter().zip(&is_text).zip(&cells).enumerate() {
             if index != rest_index {
-                row.0.extend(cell::value(cell, *is_text).map(|value| (name.clone(), value)));
+                // Spreadsheets separate cells with semicolons where the comma is the decimal mark.
+                let number = (delimiter == b';' && !is_text).then(|| cell::comma_number(cell));
+                let value = number.flatten().or_else(|| cell::value(cell, *is_text));
+                row.0.extend(value.map(|value| (name.clone(), value)));
             } else if !cell.is_empty() {
                 row.0.extend(parse(cell, position)?.0);
             }
         }
-        Ok(Some((position, row)))
+        return Ok(Some((position, row)));
     };
     Ok(Some((description, Box::new(std::iter::from_fn(move || next().transpose())))))
 }

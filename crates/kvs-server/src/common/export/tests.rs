@@ -127,12 +127,42 @@ async fn tables_round_trip() {
 }
 
 #[tokio::test]
+async fn an_export_can_be_saved_by_a_spreadsheet() {
+    let description = r#""_kvs {""export"":1,""type"":""table"",""key"":[""id""]}""#;
+    for (delimiter, number) in [(",", "1.5"), (";", "1,5"), ("\t", "1.5")] {
+        let text =
+            format!("id|name|fit|xg|{description}\r\n1|'=a|TRUE|{number}|\r\n||||\r\n2|'TRUE\r\n");
+        let (kvs, text) = (Kvs::memory(), text.replace('|', delimiter));
+        read(&kvs, "t", &text, ImportOptions::default()).await.unwrap();
+        let rows = kvs.entities().existing_table::<Value, Value>("t").all().await.unwrap();
+        assert_eq!(
+            Value::from_iter(rows.into_iter().map(|row| row.record)),
+            json!([{ "id": 1, "name": "=a", "fit": true, "xg": 1.5 }, { "id": 2, "name": "TRUE" }])
+        );
+    }
+}
+
+#[tokio::test]
+async fn reformatted_dates_and_identifiers_are_reported() {
+    let kvs = Kvs::memory();
+    let options = ImportOptions { key: vec!["id".to_owned()], ..of_type("table") };
+    read(&kvs, "t", "id,day,zip\n1,2021-08-14,02134\n", options).await.unwrap();
+    let text = write(&kvs, &all("t"), Format::Csv).await;
+    let saved = text.replace("2021-08-14", "8/14/2021").replace("02134", "2134");
+    for (text, notes) in [(text, 0), (saved, 2)] {
+        let source = Source::spool("file", text.as_bytes()).unwrap();
+        let imported = import(&kvs, "t", source, ImportOptions::default(), ProgressBar::hidden());
+        assert_eq!(imported.await.unwrap().notes.len(), notes);
+    }
+}
+
+#[tokio::test]
 async fn an_empty_table_keeps_its_declaration() {
     let kvs = Kvs::memory();
-    kvs.table::<Value, Value>("t", &Indexes::new().key(["id"]).on(["a", "b"])).await.unwrap();
+    kvs.table::<Value, Value>("t", &Indexes::new().key(["{id}"]).on(["a", "b"])).await.unwrap();
     for copy in copies(&kvs, "t").await {
         let info = copy.entities().existing_table::<Value, Value>("t").info().await.unwrap();
-        assert_eq!((info.len(), info.indexes.len(), info.key), (0, 1, vec!["id".to_owned()]));
+        assert_eq!((info.len(), info.indexes.len(), info.key), (0, 1, vec!["{id}".to_owned()]));
     }
 }
 
@@ -294,6 +324,8 @@ async fn ordinary_files_load_boards_and_feeds() {
     for _ in 0..2 {
         assert_eq!(read(&kvs, "f", text, options.clone()).await.unwrap(), 2);
     }
+    let seconds = read(&kvs, "f", "id,at\nc,1628953320\n", options).await.unwrap_err();
+    assert!(seconds.to_string().contains("not seconds"), "{seconds}");
     let feed = kvs.feed::<String>("f");
     let entry = feed.item("b").await.unwrap().unwrap();
     assert_eq!((entry.eid, entry.time_ms), (Eid(2), Some(1_628_953_260_000)));

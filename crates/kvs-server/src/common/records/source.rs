@@ -92,6 +92,12 @@ impl Source {
         BufReader::with_capacity(BUFFER_BYTES, Cursor(self.clone()))
     }
 
+    /// Returns whether the text ends with a line break.
+    pub(crate) fn ends_with_line_break(&self) -> bool {
+        let last_byte = Self { start: self.end.saturating_sub(1), ..self.clone() };
+        last_byte.start(1).ends_with(['\r', '\n'])
+    }
+
     /// Returns up to `bytes` of the start of the text. A read error shortens it, and recurs when the records are read.
     pub(super) fn start(&self, bytes: u64) -> String {
         let mut start = Vec::new();

@@ -206,9 +206,11 @@ async fn put(
     let (source, key) = (input::source(path)?, key.map(|FieldNames(key)| key));
     if export::is_export(&source) {
         let (kind, key) = (Some(Records::TYPE.to_owned()), key.unwrap_or_default());
-        let options = ImportOptions { kind, key, ..ImportOptions::default() };
+        let options = ImportOptions { kind, key, read: options, ..ImportOptions::default() };
         let bar = progress::bar(is_json, "importing", Unit::Records, None);
-        return Ok(export::import(kvs, name, source, options, bar).await?.records as usize);
+        let imported = export::import(kvs, name, source, options, bar).await?;
+        imported.notes.iter().for_each(|note| error::note(note, is_json));
+        return Ok(imported.records as usize);
     }
     let bar = progress::bar(is_json, "reading", Unit::Bytes, Some(0));
     let load = Load::check(kvs, name, source, key, options, bar.clone()).await?;

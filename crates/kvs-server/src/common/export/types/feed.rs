@@ -285,6 +285,11 @@ impl Append {
 
 /// Parses Unix milliseconds, a date or a date-time. A time without an offset is in UTC.
 fn parse_time(text: &str) -> Result<u64, String> {
+    if (8..=10).contains(&text.len()) && text.parse::<u64>().is_ok() {
+        return Err(format!(
+            "{text} would be in 1970; use Unix milliseconds, not seconds, or a date such as 2026-03-29"
+        ));
+    }
     let date_ms = || date::parse(text, None).and_then(|date| u64::try_from(date.unix_ms()).ok());
     text.parse().ok().or_else(date_ms).ok_or_else(|| {
         format!("\"{text:.40}\" is not a time after 1970, such as 2026-03-29T15:00:00Z or Unix milliseconds")

@@ -6,11 +6,15 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use async_trait::async_trait;
-use kvs::{CallOptions, Column, DbaError, Indexes, JsonRecord, Kvs, Table, TableRow};
+use kvs::{
+    CallOptions, Column, ColumnType, DateOrder, DbaError, Indexes, JsonRecord, Kvs, Table, TableRow,
+};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::{DataType, Export, Selection};
+use crate::common::columns::date;
 use crate::common::error::{Failure, Result};
 use crate::common::export::description::MARKER;
 use crate::common::export::import::{Importer, Job};
@@ -89,7 +93,8 @@ impl DataType for Tables {
         if has_new_key {
             declaration.key.clone_from(&job.options.key);
         }
-        job.run(Records { kvs, name, table, declaration, has_new_key }).await
+        job.run(Records { kvs, name, table, declaration, has_new_key, notes: BTreeMap::new() })
+            .await
     }
 }
 
@@ -158,6 +163,20 @@ fn key_of(record: &Row, fields: &[String]) -> Result<Value, String> {
     }
 }
 
+/// Returns whether a value may have been reformatted by a spreadsheet: it has another type than its column, or is a date
+/// that isn't in ISO 8601.
+fn is_reformatted(column: &Column, value: &RawValue) -> bool {
+    let is_local_date = |text: String| {
+        let is_date = |order| date::parse(&text, Some(order)).is_some();
+        text.find('-') != Some(4) && (is_date(DateOrder::Dmy) || is_date(DateOrder::Mdy))
+    };
+    match row::string(value) {
+        Some(text) if column.kind.is_temporal() => is_local_date(text),
+        Some(_) => column.kind != ColumnType::String,
+        None => !column.kind.is_numeric() && value.get().parse::<f64>().is_ok(),
+    }
+}
+
 #[derive(Clone)]
 struct Records {
     kvs: Kvs,
@@ -166,6 +185,8 @@ struct Records {
     declaration: Declaration,
     /// Whether other fields than in the exported table form the key.
     has_new_key: bool,
+    /// A note for each column with a reformatted value.
+    notes: BTreeMap<String, String>,
 }
 
 #[async_trait]
@@ -178,6 +199,19 @@ impl Importer for Records {
         let key = row.parse(KEY)?.filter(|_| !self.has_new_key);
         let version = row.parse(VERSION)?.map_or(1, NonZeroU32::get);
         let record = into_record(row);
+        for (name, value) in &record.0 {
+            if let Some(column) = self.declaration.columns.get(name)
+                && !self.notes.contains_key(name)
+                && is_reformatted(column, value)
+            {
+                let (kind, value) = (column.kind, value.get());
+                let note = format!(
+                    "{name} has the type {kind}, but {value:.60} was stored as it is; if a spreadsheet reformatted \
+                     the column, open the export with that column as text, and import it again"
+                );
+                self.notes.insert(name.clone(), note);
+            }
+        }
         let key = key.map_or_else(|| key_of(&record, &self.declaration.key), Ok)?;
         let text = serde_json::to_string(&record).map_err(|error| error.to_string())?;
         Ok((key, JsonRecord { version, text }))
@@ -204,6 +238,6 @@ impl Importer for Records {
         if !self.declaration.typed && !self.declaration.columns.is_empty() {
             self.table.declare_columns(&self.declaration.columns).await?;
         }
-        Ok(Vec::new())
+        Ok(self.notes.values().cloned().collect())
     }
 }
