@@ -59,6 +59,18 @@ impl ApiError {
         }
     }
 
+    /// Creates the response for an error of an event stream. A restore is temporary, so the reader should resume later.
+    pub(super) fn streaming(error: impl Into<kvs::Error>) -> Self {
+        let error = error.into();
+        match storage_error(&error) {
+            Some(DbaError::WrongType { name, found, .. }) if found == "loading" => Self::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                format!("{name:?} is being restored from a backup; retry later"),
+            ),
+            _ => error.into(),
+        }
+    }
+
     pub(super) fn message(&self) -> &str {
         &self.error
     }

@@ -158,3 +158,21 @@ fn replayed_states_equal_the_feeds_across_a_failover() {
     expected.set(entries).unwrap();
     readers.into_iter().for_each(|reader| reader.join().unwrap());
 }
+
+#[test]
+#[ignore = "waits 15 s for a keep-alive"]
+fn a_node_without_a_quorum_ends_its_streams() {
+    let mut cluster = Cluster::start(3, &[]);
+    let open = || {
+        let mut stream = TcpStream::connect(cluster.nodes()[0].addresses().http).ok()?;
+        stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+        stream.write_all(b"GET /v1/events?feed=a HTTP/1.0\r\n\r\n").ok()?;
+        let mut lines = BufReader::new(stream).lines();
+        lines.next()?.ok()?.contains(" 200 ").then_some(lines)
+    };
+    let lines = crate::until(|| "the stream can't start".to_owned(), open);
+    cluster[1].kill();
+    cluster[2].kill();
+    let keep_alives = lines.map(Result::unwrap).filter(|line| line == ": keep-alive");
+    assert!(keep_alives.take(4).count() < 4);
+}

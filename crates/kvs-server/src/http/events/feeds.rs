@@ -57,7 +57,8 @@ pub(super) async fn open(
         Start::After(id) => Some(Message::new(Bytes::new(), id)),
         _ => None,
     };
-    let reader = Box::new(Reader { subscription: hub.subscribe(source, start).await?, scope });
+    let subscription = hub.subscribe(source, start).await.map_err(ApiError::streaming)?;
+    let reader = Box::new(Reader { subscription, scope });
     let ready = reader.list_feeds("ready")?;
     let rest = stream::unfold(Some(reader), |reader| async {
         let mut reader = reader?;
@@ -76,7 +77,7 @@ struct Reader {
 
 impl Reader {
     async fn next(&mut self) -> Result<Message, ApiError> {
-        match self.subscription.next().await? {
+        match self.subscription.next().await.map_err(ApiError::streaming)? {
             Update::Event(event) => {
                 Ok(Message::new(Bytes::from_owner(SharedLines(event)), self.subscription.id()))
             }

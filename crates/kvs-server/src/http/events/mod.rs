@@ -2,11 +2,13 @@
 //!
 //! - [`feeds`]: the changes of feeds and timelines, from the node's [`Hub`]. [`tops`]: the best entries of leaderboards.
 //! - [`sse`]: the wire format, keep-alive comments and the end of a stream.
+//! - [`watchdog`]: detects that the node is cut off from its cluster.
 
 mod feeds;
 mod renderers;
 mod sse;
 mod tops;
+mod watchdog;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -27,9 +29,11 @@ use super::response::{ApiError, ApiResult};
 use super::route::Route;
 use super::router::App;
 use super::tokens::Scope;
+use crate::frontend::Node;
 use feeds::FeedEncoder;
 use renderers::Renderers;
 use tops::{TopQuery, Tops};
+use watchdog::Watchdog;
 
 /// The default limit of concurrent streams.
 pub(crate) const STREAMS_DEFAULT: u32 = 50_000;
@@ -43,12 +47,20 @@ pub(super) struct Streams {
     /// Created on first use, because the HTTP port opens before the store.
     hub: OnceLock<Hub<FeedEncoder>>,
     tops: Tops,
+    /// Started by the first stream.
+    watchdog: OnceLock<Watchdog>,
 }
 
 impl Streams {
     pub(super) fn new(limit: usize) -> Self {
         let permits = Arc::new(Semaphore::new(limit));
-        Self { limit, permits, hub: OnceLock::new(), tops: Tops::default() }
+        Self {
+            limit,
+            permits,
+            hub: OnceLock::new(),
+            tops: Tops::default(),
+            watchdog: OnceLock::new(),
+        }
     }
 
     /// Updates the gauges for a scrape.
@@ -60,7 +72,7 @@ impl Streams {
         gauge!("kvs_http_stream_buffer_bytes").set(hub.map_or(0, Hub::event_bytes) as f64);
     }
 
-    async fn open(&self, kvs: Kvs, scope: Scope, query: Query) -> ApiResult {
+    async fn open(&self, node: Arc<dyn Node>, kvs: Kvs, scope: Scope, query: Query) -> ApiResult {
         let Ok(permit) = self.permits.clone().try_acquire_owned() else {
             counter!("kvs_http_streams_refused_total").increment(1);
             let limit = self.limit;
@@ -70,6 +82,7 @@ impl Streams {
         };
         let encoder = || FeedEncoder(Renderers::new(kvs.entities().clone()));
         let hub = self.hub.get_or_init(|| Hub::new(kvs.entities().clone(), encoder())).clone();
+        let watchdog = self.watchdog.get_or_init(|| Watchdog::start(node, kvs.clone()));
         let ttl = scope.0.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
         let messages = async {
             Ok::<_, ApiError>(match query {
@@ -83,7 +96,7 @@ impl Streams {
         let messages = timeout(START_TIMEOUT, messages).await;
         let messages =
             messages.map_err(|_elapsed| unavailable("the store is not responding"))??;
-        let mut response = sse::response(messages, expiry, permit);
+        let mut response = sse::response(messages, expiry, watchdog.is_cut_off.clone(), permit);
         response.extensions_mut().insert(Streaming(Arc::new(move || hub.is_low_on_memory())));
         Ok(response)
     }
@@ -151,7 +164,7 @@ async fn get(
     let id = id.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let opened = async {
         let query = Query::new(parameters, id.clone(), &scope)?;
-        app.streams.open(store?.0, scope, query).await
+        app.streams.open(app.node.clone(), store?.0, scope, query).await
     };
     match opened.await {
         // A browser never reconnects after an error status, so a temporary failure must not give it one.

@@ -3,6 +3,8 @@
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
@@ -48,9 +50,14 @@ impl Message {
         Self([fields.into(), format!("id: {id}\n\n").into()])
     }
 
-    /// Returns the last event of a stream that can't continue.
+    /// Returns the last event of a stream that can't continue. A temporary error is only a comment: the reader resumes.
     pub(super) fn failed(error: &ApiError) -> Self {
-        Self::without_id(fields("failed", json!({ "error": error.message() })))
+        let data = json!({ "error": error.message() });
+        Self::without_id(if error.is_temporary() {
+            format!(": {data}\n")
+        } else {
+            fields("failed", data)
+        })
     }
 
     fn without_id(lines: impl Into<Bytes>) -> Self {
@@ -58,23 +65,31 @@ impl Message {
     }
 }
 
-/// Sends `messages` until they end or `expiry` passes, with keep-alive comments between them.
+/// Sends `messages` until they end or `expiry` passes, with keep-alive comments between them. On a node that is cut off,
+/// the stream ends in place of its next keep-alive, so that the reader reconnects.
 pub(super) fn response(
     messages: BoxStream<'static, Message>,
     expiry: Pin<Box<Sleep>>,
+    is_cut_off: Arc<AtomicBool>,
     permit: OwnedSemaphorePermit,
 ) -> Response {
     let mut keep_alive = interval_at(Instant::now() + KEEP_ALIVE_INTERVAL, KEEP_ALIVE_INTERVAL);
     keep_alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let state = (messages, expiry, keep_alive, counter!("kvs_http_stream_events_total"), permit);
+    let sent = counter!("kvs_http_stream_events_total");
+    let state = (messages, expiry, keep_alive, is_cut_off, sent, permit);
     let messages = stream::unfold(Some(state), |state| async {
         let mut state = state?;
-        let (messages, expiry, keep_alive, sent, _) = &mut state;
+        let (messages, expiry, keep_alive, is_cut_off, sent, _) = &mut state;
         let message = tokio::select! {
             biased;
             () = expiry => return Some((Message::without_id(fields("expired", json!({}))), None)),
             message = messages.next() => message.inspect(|_| sent.increment(1))?,
-            _ = keep_alive.tick() => Message::without_id(": keep-alive\n"),
+            _ = keep_alive.tick() => {
+                if is_cut_off.load(Ordering::Relaxed) {
+                    return None;
+                }
+                Message::without_id(": keep-alive\n")
+            }
         };
         Some((message, Some(state)))
     });
@@ -91,8 +106,6 @@ pub(super) fn retry_later(error: &ApiError) -> Response {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use tokio::sync::Semaphore;
 
     use super::*;
@@ -103,12 +116,33 @@ mod tests {
         let message = Message::new(fields("add", json!("a\r\n\ndata: b")), 7);
         let messages = stream::iter([message]).chain(stream::pending()).boxed();
         let expiry = Box::pin(tokio::time::sleep(KEEP_ALIVE_INTERVAL * 3 / 2));
-        let response = response(messages, expiry, permits.clone().try_acquire_owned().unwrap());
+        let permit = permits.clone().try_acquire_owned().unwrap();
+        let response = response(messages, expiry, Arc::default(), permit);
         assert_eq!(
             axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap(),
             "retry: 500\nevent: add\ndata: \"a\\r\\n\\ndata: b\"\nid: 7\n\n: keep-alive\n\n\
              event: expired\ndata: {}\n\n"
         );
         assert_eq!(permits.available_permits(), 1);
+    }
+
+    #[test]
+    fn a_restore_is_a_temporary_failure() {
+        let last_lines = |found: &str| {
+            let (name, found) = ("f".to_owned(), found.to_owned());
+            let error = kvs::DbaError::WrongType { name, found, expected: "feed" };
+            let Message([lines, _]) = Message::failed(&ApiError::streaming(error));
+            lines
+        };
+        assert!(last_lines(kvs_core::entity::header::LOADING).starts_with(b": "));
+        assert!(last_lines("hash").starts_with(b"event: failed\n"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_is_cut_off_ends_its_streams() {
+        let permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let expiry = Box::pin(tokio::time::sleep(KEEP_ALIVE_INTERVAL * 2));
+        let response = response(stream::pending().boxed(), expiry, Arc::new(true.into()), permit);
+        assert_eq!(axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap(), RETRY);
     }
 }

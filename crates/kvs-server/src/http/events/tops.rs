@@ -166,7 +166,7 @@ impl Tops {
                 }
                 state = states.next() => match state {
                     Some(Ok(lines)) => drop(sender.send_replace(Some(Ok(lines)))),
-                    Some(Err(error)) => break error.into(),
+                    Some(Err(error)) => break ApiError::streaming(error),
                     None => break unavailable("the node is stopping"),
                 },
             }
