@@ -10,7 +10,7 @@ pub(crate) struct QueryTerm {
 }
 
 /// A pattern for indexed (folded) words.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Word {
     /// Exactly this word.
     Exact(String),

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use tantivy::postings::TermInfo;
 use tantivy::query::{BitSetDocSet, Weight};
 use tantivy::schema::IndexRecordOption;
-use tantivy::termdict::TermDictionary;
 use tantivy::{BitSet, DocId, DocSet, InvertedIndexReader, SegmentReader, TERMINATED};
 
 use super::TextField;
-use super::words::{Distance, Expanded, Variant};
+use super::lookup::Lookup;
+use super::words::{Distance, Expanded};
 use crate::error::Result;
-use crate::query::Word;
 
 /// Which documents match.
 #[derive(Clone, Copy, PartialEq)]
@@ -55,13 +54,14 @@ impl Candidates {
         words: &[Expanded],
         rule: Rule,
         filter: Option<&dyn Weight>,
+        lookup: &mut Lookup,
     ) -> Result<Self> {
         // Long words are rare, so they go first: most segments are ruled out before a common word is read.
         let mut order: Vec<_> = words.iter().enumerate().collect();
         order.sort_by_key(|(_, it)| Reverse(it.word.letters()));
         let (mut documents, mut sets, mut terms) = (Vec::new(), Vec::new(), Vec::new());
         for (at, word) in order {
-            let matched = matched_terms(segment, fields, word, rule)?;
+            let matched = matched_terms(segment, fields, word, rule, lookup)?;
             let set = union(segment, &matched)?;
             if sets.is_empty() || rule == Rule::Most {
                 let is_new =
@@ -106,6 +106,7 @@ fn matched_terms(
     fields: &[TextField],
     word: &Expanded,
     rule: Rule,
+    lookup: &mut Lookup,
 ) -> Result<Vec<MatchedTerm>> {
     let mut terms = Vec::new();
     for (at, TextField { field, .. }) in fields.iter().enumerate() {
@@ -113,10 +114,11 @@ fn matched_terms(
         for variant in &word.variants {
             let is_enabled = !variant.is_fallback || rule == Rule::AllWithFallbacks;
             if is_enabled && variant.field.is_none_or(|only| only == *field) {
-                look_up(index.terms(), variant, |info, distance| {
+                for (info, edits) in lookup.terms(segment, *field, &variant.pattern)? {
                     let (index, is_joined) = (index.clone(), variant.is_joined);
+                    let distance = variant.distance + Distance::typos(edits);
                     terms.push(MatchedTerm { field: at, index, info, distance, is_joined });
-                })?;
+                }
             }
         }
     }
@@ -126,39 +128,6 @@ fn matched_terms(
     terms.dedup_by_key(|term| identity(term));
     terms.sort_by_key(|term| term.distance);
     Ok(terms)
-}
-
-fn look_up(
-    dictionary: &TermDictionary,
-    Variant { pattern, automaton, distance, .. }: &Variant,
-    mut found: impl FnMut(TermInfo, Distance),
-) -> Result<()> {
-    match (pattern, automaton) {
-        (_, Some(automaton)) => {
-            let mut terms = dictionary.search(automaton).into_stream()?;
-            while let Some((term, info)) = terms.next() {
-                let typos = match pattern {
-                    Word::Fuzzy(word, 2..) => {
-                        strsim::osa_distance(word, &String::from_utf8_lossy(term)) as u8
-                    }
-                    _ => distance.typos,
-                };
-                found(info.clone(), Distance { typos, ..*distance });
-            }
-        }
-        (Word::Prefix(prefix, _), None) => {
-            let mut terms = dictionary.range().ge(prefix).into_stream()?;
-            while let Some((term, info)) = terms.next()
-                && term.starts_with(prefix.as_bytes())
-            {
-                found(info.clone(), *distance);
-            }
-        }
-        (Word::Exact(word) | Word::Fuzzy(word, _) | Word::Wildcard(word), None) => {
-            dictionary.get(word)?.into_iter().for_each(|info| found(info, *distance));
-        }
-    }
-    Ok(())
 }
 
 /// Returns the documents that contain any of `terms`.

@@ -11,6 +11,7 @@
 //! Ranks don't use term statistics, so a document's rank doesn't depend on other documents or on merges.
 
 mod candidates;
+mod lookup;
 mod matches;
 mod rank;
 mod words;
@@ -29,6 +30,7 @@ use crate::query::QueryTerm;
 use crate::search::SearchOptions;
 use crate::shared::Snapshot;
 use candidates::{Candidates, Rule, retain};
+use lookup::Lookup;
 use matches::SegmentMatches;
 use rank::Ranker;
 use words::{Expanded, TypedWord, expand, parse};
@@ -55,6 +57,7 @@ pub(crate) struct TextSearch<'a> {
     fields: Vec<TextField>,
     tie_break: Option<&'a str>,
     words: Vec<Expanded>,
+    lookup: Lookup,
     rule: Rule,
     /// The matching documents of each segment, after [`find`](Self::find).
     candidates: Vec<Candidates>,
@@ -73,9 +76,9 @@ impl<'a> TextSearch<'a> {
             let is_numeric = |kind| matches!(kind, Kind::Integer | Kind::Number);
             snapshot.fields.check(name, "used to break ties", is_numeric)?;
         }
-        let words = expand(&parse(text, snapshot.analysis), &fields)?;
-        let (rule, candidates) = (Rule::All, Vec::new());
-        let search = Self { searcher, fields, tie_break, words, rule, candidates };
+        let words = expand(&parse(text, snapshot.analysis), &fields);
+        let (lookup, rule, candidates) = (Lookup::default(), Rule::All, Vec::new());
+        let search = Self { searcher, fields, tie_break, words, lookup, rule, candidates };
         Ok(Some(search).filter(|search| !search.words.is_empty()))
     }
 
@@ -87,7 +90,7 @@ impl<'a> TextSearch<'a> {
             return Ok(());
         }
         if let Some(split) = self.split_unknown_words()? {
-            let typed = std::mem::replace(&mut self.words, expand(&split, &self.fields)?);
+            let typed = std::mem::replace(&mut self.words, expand(&split, &self.fields));
             if self.attempt(Rule::All, filter)? {
                 return Ok(());
             }
@@ -138,7 +141,9 @@ impl<'a> TextSearch<'a> {
 
     /// Searches all segments, and returns whether a document matches.
     fn attempt(&mut self, rule: Rule, filter: Option<&dyn Weight>) -> Result<bool> {
-        let find = |segment| Candidates::find(segment, &self.fields, &self.words, rule, filter);
+        let find = |segment| {
+            Candidates::find(segment, &self.fields, &self.words, rule, filter, &mut self.lookup)
+        };
         let mut all =
             self.searcher.segment_readers().iter().map(find).collect::<Result<Vec<_>>>()?;
         // One bigram of a longer word may well belong to an unrelated word.

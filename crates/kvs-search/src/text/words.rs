@@ -2,13 +2,10 @@
 
 use std::ops::{Add, Range};
 
-use tantivy::Term;
-use tantivy::query::{DfaWrapper, FuzzyTermQuery};
 use tantivy::schema::Field;
 
 use super::TextField;
 use crate::analysis::{Analysis, Normalizer, Stems};
-use crate::error::Result;
 use crate::query::Word;
 
 /// The number of words of a text that are searched for. The rest is ignored.
@@ -102,7 +99,10 @@ impl Distance {
     const EXACT: Self = Self { typos: 0, is_prefix: false, forms: 0 };
     const FORM: Self = Self { forms: 1, ..Self::EXACT };
     const PREFIX: Self = Self { is_prefix: true, ..Self::EXACT };
-    const TYPO: Self = Self { typos: 1, ..Self::EXACT };
+
+    pub(super) fn typos(typos: u8) -> Self {
+        Self { typos, ..Self::EXACT }
+    }
 }
 
 impl Add for Distance {
@@ -120,9 +120,7 @@ impl Add for Distance {
 /// One way in which a document may contain a typed word.
 pub(super) struct Variant {
     pub(super) pattern: Word,
-    /// Finds the terms that match a pattern with typos.
-    pub(super) automaton: Option<DfaWrapper>,
-    /// The distance of a match. For a fuzzy pattern, each term's edit distance replaces the typos.
+    /// The distance of a match, without the edits that the pattern allows.
     pub(super) distance: Distance,
     /// The only field to which the variant applies, if it is a stem.
     pub(super) field: Option<Field>,
@@ -133,18 +131,8 @@ pub(super) struct Variant {
 }
 
 impl Variant {
-    fn new(pattern: Word, distance: Distance) -> Result<Self> {
-        // An automaton doesn't depend on the field.
-        let term = |word: &str| Term::from_field_text(Field::from_field_id(0), word);
-        let fuzzy = match &pattern {
-            Word::Fuzzy(word, edits) => Some(FuzzyTermQuery::new(term(word), *edits, true)),
-            Word::Prefix(word, edits @ 1..) => {
-                Some(FuzzyTermQuery::new_prefix(term(word), *edits, true))
-            }
-            _ => None,
-        };
-        let automaton = fuzzy.map(|query| query.automaton()).transpose()?;
-        Ok(Self { pattern, automaton, distance, field: None, is_joined: false, is_fallback: false })
+    fn new(pattern: Word, distance: Distance) -> Self {
+        Self { pattern, distance, field: None, is_joined: false, is_fallback: false }
     }
 }
 
@@ -155,42 +143,42 @@ pub(super) struct Expanded {
 }
 
 /// Lists the variants of each word.
-pub(super) fn expand(words: &[TypedWord], fields: &[TextField]) -> Result<Vec<Expanded>> {
+pub(super) fn expand(words: &[TypedWord], fields: &[TextField]) -> Vec<Expanded> {
     let one = |(at, word): (usize, &TypedWord)| {
-        let mut variants = vec![Variant::new(Word::Exact(word.folded.clone()), Distance::EXACT)?];
+        let mut variants = vec![Variant::new(Word::Exact(word.folded.clone()), Distance::EXACT)];
         if !word.is_literal {
-            variants.extend(stems(word, fields)?);
-            variants.extend(inexact(word, at + 1 == words.len())?);
-            variants.extend(joined(words, at)?);
+            variants.extend(stems(word, fields));
+            variants.extend(inexact(word, at + 1 == words.len()));
+            variants.extend(joined(words, at));
         }
-        Ok(Expanded { word: word.clone(), variants })
+        Expanded { word: word.clone(), variants }
     };
     words.iter().enumerate().map(one).collect()
 }
 
-fn stems(word: &TypedWord, fields: &[TextField]) -> Result<Vec<Variant>> {
+fn stems(word: &TypedWord, fields: &[TextField]) -> Vec<Variant> {
     let mut variants = Vec::new();
     for TextField { field, language, .. } in fields {
         if let Some(Stems { written, folded }) = Normalizer::new(*language).stems(&word.written) {
             for stem in [written, folded] {
-                let variant = Variant::new(Word::Exact(stem), Distance::FORM)?;
+                let variant = Variant::new(Word::Exact(stem), Distance::FORM);
                 variants.push(Variant { field: Some(*field), ..variant });
             }
         }
     }
-    Ok(variants)
+    variants
 }
 
 /// Returns the variants for an unfinished or misspelled word.
-fn inexact(word: &TypedWord, is_last: bool) -> Result<Vec<Variant>> {
+fn inexact(word: &TypedWord, is_last: bool) -> Vec<Variant> {
     let (text, mut variants) = (|| word.folded.clone(), Vec::new());
     // A number with another digit is another number.
     let letters = if word.folded.chars().all(char::is_numeric) { 0 } else { word.letters() };
     if is_last {
-        variants.push(Variant::new(Word::Prefix(text(), 0), Distance::PREFIX)?);
+        variants.push(Variant::new(Word::Prefix(text(), 0), Distance::PREFIX));
     }
     if is_last && PREFIX_TYPO.contains(&letters) {
-        variants.push(Variant::new(Word::Prefix(text(), 1), Distance::PREFIX + Distance::TYPO)?);
+        variants.push(Variant::new(Word::Prefix(text(), 1), Distance::PREFIX));
     }
     let is_fallback = FALLBACK_TYPO.contains(&letters);
     let edits = match TWO_TYPOS.contains(&letters) {
@@ -198,15 +186,15 @@ fn inexact(word: &TypedWord, is_last: bool) -> Result<Vec<Variant>> {
         false => u8::from(is_fallback || ONE_TYPO.contains(&letters)),
     };
     if edits > 0 {
-        let variant = Variant::new(Word::Fuzzy(text(), edits), Distance::TYPO)?;
+        let variant = Variant::new(Word::Fuzzy(text(), edits), Distance::EXACT);
         variants.push(Variant { is_fallback, ..variant });
     }
-    Ok(variants)
+    variants
 }
 
 /// Returns the variants in which the word `at` and its neighbors are one word, as `F.C.` is in `FC`. A space between
 /// them counts as a typo.
-fn joined(words: &[TypedWord], at: usize) -> Result<Vec<Variant>> {
+fn joined(words: &[TypedWord], at: usize) -> Vec<Variant> {
     let mut variants = Vec::new();
     for start in at.saturating_sub(JOINED_MAX - 1)..=at {
         for end in (at + 1).max(start + 2)..=start + JOINED_MAX {
@@ -217,13 +205,13 @@ fn joined(words: &[TypedWord], at: usize) -> Result<Vec<Variant>> {
             let text: String = parts.iter().map(|part| part.folded.as_str()).collect();
             let is_joined = at > start;
             let has_space = is_joined && words.get(at).is_some_and(|word| !word.is_attached);
-            let distance = if has_space { Distance::TYPO } else { Distance::FORM };
+            let distance = if has_space { Distance::typos(1) } else { Distance::FORM };
             let prefix = (end == words.len())
                 .then(|| (Word::Prefix(text.clone(), 0), distance + Distance::PREFIX));
             for (pattern, distance) in prefix.into_iter().chain([(Word::Exact(text), distance)]) {
-                variants.push(Variant { is_joined, ..Variant::new(pattern, distance)? });
+                variants.push(Variant { is_joined, ..Variant::new(pattern, distance) });
             }
         }
     }
-    Ok(variants)
+    variants
 }
