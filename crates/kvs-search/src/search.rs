@@ -157,9 +157,9 @@ impl<T> Search<T> {
     }
 
     /// Keeps only the documents that also match `query`, in the [query syntax](crate#queries). The filter doesn't affect
-    /// scores or highlights.
+    /// scores or highlights. A blank filter, as from an empty form field, keeps all documents.
     pub fn filter(mut self, query: impl Into<String>) -> Self {
-        self.options.filter = Some(query.into());
+        self.options.filter = Some(query.into()).filter(|query| !query.trim().is_empty());
         self
     }
 

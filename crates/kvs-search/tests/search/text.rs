@@ -60,6 +60,7 @@ async fn typed_text_is_ranked() {
         ("mnaches", "Manchester"),
         // Fallbacks.
         ("teh matrix", "The Matrix"),
+        ("teh mtarix", "The Matrix"),
         ("the matrix reloaded", "The Matrix"),
         ("zzz qqq", ""),
     ] {
@@ -99,6 +100,7 @@ async fn weights_ties_and_filters() {
         (paris().weight("title", 2.0), "Midnight in Paris|Paris Blues|Paris Hill Stories|Wax"),
         (paris().weight("title", 0.0), "Wax"),
         (paris().filter("genre:drama"), "Wax|Paris Blues"),
+        (paris().filter(" ").limit(2), "Wax|Midnight in Paris"),
         (paris().sort("votes").limit(2), "Paris Blues|Midnight in Paris"),
         (index.search("paris").filter("votes:<6"), "Paris Blues"),
         (index.search_text("").tie_break("votes").limit(2), "Wax|Midnight in Paris"),

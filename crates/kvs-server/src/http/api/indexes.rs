@@ -91,7 +91,7 @@ pub(in crate::http) async fn search(
         None => (query.unwrap_or_else(|| "*".to_owned()), None),
     };
     let weights = parameters.take("weights");
-    let weights = weights.iter().flat_map(|all| all.split(',')).map(weight);
+    let weights = weights.iter().flat_map(|all| all.split_terminator(',')).map(weight);
     let request = SearchRequest {
         query,
         is_text,
