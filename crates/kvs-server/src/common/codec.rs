@@ -157,8 +157,8 @@ impl Codec {
                 kind: "key".to_owned(),
                 name: String::from_utf8_lossy(&self.name).into_owned(),
                 problem: format!(
-                    "holds {items} of type {shapes}, not strings, so the input must be one in JSON, but {detail}; nothing \
-                     was changed"
+                    "holds {items} of type {shapes}, not strings; the input was read as JSON, but {detail}; nothing was \
+                     changed"
                 ),
             },
             error => error,

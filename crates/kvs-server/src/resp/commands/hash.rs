@@ -145,8 +145,9 @@ async fn hexists(call: &mut Call, request: Request) -> CommandResult {
 /// `HSTRLEN key field`
 async fn hstrlen(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field] = args(request, "hstrlen")?;
-    let value = hash(call, key).get(field).await?;
-    call.reply.count(value.map_or(0, |Raw(value)| value.len() as u64));
+    let value = hash(call, key.clone()).get(field).await?;
+    let value = rendered(call, &key, value.map(|Raw(value)| value)).await?;
+    call.reply.count(value.map_or(0, |value| value.len() as u64));
     Ok(())
 }
 

@@ -52,6 +52,8 @@ async fn typed_entities_are_json() {
     assert_eq!(query::<String>(redis, "GET visitors").await, "41");
     assert_eq!(query::<Vec<String>>(redis, "MGET visitors").await, ["41"]);
     assert_eq!(query::<Vec<String>>(redis, "HVALS last").await, ["Kickoff"]);
+    assert_eq!(query::<String>(redis, "GETEX visitors PERSIST").await, "41");
+    assert_eq!(query::<u64>(redis, "HSTRLEN last event").await, 7);
 }
 
 #[tokio::test]

@@ -266,12 +266,13 @@ async fn getex(call: &mut Call, request: Request) -> CommandResult {
         expiry => expiry,
     };
     options.end()?;
-    let register = register(call, key);
+    let register = register(call, key.clone());
     let value = match expiry {
         Some(expiry) => register.get_and_expire(expiry).await?,
         None => register.get().await?,
     };
-    call.reply.bulk_or_null(value.map(|Raw(bytes)| bytes));
+    let value = rendered(call, &key, value.map(|Raw(bytes)| bytes)).await?;
+    call.reply.bulk_or_null(value);
     Ok(())
 }
 
