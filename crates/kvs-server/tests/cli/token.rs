@@ -21,7 +21,7 @@ fn a_token_allows_reads_and_stays_out_of_the_log() {
         let response = Node::exchange(&node.http, &request);
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
     }
-    let (_, log) = node.stop("TERM");
+    let (_, log) = node.stop("-TERM");
     assert!(log.contains("serving") && !log.contains(token) && !log.contains(&new), "{log}");
 
     let short = store.write("short", "secret");

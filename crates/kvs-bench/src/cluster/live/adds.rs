@@ -8,7 +8,7 @@ use redis::cmd;
 use super::connect;
 use crate::Result;
 use crate::cluster::kvs::Processes;
-use crate::cluster::pipeline::{self, KEY, RANDOM_VALUE, VALUE};
+use crate::cluster::pipeline::{self, KEY, VALUE};
 use crate::measure::Speed;
 use crate::report::Report;
 
@@ -48,7 +48,7 @@ pub(super) async fn capped(adds: u64, report: &mut Report) -> Result {
     retain.arg(&feed).arg("MAXLEN").arg(ENTRIES_MAX).exec_async(&mut connection).await?;
     let (mut speeds, mut sizes) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        let add = ["FEED.ADD", KEY, RANDOM_VALUE];
+        let add = ["FEED.ADD", KEY, VALUE];
         speeds.push(pipeline::send(node.addresses.resp, &add, 0..adds / ROUNDS, |_| 0).await?.0);
         sizes.push(bytes_in(node.directory.path()) as f64 / f64::from(1 << 20));
     }
