@@ -23,16 +23,21 @@ fn parse_rounded(word: &[u8]) -> Option<f64> {
 
 /// Formats a number as C's `%.17g` does.
 pub(crate) fn format(number: f64) -> String {
+    with_digits(number, DIGITS)
+}
+
+/// Formats a number with 1 to 17 significant digits, as C's `%g` does.
+pub(crate) fn with_digits(number: f64, digits: i32) -> String {
     // Most scores are integers.
-    if number.fract() == 0.0 && number != 0.0 && number.abs() < 1e17 {
+    if number.fract() == 0.0 && number != 0.0 && number.abs() < 10_f64.powi(digits) {
         return itoa::Buffer::new().format(number as i64).to_owned();
     }
-    let scientific = format!("{number:.*e}", DIGITS as usize - 1);
+    let scientific = format!("{number:.*e}", digits as usize - 1);
     let parts = scientific.split_once('e');
     let parts = parts.and_then(|(mantissa, exponent)| Some((mantissa, exponent.parse().ok()?)));
     match parts {
-        Some((_, exponent @ -4..DIGITS)) => {
-            let decimals = (DIGITS - 1).abs_diff(exponent) as usize;
+        Some((_, exponent)) if (-4..digits).contains(&exponent) => {
+            let decimals = (digits - 1).abs_diff(exponent) as usize;
             without_trailing_zeros(&format!("{number:.decimals$}")).to_owned()
         }
         Some((mantissa, exponent)) => {
