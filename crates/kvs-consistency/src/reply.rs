@@ -111,6 +111,17 @@ impl Answer {
         matches!(self.failure(), Some(Failure::Dba(DbaError::Decode { .. })))
     }
 
+    /// Applies `change` to the failure, if the command failed.
+    pub(crate) fn map_failure(self, change: impl FnOnce(&mut Failure)) -> Self {
+        let mut failure = match self.0 {
+            Repr::Failed(failure) => *failure,
+            Repr::Bytes(bytes) if bytes.first() == Some(&FAILED) => decode_failure(&bytes),
+            repr => return Self(repr),
+        };
+        change(&mut failure);
+        failure.into()
+    }
+
     /// Returns the failure, if the command failed.
     pub fn failure(&self) -> Option<Failure> {
         match &self.0 {

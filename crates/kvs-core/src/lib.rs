@@ -51,6 +51,7 @@ pub mod stream;
 mod batch;
 mod command_id;
 mod data_dir;
+mod database;
 mod error;
 mod heads;
 mod idempotency_key;
@@ -66,6 +67,7 @@ mod records;
 #[doc(inline)]
 pub use batch::{Batch, Op};
 pub use codec::{Schema, Value, Versioned};
+pub use database::Database;
 pub use dba::{BoxStream, Compact, Dba, Iterate, Ready, Snapshot, StoredRow, delete_all};
 pub use entity::idempotency::IdempotencyKey;
 pub use entity::{CommandId, EntityStore};

@@ -8,6 +8,9 @@
 //! A name may contain a hash tag, as in Redis Cluster; the API calls it a [`group`]. In `{match 7}.score` and `{match
 //! 7}.feed` only `match 7` is hashed, so both names are in the same bucket.
 //!
+//! The names of a [`Database`] other than 0 aren't hashed. Each such database has one bucket, and these buckets are evenly
+//! spaced.
+//!
 //! ```
 //! use kvs_rng::hash::{Bucket, Hashing};
 //!
@@ -19,6 +22,7 @@
 
 use std::fmt;
 
+use kvs_core::Database;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
@@ -94,6 +98,9 @@ impl Hashing {
 
     /// Returns the bucket of a partition.
     pub fn bucket(&self, partition: &[u8]) -> Bucket {
+        if let Some(index) = Database::of(partition).number().checked_sub(1) {
+            return Bucket(u32::from(index) * self.buckets / (Database::COUNT as u32 - 1));
+        }
         let group = if self.has_groups { group(partition) } else { None };
         self.bucket_of_hash(xxh3_64(group.unwrap_or(partition)))
     }
@@ -209,6 +216,26 @@ mod tests {
     }
 
     /// The first four are the examples of Redis Cluster's specification.
+    #[test]
+    fn each_database_has_a_bucket_of_its_own() {
+        let bucket = |hashing: Hashing, database: Database, name: &[u8]| {
+            hashing.bucket(&database.qualify(name)).0
+        };
+        let databases = || Database::all().skip(1);
+        let found: Vec<_> = databases().map(|it| bucket(Hashing::default(), it, b"a")).collect();
+        assert_eq!(found[..4], [0, 68, 136, 204]);
+        for buckets in [1, 8, 15, 16, BUCKETS_MAX] {
+            let hashing = Hashing::new(32, buckets).unwrap();
+            let mut found: Vec<_> = databases().map(|it| bucket(hashing, it, b"a")).collect();
+            for hashing in [hashing, hashing.without_groups()] {
+                assert!(databases().map(|it| bucket(hashing, it, b"{b}c")).eq(found.clone()));
+            }
+            found.dedup();
+            assert_eq!(found.len(), buckets.min(15) as usize);
+            assert!(found.iter().all(|bucket| *bucket < buckets));
+        }
+    }
+
     #[test]
     fn names_with_the_same_hash_tag_share_a_bucket() {
         let cases = [

@@ -134,7 +134,7 @@ pub use kvs_core::env;
 pub use kvs_core::file::{self, FileError, FileInfo, Files};
 pub use kvs_core::limits;
 pub use kvs_core::{
-    Batch, BoxStream, CallOptions, CommandId, Consistency, Dba, DbaError, Durability,
+    Batch, BoxStream, CallOptions, CommandId, Consistency, Database, Dba, DbaError, Durability,
     IdempotencyKey, Key, Order, Outcome, RecordPage, RecordPlace, RecordRow, Scan, Schema, Session,
     Value, Versioned,
 };

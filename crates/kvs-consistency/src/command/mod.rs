@@ -25,7 +25,7 @@ use kvs_core::entity::operation::{Access, Context, Since};
 use kvs_core::entity::typed::stamp;
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
-use kvs_core::{Batch, CallOptions, Dba, DbaError, EntityStore, Result};
+use kvs_core::{Batch, CallOptions, Database, Dba, DbaError, EntityStore, Result};
 use postcard::ser_flavors;
 
 use crate::limits::COMMAND_BYTES_MAX;
@@ -128,6 +128,10 @@ impl Command {
 
     /// Fails if the command needs a feature level that the cluster hasn't reached.
     pub(crate) fn check_level(&self, store: &dyn EntityStore, name: &[u8]) -> Result<()> {
+        if Database::is_reserved(name) && !store.supports(name, Since::Level2) {
+            let operation = "a database other than 0";
+            return Err(DbaError::Unsupported { operation, on: BEFORE_UPGRADE });
+        }
         let is_transaction = matches!(self, Self::Together(_));
         if (self.since() < Since::Level2 && !is_transaction) || store.supports(name, Since::Level2)
         {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use kvs_core::entity::operation::{PAGE_ITEMS_MAX, Since, page_items};
 use kvs_core::entity::{self, Started};
 use kvs_core::env::Env;
-use kvs_core::{Batch, CallOptions, Dba, EntityStore, Result};
+use kvs_core::{Batch, CallOptions, Database, Dba, EntityStore, Result};
 use tokio::task::coop::consume_budget;
 
 use crate::changelog;
@@ -227,7 +227,8 @@ async fn with_rows(
             return Ok((Answer::value(names.await?), None));
         }
         Command::Count { place } => {
-            let count = store.count(&place, page_items(PAGE_ITEMS_MAX), options);
+            let count =
+                store.count(Database::of(&name), &place, page_items(PAGE_ITEMS_MAX), options);
             return Ok((Answer::value(count.await?), None));
         }
         Command::Ledger(command) if !command.is_query() => {

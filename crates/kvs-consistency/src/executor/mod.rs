@@ -1,6 +1,7 @@
 //! The entry point to all entities of a store.
 
 mod batch;
+mod database;
 mod entity;
 mod idempotent;
 mod paging;
@@ -16,11 +17,12 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::Changes;
 use kvs_core::entity::typed::Claim;
 use kvs_core::env::Env;
-use kvs_core::{BoxStream, CallOptions, Dba, EntityStore, Result, Value};
+use kvs_core::{BoxStream, CallOptions, Database, Dba, EntityStore, Result, Value};
 
 use crate::protocol::transaction::{Unchanged, Watched};
 use crate::registry::{Command, Failure};
 use crate::reply::Answer;
+use crate::routing::database::{split_view, stored_name, without_prefix};
 use crate::routing::{Entities, Local, ReadThrottle, begin_remote};
 use crate::transaction::{OpenTransaction, check_movable};
 pub(crate) use batch::run_all;
@@ -38,12 +40,14 @@ pub struct Executor(
     Arc<dyn Entities>,
     /// The type that all handles claim instead of their own.
     Option<Claim>,
+    /// Whether listings include the stored names of databases 1 to 15.
+    bool,
 );
 
 impl Executor {
     /// Creates an executor for a store in this process.
     pub fn local(store: Arc<dyn EntityStore>, env: Env) -> Self {
-        Self(Arc::new(Local::new(store, env)), None)
+        Self::remote(Arc::new(Local::new(store, env)))
     }
 
     /// Like [`local`](Self::local), for a store that may hold garbage from an earlier run. The garbage collector starts
@@ -52,12 +56,12 @@ impl Executor {
     pub fn local_persistent(store: Arc<dyn EntityStore>, env: Env) -> Self {
         let local = Local::new(store, env);
         local.start_gc();
-        Self(Arc::new(local), None)
+        Self::remote(Arc::new(local))
     }
 
     /// Creates an executor that sends its commands through `entities`.
     pub fn remote(entities: Arc<dyn Entities>) -> Self {
-        Self(entities, None)
+        Self(entities, None, false)
     }
 
     /// Runs many independent commands and streams their replies in order. On a cluster, the commands for each other
@@ -110,13 +114,25 @@ impl Executor {
         unchanged: &Unchanged,
         options: &CallOptions,
     ) -> Result<Transaction> {
-        let names = names.into_iter().map(|name| Arc::from(name.into()));
-        let names = names.chain(unchanged.iter().map(|(name, _)| name.clone())).collect();
-        let begun = match self.0.begin(&names, unchanged, options).await? {
-            Some(here) => here,
-            None => begin_remote(self.0.clone(), names, unchanged, options).await?,
+        let (database, store) = split_view(&self.0);
+        let mut stored = BTreeSet::new();
+        for name in names {
+            stored.insert(stored_name(database, &name.into())?);
+        }
+        let mut watched = Unchanged::new();
+        for (name, token) in unchanged {
+            let name = stored_name(database, name)?;
+            stored.insert(name.clone());
+            watched.push((name, *token));
+        }
+        let begun = async {
+            match store.begin(&stored, &watched, options).await? {
+                Some(here) => Ok(here),
+                None => begin_remote(store.clone(), stored, &watched, options).await,
+            }
         };
-        Ok(Transaction::new(begun))
+        let begun = begun.await.map_err(|error| without_prefix(database, error))?;
+        Ok(Transaction::new(begun).in_database(database))
     }
 
     /// Returns a token for the entity's current state, like Redis' `WATCH`. Call it before reading the entity, and pass
@@ -190,6 +206,10 @@ impl Entities for Executor {
         options: &CallOptions,
     ) -> Result<Option<Arc<dyn OpenTransaction>>> {
         self.0.begin(names, unchanged, options).await
+    }
+
+    fn view(&self) -> Option<(Database, Arc<dyn Entities>)> {
+        self.0.view()
     }
 
     fn read_throttle(&self) -> Option<&ReadThrottle> {

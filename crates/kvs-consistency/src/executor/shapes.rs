@@ -47,13 +47,13 @@ impl Executor {
     /// shapes, and one with incompatible shapes refuses the call. See [`shapes`](Self::shapes) for an example.
     #[must_use]
     pub fn with_shapes(&self, shapes: &Shapes) -> Self {
-        Self(self.router(), Some(Claim::of(shapes)))
+        Self(self.router(), Some(Claim::of(shapes)), self.2)
     }
 
     /// Like [`with_shapes`](Self::with_shapes), for plain strings. Its handles are refused by every entity whose shapes aren't
     /// those of a string, even if it is empty.
     #[must_use]
     pub fn as_text(&self) -> Self {
-        Self(self.router(), Some(Claim::TEXT))
+        Self(self.router(), Some(Claim::TEXT), self.2)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, DbaError, Result};
+use kvs_core::{CallOptions, Database, DbaError, Result};
 use tokio::time::sleep;
 
 use super::Executor;
@@ -60,6 +60,11 @@ impl Transaction {
     pub(crate) fn new(open: Arc<dyn OpenTransaction>) -> Self {
         let entities = Executor::remote(Arc::new(Handles(Arc::downgrade(&open))));
         Self { entities, open }
+    }
+
+    /// Makes the transaction's handles use the keys of `database`.
+    pub(super) fn in_database(self, database: Database) -> Self {
+        Self { entities: self.entities.database(database), ..self }
     }
 
     /// Renames an entity, replacing any entity named `to`. Returns `false` if `from` doesn't exist. An entity of many

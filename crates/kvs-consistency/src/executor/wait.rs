@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures_util::stream::try_unfold;
 use kvs_core::entity::Changed;
-use kvs_core::limits::check_partition;
 use kvs_core::{BoxStream, DbaError};
 use tokio::time::{sleep, timeout};
 
 use super::Executor;
 use crate::routing::Entities;
+use crate::routing::database::{split_view, stored_name};
 
 /// The first delay between two polls or retries.
 const DELAY_MIN: Duration = Duration::from_millis(20);
@@ -22,7 +22,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Waits for commits to a set of entities; see [`Executor::waiter`].
 pub struct Waiter {
     entities: Arc<dyn Entities>,
-    names: Vec<Vec<u8>>,
+    /// The stored names.
+    names: Vec<Arc<[u8]>>,
     /// `None` while the store doesn't report commits.
     subscription: Option<Changed>,
     delay: Duration,
@@ -58,9 +59,10 @@ impl Executor {
 }
 
 impl Waiter {
-    pub(super) fn new(entities: Arc<dyn Entities>, mut names: Vec<Vec<u8>>) -> Self {
+    pub(super) fn new(entities: Arc<dyn Entities>, names: Vec<Vec<u8>>) -> Self {
+        let (database, entities) = split_view(&entities);
         // An invalid name never changes, and a server would refuse the subscription that it shares with other waiters.
-        names.retain(|name| check_partition(name).is_ok());
+        let names = names.iter().filter_map(|name| stored_name(database, name).ok()).collect();
         let mut waiter = Self { entities, names, subscription: None, delay: DELAY_MIN };
         waiter.subscribe();
         waiter

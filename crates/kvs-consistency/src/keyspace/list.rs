@@ -5,7 +5,7 @@ use std::iter;
 use futures_util::future::join_all;
 use kvs_core::codec::Bytes;
 use kvs_core::entity::{EntityName, KeyCount, Names, Place};
-use kvs_core::{BoxStream, Result, stream};
+use kvs_core::{BoxStream, Database, Result, stream};
 
 use crate::executor::Executor;
 use crate::registry::{Command, Failure};
@@ -80,7 +80,7 @@ impl Executor {
         Ok((names, next, read))
     }
 
-    /// Counts all entities, and those with a TTL. Reads every entity's header, but transfers no names.
+    /// Counts the entities of the executor's database, and those with a TTL. Reads every entity's header, but transfers no names.
     ///
     /// ```
     /// # use std::sync::Arc;
@@ -112,6 +112,12 @@ impl Executor {
     pub async fn names_from(&self, prefix: &[u8], place: Place, limit: u32) -> Result<Names> {
         let command = Command::Names { prefix: Bytes(prefix.to_vec()), place, limit };
         let names = self.entity(ANY).run(command).await;
-        names.map_err(|failure: Failure| failure.for_operation("listing names"))
+        let mut page: Names =
+            names.map_err(|failure: Failure| failure.for_operation("listing names"))?;
+        if self.hides_databases() {
+            page.names.retain(|found| !Database::is_reserved(&found.name));
+            page.next = page.next.map(Place::skip_databases);
+        }
+        Ok(page)
     }
 }

@@ -99,8 +99,8 @@ registry! {
     Whole(WholeCommand),
     /// A step of a remote transaction that holds its locks. Needs feature level 2.
     Lease(LeaseCommand),
-    /// Counts the entities on a page of [`Names`](Self::Names): a [`KeyCount`](kvs_core::entity::KeyCount). Needs
-    /// feature level 2.
+    /// Counts the entities on a page of [`Names`](Self::Names): a [`KeyCount`](kvs_core::entity::KeyCount). The
+    /// entity that it is sent to selects the database. Needs feature level 2.
     Count {
         /// The cursor to start from.
         place: Place,

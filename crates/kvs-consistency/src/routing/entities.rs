@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kvs_core::entity::{self, Changes};
 use kvs_core::env::Env;
-use kvs_core::{CallOptions, Dba, Result};
+use kvs_core::{CallOptions, Database, Dba, Result};
 
 use super::throttle::ReadThrottle;
 use crate::outbox::Sender;
@@ -70,6 +70,12 @@ pub trait Entities: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// If this is the [view of a database](crate::Executor::database) other than 0, returns that database and the router
+    /// of stored names behind the view.
+    fn view(&self) -> Option<(Database, Arc<dyn Entities>)> {
+        None
+    }
+
     /// Returns the names of all buckets' change logs, if this process knows them.
     fn ledgers(&self) -> Vec<Arc<[u8]>> {
         Vec::new()
@@ -91,7 +97,7 @@ pub trait Entities: Send + Sync + 'static {
         None
     }
 
-    /// Returns the subscriptions that each commit notifies. If it is `None`, a [`Waiter`](crate::Waiter) polls.
+    /// Returns the subscriptions that each commit notifies, by stored name. If it is `None`, a [`Waiter`](crate::Waiter) polls.
     fn changes(&self) -> Option<Arc<Changes>> {
         entity::changes(&*self.rows()?).cloned()
     }

@@ -3,6 +3,7 @@
 //! [`Entities::run`] runs a command in an embedded store ([`Local`]), at its owner in a cluster ([`NodeEntities`]), or
 //! over an application's own connection. A command is encoded only when it leaves the process.
 
+pub(crate) mod database;
 mod entities;
 mod local;
 mod node;

@@ -10,7 +10,7 @@ use kvs_core::codec::Bytes;
 use kvs_core::entity::operation::Since;
 use kvs_core::entity::{Changes, KeyCount, Names, Place};
 use kvs_core::env::{Background, Env};
-use kvs_core::{CallOptions, Consistency, DbaError, EntityStore, Outcome, Result};
+use kvs_core::{CallOptions, Consistency, Database, DbaError, EntityStore, Outcome, Result};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -186,6 +186,19 @@ impl NodeEntities {
         indexes.into_iter().zip(answers.into_iter().map(Some)).collect()
     }
 
+    /// Sends a listing of a database other than 0 to the owner of its only bucket, which contains `name`.
+    async fn list_database(
+        &self,
+        name: &Arc<[u8]>,
+        mut command: Command,
+        options: &CallOptions,
+    ) -> Result<Answer> {
+        if let Command::Names { place, .. } | Command::Count { place } = &mut command {
+            place.part = self.store.part_of(name).unwrap_or_default();
+        }
+        self.forward(name, command, options).await
+    }
+
     /// Fetches a page of names from the owner of the next non-empty bucket.
     async fn names(
         &self,
@@ -294,6 +307,9 @@ impl Entities for NodeEntities {
         command.check()?;
         command.check_level(&*self.store, name)?;
         match command {
+            Command::Names { .. } | Command::Count { .. } if Database::is_reserved(name) => {
+                return Box::pin(self.list_database(name, command, options)).await;
+            }
             Command::Names { prefix, place, limit } => {
                 return Box::pin(self.names(prefix, place, limit, options)).await;
             }

@@ -12,6 +12,7 @@ use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use super::cached_rows::CachedRows;
 use super::{Begun, EntityStore, Gone, KeyCount, Names, Place, Survey, Turn, changelog, history};
 use crate::batch::Batch;
+use crate::database::Database;
 use crate::dba::Dba;
 use crate::env::{Clock, SystemClock, uncancelled};
 use crate::error::{DbaError, Result};
@@ -182,12 +183,18 @@ impl EntityStore for LocalEntities {
         Names::of(&heads, 0, 0, self.clock.now_ms())
     }
 
-    async fn count(&self, place: &Place, limit: usize, _: &CallOptions) -> Result<KeyCount> {
+    async fn count(
+        &self,
+        database: Database,
+        place: &Place,
+        limit: usize,
+        _: &CallOptions,
+    ) -> Result<KeyCount> {
         if place.part > 0 {
             return Ok(KeyCount::default());
         }
-        let heads = self.rows.heads(&[], &place.after, limit).await?;
-        KeyCount::of(&heads, 0, 0, self.clock.now_ms())
+        let heads = self.rows.heads(&database.qualify(b""), &place.after, limit).await?;
+        KeyCount::of(&heads, database, 0, 0, self.clock.now_ms())
     }
 
     async fn gone(&self, place: &Place, limit: usize) -> Result<Gone> {

@@ -73,6 +73,7 @@ use futures_core::future::BoxFuture;
 
 use crate::batch::Batch;
 use crate::codec::Value;
+use crate::database::Database;
 use crate::dba::Dba;
 use crate::error::{DbaError, Result};
 use crate::key::Key;
@@ -241,9 +242,20 @@ pub trait EntityStore: Send + Sync + 'static {
         Err(DbaError::Unsupported { operation: "listing names", on: "on this store" })
     }
 
-    /// Counts the entities on a page of [`names`](Self::names).
-    async fn count(&self, _place: &Place, _limit: usize, _: &CallOptions) -> Result<KeyCount> {
+    /// Counts the entities of one database on a page of [`names`](Self::names).
+    async fn count(
+        &self,
+        _database: Database,
+        _place: &Place,
+        _limit: usize,
+        _options: &CallOptions,
+    ) -> Result<KeyCount> {
         Err(DbaError::Unsupported { operation: "counting keys", on: "on this store" })
+    }
+
+    /// Returns the part of the store that contains the entity `name`, or `None` if that isn't known yet.
+    fn part_of(&self, _name: &[u8]) -> Option<u32> {
+        Some(0)
     }
 
     /// Returns the first part of the store from `from` on that may have entities, with a name in it whose owner serves

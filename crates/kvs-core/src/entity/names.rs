@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::header;
+use crate::database::Database;
 use crate::error::Result;
 use crate::format::envelope::Envelope;
 use crate::format::{expiry, stored_key};
@@ -33,6 +34,15 @@ impl Place {
     /// Returns a cursor at the start of a part.
     pub fn part(part: u32) -> Self {
         Self { part, after: Vec::new() }
+    }
+
+    /// Moves a cursor that is among the keys of databases 1 to 15 past all of them, for a listing of database 0.
+    #[must_use]
+    pub fn skip_databases(self) -> Self {
+        match Database::is_reserved(&self.after) {
+            true => Self { after: Database::reserved_end(), ..self },
+            false => self,
+        }
     }
 }
 
@@ -95,13 +105,22 @@ pub struct KeyCount {
 }
 
 impl KeyCount {
-    /// Counts the entities that [`Names::of`] lists.
-    pub fn of(heads: &Heads, prefix_len: usize, part: u32, now_ms: u64) -> Result<Self> {
+    /// Counts the entities of `database` that [`Names::of`] lists.
+    pub fn of(
+        heads: &Heads,
+        database: Database,
+        prefix_len: usize,
+        part: u32,
+        now_ms: u64,
+    ) -> Result<Self> {
         let after = heads.next.as_deref().map(|key| name(key, prefix_len)).transpose()?;
-        let mut count = Self { next: after.map(|after| Place { part, after }), ..Self::default() };
+        let next = after.map(|after| Place { part, after });
+        let next = if database.is_zero() { next.map(Place::skip_databases) } else { next };
+        let mut count = Self { next, ..Self::default() };
         for row in &heads.rows {
             let envelope = Envelope::decode(&row.value)?;
-            if is_live(&envelope, now_ms) {
+            if is_live(&envelope, now_ms) && Database::of(&name(&row.key, prefix_len)?) == database
+            {
                 count.keys += 1;
                 count.expiring += u64::from(expiry::split(envelope.payload).0.is_some());
             }
@@ -172,7 +191,7 @@ mod tests {
         let heads = store.heads(&[], &[], 10).await.unwrap();
         let names = Names::of(&heads, 0, 0, 1_000).unwrap().names;
         assert_eq!(Vec::from_iter(names.iter().map(|name| &*name.kind)), ["register"; 2]);
-        assert_eq!(KeyCount::of(&heads, 0, 0, 1_000).unwrap().expiring, 1);
+        assert_eq!(KeyCount::of(&heads, Database::ZERO, 0, 0, 1_000).unwrap().expiring, 1);
     }
 
     proptest! {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs::entities::Executor;
-use kvs::{CallOptions, IdempotencyKey, Session};
+use kvs::{CallOptions, Database, IdempotencyKey, Session};
 
 use super::blocking::Blocking;
 use super::commands::{Queue, Watching};
@@ -31,8 +31,10 @@ pub(crate) struct Client {
     pub(crate) transaction: Option<Queue>,
     /// The keys that must be unchanged at the next `EXEC`.
     pub(crate) watching: Watching,
+    /// The selected database.
+    pub(crate) database: Database,
     /// Whether the last `SELECT` named a database that doesn't exist. Some clients ignore that error, and their data
-    /// must not end up in database 0.
+    /// must not end up in another database.
     pub(crate) selected_invalid_db: bool,
     /// The session that keeps local reads monotonic after `READONLY`. `None` means that reads are linearizable.
     pub(crate) session: Option<Session>,
@@ -53,6 +55,7 @@ impl Client {
             closing: false,
             transaction: None,
             watching: Watching::default(),
+            database: Database::ZERO,
             selected_invalid_db: false,
             session: None,
             blocking: None,
@@ -72,7 +75,7 @@ impl Client {
         self.info.activity().name.clear();
         self.transaction = None;
         self.watching = Watching::default();
-        self.selected_invalid_db = false;
+        self.select(Database::ZERO);
         self.session = None;
         self.blocking = None;
     }
@@ -81,6 +84,7 @@ impl Client {
     pub(crate) fn call(&self) -> Call {
         Call {
             server: self.server.clone(),
+            database: self.database,
             session: self.session.clone(),
             watching: self.watching.clone(),
             blocking: self.blocking.clone(),
@@ -88,6 +92,12 @@ impl Client {
             idempotency_key: None,
             reply: Reply::new(self.reply.protocol),
         }
+    }
+
+    /// Selects the database of later commands.
+    pub(crate) fn select(&mut self, database: Database) {
+        (self.database, self.selected_invalid_db) = (database, false);
+        self.info.activity().database = database;
     }
 
     /// Sets the protocol version of later replies.
@@ -101,13 +111,15 @@ impl Client {
 /// buffer. The connection's other commands can run concurrently.
 pub(crate) struct Call {
     pub(crate) server: Arc<Server>,
+    /// The selected database.
+    pub(crate) database: Database,
     /// See [`Client::session`].
     pub(crate) session: Option<Session>,
     /// The connection's watched keys.
     pub(crate) watching: Watching,
     /// The state that a blocking command shares with its connection. `None` inside a transaction.
     pub(crate) blocking: Option<Arc<Blocking>>,
-    /// The executor of the enclosing transaction, if any.
+    /// The executor of the enclosing transaction, if any, in the selected database.
     pub(crate) transaction: Option<Executor>,
     /// The request's `ID`, once the handler has parsed it.
     pub(crate) idempotency_key: Option<IdempotencyKey>,
@@ -120,10 +132,12 @@ impl Call {
         server: Arc<Server>,
         transaction: Option<Executor>,
         protocol: Protocol,
+        database: Database,
     ) -> Self {
         let (watching, reply) = (Watching::default(), Reply::new(protocol));
         Self {
             server,
+            database,
             session: None,
             watching,
             blocking: None,
@@ -133,9 +147,9 @@ impl Call {
         }
     }
 
-    /// Returns the transaction's executor, or the store's outside a transaction.
+    /// Returns the transaction's executor, or the selected database's outside a transaction.
     pub(crate) fn entities(&self) -> &Executor {
-        self.transaction.as_ref().unwrap_or_else(|| self.server.kvs.entities())
+        self.transaction.as_ref().unwrap_or_else(|| self.server.database(self.database))
     }
 
     /// Returns the options for entity operations.
@@ -170,6 +184,7 @@ pub(crate) struct Activity {
     pub(crate) library: String,
     pub(crate) library_version: String,
     pub(crate) protocol: Protocol,
+    pub(crate) database: Database,
     /// The latest command.
     pub(crate) command: &'static str,
     /// The start of the latest command, on the server's monotonic clock.
@@ -194,9 +209,9 @@ impl ClientInfo {
         let idle = now.saturating_sub(activity.active).as_secs();
         let (name, command) = (&activity.name, activity.command.to_ascii_lowercase());
         let (library, version) = (&activity.library, &activity.library_version);
-        let protocol = activity.protocol.number();
+        let (protocol, database) = (activity.protocol.number(), activity.database);
         format!(
-            "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags=N db=0 \
+            "id={id} addr={from} laddr={local_address} name={name} age={age} idle={idle} flags=N db={database} \
              cmd={command} user=default lib-name={library} lib-ver={version} resp={protocol}\n"
         )
     }

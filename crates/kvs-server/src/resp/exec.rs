@@ -15,7 +15,7 @@ use kvs::entities::{
     Bytes, Command, Entities as _, Executor, Failure, IdempotentRequest, Unchanged, Watched,
 };
 use kvs::limits::VALUE_BYTES_MAX;
-use kvs::{CallOptions, Consistency, DbaError, Outcome, Raw};
+use kvs::{CallOptions, Consistency, Database, DbaError, Outcome, Raw};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
@@ -50,6 +50,7 @@ pub(crate) struct ExecRouter {
 pub(crate) struct Batch {
     /// Whether to encode the replies in RESP3.
     pub(crate) is_resp3: bool,
+    /// The [stored names](Database::qualify) of the keys, here and in `unchanged`.
     pub(crate) keys: Vec<Bytes>,
     pub(crate) unchanged: Vec<(Bytes, Watched)>,
     pub(crate) steps: Vec<Step>,
@@ -63,6 +64,20 @@ pub(crate) enum Step {
     Next(Vec<Bytes>),
     /// The transaction's idempotency key, as the last step. Needs feature level 2.
     Once(IdempotentRequest),
+    /// Sets the database of the following steps, which is 0 at first. It has no reply. Needs feature level 2.
+    Select(Database),
+}
+
+impl Step {
+    /// Returns the step that starts a batch in `database`. Database 0 needs none.
+    pub(crate) fn select(database: Database) -> Option<Self> {
+        (!database.is_zero()).then_some(Self::Select(database))
+    }
+
+    /// Returns the step that executes `request`.
+    pub(crate) fn next(request: Request) -> Self {
+        Self::Next(request.into_iter().map(Bytes).collect())
+    }
 }
 
 /// Iterates over the keys that a request names.
@@ -73,11 +88,12 @@ pub(crate) fn keys(request: &Request) -> impl Iterator<Item = &Vec<u8>> {
 
 /// Executes one command in its own transaction, and returns its reply. The request must name a key.
 pub(crate) async fn single(call: &Call, request: Request) -> Vec<u8> {
+    let select = Step::select(call.database);
     let batch = Batch {
         is_resp3: call.reply.protocol == Protocol::Resp3,
-        keys: keys(&request).cloned().map(Bytes).collect(),
+        keys: keys(&request).map(|key| Bytes(call.database.qualify(key))).collect(),
         unchanged: Vec::new(),
-        steps: vec![Step::Next(request.into_iter().map(Bytes).collect())],
+        steps: select.into_iter().chain([Step::next(request)]).collect(),
     };
     let mut reply = batch.run(&call.server, &call.options()).await;
     if reply.starts_with(SINGLE_REPLY_HEADER) {
@@ -293,9 +309,14 @@ async fn run_steps(
             "ERR a forwarded transaction contains a command that this node does not support",
         )
     };
-    reply.array(steps.len());
+    reply.array(steps.iter().filter(|step| !matches!(step, Step::Select(_))).count());
+    let (mut database, mut transaction) = (Database::ZERO, transaction.cloned());
     for step in steps {
         match step {
+            Step::Select(selected) => {
+                database = selected;
+                transaction = transaction.map(|it| it.database(selected));
+            }
             Step::Done(Bytes(result)) => reply.append(&result),
             Step::Next(request) => {
                 let request: Vec<_> = request.into_iter().map(|Bytes(argument)| argument).collect();
@@ -303,7 +324,7 @@ async fn run_steps(
                 let Some(Handler::Async(handler)) = command.map(|command| command.handler) else {
                     return Err(unsupported());
                 };
-                let call = Call::new(server.clone(), transaction.cloned(), reply.protocol);
+                let call = Call::new(server.clone(), transaction.clone(), reply.protocol, database);
                 reply.append(&handler(call, request).await);
             }
             Step::Once(_) => return Err(unsupported()),

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use kvs::Kvs;
-use kvs::entities::Locks;
+use kvs::entities::{Executor, Locks};
 use kvs::env::{Env, open_files_max};
+use kvs::{Database, Kvs};
 use tokio::sync::watch;
 
 use super::admission::Budgets;
@@ -60,6 +60,8 @@ pub(crate) struct Server {
     pub(crate) pop_queues: Arc<Locks>,
     /// Becomes `true` at shutdown, which interrupts blocking commands.
     pub(crate) stop: watch::Sender<bool>,
+    /// The view of each database, by number.
+    databases: Vec<Executor>,
     started: Duration,
     clients: Mutex<BTreeMap<u64, Arc<ClientInfo>>>,
 }
@@ -94,6 +96,7 @@ impl Server {
         let run_id: String = [random(), random(), random()].concat().chars().take(40).collect();
         Self {
             records,
+            databases: Database::all().map(|it| kvs.entities().database(it)).collect(),
             kvs,
             strings,
             id_window: IdWindow::default(),
@@ -143,6 +146,11 @@ impl Server {
     #[cfg(test)]
     pub(crate) fn unauthenticated_max(self, unauthenticated_max: usize) -> Self {
         Self { unauthenticated_max, ..self }
+    }
+
+    /// Returns the executor for the keys of `database`. That of database 0 also takes stored names.
+    pub(crate) fn database(&self, database: Database) -> &Executor {
+        self.databases.get(usize::from(database.number())).unwrap_or(self.kvs.entities())
     }
 
     pub(crate) fn uptime(&self) -> Duration {

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, FutureExt};
-use kvs::{Dba, DbaError, Key, Outcome};
+use kvs::{Database, Dba, DbaError, Key, Outcome};
 
 /// A store of byte values by key.
 ///
@@ -52,8 +52,19 @@ pub(crate) fn error_reply(error: &DbaError) -> String {
             "WRONGTYPE Operation against a key holding the wrong kind of value: {error}"
         );
     }
-    if let DbaError::Apart { .. } = error {
-        return format!("CROSSSLOT Keys in request don't hash to the same slot: {error}");
+    if let DbaError::Apart { name, other } = error {
+        // The names are escaped, and each prefix is too.
+        let mut prefixes =
+            Database::all().skip(1).map(|it| it.qualify(b"").escape_ascii().to_string());
+        if prefixes.any(|prefix| name.starts_with(&prefix) || other.starts_with(&prefix)) {
+            return "CROSSSLOT Keys of different databases can't be changed atomically on a ring of several nodes; \
+                    nothing was changed"
+                .to_owned();
+        }
+        return format!(
+            "CROSSSLOT Keys in request don't hash to the same slot: {error}; add /1 to the Redis URL to use database 1, \
+             where any keys can be used together, or give the keys the same {{hash tag}}"
+        );
     }
     error_text(error, error.outcome(), error.is_retryable())
 }

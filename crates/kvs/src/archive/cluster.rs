@@ -76,7 +76,7 @@ impl Kvs {
     }
 
     fn rows_of_entities(&self, is_online: bool) -> BoxStream<'static, BucketRows> {
-        let entities = self.entities().clone();
+        let entities = self.entities().all_databases();
         let names: BoxStream<'static, (u32, EntityName)> =
             stream::pages(Place::default(), move |place| {
                 let entities = entities.clone();
@@ -86,7 +86,7 @@ impl Kvs {
                     Ok((names.into_iter().map(|found| (part, found)).collect(), next))
                 })
             });
-        let entities = self.entities().clone();
+        let entities = self.entities().all_databases();
         let begun = names.map_ok(move |(bucket, found)| {
             let mut pages = entities.rows_of(found.name.clone());
             // This holds the entity's lock, so it must continue while another entity is being written out.

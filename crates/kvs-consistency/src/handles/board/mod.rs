@@ -173,9 +173,11 @@ where
     /// [`WrongType`](kvs_core::DbaError::WrongType) if a key of another type has the feed's name. The closings wait until
     /// that key is deleted.
     pub async fn publish_closings(&self) -> Result<()> {
-        let (entity, router) = (self.entity.without_command(), self.executor.router());
+        // The outbox has the stored name of the feed.
+        let (entity, router) =
+            (self.entity.without_command(), self.executor.all_databases().router());
         let Some(data_type) = DataType::named(TYPE) else { return Ok(()) };
-        let name = Arc::from(entity.name());
+        let name = Arc::from(self.executor.selected().qualify(entity.name()));
         let delivered = outbox::deliver(&router, &name, data_type, entity.options()).await;
         delivered.map(drop).map_err(|failure| self.error(failure))
     }

@@ -25,7 +25,7 @@ use kvs_core::entity::{
 };
 use kvs_core::limits::{check_partition, check_transaction};
 use kvs_core::{
-    Batch, CallOptions, CommandId, Dba, DbaError, EntityStore, Outcome, Result, Session,
+    Batch, CallOptions, CommandId, Database, Dba, DbaError, EntityStore, Outcome, Result, Session,
 };
 use tokio::sync::oneshot;
 use tokio::task::coop::{consume_budget, unconstrained};
@@ -556,8 +556,18 @@ impl EntityStore for Entities {
         self.driver.names(prefix, cursor, limit, until(options)?).await
     }
 
-    async fn count(&self, cursor: &Place, limit: usize, options: &CallOptions) -> Result<KeyCount> {
-        self.driver.count_keys(cursor, limit, until(options)?).await
+    async fn count(
+        &self,
+        database: Database,
+        cursor: &Place,
+        limit: usize,
+        options: &CallOptions,
+    ) -> Result<KeyCount> {
+        self.driver.count_keys(database, cursor, limit, until(options)?).await
+    }
+
+    fn part_of(&self, name: &[u8]) -> Option<u32> {
+        Some(self.driver.layouts.current()?.bucket_of(name).0)
     }
 
     async fn part(&self, from: u32) -> Result<Option<(u32, Vec<u8>)>> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use kvs_core::entity::{KeyCount, Names, Place};
 use kvs_core::store::Heads;
-use kvs_core::{Outcome, Result};
+use kvs_core::{Database, Outcome, Result};
 use tokio::time::{Instant, timeout_at};
 
 use crate::hash::{Bucket, Hashing};
@@ -46,12 +46,13 @@ impl Driver {
     /// Counts the entities on a page of [`names`](Self::names).
     pub(crate) async fn count_keys(
         self: &Arc<Self>,
+        database: Database,
         cursor: &Place,
         limit: usize,
         until: Instant,
     ) -> Result<KeyCount> {
-        let heads = self.headers(&[], cursor, limit, until).await?;
-        KeyCount::of(&heads, rows::PREFIX, cursor.part, self.env.clock.now_ms())
+        let heads = self.headers(&database.qualify(b""), cursor, limit, until).await?;
+        KeyCount::of(&heads, database, rows::PREFIX, cursor.part, self.env.clock.now_ms())
     }
 
     /// Returns a page of the bucket's committed entity headers.

@@ -6,6 +6,7 @@
 
 mod board;
 mod connection;
+pub(crate) mod database;
 mod entity;
 mod feed;
 mod feed_entries;
@@ -188,10 +189,15 @@ fn check(
     }
     if client.selected_invalid_db && command.accesses_data() {
         return Err(ErrorReply::new(
-            "ERR this connection selected a database that doesn't exist; nothing was changed. Only database 0 exists: \
-             send SELECT 0 or RESET, and use key prefixes to separate data",
+            "ERR this connection selected a database that doesn't exist; nothing was changed. Send SELECT with a number \
+             from 0 to 15, or RESET",
         ));
     }
+    database::check(
+        client.transaction.as_ref().map_or(client.database, Queue::database),
+        command,
+        request,
+    )?;
     if command.has(Flag::Audited) {
         let arguments = request.iter().skip(1).take(LOGGED_ARGUMENTS_MAX);
         let arguments: Vec<_> = arguments.map(|argument| shown(argument)).collect();

@@ -6,32 +6,37 @@
 use std::collections::BTreeSet;
 use std::future::ready;
 use std::mem;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use kvs::entities::{Bytes, IdempotentRequest, Unchanged};
-use kvs::{DbaError, IdempotencyKey};
+use kvs::{Database, DbaError, IdempotencyKey};
 
-use super::connection::check_database;
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, Handler};
-use super::{CommandResult, ErrorReply, ReplyFuture, Request, finish_reply, is, ordering};
+use super::{
+    CommandResult, ErrorReply, ReplyFuture, Request, database, finish_reply, is, ordering,
+};
 use crate::frontend::RedisStrings;
 use crate::resp::client::{Call, Client};
 use crate::resp::exec::{Batch, Step};
+use crate::resp::key_count::locked;
 use crate::resp::memory::Share;
 use crate::resp::reply::{Protocol, Reply};
 use crate::resp::request::{ARGUMENT_OVERHEAD_BYTES, Limits};
 use crate::resp::server::Server;
 
-/// A connection's watched keys, shared with its commands in flight.
+/// The stored names of a connection's watched keys, shared with its commands in flight.
 pub(crate) type Watching = Arc<Mutex<Unchanged>>;
 
 /// The commands between `MULTI` and `EXEC`.
 pub(crate) struct Queue {
     commands: Vec<(Handler, Request)>,
+    /// The stored names of their keys.
     keys: BTreeSet<Vec<u8>>,
+    /// The database of the next command.
+    database: Database,
     bytes: usize,
     share: Share,
     /// Set when a command is rejected, which makes `EXEC` abort.
@@ -44,15 +49,20 @@ impl Queue {
         self.bytes
     }
 
+    /// Returns the database of the next command.
+    pub(crate) fn database(&self) -> Database {
+        self.database
+    }
+
     /// Queues a command that has passed the arity and permission checks.
-    fn add(&mut self, command: &Command, request: Request) -> CommandResult {
+    fn add(&mut self, server: &Server, command: &Command, request: Request) -> CommandResult {
         if command.has(NoMulti) {
             let name = command.name;
             return Err(ErrorReply(format!("ERR {name} is not allowed in a transaction")));
         }
         if command.name == "SELECT" {
-            // Abort now, because the commands that follow are meant for that database.
-            check_database(&request)?;
+            // An invalid index aborts the transaction, because the commands that follow are meant for that database.
+            self.database = database::selected_by(server, &request)?;
         }
         self.bytes +=
             request.iter().map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES).sum::<usize>();
@@ -67,7 +77,7 @@ impl Queue {
                 "UNAVAILABLE not applied: not enough memory to queue this transaction; other clients are using it",
             ));
         }
-        self.keys.extend(command.keys(&request).cloned());
+        self.keys.extend(command.keys(&request).map(|key| self.database.qualify(key)));
         self.commands.push((command.handler, request));
         Ok(())
     }
@@ -106,7 +116,7 @@ pub(super) fn queue(
         return Err(request);
     }
     let queued = match client.server.strings {
-        RedisStrings::Entity => queue.add(command, request),
+        RedisStrings::Entity => queue.add(&client.server, command, request),
         RedisStrings::Ring => Err(ordering::unavailable("MULTI")),
     };
     match &queued {
@@ -130,6 +140,7 @@ fn multi(client: &mut Client, _: &[Vec<u8>]) -> CommandResult {
     client.transaction = Some(Queue {
         commands: Vec::new(),
         keys: BTreeSet::new(),
+        database: client.database,
         bytes: 0,
         share: Share::new(client.server.memory.common.clone()),
         is_aborted: false,
@@ -168,7 +179,8 @@ fn watch(client: &mut Client, request: Request) -> ReplyFuture {
 async fn watch_keys(call: &mut Call, request: Request) -> CommandResult {
     for key in request.into_iter().skip(1) {
         let watched = call.entities().watch(key.as_slice(), &call.options()).await?;
-        let mut watching = call.watching.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = call.database.qualify(&key);
+        let mut watching = locked(&call.watching);
         // Watching a key again keeps its first version.
         if watching.iter().all(|(other, _)| **other != *key) {
             watching.push((key.into(), watched));
@@ -187,6 +199,14 @@ fn exec(client: &mut Client, request: Request) -> ReplyFuture {
         (None, Ok(_)) => ErrorReply::new("ERR EXEC without MULTI"),
         (Some(Queue { is_aborted: true, .. }), Ok(_)) => {
             ErrorReply::new("EXECABORT Transaction discarded because of previous errors.")
+        }
+        // `SELECT` takes effect before the watched keys are checked, and a retry would start in the wrong database.
+        (Some(queue), Ok(_))
+            if queue.database != client.database && !locked(&watching).is_empty() =>
+        {
+            discarded(&ErrorReply::new(
+                "a transaction with WATCH must end in the database that it starts in",
+            ))
         }
         (Some(queue), Ok(key)) => return execute(client, queue, watching, key),
     };
@@ -223,17 +243,21 @@ fn execute(
     let Queue { commands, keys, share, .. } = queue;
     let (server, options) = (client.server.clone(), client.call().options());
     let is_resp3 = client.reply.protocol == Protocol::Resp3;
-    // Synchronous commands only affect the connection, so they run here, before the others.
-    let steps = commands.into_iter().map(|(handler, request)| match handler {
-        Handler::Sync(handler) => {
-            let result = handler(client, &request);
-            Step::Done(Bytes(finish_reply(&server, &mut client.reply, result)))
-        }
-        _ => Step::Next(request.into_iter().map(Bytes).collect()),
-    });
-    let (steps, keys) = (steps.chain(once).collect(), keys.into_iter().map(Bytes).collect());
+    let mut steps = Vec::from_iter(Step::select(client.database));
+    for (handler, request) in commands {
+        let Handler::Sync(handler) = handler else {
+            steps.push(Step::next(request));
+            continue;
+        };
+        // Synchronous commands only affect the connection, so they run here, before the others.
+        let (before, result) = (client.database, handler(client, &request));
+        steps.push(Step::Done(Bytes(finish_reply(&server, &mut client.reply, result))));
+        steps.extend((client.database != before).then_some(Step::Select(client.database)));
+    }
+    steps.extend(once);
+    let keys = keys.into_iter().map(Bytes).collect();
     Box::pin(async move {
-        let watched = mem::take(&mut *watching.lock().unwrap_or_else(PoisonError::into_inner));
+        let watched = mem::take(&mut *locked(&watching));
         let unchanged = watched.into_iter().map(|(key, watched)| (Bytes(key.to_vec()), watched));
         let batch = Batch { is_resp3, keys, unchanged: unchanged.collect(), steps };
         let reply = batch.run(&server, &options).await;

@@ -159,7 +159,7 @@ async fn randomkey_can_return_every_key() {
 async fn flushdb_after_a_failed_select_deletes_nothing() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    raw.send("SET a 1\r\nSELECT 1\r\nFLUSHDB\r\nKEYS *\r\nSELECT 0\r\nKEYS *\r\n").await;
+    raw.send("SET a 1\r\nSELECT 16\r\nFLUSHDB\r\nKEYS *\r\nSELECT 0\r\nKEYS *\r\n").await;
     let replies = raw.replies_to("").await;
     let lines: Vec<_> = replies.lines().collect();
     assert!(lines[2].starts_with("-ERR this connection selected"), "{lines:?}");

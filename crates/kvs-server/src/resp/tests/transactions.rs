@@ -45,10 +45,10 @@ async fn ask<T: redis::FromRedisValue>(redis: &mut MultiplexedConnection, reques
 }
 
 #[tokio::test]
-async fn selecting_another_database_aborts_the_transaction() {
+async fn selecting_an_invalid_database_aborts_the_transaction() {
     let listening = start(server(None)).await;
     let mut raw = Raw::connect(&listening).await;
-    let answers = raw.replies_to("MULTI\r\nSELECT 1\r\nSET a x\r\nEXEC\r\nGET a\r\n").await;
+    let answers = raw.replies_to("MULTI\r\nSELECT 16\r\nSET a x\r\nEXEC\r\nGET a\r\n").await;
     let lines: Vec<_> = answers.lines().collect();
     assert!(lines[1].starts_with("-ERR DB index is out of range"), "{lines:?}");
     assert!(lines[3].starts_with("-EXECABORT "), "{lines:?}");

@@ -14,7 +14,7 @@ async fn commands_answer_as_redis_does() {
         ("ECHO hello", "$5\r\nhello"),
         ("NOPE a b", "-ERR unknown command 'NOPE', with args beginning with: 'a' 'b' "),
         ("SELECT 0", "+OK"),
-        ("SELECT 1", "-ERR DB index is out of range: there is only database 0"),
+        ("SELECT 16", "-ERR DB index is out of range"),
         ("SELECT 0", "+OK"),
         ("EXEC", "-ERR EXEC without MULTI"),
         ("DISCARD", "-ERR DISCARD without MULTI"),
@@ -201,7 +201,7 @@ async fn a_failed_select_blocks_data_commands() {
     raw.assert_reply("SET k zero\r\n", "+OK\r\n").await;
     let refused = "-ERR this connection selected a database that doesn't exist";
     for (leave, left) in [("SELECT 0", "+OK"), ("RESET", "+RESET")] {
-        raw.assert_reply("SELECT 1\r\n", "-ERR DB index is out of range").await;
+        raw.assert_reply("SELECT 16\r\n", "-ERR DB index is out of range").await;
         raw.assert_reply("", ": there is only database 0\r\n").await;
         for request in ["SET k one", "GET k", "DEL k", "FEED.ADD f a", "RING.PUT k one"] {
             raw.assert_reply(format!("{request}\r\n"), refused).await;

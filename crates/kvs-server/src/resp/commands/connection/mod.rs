@@ -4,7 +4,7 @@ pub(super) mod client;
 
 use super::spec::Flag::*;
 use super::spec::{Command, Group, Handler};
-use super::{CommandResult, ErrorReply, is};
+use super::{CommandResult, ErrorReply, database, is};
 use crate::frontend::auth::{Access, report_wrong_password};
 use crate::resp::client::Client;
 use crate::resp::reply::Protocol;
@@ -28,21 +28,13 @@ fn echo(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     Ok(())
 }
 
-/// `SELECT 0`. After any other index, the connection rejects data commands until it selects 0.
+/// `SELECT index`. After an invalid index, the connection rejects data commands until it selects a database.
 fn select(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
-    let selected = check_database(request);
+    let selected = database::selected_by(&client.server, request);
     client.selected_invalid_db = selected.is_err();
-    selected?;
+    client.select(selected?);
     client.reply.simple("OK");
     Ok(())
-}
-
-/// Rejects a `SELECT` of any database but 0.
-pub(super) fn check_database(request: &[Vec<u8>]) -> CommandResult {
-    match request.get(1) {
-        Some(database) if database == b"0" => Ok(()),
-        _ => Err(ErrorReply::new("ERR DB index is out of range: there is only database 0")),
-    }
 }
 
 /// `QUIT`
@@ -197,7 +189,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Loading, Stale, Fast], &[], Handler::Sync(readwrite)),
         Command::new("RESET", 1, "", "Resets the connection to its initial state.",
             &[NoScript, Loading, Stale, Fast, NoAuth, NotQueued], &[], Handler::Sync(reset)),
-        Command::new("SELECT", 2, "0", "Selects database 0, the only database.",
+        Command::new("SELECT", 2, "index", "Selects one of the databases 0 to 15.",
             &[Loading, Stale, Fast], &[], Handler::Sync(select)),
     ],
 };

@@ -1,5 +1,7 @@
 //! `CONFIG GET`, for the few settings that clients and tools query.
 
+use kvs::Database;
+
 use super::command::help;
 use super::info::EVICTION_POLICY;
 use crate::resp::client::Client;
@@ -25,7 +27,7 @@ fn config(client: &mut Client, request: &[Vec<u8>]) -> CommandResult {
     }
     let settings = [
         ("appendonly", "no".to_owned()),
-        ("databases", "1".to_owned()),
+        ("databases", Database::COUNT.to_string()),
         ("maxclients", client.server.clients_max.to_string()),
         ("maxmemory", "0".to_owned()),
         ("maxmemory-policy", EVICTION_POLICY.to_owned()),

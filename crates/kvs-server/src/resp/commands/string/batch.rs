@@ -18,22 +18,18 @@ const CONCURRENT_RECORDS_MAX: usize = 64;
 #[derive(Clone)]
 pub(crate) struct Strings {
     server: Arc<Server>,
-    transaction: Option<Executor>,
+    entities: Executor,
     options: CallOptions,
 }
 
 impl Strings {
     pub(crate) fn of(call: &Call) -> Self {
-        let (server, transaction) = (call.server.clone(), call.transaction.clone());
-        Self { server, transaction, options: call.options() }
-    }
-
-    fn entities(&self) -> &Executor {
-        self.transaction.as_ref().unwrap_or_else(|| self.server.kvs.entities())
+        let (server, entities) = (call.server.clone(), call.entities().clone());
+        Self { server, entities, options: call.options() }
     }
 
     fn registers(&self) -> Registers<Raw> {
-        self.entities().registers().with(self.options.clone())
+        self.entities.registers().with(self.options.clone())
     }
 
     /// Reads the value of each key.
@@ -65,7 +61,7 @@ impl Strings {
                     let this = self.clone();
                     async move {
                         let Err(DbaError::WrongType { .. }) = result else { return result };
-                        let register = this.entities().register(key).with(this.options.clone());
+                        let register = this.entities.register(key).with(this.options.clone());
                         register.overwrite(&Raw(value), Condition::Always, Expiry::Never).await?;
                         Ok(())
                     }
@@ -106,7 +102,7 @@ impl Strings {
                     async move {
                         match removed {
                             Err(DbaError::WrongType { .. }) => {
-                                this.entities().remove(key, &this.options).await
+                                this.entities.remove(key, &this.options).await
                             }
                             removed => removed,
                         }

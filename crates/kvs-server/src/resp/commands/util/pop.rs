@@ -17,7 +17,6 @@ use tokio::time::{Instant, sleep};
 
 use crate::resp::client::Call;
 use crate::resp::commands::ErrorReply;
-use crate::resp::server::Server;
 
 /// The maximum number of keys that one command waits for.
 const KEYS_MAX: usize = 1_024;
@@ -81,7 +80,7 @@ pub(crate) async fn blocking<P: Pop + 'static>(
     if popped.is_some() || call.blocking.is_none() {
         return Ok(popped);
     }
-    let mut ready = stream::select_all(keys.iter().map(|key| watch::<P>(&call.server, key)));
+    let mut ready = stream::select_all(keys.iter().map(|key| watch::<P>(call, key)));
     loop {
         let next_key = async {
             let key = ready.next().await;
@@ -114,12 +113,13 @@ fn options(call: &Call) -> Result<CallOptions, DbaError> {
 }
 
 /// Joins the queue of `key`. Once first in line, it yields the key whenever the key has items.
-fn watch<P: Pop + 'static>(server: &Arc<Server>, key: &[u8]) -> BoxStream<'static, Arc<[u8]>> {
-    let (server, key) = (server.clone(), Arc::<[u8]>::from(key));
+fn watch<P: Pop + 'static>(call: &Call, key: &[u8]) -> BoxStream<'static, Arc<[u8]>> {
+    let (server, database, key) = (call.server.clone(), call.database, Arc::<[u8]>::from(key));
     let joined = async move {
-        let _first_in_line = server.pop_queues.lock(&key).await;
-        let waiter = server.kvs.entities().waiter([key.to_vec()]);
-        stream::unfold(Watch { server, key, waiter, _first_in_line }, |mut watch| async move {
+        let _first_in_line = server.pop_queues.lock(&database.qualify(&key).into()).await;
+        let entities = server.database(database).clone();
+        let waiter = entities.waiter([key.to_vec()]);
+        stream::unfold(Watch { entities, key, waiter, _first_in_line }, |mut watch| async move {
             watch.until_ready::<P>().await;
             Some((watch.key.clone(), watch))
         })
@@ -129,7 +129,7 @@ fn watch<P: Pop + 'static>(server: &Arc<Server>, key: &[u8]) -> BoxStream<'stati
 
 /// The state of the first client that is blocked on a key.
 struct Watch {
-    server: Arc<Server>,
+    entities: Executor,
     key: Arc<[u8]>,
     waiter: Waiter,
     _first_in_line: Held,
@@ -139,8 +139,8 @@ impl Watch {
     /// Waits until the key has items. It outlasts failovers, and a key of another type counts as empty, as in Redis.
     async fn until_ready<P: Pop + 'static>(&mut self) {
         loop {
-            let (server, key) = (self.server.clone(), self.key.clone());
-            let is_empty = async move { P::is_empty(server.kvs.entities(), &key).await };
+            let (entities, key) = (self.entities.clone(), self.key.clone());
+            let is_empty = async move { P::is_empty(&entities, &key).await };
             match self.waiter.read(is_empty).await {
                 Ok(false) => return,
                 Ok(true) | Err(DbaError::WrongType { .. }) => self.waiter.changed().await,

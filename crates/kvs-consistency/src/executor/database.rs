@@ -1,0 +1,51 @@
+//! Views of the numbered databases.
+
+use kvs_core::Database;
+
+use super::Executor;
+use crate::routing::database::{split_view, view};
+
+impl Executor {
+    /// Returns an executor for the keys of `database`, in the same store or transaction. A new executor is in database 0.
+    ///
+    /// On a cluster, all keys of a database other than 0 are in one bucket, so a transaction can include any of them. Such a
+    /// database needs feature level 2.
+    ///
+    /// ```
+    /// # use std::sync::Arc;
+    /// # use kvs_consistency::Executor;
+    /// # use kvs_core::{Database, RowKind, Store, entity::LocalEntities, env::Env};
+    /// # tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {
+    /// # let store = LocalEntities::new(Arc::new(Store::memory().rows(RowKind::Entity)));
+    /// # let entities = Executor::local(Arc::new(store), Env::system());
+    /// let jobs = entities.database("1".parse()?);
+    /// jobs.register::<u64>("done").set(&7).await?;
+    /// assert_eq!(entities.register::<u64>("done").get().await?, None);
+    /// assert_eq!((jobs.selected().number(), jobs.count().await?.keys), (1, 1));
+    ///
+    /// let page = entities.all_databases().names_from(b"", Default::default(), 10).await?;
+    /// assert_eq!(Database::split(&page.names[0].name), (jobs.selected(), &b"done"[..]));
+    /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn database(&self, database: Database) -> Self {
+        Self(view(database, split_view(&self.0).1), self.claim(), false)
+    }
+
+    /// Returns the executor's [database](Self::database).
+    pub fn selected(&self) -> Database {
+        self.0.view().map(|(database, _)| database).unwrap_or_default()
+    }
+
+    /// Returns an executor that lists the keys of all [databases](Self::database) by their
+    /// [stored names](Database::qualify), as a backup needs. Its handles take those names, like the handles of database 0.
+    #[must_use]
+    pub fn all_databases(&self) -> Self {
+        Self(split_view(&self.0).1, self.claim(), true)
+    }
+
+    /// Returns whether listings must leave out the reserved names.
+    pub(crate) fn hides_databases(&self) -> bool {
+        !self.2 && self.selected().is_zero()
+    }
+}
