@@ -12,6 +12,12 @@ mod register {
     use kvs_collections::register::{Condition, RegisterChange, RegisterCommand};
 }
 
+mod string {
+    use kvs_collections::string::{
+        BitField, BitFieldOp, BitRange, FloatError, Overflow, RangeUnit, StringCommand, add_floats,
+    };
+}
+
 mod zset {
     use kvs_collections::zset::{
         AddCondition, Added, MEMBER_BYTES_MAX, MEMBERS_AT_ONCE_MAX, NotANumber, RemovedRange,

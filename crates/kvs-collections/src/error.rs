@@ -3,6 +3,8 @@
 use kvs_core::{DbaError, Outcome};
 use thiserror::Error;
 
+use crate::string::FloatError;
+
 /// The error of a register or hash command.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -28,13 +30,19 @@ pub enum RegisterError {
     /// The store failed.
     #[error(transparent)]
     Dba(#[from] DbaError),
+
+    /// A decimal increment was refused. Not applied; final.
+    #[error(transparent)]
+    Float(#[from] FloatError),
 }
 
 impl RegisterError {
     /// Returns whether anything may have changed.
     pub fn outcome(&self) -> Outcome {
         match self {
-            Self::NotAnInteger { .. } | Self::Overflow { .. } => Outcome::NotApplied,
+            Self::NotAnInteger { .. } | Self::Overflow { .. } | Self::Float(_) => {
+                Outcome::NotApplied
+            }
             Self::Dba(error) => error.outcome(),
         }
     }
@@ -47,7 +55,7 @@ impl RegisterError {
     /// Returns whether a retry may succeed.
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::NotAnInteger { .. } | Self::Overflow { .. } => false,
+            Self::NotAnInteger { .. } | Self::Overflow { .. } | Self::Float(_) => false,
             Self::Dba(error) => error.is_retryable(),
         }
     }

@@ -4,7 +4,7 @@ use kvs_core::Result;
 use kvs_core::codec::{Bytes, Encoded};
 use kvs_core::entity::expiry::{Expiry, ExpiryCondition};
 use kvs_core::entity::lifecycle::RowLayout;
-use kvs_core::entity::operation::{Access, Context, Operation, Output, page_items};
+use kvs_core::entity::operation::{Access, Context, Operation, Output, Since, page_items};
 use kvs_core::entity::typed::ValueUse;
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +74,14 @@ pub enum HashCommand {
     },
     /// Returns the hash's TTL as an optional [`Lifetime`](kvs_core::entity::expiry::Lifetime).
     Lifetime,
+    /// Like [`StringCommand::IncrementFloat`](crate::string::StringCommand::IncrementFloat), for a field. Needs feature
+    /// level 2.
+    IncrementFloat {
+        /// The field.
+        field: Bytes,
+        /// The increment, in decimal or scientific notation.
+        by: Bytes,
+    },
 }
 
 impl HashCommand {
@@ -85,6 +93,7 @@ impl HashCommand {
             | Self::Delete { .. }
             | Self::CompareAndSet { .. }
             | Self::Increment { .. }
+            | Self::IncrementFloat { .. }
             | Self::Clear { .. }
             | Self::Expire { .. } => false,
         }
@@ -121,6 +130,13 @@ impl Operation for HashCommand {
         })
     }
 
+    fn since(&self) -> Since {
+        match self {
+            Self::IncrementFloat { .. } => Since::Level2,
+            _ => Since::SecondRelease,
+        }
+    }
+
     fn leaves_garbage(&self) -> bool {
         matches!(self, Self::Clear { .. } | Self::Expire { .. })
     }
@@ -149,6 +165,9 @@ impl Operation for HashCommand {
             }
             Self::Increment { field, by, integers } => {
                 Output::new(hash.increment(&field.0, by, integers).await?)
+            }
+            Self::IncrementFloat { field, by } => {
+                Output::new(hash.increment_float(&field.0, &by.0).await?)
             }
             Self::Clear { after: None } => {
                 Output::new(HashCleared { fields: hash.clear().await?, after: None })

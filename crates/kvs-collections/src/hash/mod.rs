@@ -28,6 +28,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::RegisterError;
 use crate::integers::Integers;
+use crate::string::{FloatError, add_floats};
 pub use command::HashCommand;
 
 /// The first byte of every row key.
@@ -216,6 +217,18 @@ impl Hash {
         let sum = value.checked_add(by);
         let sum = sum.ok_or_else(|| RegisterError::Overflow { name: name(), value, by })?;
         self.replace(stored, row, found.is_some(), Some(integers.write(sum)?)).await?;
+        Ok(sum)
+    }
+
+    /// Adds the decimal number `by` to a field, which counts as 0 if missing, and returns the sum.
+    async fn increment_float(&self, field: &[u8], by: &[u8]) -> Result<Result<String, FloatError>> {
+        let stored = self.load_or_new().await?;
+        let row = row_key(&stored, field)?;
+        let found = self.value(&row).await?;
+        let sum = add_floats(found.as_deref(), by);
+        if let Ok(sum) = &sum {
+            self.replace(stored, row, found.is_some(), Some(sum.clone().into_bytes())).await?;
+        }
         Ok(sum)
     }
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Condition, Register, Stored};
 use crate::error::RegisterError;
 use crate::integers::Integers;
+use crate::string::StringCommand;
 
 /// A register command or query. Values are opaque bytes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -72,6 +73,8 @@ pub enum RegisterCommand {
     },
     /// Returns the TTL as an optional [`Lifetime`].
     Lifetime,
+    /// Reads or changes part of the value, and keeps the TTL. Needs feature level 2.
+    String(StringCommand),
 }
 
 /// The result of a write to a register.
@@ -88,6 +91,7 @@ impl RegisterCommand {
     pub fn is_query(&self) -> bool {
         match self {
             Self::Get | Self::Exists | Self::Lifetime => true,
+            Self::String(command) => command.is_query(),
             Self::SetUntil { .. } | Self::Expire { .. } => false,
             Self::Set { .. }
             | Self::Delete { .. }
@@ -114,8 +118,10 @@ impl Operation for RegisterCommand {
             Self::Set { returning: false, .. } | Self::SetUntil { returning: false, .. } => {
                 ValueUse::Replaces
             }
+            Self::String(command) if command.is_query() => ValueUse::Values,
             Self::Set { .. }
             | Self::SetUntil { .. }
+            | Self::String(_)
             | Self::CompareAndSet { .. }
             | Self::Increment { .. } => ValueUse::ReadsAndReplaces,
             Self::Exists | Self::Lifetime | Self::Delete { .. } | Self::Expire { .. } => {
@@ -127,6 +133,7 @@ impl Operation for RegisterCommand {
     fn since(&self) -> Since {
         match self {
             Self::SetUntil { .. } | Self::Expire { .. } | Self::Lifetime => Since::SecondRelease,
+            Self::String(_) => Since::Level2,
             _ => Since::FirstRelease,
         }
     }
@@ -180,6 +187,11 @@ impl Operation for RegisterCommand {
             Self::Increment { by, integers } => {
                 let (sum, writes) = register.increment(*by, *integers)?;
                 (Output::new(sum), writes)
+            }
+            Self::String(command) => {
+                let (output, new) = command.apply(stored.map(|stored| stored.value))?;
+                let writes = new.map(|new| register.write(Some(&new), register.end_ms()));
+                (output, writes.transpose()?.unwrap_or_default())
             }
         })
     }

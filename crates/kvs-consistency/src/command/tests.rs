@@ -6,6 +6,7 @@ use std::time::Duration;
 use kvs_collections::Integers;
 use kvs_collections::hash::HashCommand;
 use kvs_collections::register::{Condition, RegisterCommand};
+use kvs_collections::string::{BitField, BitFieldOp, BitRange, Overflow, RangeUnit, StringCommand};
 use kvs_collections::zset::{AddCondition, ZRange, ZSetCommand};
 use kvs_core::codec::Bytes;
 use kvs_core::codec::ordered::OrderedBytes;
@@ -321,6 +322,36 @@ fn fixture() -> Vec<(Command, Vec<u8>)> {
     ]
 }
 
+/// Like [`fixture`], for the commands on parts of a string.
+fn string_fixture() -> [(Command, Vec<u8>); 7] {
+    let string = |command| Command::Register(RegisterCommand::String(command));
+    let (one, field) = (|| Bytes(vec![b'1']), BitField::signed(300, 5).unwrap());
+    let ops = [
+        BitFieldOp::Get,
+        BitFieldOp::Set(-2, Overflow::Saturate),
+        BitFieldOp::Increment(1, Overflow::Fail),
+    ];
+    let range = BitRange { start: 1, end: Some(-1), unit: RangeUnit::Bit };
+    [
+        (string(StringCommand::Append(one())), vec![1, 4, 9, 0, 1, b'1']),
+        (string(StringCommand::SetRange { offset: 7, bytes: one() }), vec![1, 4, 9, 1, 7, 1, b'1']),
+        (string(StringCommand::IncrementFloat(one())), vec![1, 4, 9, 2, 1, b'1']),
+        (
+            string(StringCommand::BitFields(ops.map(|op| (field, op)).into())),
+            vec![1, 4, 9, 3, 3, 0xAC, 2, 5, 1, 0, 0xAC, 2, 5, 1, 1, 3, 1, 0xAC, 2, 5, 1, 2, 2, 2],
+        ),
+        (string(StringCommand::BitCount(range)), vec![1, 4, 9, 4, 2, 1, 1, 1]),
+        (
+            string(StringCommand::BitPosition(true, BitRange::default())),
+            vec![1, 4, 9, 5, 1, 0, 0, 0],
+        ),
+        (
+            Command::Hash(HashCommand::IncrementFloat { field: Bytes(vec![b'f']), by: one() }),
+            vec![1, 15, 10, 1, b'f', 1, b'1'],
+        ),
+    ]
+}
+
 /// Like [`fixture`], for declared boards.
 fn board_fixture() -> Vec<(Command, Vec<u8>)> {
     let (member, period, ranks) = (|| OrderedBytes(vec![9]), None, RankStyle::Shared);
@@ -452,6 +483,7 @@ fn feed_fixture() -> [(Command, Vec<u8>); 12] {
 fn wire_format_is_stable() {
     for (command, bytes) in fixture()
         .into_iter()
+        .chain(string_fixture())
         .chain(board_fixture())
         .chain(zset_fixture())
         .chain(timeline_fixture())

@@ -46,7 +46,7 @@ const FIRST_PAGE: usize = 1_024;
 /// # Ok::<(), kvs_consistency::RegisterError>(()) }).unwrap();
 /// ```
 pub struct Hash<V> {
-    entity: Entity,
+    pub(super) entity: Entity,
     values: PhantomData<fn() -> V>,
 }
 

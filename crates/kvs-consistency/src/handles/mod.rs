@@ -10,6 +10,7 @@ pub mod live;
 mod register;
 mod registers;
 mod sorted;
+mod string;
 mod table;
 #[cfg(test)]
 mod tests;

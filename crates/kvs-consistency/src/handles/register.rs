@@ -49,7 +49,7 @@ pub(super) const EXPIRING: &str = "setting a TTL";
 /// # Ok::<(), kvs_core::DbaError>(()) }).unwrap();
 /// ```
 pub struct Register<T> {
-    entity: Entity,
+    pub(super) entity: Entity,
     value: PhantomData<fn() -> T>,
 }
 

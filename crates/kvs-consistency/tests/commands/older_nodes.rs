@@ -118,6 +118,46 @@ async fn a_command_of_level_2_is_not_sent_before_the_upgrade() {
     assert_eq!(calls.load(Ordering::Relaxed), 0);
 }
 
+/// Sends commands to an owner, and refuses those on parts of a string, as a ring below feature level 2 does.
+struct BeforeUpgrade(Executor);
+
+#[async_trait]
+impl Entities for BeforeUpgrade {
+    async fn execute(
+        &self,
+        name: &Arc<[u8]>,
+        command: Vec<u8>,
+        options: &CallOptions,
+    ) -> Result<Answer> {
+        match command[1..] {
+            [4, 9, ..] | [15, 10, ..] => {
+                Err(DbaError::Unsupported { operation: "this command", on: "before the upgrade" })
+            }
+            _ => self.0.execute(name, command, options).await,
+        }
+    }
+}
+
+#[tokio::test]
+async fn string_commands_give_the_same_results_before_the_upgrade() {
+    let old = Executor::remote(Arc::new(BeforeUpgrade(Setup::new(false).entities)));
+    for entities in [old, Setup::new(true).entities] {
+        let (string, hash) = (entities.register::<Raw>("s"), entities.hash::<Raw>("h"));
+        assert_eq!(string.append("1.").await.unwrap(), 2);
+        let hour = Expiry::After(Duration::from_secs(3_600));
+        assert!(string.expire(hour, ExpiryCondition::Always).await.unwrap());
+        assert_eq!(string.set_range(2, "4").await.unwrap(), 3);
+        assert!(!string.set_bit(23, true).await.unwrap());
+        assert!(string.bit(23).await.unwrap());
+        assert_eq!(string.increment_float("0.25").await.unwrap(), "1.75");
+        assert!(string.increment_float("x").await.is_err());
+        assert!(string.lifetime().await.unwrap().unwrap().left.is_some());
+        for sum in ["0.1", "0.2"] {
+            assert_eq!(hash.increment_float("f", "0.1").await.unwrap(), sum);
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_watch_falls_back_for_an_owner_of_the_first_release() {
     let owner = Setup::new(false).entities;

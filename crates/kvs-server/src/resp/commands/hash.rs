@@ -1,13 +1,12 @@
 //! Hashes: `HSET`, `HGET` and the other `H*` commands.
 
+use kvs::collections::string::{FloatError, add_floats};
 use kvs::{DbaError, Hash, Raw, RegisterError};
-use rust_decimal::Decimal;
 
 use super::key_spec::KeyFlag::*;
 use super::key_spec::key;
 use super::spec::Flag::*;
 use super::spec::{Command, Group, run};
-use super::string::modify;
 use super::string::rendered;
 use super::util::args::{LIMIT_MAX, args, args_and_options};
 use super::util::collect::streamed;
@@ -178,20 +177,20 @@ async fn hincrby(call: &mut Call, request: Request) -> CommandResult {
 /// `HINCRBYFLOAT key field increment`
 async fn hincrbyfloat(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, field, by] = args(request, "hincrbyfloat")?;
-    let by = modify::number(&by, modify::NOT_A_FLOAT)?;
-    let hash = hash(call, key);
-    for _ in 0..modify::TRIES_MAX {
-        let before = hash.get(&field).await?;
-        let value = before.as_ref().map_or(Ok(Decimal::ZERO), |Raw(value)| {
-            modify::number(value, "ERR hash value is not a float")
-        });
-        let sum = Raw(modify::sum(value?, by)?);
-        if hash.compare_and_set(&field, before.as_ref(), Some(&sum)).await? {
-            call.reply.bulk(sum.0);
-            return Ok(());
+    // Redis checks the increment before the key.
+    match add_floats(None, &by) {
+        Err(FloatError::Infinite) => return Err(ErrorReply::new("ERR value is NaN or Infinity")),
+        checked => checked.map_err(RegisterError::from)?,
+    };
+    match hash(call, key).increment_float(field, by).await {
+        Err(RegisterError::Float(FloatError::InvalidValue)) => {
+            Err(ErrorReply::new("ERR hash value is not a float"))
+        }
+        sum => {
+            call.reply.bulk(sum?);
+            Ok(())
         }
     }
-    Err(modify::too_many_conflicts())
 }
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`. The cursor is the position of the next field.

@@ -41,6 +41,7 @@ use std::future::ready;
 use std::sync::atomic::Ordering;
 
 use futures_util::future::BoxFuture;
+use kvs::collections::string::FloatError;
 use kvs::{DbaError, LeaderboardError, RegisterError, TableError};
 
 use super::client::Client;
@@ -105,6 +106,12 @@ impl From<RegisterError> for ErrorReply {
             RegisterError::NotAnInteger { .. } => Self::integer(),
             RegisterError::Overflow { .. } => {
                 Self::new("ERR increment or decrement would overflow")
+            }
+            RegisterError::Float(FloatError::InvalidValue | FloatError::InvalidIncrement) => {
+                Self::new("ERR value is not a valid float")
+            }
+            RegisterError::Float(FloatError::Infinite) => {
+                Self::new("ERR increment would produce NaN or Infinity")
             }
             RegisterError::Dba(error) => error.into(),
             error => Self(format!("ERR {error}")),

@@ -5,8 +5,8 @@ use crate::frontend::RedisStrings;
 
 /// Redis commands that need ordered writes and are not implemented.
 const UNIMPLEMENTED: &[&str] = &[
-    "BITFIELD", "BITOP", "LINSERT", "LMOVE", "LPOP", "LPUSH", "LREM", "LSET", "LTRIM", "RPOP",
-    "RPUSH", "SADD", "SETBIT", "SPOP", "SREM", "XADD",
+    "LINSERT", "LMOVE", "LPOP", "LPUSH", "LREM", "LSET", "LTRIM", "RPOP", "RPUSH", "SADD", "SPOP",
+    "SREM", "XADD",
 ];
 
 /// Returns the error for the command `name` if it is one of [`UNIMPLEMENTED`].

@@ -32,6 +32,8 @@ const GROUPS: &[Group] = &[
     super::server::memory::COMMANDS,
     super::sorted_set::COMMANDS,
     super::string::COMMANDS,
+    super::string::bitmap::COMMANDS,
+    super::string::lcs::COMMANDS,
     super::string::modify::COMMANDS,
     super::table::COMMANDS,
     super::timeline::COMMANDS,

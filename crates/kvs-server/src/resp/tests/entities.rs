@@ -125,7 +125,7 @@ async fn decimal_increments_reject_numbers_out_of_range() {
     assert_errors(redis, &["HINCRBYFLOAT h n -1e29", "HINCRBYFLOAT h more 1"], &message).await;
     assert_errors(
         redis,
-        &["INCRBYFLOAT n inf", "INCRBYFLOAT n x"],
+        &["INCRBYFLOAT n nan", "INCRBYFLOAT n x"],
         "ERR value is not a valid float",
     )
     .await;

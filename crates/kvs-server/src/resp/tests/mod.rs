@@ -1,6 +1,7 @@
 //! Tests of the server over real sockets, and their helpers.
 
 mod backpressure;
+mod bitmaps;
 mod blocking;
 mod boards;
 mod clients;

@@ -4,6 +4,8 @@
 //! [records] instead, and commands that need ordered writes are rejected.
 
 pub(super) mod batch;
+pub(super) mod bitmap;
+pub(super) mod lcs;
 pub(super) mod modify;
 mod records;
 

@@ -1,12 +1,8 @@
 //! Substrings (`APPEND`, `GETRANGE`, `SETRANGE`, `STRLEN`) and `INCRBYFLOAT`.
-//!
-//! The writes are read-modify-write loops over compare-and-set.
 
-use kvs::limits::{LimitError, VALUE_BYTES_MAX};
-use kvs::{DbaError, Raw};
-use rust_decimal::Decimal;
+use kvs::DbaError;
+use kvs::limits::LimitError;
 
-use crate::common::limits;
 use crate::resp::client::Call;
 use crate::resp::commands::key_spec::KeyFlag::*;
 use crate::resp::commands::key_spec::key;
@@ -17,64 +13,21 @@ use crate::resp::commands::util::args::args;
 use crate::resp::commands::{CommandResult, ErrorReply, Request};
 use crate::resp::request::decimal;
 
-/// Maximum number of compare-and-set attempts.
-pub(crate) const TRIES_MAX: usize = 1_000;
-/// The number of decimal places that Redis prints.
-const FRACTION_DIGITS_MAX: u32 = 17;
-/// The error for an argument that is not a number.
-pub(crate) const NOT_A_FLOAT: &str = "ERR value is not a valid float";
-
-/// Replaces a string with the result of `change`, which gets `None` for a missing key. Returns the new value.
-async fn update(
-    call: &Call,
-    key: Vec<u8>,
-    change: impl Fn(Option<Vec<u8>>) -> Result<Vec<u8>, ErrorReply>,
-) -> Result<Vec<u8>, ErrorReply> {
-    let register = string::register(call, key);
-    for _ in 0..TRIES_MAX {
-        let before = register.get().await?;
-        let after = Raw(change(before.clone().map(|Raw(bytes)| bytes))?);
-        let is_set = register.compare_and_set(before.as_ref(), Some(&after)).await;
-        let lengths = [before.map_or(0, |Raw(bytes)| bytes.len()), after.0.len()];
-        if is_set.map_err(|error| too_long(error, lengths))? {
-            return Ok(after.0);
-        }
-    }
-    Err(too_many_conflicts())
-}
-
-/// Returns the error for an update that lost every compare-and-set race.
-pub(crate) fn too_many_conflicts() -> ErrorReply {
-    ErrorReply::new(format!(
-        "UNAVAILABLE not applied: gave up after {TRIES_MAX} conflicts with concurrent writes to the key"
-    ))
-}
-
-/// Converts an update's error, and explains a size limit in terms of the string's old and new lengths.
-fn too_long(error: DbaError, [before, after]: [usize; 2]) -> ErrorReply {
+/// Converts the error of a write that may make a string longer.
+pub(super) fn too_long(error: DbaError) -> ErrorReply {
     match error {
-        // Compare-and-set sends both values to the key's owner in one command.
-        DbaError::Limit(LimitError { what, .. }) if what.starts_with("command") => {
-            ErrorReply::new(format!(
-                "ERR the old and new values ({before} and {after} bytes) exceed {VALUE_BYTES_MAX} bytes in total; \
-                 nothing was changed. Use SET to replace the whole string"
-            ))
+        DbaError::Limit(LimitError { what, .. }) if what.starts_with("value ") => {
+            ErrorReply::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
         }
-        error => limits::for_string(after)(error).into(),
+        error => error.into(),
     }
 }
 
 /// `APPEND key value`
 async fn append(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, suffix] = args(request, "append")?;
-    let updated = update(call, key, |value| {
-        let mut value = value.unwrap_or_default();
-        check_length(value.len().checked_add(suffix.len()))?;
-        value.extend_from_slice(&suffix);
-        Ok(value)
-    });
-    let length = updated.await?.len();
-    call.reply.count(length as u64);
+    let length = string::register(call, key).append(suffix).await.map_err(too_long)?;
+    call.reply.count(length);
     Ok(())
 }
 
@@ -82,39 +35,16 @@ async fn append(call: &mut Call, request: Request) -> CommandResult {
 async fn setrange(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, offset, part] = args(request, "setrange")?;
     let offset = decimal(&offset).ok_or_else(ErrorReply::integer)?;
-    let start = usize::try_from(offset)
-        .map_err(|_negative| ErrorReply::new("ERR offset is out of range"))?;
-    if part.is_empty() {
-        return reply_length(call, key).await;
-    }
-    let end = check_length(start.checked_add(part.len()))?;
-    let updated = update(call, key, |value| {
-        let mut value = value.unwrap_or_default();
-        value.resize(value.len().max(end), 0);
-        if let Some(target) = value.get_mut(start..end) {
-            target.copy_from_slice(&part);
-        }
-        Ok(value)
-    });
-    let length = updated.await?.len();
-    call.reply.count(length as u64);
+    let offset =
+        u64::try_from(offset).map_err(|_negative| ErrorReply::new("ERR offset is out of range"))?;
+    let length = string::register(call, key).set_range(offset, part).await.map_err(too_long)?;
+    call.reply.count(length);
     Ok(())
-}
-
-/// Rejects a length above the value limit before memory is allocated for it.
-fn check_length(length: Option<usize>) -> Result<usize, ErrorReply> {
-    length.filter(|length| *length <= VALUE_BYTES_MAX).ok_or_else(|| {
-        ErrorReply::new("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
-    })
 }
 
 /// `STRLEN key`
 async fn strlen(call: &mut Call, request: Request) -> CommandResult {
     let [_, key] = args(request, "strlen")?;
-    reply_length(call, key).await
-}
-
-async fn reply_length(call: &mut Call, key: Vec<u8>) -> CommandResult {
     let value = string::value(call, key).await?.unwrap_or_default();
     call.reply.count(value.len() as u64);
     Ok(())
@@ -143,42 +73,9 @@ fn substring(value: &[u8], start: i64, end: i64) -> &[u8] {
 /// `INCRBYFLOAT key increment`
 async fn incrbyfloat(call: &mut Call, request: Request) -> CommandResult {
     let [_, key, by] = args(request, "incrbyfloat")?;
-    let total = update(call, key, |value| {
-        let value = value.map_or(Ok(Decimal::ZERO), |value| number(&value, NOT_A_FLOAT))?;
-        sum(value, number(&by, NOT_A_FLOAT)?)
-    });
-    let total = total.await?;
-    call.reply.bulk(total);
+    let sum = string::register(call, key).increment_float(by).await?;
+    call.reply.bulk(sum);
     Ok(())
-}
-
-/// Adds two numbers and formats the sum as Redis does.
-pub(crate) fn sum(value: Decimal, by: Decimal) -> Result<Vec<u8>, ErrorReply> {
-    let sum = value.checked_add(by).ok_or_else(too_large)?;
-    Ok(sum.round_dp(FRACTION_DIGITS_MAX).normalize().to_string().into_bytes())
-}
-
-/// Parses a number in decimal or scientific notation. `invalid` is the error for anything else.
-pub(crate) fn number(word: &[u8], invalid: &str) -> Result<Decimal, ErrorReply> {
-    let text = std::str::from_utf8(word).unwrap_or_default();
-    if text.contains('_') {
-        return Err(ErrorReply::new(invalid));
-    }
-    let number = text.parse().or_else(|_not_plain| Decimal::from_scientific_lossy(text));
-    number.or_else(|_unparsed| match text.parse().map(f64::abs) {
-        // Too small to affect the printed sum.
-        Ok(..1e-20) => Ok(Decimal::ZERO),
-        // The digit check keeps `inf` an invalid number rather than a large one.
-        Ok(1e28..) if text.contains(|letter: char| letter.is_ascii_digit()) => Err(too_large()),
-        _ => Err(ErrorReply::new(invalid)),
-    })
-}
-
-/// Returns the error for a number outside the decimal range. Redis uses `long double` instead, whose results vary by
-/// processor.
-fn too_large() -> ErrorReply {
-    let max = Decimal::MAX;
-    ErrorReply(format!("ERR decimal numbers must be between -{max} and {max}; nothing was changed"))
 }
 
 #[rustfmt::skip]
@@ -195,5 +92,7 @@ pub(crate) const COMMANDS: Group = Group {
             &[Write, DenyOom, Ordered], &[key(1, &[RW, Update])], run!(setrange)),
         Command::new("STRLEN", 2, "key", "Returns the length of a string.",
             &[ReadOnly, Fast], &[key(1, &[RO])], run!(strlen)),
+        Command::new("SUBSTR", 4, "key start end", "Returns a substring. The old name of GETRANGE.",
+            &[ReadOnly], &[key(1, &[RO, Access])], run!(getrange)),
     ],
 };
