@@ -60,6 +60,16 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByRole("cell", { name: "Saka" }).waitFor({ state: "detached" });
   await fits();
 
+  // Another database has its own keys, and edits stay there.
+  await fetch(`${address}v1/hashes/player%2F${width}?db=3`, { method: "POST", body: JSON.stringify({ name: "Rice" }) });
+  await page.getByLabel("Database").selectOption("3");
+  await page.getByRole("button", { name: "Remove name" }).click();
+  await page.getByRole("cell", { name: "Rice" }).waitFor({ state: "detached" });
+  assert.equal((await fetch(`${address}v1/names/player%2F${width}?db=3`)).status, 404);
+  await fits();
+  await page.getByLabel("Database").selectOption("0");
+  await page.getByRole("cell", { name: "58" }).waitFor();
+
   // A board shows its columns and periods, and keeps 64-bit integers exact.
   const laps = `${address}v1/boards/laps%2F${width}`;
   await find(`laps/${width}`);
@@ -72,7 +82,7 @@ for (const [width, colorScheme] of [[1280, "light"], [360, "dark"]]) {
   await page.getByLabel("Member", { exact: true }).fill("ann");
   await page.getByLabel("coins").fill("9007199254740993");
   await page.getByLabel("seconds").fill("81.5");
-  await page.getByLabel("Data").fill("<b>Ann</b>");
+  await page.getByLabel("Data", { exact: true }).fill("<b>Ann</b>");
   await page.getByRole("button", { name: "Submit" }).click();
   await page.getByRole("row", { name: /^1 ann 9007199254740993 81.5 <b>Ann<\/b>/ }).waitFor();
   await fits();

@@ -1,11 +1,12 @@
 //! Remote entities, over `ENTITY.EXEC`, `ENTITY.READ` and `ENTITY.WAIT`.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use kvs_consistency::{Answer, Command, Entities, ReadThrottle};
+use kvs_consistency::{Answer, Command, Entities, Executor, ReadThrottle};
 use kvs_core::entity::Changes;
-use kvs_core::{CallOptions, CommandId, DbaError, Result};
+use kvs_core::{CallOptions, CommandId, Database, DbaError, Result};
 use redis::cmd;
 
 use crate::servers::{AttemptError, RetryPolicy};
@@ -24,6 +25,8 @@ pub struct RemoteEntities {
     servers: Arc<Servers>,
     subscriber: Subscriber,
     waiter_reads: ReadThrottle,
+    /// Whether the cluster is known to be at feature level 2.
+    is_upgraded: AtomicBool,
 }
 
 impl RemoteEntities {
@@ -33,7 +36,22 @@ impl RemoteEntities {
             servers,
             subscriber: Subscriber::default(),
             waiter_reads: ReadThrottle::new(WAITER_READS_MAX),
+            is_upgraded: AtomicBool::new(false),
         }
+    }
+
+    /// Fails below feature level 2, because a server of an older release would store the name of a key in databases 1 to 15
+    /// as an ordinary one.
+    async fn check_databases(&self) -> Result<()> {
+        if !self.is_upgraded.load(Ordering::Relaxed) {
+            let entities = Executor::remote(Arc::new(Self::new(self.servers.clone())));
+            if !entities.is_upgraded("databases").await? {
+                let (operation, on) = ("a database other than 0", "before `kvs ring upgrade`");
+                return Err(DbaError::Unsupported { operation, on });
+            }
+            self.is_upgraded.store(true, Ordering::Relaxed);
+        }
+        Ok(())
     }
 }
 
@@ -97,6 +115,9 @@ impl Entities for RemoteEntities {
         command: Vec<u8>,
         options: &CallOptions,
     ) -> Result<Answer> {
+        if Database::is_reserved(name) {
+            self.check_databases().await?;
+        }
         let (is_query, holds_locks) = match Command::from_bytes(&command)? {
             Command::Lease(lease) => (lease.is_query(), lease.holds_locks()),
             command => (command.is_query(), false),

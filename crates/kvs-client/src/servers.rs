@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs_core::env::{Clock, Env};
-use kvs_core::{BoxStream, CallOptions, DbaError, Key, Outcome, RecordPage, RecordPlace, stream};
+use kvs_core::{
+    BoxStream, CallOptions, Database, DbaError, Key, Outcome, RecordPage, RecordPlace, stream,
+};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -105,9 +107,25 @@ impl Servers {
         request: &[u8],
         is_query: bool,
     ) -> Result<Vec<u8>, DbaError> {
+        self.search_in(Database::ZERO, name, request, is_query).await
+    }
+
+    /// Like [`search`](Self::search), for an index of `database`.
+    ///
+    /// # Errors
+    /// See [`search`](Self::search).
+    pub async fn search_in(
+        &self,
+        database: Database,
+        name: &str,
+        request: &[u8],
+        is_query: bool,
+    ) -> Result<Vec<u8>, DbaError> {
         let policy = if is_query { RetryPolicy::ReadOnly } else { RetryPolicy::NotIdempotent };
-        let attempt =
-            |server: Connection| async move { Ok(server.search(name, request, is_query).await?) };
+        let name = &database.qualify(name.as_bytes())[..];
+        let attempt = |server: Connection| async move {
+            Ok(server.query(redis::cmd("SEARCH.EXEC").arg(name).arg(request), !is_query).await?)
+        };
         self.retry(&CallOptions::default(), policy, attempt).await
     }
 
@@ -116,6 +134,15 @@ impl Servers {
     /// # Errors
     /// Returns [`DbaError::Ring`] with the last attempt's error.
     pub async fn drop_index(&self, name: &str) -> Result<bool, DbaError> {
+        self.drop_index_in(Database::ZERO, name).await
+    }
+
+    /// Like [`drop_index`](Self::drop_index), for an index of `database`.
+    ///
+    /// # Errors
+    /// See [`drop_index`](Self::drop_index).
+    pub async fn drop_index_in(&self, database: Database, name: &str) -> Result<bool, DbaError> {
+        let name = &database.qualify(name.as_bytes())[..];
         let attempt = |server: Connection| async move {
             Ok(server.query(redis::cmd("SEARCH.DROP").arg(name), true).await?)
         };

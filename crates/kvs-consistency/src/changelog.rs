@@ -28,7 +28,8 @@ use kvs_core::entity::{self, Begun, Place};
 use kvs_core::env::Env;
 use kvs_core::limits::at_most;
 use kvs_core::{
-    Batch, CallOptions, Dba, DbaError, EntityStore, Key, Result, RowRef, Scan, Value, prefix_end,
+    Batch, CallOptions, Database, Dba, DbaError, EntityStore, Key, Result, RowRef, Scan, Value,
+    prefix_end,
 };
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -82,7 +83,10 @@ impl LedgerCommand {
 
 impl Follower {
     fn follows(&self, name: &[u8]) -> bool {
-        self.prefixes.iter().any(|Bytes(prefix)| name.starts_with(prefix))
+        // The empty prefix of database 0 must not match the stored names of other databases.
+        let database = Database::of(name);
+        let matches = |prefix| name.starts_with(prefix) && Database::of(prefix) == database;
+        self.prefixes.iter().any(|Bytes(prefix)| matches(prefix.as_slice()))
     }
 
     /// Returns the longest common prefix of the subscribed prefixes.

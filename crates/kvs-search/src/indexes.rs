@@ -7,7 +7,7 @@ use std::time::Duration;
 use kvs_core::env::{Env, blocking};
 use kvs_core::file::Files;
 use kvs_core::limits::check_partition;
-use kvs_core::{Copies, DbaError, stream};
+use kvs_core::{Copies, Database, DbaError, stream};
 use tokio::sync::Semaphore;
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -33,6 +33,7 @@ const DIRECTORIES: &str = "search/";
 /// The registry of a store's indexes that are open in this process.
 #[derive(Clone)]
 pub struct Indexes {
+    database: Database,
     copies: Copies,
     env: Env,
     idle: Duration,
@@ -48,7 +49,15 @@ impl Indexes {
     pub fn new(copies: Copies, env: Env) -> Self {
         let searches = Arc::new(Semaphore::new(SEARCHES_MAX));
         let (idle, pause, open) = (IDLE, Duration::ZERO, Arc::default());
-        Self { copies, env, idle, pause, remote: None, source: None, open, searches }
+        let database = Database::ZERO;
+        Self { database, copies, env, idle, pause, remote: None, source: None, open, searches }
+    }
+
+    /// Creates an empty registry for the indexes of `database`, without a remote or a source. It keeps separate local
+    /// copies, and shares this registry's limit of concurrent searches.
+    #[must_use]
+    pub fn in_database(&self, database: Database) -> Self {
+        Self { database, remote: None, source: None, open: Arc::default(), ..self.clone() }
     }
 
     /// Sets how long an index's writer (7 threads, 14 MB) stays open without writes. The default is 10 seconds. The
@@ -318,13 +327,16 @@ impl Indexes {
                 shared.forget().await?;
             }
         }
-        let (this, mut needed) =
-            (self.clone(), names.iter().map(dir_prefix).collect::<BTreeSet<_>>());
+        let mut needed: BTreeSet<_> = names.iter().map(|name| self.dir_prefix(name)).collect();
+        let this = self.clone();
         blocking(move || {
             // Hold the lock, so that no index is opened during the deletion.
             let open = locked(&this.open);
-            needed.extend(open.keys().map(dir_prefix));
-            let is_needed = |dir: &str| needed.iter().any(|needed| dir.starts_with(needed));
+            needed.extend(open.keys().map(|name| this.dir_prefix(name)));
+            let is_needed = |dir: &str| {
+                database_of(dir) != this.database
+                    || needed.iter().any(|needed| dir.starts_with(needed))
+            };
             Ok(this.copies.retain(is_needed)?)
         })
         .await
@@ -358,6 +370,15 @@ impl Indexes {
         Analysis::newest(self.source.as_deref(), name).await
     }
 
+    /// Returns the name prefix of the local directories of the index `name`.
+    fn dir_prefix(&self, name: &str) -> String {
+        let hash = xxh3_128(name.as_bytes());
+        match self.database.is_zero() {
+            true => format!("{hash:032x}"),
+            false => format!("{}+{hash:032x}", self.database),
+        }
+    }
+
     fn known(&self, name: &str) -> Option<Arc<Shared>> {
         locked(&self.open).get(name).cloned()
     }
@@ -378,7 +399,7 @@ impl Indexes {
         if let Some(shared) = open.get(name) {
             return Ok(shared.clone());
         }
-        let local = Local::open(self.copies.clone(), &dir_prefix(name))?;
+        let local = Local::open(self.copies.clone(), &self.dir_prefix(name))?;
         let shared = Arc::new(Shared {
             name: name.to_owned(),
             remote: self.remote.clone(),
@@ -405,9 +426,9 @@ impl Indexes {
     }
 }
 
-/// Returns the name prefix of the local directories of the index `name`.
-fn dir_prefix(name: impl AsRef<str>) -> String {
-    format!("{:032x}", xxh3_128(name.as_ref().as_bytes()))
+/// Returns the database of the index whose copy is in the local directory `dir`.
+fn database_of(dir: &str) -> Database {
+    dir.split_once('+').and_then(|(number, _)| number.parse().ok()).unwrap_or_default()
 }
 
 /// Checks that an index name is a valid key: neither empty nor too long.

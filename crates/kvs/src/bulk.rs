@@ -35,6 +35,7 @@ impl Kvs {
         &self,
         records: impl IntoIterator<Item = (K, &'a T)>,
     ) -> Result<()> {
+        self.check_records()?;
         let mut any_written = false;
         let (mut batch, mut bytes) = (Records::new(), 0);
         for (key, value) in records {

@@ -211,6 +211,7 @@ impl Kvs {
     }
 
     fn ring(&self, operation: &'static str) -> Result<&Ring> {
+        self.check_records()?;
         let node =
             self.node().ok_or(DbaError::Unsupported { operation, on: "on an embedded store" })?;
         Ok(node.ring())

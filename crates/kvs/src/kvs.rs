@@ -22,8 +22,11 @@ use kvs_sort::table::Indexes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::database::NoRecords;
 use crate::error::Result;
 use crate::options::Options;
+#[cfg(feature = "search")]
+use crate::search::all_indexes::AllIndexes;
 
 /// A handle to a store: an embedded one, a cluster node (feature `cluster`), or a client connection to a running
 /// cluster (feature `client`).
@@ -33,10 +36,11 @@ use crate::options::Options;
 #[derive(Clone)]
 pub struct Kvs {
     pub(crate) mode: Mode,
-    records: Arc<dyn Dba>,
-    entities: Executor,
+    /// The records of database 0.
+    pub(crate) records: Arc<dyn Dba>,
+    pub(crate) entities: Executor,
     #[cfg(feature = "search")]
-    pub(crate) indexes: kvs_search::Indexes,
+    pub(crate) indexes: AllIndexes,
     pub(crate) env: Env,
 }
 
@@ -71,8 +75,11 @@ impl Kvs {
         };
         Self {
             #[cfg(feature = "search")]
-            indexes: kvs_search::Indexes::new(store.copies(), env.clone())
-                .source(Arc::new(crate::search::tables::Tables(shared.clone()))),
+            indexes: AllIndexes::new(
+                kvs_search::Indexes::new(store.copies(), env.clone()),
+                &shared,
+                |_| None,
+            ),
             mode: Mode::Embedded { store, entities },
             records,
             entities: shared,
@@ -123,9 +130,7 @@ impl Kvs {
     ) -> Self {
         Self {
             #[cfg(feature = "search")]
-            indexes: kvs_search::Indexes::new(kvs_core::Copies::in_memory(), env.clone())
-                .remote(Arc::new(crate::search::servers::ForwardToServers::new(&servers)))
-                .source(Arc::new(crate::search::tables::Tables(entities.clone()))),
+            indexes: crate::search::servers::indexes(&servers, &entities, env.clone()),
             mode: Mode::Client(servers),
             records,
             entities,
@@ -206,6 +211,7 @@ impl Kvs {
         key: impl Into<Key>,
         options: &CallOptions,
     ) -> Result<Option<T>> {
+        self.check_records()?;
         let bytes = self.records.get_with(&key.into(), options).await?;
         Ok(bytes.map(|bytes| T::from_bytes(&bytes)).transpose()?)
     }
@@ -258,6 +264,7 @@ impl Kvs {
         value: &T,
         options: &CallOptions,
     ) -> Result<()> {
+        self.check_records()?;
         Ok(self.records.put_with(&key.into(), value.to_bytes()?, options).await?)
     }
 
@@ -268,12 +275,16 @@ impl Kvs {
 
     /// Like [`delete`](Self::delete), with a deadline.
     pub async fn delete_with(&self, key: impl Into<Key>, options: &CallOptions) -> Result<()> {
+        self.check_records()?;
         Ok(self.records.delete_with(&key.into(), options).await?)
     }
 
     /// Streams, in order, the keys of all records whose partition starts with `prefix`. On a cluster this queries every
     /// bucket before it yields the first key.
     pub fn keys(&self, prefix: impl AsRef<[u8]>) -> BoxStream<'static, Key> {
+        if let Err(error) = self.check_records() {
+            return Box::pin(futures_util::stream::iter([Err(error)]));
+        }
         match &self.mode {
             Mode::Embedded { store, .. } => store.rows(RowKind::Plain).keys(prefix.as_ref()),
             #[cfg(feature = "cluster")]
@@ -285,6 +296,7 @@ impl Kvs {
 
     /// Deletes all records whose partition starts with `prefix`, and returns how many it deleted.
     pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<u64> {
+        self.check_records()?;
         match &self.mode {
             Mode::Embedded { store, .. } => {
                 Ok(store.rows(RowKind::Plain).delete_prefix(prefix.as_ref()).await?)
@@ -296,7 +308,7 @@ impl Kvs {
 
     /// Returns byte-level access to the records, for batches and partition scans.
     pub fn records(&self) -> Arc<dyn Dba> {
-        self.records.clone()
+        if self.selected_database().is_zero() { self.records.clone() } else { Arc::new(NoRecords) }
     }
 
     /// Returns a handle to the feed `id`, whose entries have type `T`.
@@ -568,7 +580,9 @@ impl Kvs {
     pub async fn shutdown(&self) {
         #[cfg(feature = "search")]
         if let Mode::Embedded { .. } = self.mode {
-            self.indexes.close().await;
+            for database in kvs_core::Database::all() {
+                self.indexes.of(database).close().await;
+            }
         }
         #[cfg(feature = "cluster")]
         if let Some(node) = self.node() {

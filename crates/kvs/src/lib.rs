@@ -38,6 +38,7 @@
 //! | transactions | atomic changes to several entities | [`Kvs::transact`], [`Kvs::transaction`] |
 //! | files | large blobs, stored in chunks and grouped in directories | [`Kvs::files`] |
 //! | full-text indexes | documents searched by text and fields | `Kvs::index` (feature `search`, on by default) |
+//! | databases | 16 separate key spaces, as in Redis | [`Kvs::database`] |
 //! | archives | a backup of the whole store in one zip file | [`Kvs::save`], [`Kvs::load`] |
 //!
 //! Feeds, sorted sets, leaderboards, tables, hashes, registers and directories are *entities*. Writes to one
@@ -100,6 +101,7 @@ pub mod entities {
     pub use kvs_core::entity::{Changed, Changes, Held, Locks, Names, Place};
 }
 
+mod database;
 mod error;
 #[cfg(feature = "cluster")]
 mod flush;

@@ -1,6 +1,6 @@
 //! The target of a command: an embedded store or a server.
 
-use kvs::Kvs;
+use kvs::{Database, Kvs};
 
 use crate::cli::args::{Command, Supports};
 use crate::cli::connect::ConnectArgs;
@@ -12,6 +12,8 @@ use crate::common::store::StoreArgs;
 pub(crate) struct Target {
     pub(crate) store: StoreArgs,
     pub(crate) connect: ConnectArgs,
+    /// The database in `--db`, if that flag is given.
+    pub(crate) database: Option<Database>,
 }
 
 impl Target {
@@ -21,6 +23,9 @@ impl Target {
     /// Returns [`Failure::Usage`] naming the flag to use instead.
     pub(crate) fn check(&self, command: &Command) -> Result {
         let name = command.name();
+        if let Some(reason) = self.database.and_then(|database| command.rejects(database)) {
+            return Err(Failure::Usage(format!("{name} cannot be used with --db: {reason}")));
+        }
         let is_embedded = self.connect.is_empty();
         let problem = match command.supports() {
             Supports::Server if is_embedded => Some(format!(
@@ -46,17 +51,19 @@ impl Target {
 
     /// Opens the target for a command that writes, creating the embedded store if necessary.
     pub(crate) async fn open_or_create(&self) -> Result<Kvs> {
-        match self.connect.is_empty() {
-            true => self.store.open_or_create().await,
-            false => self.connect.open().await,
-        }
+        let kvs = match self.connect.is_empty() {
+            true => self.store.open_or_create().await?,
+            false => self.connect.open().await?,
+        };
+        Ok(kvs.database(self.database.unwrap_or_default()))
     }
 
     /// Opens the target for a command that reads or deletes. The embedded store must exist.
     pub(crate) async fn open(&self) -> Result<Kvs> {
-        match self.connect.is_empty() {
-            true => self.store.open().await,
-            false => self.connect.open().await,
-        }
+        let kvs = match self.connect.is_empty() {
+            true => self.store.open().await?,
+            false => self.connect.open().await?,
+        };
+        Ok(kvs.database(self.database.unwrap_or_default()))
     }
 }

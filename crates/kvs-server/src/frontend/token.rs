@@ -8,6 +8,7 @@ use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{Error as JwtError, ErrorKind};
 use jsonwebtoken::signature::{self, Signer, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
+use kvs::Database;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
@@ -27,6 +28,9 @@ pub(crate) struct TokenKeys(Arc<[String]>);
 #[derive(Serialize, Deserialize)]
 struct Claims {
     prefixes: Vec<String>,
+    /// The database of the names.
+    #[serde(default)]
+    db: Database,
     /// Unix time in seconds. Some libraries write a fraction.
     exp: Number,
 }
@@ -41,7 +45,7 @@ pub(crate) enum TokenError {
     #[error("the token's signature does not match any key of this server")]
     Forged,
     #[error(
-        "the token must have the claims \"prefixes\" (a list of strings) and \"exp\" (Unix time in seconds), and no \"aud\""
+        "the token must have the claims \"prefixes\" (a list of strings) and \"exp\" (Unix time in seconds), optionally \"db\" (0 to 15), and no \"aud\""
     )]
     Claims,
     #[error("the token is not valid yet")]
@@ -79,22 +83,31 @@ impl TokenKeys {
         self.0.is_empty()
     }
 
-    /// Returns a token for `prefixes` that expires at the Unix time `expires_s`.
-    pub(crate) fn issue(&self, prefixes: Vec<String>, expires_s: u64) -> Result<String, JwtError> {
+    /// Returns a token for `prefixes` in the database `db` that expires at the Unix time `expires_s`.
+    pub(crate) fn issue(
+        &self,
+        db: Database,
+        prefixes: Vec<String>,
+        expires_s: u64,
+    ) -> Result<String, JwtError> {
         let key = self.0.first().ok_or(ErrorKind::InvalidKeyFormat)?;
-        let claims = Claims { prefixes, exp: expires_s.into() };
+        let claims = Claims { prefixes, db, exp: expires_s.into() };
         let key = EncodingKey::from_secret(key.as_bytes())?;
         jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &key)
     }
 
     /// Checks a token at the Unix time `now_ms`, and returns what it allows.
     pub(crate) fn verify(&self, token: &str, now_ms: u64) -> Result<Grant, TokenError> {
-        let Claims { prefixes, exp } = self.claims(token)?;
+        let Claims { prefixes, db, exp } = self.claims(token)?;
         // The cast saturates.
         let expires_ms = (exp.as_f64().unwrap_or_default() * 1_000.0) as u64;
         match expires_ms.saturating_sub(now_ms) {
             0 => Err(TokenError::Expired),
-            ms => Ok(Grant { prefixes: prefixes.into(), ttl: Duration::from_millis(ms) }),
+            ms => Ok(Grant {
+                database: db,
+                prefixes: prefixes.into(),
+                ttl: Duration::from_millis(ms),
+            }),
         }
     }
 
@@ -127,6 +140,7 @@ impl TokenKeys {
 /// What a valid token allows.
 #[derive(Clone, Debug)]
 pub(crate) struct Grant {
+    pub(crate) database: Database,
     prefixes: Arc<[String]>,
     /// The time from the check until the token expires.
     pub(crate) ttl: Duration,
@@ -226,7 +240,8 @@ mod tests {
     fn both_keys_verify_and_the_first_signs() {
         let keys = |text: &str| TokenKeys::parse(text).unwrap();
         let (old, new, both) = (keys(OLD), keys(NEW), keys(&format!("{NEW}\r\n\n{OLD}\n")));
-        let issue = |keys: &TokenKeys| keys.issue(vec!["a".to_owned()], 10).unwrap();
+        let issue =
+            |keys: &TokenKeys| keys.issue(Database::ZERO, vec!["a".to_owned()], 10).unwrap();
         let grant = both.verify(&issue(&old), 9_000).unwrap();
         assert!(grant.covers(b"a") && !grant.covers(b"b"));
         assert_eq!(grant.ttl, Duration::from_secs(1));
@@ -252,6 +267,7 @@ mod tests {
             (String::new(), TokenError::Malformed),
             ("a.b.c".to_owned(), TokenError::Malformed),
             (signed(r#"{"prefixes":["a"]}"#), TokenError::Claims),
+            (signed(r#"{"prefixes":["a"],"exp":99,"db":16}"#), TokenError::Claims),
             (signed(r#"{"prefixes":"a","exp":99}"#), TokenError::Claims),
             (signed(r#"{"prefixes":["a"],"exp":99,"aud":"mail"}"#), TokenError::Claims),
             (signed(r#"{"prefixes":["a"],"exp":99,"nbf":99999999999}"#), TokenError::NotYetValid),

@@ -62,7 +62,7 @@ fn operation(route: &Route) -> Value {
         let kind = if ["eid", "id"].contains(&name) { "integer" } else { "string" };
         json!({ "name": name, "in": "path", "required": true, "schema": { "type": kind } })
     });
-    let in_query = route.accepts.parameters.iter().map(|(name, kind, summary)| {
+    let in_query = route.accepts.parameters().map(|(name, kind, summary)| {
         json!({ "name": name, "in": "query", "description": summary, "schema": { "type": kind } })
     });
     let in_header = route.accepts.idempotency_key.then(|| {

@@ -7,12 +7,13 @@ use axum::body::Bytes;
 use axum::extract::{self, FromRequest, FromRequestParts, Query, Request};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
-use kvs::{CallOptions, Kvs};
+use kvs::{CallOptions, Database, Kvs};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::connection::CLIENT_TIMEOUT;
 use super::response::ApiError;
+use super::route::DATABASE;
 use super::router::App;
 
 /// The default page size of a list.
@@ -20,16 +21,17 @@ const LIMIT_DEFAULT: usize = 100;
 /// The largest page size that a client may request.
 const LIMIT_MAX: usize = 10_000;
 
-/// Extracts the store, or responds with 503 while the node is starting.
+/// Extracts the store in the request's database, or responds with 503 while the node is starting.
 pub(super) struct Store(pub(super) Kvs);
 
 impl FromRequestParts<App> for Store {
     type Rejection = ApiError;
 
-    async fn from_request_parts(_: &mut Parts, app: &App) -> Result<Self, ApiError> {
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
+        let database = Parameters::from_uri(&parts.uri)?.database()?;
         let starting =
             || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the node is starting: see /readyz");
-        app.node.kvs().map(Self).ok_or_else(starting)
+        app.node.kvs().map(|kvs| Self(kvs.database(database))).ok_or_else(starting)
     }
 }
 
@@ -119,6 +121,11 @@ impl Parameters {
                 Err(ApiError::bad_request(format!("{name}={other}: must be true or false")))
             }
         }
+    }
+
+    /// Reads the `db` parameter.
+    pub(super) fn database(&mut self) -> Result<Database, ApiError> {
+        Ok(self.parse(DATABASE.0)?.unwrap_or_default())
     }
 
     /// Reads the `limit` parameter.

@@ -5,6 +5,11 @@ use axum::routing::{MethodRouter, delete, get, post, put};
 
 use super::router::App;
 
+/// The parameter that selects a database.
+pub(super) const DATABASE: Parameter = ("db", "integer", "the database, from 0 to 15; default 0");
+/// The paths under `/v1` that belong to no numbered database. All other routes take [`DATABASE`].
+const WITHOUT_DATABASE: [&str; 4] = ["archives", "jobs", "records", "ring"];
+
 /// A route, with an example request that a test runs.
 pub(super) struct Route {
     /// The HTTP method in lower case, as OpenAPI spells it.
@@ -21,13 +26,22 @@ pub(super) struct Route {
 /// The parameters and preconditions that a handler accepts. [`validate`](super::validate) rejects all others.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Accepts {
-    pub(super) parameters: &'static [Parameter],
+    parameters: &'static [Parameter],
     /// The parameter that may be given more than once.
     pub(super) repeatable: Option<&'static str>,
     /// Whether the handler of a write evaluates [`preconditions`](super::preconditions).
     pub(super) preconditions: bool,
     /// Whether the handler of a write takes [`WriteOptions`](super::request::WriteOptions).
     pub(super) idempotency_key: bool,
+    /// Whether the route takes [`DATABASE`], which [`Store`](super::request::Store) applies.
+    database: bool,
+}
+
+impl Accepts {
+    /// Iterates over all query parameters.
+    pub(super) fn parameters(self) -> impl Iterator<Item = Parameter> {
+        self.parameters.iter().copied().chain(self.database.then_some(DATABASE))
+    }
 }
 
 /// A query parameter: name, JSON type and description.
@@ -85,11 +99,12 @@ impl Route {
         status: u16,
     ) -> Self {
         let example = Example { url: path, status, ..Example::default() };
+        let database = path.split('/').nth(2).is_some_and(|it| !WITHOUT_DATABASE.contains(&it));
         Self {
             method,
             path,
             summary,
-            accepts: Accepts::default(),
+            accepts: Accepts { database, ..Accepts::default() },
             example,
             is_transfer: false,
             handler,

@@ -13,7 +13,7 @@ use axum::http::header::{
     CACHE_CONTROL,
 };
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, StatusCode};
+use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use headers::authorization::Bearer;
@@ -76,7 +76,7 @@ pub(super) async fn check(
             "a read token allows only reads of the names that it covers; nothing was done";
         return refusal(StatusCode::FORBIDDEN, problem.to_owned()).into_response();
     }
-    let mut response = match authorize(&keys, &token, request.uri().path(), names.ok()) {
+    let mut response = match authorize(&keys, &token, request.uri(), names.ok()) {
         Ok(grant) => {
             request.extensions_mut().insert(grant);
             next.run(request).await
@@ -116,12 +116,17 @@ fn token(request: &Request, keys: &TokenKeys) -> Option<String> {
 fn authorize(
     keys: &TokenKeys,
     token: &str,
-    path: &str,
+    uri: &Uri,
     names: Option<RawPathParams>,
 ) -> Result<Grant, ApiError> {
     let grant = keys.verify(token, SystemClock::default().now_ms());
     let grant = grant.map_err(|problem| refusal(StatusCode::UNAUTHORIZED, problem.to_string()))?;
-    if !CHECKED_BY_HANDLER.contains(&path) {
+    if Parameters::from_uri(uri)?.database()? != grant.database {
+        let problem =
+            format!("the token covers only names in database {0} (db={0})", grant.database);
+        return Err(refusal(StatusCode::FORBIDDEN, problem));
+    }
+    if !CHECKED_BY_HANDLER.contains(&uri.path()) {
         // No token covers the empty name.
         let name = names.iter().flatten().next().map_or("", |(_, name)| name);
         require(&grant, name.as_bytes())?;

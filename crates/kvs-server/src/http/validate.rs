@@ -28,7 +28,7 @@ pub(super) async fn check(
 }
 
 fn check_parameters(accepts: Accepts, given: &Parameters) -> Result<(), ApiError> {
-    let known = || accepts.parameters.iter().map(|(name, ..)| *name);
+    let known = || accepts.parameters().map(|(name, ..)| name);
     let accepted = || known().chain([tokens::PARAMETER]);
     if let Some(name) = given.names().find(|name| accepted().all(|known| known != *name)) {
         let known = known().collect::<Vec<_>>().join(", ");

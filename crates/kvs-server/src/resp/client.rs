@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use kvs::entities::Executor;
-use kvs::{CallOptions, Database, IdempotencyKey, Session};
+use kvs::{CallOptions, Database, IdempotencyKey, Kvs, Session};
 
 use super::blocking::Blocking;
 use super::commands::{Queue, Watching};
@@ -150,6 +150,11 @@ impl Call {
     /// Returns the transaction's executor, or the selected database's outside a transaction.
     pub(crate) fn entities(&self) -> &Executor {
         self.transaction.as_ref().unwrap_or_else(|| self.server.database(self.database))
+    }
+
+    /// Returns the store in the selected database, for files and search indexes. It is outside any transaction.
+    pub(crate) fn kvs(&self) -> Kvs {
+        self.server.kvs.database(self.database)
     }
 
     /// Returns the options for entity operations.

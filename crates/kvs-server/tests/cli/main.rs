@@ -14,6 +14,7 @@ mod board;
 mod client;
 mod columns;
 mod connect;
+mod databases;
 mod demo;
 mod dump;
 mod export;

@@ -45,6 +45,7 @@ impl Kvs {
         place: RecordPlace,
         options: &CallOptions,
     ) -> Result<RecordPage> {
+        self.check_records()?;
         match &self.mode {
             Mode::Embedded { .. } => {
                 let operation = "reading records by bucket";

@@ -4,7 +4,7 @@ use std::fmt;
 
 use kvs_core::format::envelope::Envelope;
 use kvs_core::format::stored_key;
-use kvs_core::{Result, RowKind, StoredRow};
+use kvs_core::{Database, Result, RowKind, StoredRow};
 use serde::{Deserialize, Serialize};
 
 /// The contents of a group of rows.
@@ -29,6 +29,8 @@ impl fmt::Display for Counts {
 #[derive(Default)]
 pub(super) struct Counter {
     pub(super) counts: Counts,
+    /// Whether an entity belongs to one of the databases 1 to 15.
+    pub(super) has_databases: bool,
     /// The name of the last entity seen.
     last: Option<Vec<u8>>,
 }
@@ -46,6 +48,7 @@ impl Counter {
             self.counts.records += 1;
         } else if self.last.as_deref() != Some(key.partition()) {
             self.counts.entities += 1;
+            self.has_databases |= Database::is_reserved(key.partition());
             self.last = Some(key.partition().to_vec());
         }
         Ok(())

@@ -12,8 +12,10 @@ const BYTES_MAX: u64 = 64 << 20;
 const ARCHIVE_TO_MANIFEST_RATIO: u64 = 16;
 const FORMAT: &str = "kvs archive";
 const VERSION: u32 = 2;
+/// The version of an archive with keys of databases 1 to 15. Older releases refuse it, instead of misplacing those keys.
+const VERSION_WITH_DATABASES: u32 = 3;
 
-/// `manifest.json`, version 2.
+/// `manifest.json`, versions 2 and 3.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Manifest {
@@ -70,8 +72,14 @@ pub(super) fn part_name(number: usize) -> String {
 }
 
 impl Manifest {
-    pub(super) fn new(groups: Vec<Group>) -> Self {
-        Self { format: FORMAT.to_owned(), version: VERSION, groups }
+    pub(super) fn new(groups: Vec<Group>, has_databases: bool) -> Self {
+        let version = if has_databases { VERSION_WITH_DATABASES } else { VERSION };
+        Self { format: FORMAT.to_owned(), version, groups }
+    }
+
+    /// Returns whether the archive has keys of databases 1 to 15.
+    pub(super) fn has_databases(&self) -> bool {
+        self.version >= VERSION_WITH_DATABASES
     }
 
     /// Parses a manifest of any known version. The error names an unknown version or format.
@@ -83,10 +91,12 @@ impl Manifest {
         }
         let manifest = match version {
             1 => serde_json::from_slice::<ManifestV1>(json).map_err(wrong)?.into(),
-            VERSION => serde_json::from_slice::<Self>(json).map_err(wrong)?,
+            VERSION | VERSION_WITH_DATABASES => {
+                serde_json::from_slice::<Self>(json).map_err(wrong)?
+            }
             _ => {
                 return Err(format!(
-                    "it has version {version}, but this release reads only up to version {VERSION}: load it with a newer release"
+                    "it has version {version}, but this release reads only up to version {VERSION_WITH_DATABASES}: load it with a newer release"
                 ));
             }
         };

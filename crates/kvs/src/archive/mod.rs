@@ -39,7 +39,9 @@ use std::sync::PoisonError;
 use std::task::Poll;
 
 use kvs_core::entity::ledger;
-use kvs_core::{BoxStream, Dba, DbaError, Key, Outcome, RowKind, Snapshot, StoredRow, stream};
+use kvs_core::{
+    BoxStream, Database, Dba, DbaError, Key, Outcome, RowKind, Snapshot, StoredRow, stream,
+};
 use thiserror::Error;
 
 use crate::error::Result;
@@ -59,7 +61,7 @@ pub enum ArchiveError {
         /// The operating system's error.
         source: std::io::Error,
     },
-    /// The file is not an archive, is truncated or altered, or is from a newer release. Nothing was loaded.
+    /// The file is not an archive, is truncated or altered, or needs a newer release or feature level. Nothing was loaded.
     #[error("archive {} is refused: {problem}; nothing was loaded", path.display())]
     Refused {
         /// The archive's path.
@@ -92,7 +94,7 @@ pub struct Progress {
 }
 
 impl Kvs {
-    /// Saves a point-in-time copy of the whole store to the archive `path`, and returns the number of rows.
+    /// Saves a point-in-time copy of the whole store, with all databases, to the archive `path`, and returns the number of rows.
     ///
     /// Writes continue. A cluster pauses them for a few milliseconds (1.5 s at worst) while its nodes take engine
     /// snapshots, and the backup then reads those snapshots.
@@ -168,7 +170,10 @@ impl Kvs {
                 until_stopped(stop, path, written).await
             }
             #[cfg(any(feature = "cluster", feature = "client"))]
-            _ => Box::pin(self.write_cluster(writer, path, is_online, progress, stop)).await,
+            _ => {
+                let store = self.database(Database::ZERO);
+                Box::pin(store.write_cluster(writer, path, is_online, progress, stop)).await
+            }
         };
         // From here on, the file replaces the old one even if the caller stops waiting.
         written?.finish().await
@@ -218,12 +223,31 @@ impl Kvs {
     /// again. Don't run commands on the affected entities during the load.
     ///
     /// Search indexes that follow a table or hashes are rebuilt, so that they agree with the loaded data.
+    ///
+    /// Each key returns to the database that it was saved from. A cluster below feature level 2 refuses an archive with keys
+    /// of databases 1 to 15.
     pub async fn load(
         &self,
         path: impl AsRef<Path>,
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<u64> {
-        let pages = read::ArchiveReader::open(path.as_ref()).await?.pages(progress);
+        let archive = read::ArchiveReader::open(path.as_ref()).await?;
+        let (store, has_databases) = (self.database(Database::ZERO), archive.has_databases());
+        if has_databases && !store.entities().is_upgraded("databases").await? {
+            let problem =
+                "it has keys of databases 1 to 15, which need `kvs ring upgrade`".to_owned();
+            return Err(ArchiveError::Refused { path: path.as_ref().to_owned(), problem }.into());
+        }
+        let loaded = Box::pin(store.load_rows(archive.pages(progress))).await?;
+        #[cfg(feature = "search")]
+        for database in Database::all().filter(|database| has_databases || database.is_zero()) {
+            Box::pin(store.database(database).rebuild_indexes()).await?;
+        }
+        Ok(loaded)
+    }
+
+    /// Writes the rows of an archive, and returns their number. The handle must be in database 0, which takes stored names.
+    async fn load_rows(&self, pages: BoxStream<'static, Vec<StoredRow>>) -> Result<u64> {
         let pages = live(pages, self.env.clock.clone());
         let (pages, marker_counts) = orphans::with_orphans(pages, self.entities().clone());
         let loaded = match &self.mode {
@@ -252,8 +276,6 @@ impl Kvs {
             // If this fails, the next cleanup deletes the chunks.
             let _ = Box::pin(self.files(directory.as_slice()).cleanup()).await;
         }
-        #[cfg(feature = "search")]
-        Box::pin(self.rebuild_indexes()).await?;
         Ok(loaded - marker_counts.values().sum::<u64>())
     }
 }

@@ -75,6 +75,11 @@ impl ArchiveReader {
         Ok((zip, manifest))
     }
 
+    /// Returns whether the archive has keys of databases 1 to 15.
+    pub(super) fn has_databases(&self) -> bool {
+        self.manifest.has_databases()
+    }
+
     /// Streams all rows, one part at a time.
     pub(super) fn pages(
         self,

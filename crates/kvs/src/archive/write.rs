@@ -93,12 +93,13 @@ impl ArchiveWriter {
         let finished = blocking(move || {
             self.close_part()?;
             let mut this = *self;
+            let has_databases = this.groups.values().any(|(counter, _)| counter.has_databases);
             let groups = this.groups.into_iter().map(|(bucket, (counter, parts))| Group {
                 bucket,
                 counts: counter.counts,
                 parts,
             });
-            let manifest = serde_json::to_vec(&Manifest::new(groups.collect()))?;
+            let manifest = serde_json::to_vec(&Manifest::new(groups.collect(), has_databases))?;
             this.zip.start_file(manifest::NAME, file_options())?;
             this.zip.write_all(&manifest)?;
             this.zip.set_comment("0".repeat(SEAL_LEN))?;

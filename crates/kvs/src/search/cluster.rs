@@ -10,12 +10,12 @@ use async_trait::async_trait;
 use kvs_consistency::Executor;
 use kvs_core::env::{Background, Env};
 use kvs_core::file::Files;
-use kvs_core::{CallOptions, Copies, Dba, DbaError, Outcome};
+use kvs_core::{CallOptions, Copies, Database, Dba, DbaError, Outcome};
 use kvs_search::{Answer, Indexes, Remote, Request, SearchError};
 use kvs_sharding::{Call, Cause, Failure, Handled, Handler, Region, Sharding};
 
+use super::all_indexes::AllIndexes;
 use super::names;
-use super::tables::Tables;
 use crate::error::Error;
 
 /// The name of the sharding region.
@@ -29,7 +29,7 @@ const CHANGE_MAX: Duration = Duration::from_secs(60);
 
 /// The indexes of a node, and the handles needed to write them.
 pub(crate) struct NodeIndexes {
-    pub(crate) indexes: Indexes,
+    pub(crate) indexes: AllIndexes,
     entities: Executor,
     chunks: Arc<dyn Dba>,
     env: Env,
@@ -46,12 +46,12 @@ impl NodeIndexes {
         env: Env,
     ) -> Arc<Self> {
         Arc::new_cyclic(|this| {
-            let tables = Arc::new(Tables(entities.clone()));
-            let mut indexes = Indexes::new(copies, env.clone()).pause(PAUSE).source(tables);
             // This can't fail: a node starts the region once, with the default configuration.
-            if let Ok(region) = sharding.start(REGION, Owner(this.clone())) {
-                indexes = indexes.remote(Arc::new(ForwardToOwner(region)));
-            }
+            let region = sharding.start(REGION, Owner(this.clone())).ok().map(Arc::new);
+            let template = Indexes::new(copies, env.clone()).pause(PAUSE);
+            let indexes = AllIndexes::new(template, &entities, |database| {
+                Some(Arc::new(ForwardToOwner { database, region: region.clone()? }))
+            });
             let _cleaner = Background::run(Self::clean(this.clone()));
             Self { indexes, entities, chunks, env, _cleaner }
         })
@@ -62,24 +62,30 @@ impl NodeIndexes {
         loop {
             tokio::time::sleep(CLEAN_EVERY).await;
             let Some(this) = this.upgrade() else { return };
-            let cleaned = async {
-                let names = names(&this.entities, |directory| this.files(directory)).await?;
-                Ok::<_, Error>(this.indexes.retain(&names).await?)
-            };
-            if let Err(error) = cleaned.await {
-                tracing::debug!(%error, "failed to delete local copies of dropped indexes; will retry");
+            for database in Database::all() {
+                if let Err(error) = this.delete_dropped_copies(database).await {
+                    tracing::debug!(%database, %error, "failed to delete local copies of dropped indexes; will retry");
+                }
             }
         }
     }
 
-    fn files(&self, directory: &str) -> Files {
-        self.entities.files(directory, self.chunks.clone(), self.env.clone())
+    async fn delete_dropped_copies(&self, database: Database) -> Result<(), Error> {
+        let entities = self.entities.database(database);
+        let names = names(&entities, |directory| self.files(database, directory)).await?;
+        Ok(self.indexes.of(database).retain(&names).await?)
     }
 
-    async fn answer(&self, directory: &[u8], request: Request) -> Answer {
+    fn files(&self, database: Database, directory: &str) -> Files {
+        self.entities.database(database).files(directory, self.chunks.clone(), self.env.clone())
+    }
+
+    /// Executes a request on the index whose directory has the stored name `stored`.
+    async fn answer(&self, stored: &[u8], request: Request) -> Answer {
+        let (database, directory) = Database::split(stored);
         let directory = String::from_utf8_lossy(directory);
         let Some(name) = Indexes::name_of(&directory) else { return SearchError::NoIndex.into() };
-        self.indexes.answer(name, self.files(&directory), request).await
+        self.indexes.of(database).answer(name, self.files(database, &directory), request).await
     }
 }
 
@@ -110,8 +116,11 @@ impl Handler for Owner {
     }
 }
 
-/// Forwards writes to the owner.
-struct ForwardToOwner(Region<Request, Answer>);
+/// Forwards the writes to the indexes of one database to their owners.
+struct ForwardToOwner {
+    database: Database,
+    region: Arc<Region<Request, Answer>>,
+}
 
 #[async_trait]
 impl Remote for ForwardToOwner {
@@ -123,9 +132,9 @@ impl Remote for ForwardToOwner {
         if request.is_query() {
             return Ok(None);
         }
-        let (directory, options) = (Indexes::directory(name), CallOptions::default());
-        let options = options.deadline(CHANGE_MAX);
-        match self.0.send_with(directory.as_bytes(), request.clone(), &options).await {
+        let directory = self.database.qualify(Indexes::directory(name).as_bytes());
+        let options = CallOptions::default().deadline(CHANGE_MAX);
+        match self.region.send_with(directory.as_slice(), request.clone(), &options).await {
             Ok(answer) => Ok(Some(answer)),
             // Don't fall back: the request may still run on the owner later, and overwrite newer writes.
             Err(error)

@@ -12,7 +12,7 @@ use kvs_consistency::{
 };
 use kvs_core::codec::Bytes;
 use kvs_core::entity::Place;
-use kvs_core::{DbaError, Value};
+use kvs_core::{Database, DbaError, Value};
 use kvs_search::{HashSchema, News, SearchError};
 
 use super::tables::other;
@@ -25,21 +25,51 @@ const BYTES_MAX: usize = 8 << 20;
 /// timeout.
 const LEDGERS_AT_ONCE: usize = 256;
 
-/// All hashes of a store.
-pub(super) struct Hashes<'a>(pub(super) &'a Executor);
+/// The hashes of one database.
+pub(super) struct Hashes {
+    database: Database,
+    /// Takes stored names, as the change logs do.
+    store: Executor,
+}
+
+/// The number of a part of the store, and the name of its change log.
+type Part = (u32, Arc<[u8]>);
 
 /// Dirty keys, each with the name of its change log.
 type DirtyKeys = Vec<(Bytes, Mark)>;
 
-impl Hashes<'_> {
-    fn ledgers(&self) -> Result<Vec<Arc<[u8]>>, SearchError> {
-        let ledgers = self.0.ledgers();
-        if ledgers.is_empty() {
+impl Hashes {
+    /// Returns the hashes of the database that `entities` is in.
+    pub(super) fn of(entities: &Executor) -> Self {
+        Self { database: entities.selected(), store: entities.all_databases() }
+    }
+
+    /// Returns the change logs that can record the database's hashes.
+    fn parts(&self) -> Result<Vec<Part>, SearchError> {
+        let mut parts: Vec<_> = (0..).zip(self.store.ledgers()).collect();
+        if !self.database.is_zero() {
+            let only = self.store.ledger(&self.database.qualify(b""));
+            parts.retain(|(_, ledger)| only.as_ref() == Some(ledger));
+        }
+        if parts.is_empty() {
             let (operation, on) =
                 ("an index of hashes", "over a client connection: create it on a node");
             return Err(DbaError::Unsupported { operation, on }.into());
         }
-        Ok(ledgers)
+        Ok(parts)
+    }
+
+    fn ledgers(&self) -> Result<Vec<Arc<[u8]>>, SearchError> {
+        Ok(self.parts()?.into_iter().map(|(_, ledger)| ledger).collect())
+    }
+
+    /// Returns the name under which `index` subscribes to a change log, which several databases may share.
+    fn subscriber(&self, index: &str) -> String {
+        if self.database.is_zero() {
+            index.to_owned()
+        } else {
+            format!("\0{}/{index}", self.database)
+        }
     }
 
     /// Sends commands to many change logs, and returns their replies. Commands for the same node share a request.
@@ -50,7 +80,7 @@ impl Hashes<'_> {
         let mut answers = Vec::with_capacity(commands.len());
         let mut commands = commands.into_iter();
         while commands.len() > 0 {
-            let some = self.0.run_all(commands.by_ref().take(LEDGERS_AT_ONCE).collect());
+            let some = self.store.run_all(commands.by_ref().take(LEDGERS_AT_ONCE).collect());
             answers.extend(some.try_collect::<Vec<A>>().await.map_err(of_ledgers)?);
         }
         Ok(answers)
@@ -63,11 +93,13 @@ impl Hashes<'_> {
         index: &str,
         number: u32,
     ) -> Result<(), SearchError> {
-        let prefixes = schema.prefixes().iter().map(|prefix| Bytes(prefix.clone().into_bytes()));
-        let follower = Follower { index: index.to_owned(), number, prefixes: prefixes.collect() };
+        let prefixes =
+            schema.prefixes().iter().map(|prefix| Bytes(self.database.qualify(prefix.as_bytes())));
+        let follower =
+            Follower { index: self.subscriber(index), number, prefixes: prefixes.collect() };
         // Each part of the store has its own change log and scan cursor.
-        let places = (0..).map(|part| schema.finds_earlier().then(|| Place::part(part)));
-        let mut left: Vec<_> = self.ledgers()?.into_iter().zip(places).collect();
+        let start = |(part, ledger)| (ledger, schema.finds_earlier().then(|| Place::part(part)));
+        let mut left: Vec<_> = self.parts()?.into_iter().map(start).collect();
         while !left.is_empty() {
             let follow = left.iter().map(|(ledger, place)| {
                 let (follower, place) = (follower.clone(), place.clone());
@@ -84,7 +116,8 @@ impl Hashes<'_> {
     pub(super) async fn end(&self, index: &str) -> Result<(), SearchError> {
         let mut left = self.ledgers()?;
         while !left.is_empty() {
-            let unfollow = Command::Ledger(LedgerCommand::Unfollow { index: index.to_owned() });
+            let unfollow =
+                Command::Ledger(LedgerCommand::Unfollow { index: self.subscriber(index) });
             let unfollow = left.iter().map(|ledger| (ledger.clone(), unfollow.clone()));
             let more: Vec<bool> = self.ask(unfollow.collect()).await?;
             let next = left.into_iter().zip(more).filter(|(_, more)| *more);
@@ -134,8 +167,8 @@ impl Hashes<'_> {
         };
         let fields = schema.attributes().iter().map(|it| Bytes(it.field().as_bytes().to_vec()));
         let fields = HashCommand::Get { fields: fields.collect() };
-        let values = self.0.run_all::<Vec<Option<Bytes>>>(ask(fields));
-        let lifetimes = self.0.run_all::<Option<Lifetime>>(ask(HashCommand::Lifetime));
+        let values = self.store.run_all::<Vec<Option<Bytes>>>(ask(fields));
+        let lifetimes = self.store.run_all::<Option<Lifetime>>(ask(HashCommand::Lifetime));
         let mut answers = values.zip(lifetimes);
         let (mut records, mut bytes) = (Vec::with_capacity(names.len()), 0);
         for name in &names {
@@ -146,7 +179,7 @@ impl Hashes<'_> {
                 schema.document(values.collect(), lifetime.end_ms)
             });
             bytes += name.len() + record.as_ref().map_or(0, String::len);
-            let text = std::str::from_utf8(name).ok();
+            let text = std::str::from_utf8(Database::split(name).1).ok();
             if text.is_none() {
                 let name = name.escape_ascii();
                 tracing::warn!(%name, "skipped indexing a hash whose name is not UTF-8");

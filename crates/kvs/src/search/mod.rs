@@ -47,12 +47,13 @@
 //! [`Index::search_text`] takes what people type into a search box. [`Kvs::index_of_table`] creates an index that
 //! follows a table automatically.
 
+pub(crate) mod all_indexes;
 #[cfg(feature = "cluster")]
 pub(crate) mod cluster;
 mod hashes;
 #[cfg(feature = "client")]
 pub(crate) mod servers;
-pub(crate) mod tables;
+mod tables;
 
 use kvs_consistency::Executor;
 use kvs_core::file::Files;
@@ -95,13 +96,17 @@ async fn names(entities: &Executor, files: impl Fn(&str) -> Files) -> Result<Vec
 }
 
 impl Kvs {
+    fn open_indexes(&self) -> &Indexes {
+        self.indexes.of(self.selected_database())
+    }
+
     /// Opens the full-text index `name` of documents of type `T`, creating it with `fields` if needed.
     ///
     /// # Errors
     /// Fails with [`SearchError::OtherFields`] if the index has different fields.
     pub async fn index<T>(&self, name: &str, fields: &Fields) -> Result<Index<T>> {
         let files = self.index_files(name);
-        Ok(self.indexes.open(name, files, Some(fields)).await?)
+        Ok(self.open_indexes().open(name, files, Some(fields)).await?)
     }
 
     /// Opens the full-text index `name`, which follows `table`. If the index doesn't exist, creates it and indexes all
@@ -139,7 +144,7 @@ impl Kvs {
         table: &str,
     ) -> Result<Index<T>> {
         let files = self.index_files(name);
-        let index = self.indexes.open_following(name, files, fields, table).await?;
+        let index = self.open_indexes().open_following(name, files, fields, table).await?;
         // The first query indexes the existing records.
         index.len().await?;
         Ok(index)
@@ -179,7 +184,7 @@ impl Kvs {
         schema: &HashSchema,
     ) -> Result<Index<serde_json::Value>> {
         let files = self.index_files(name);
-        let index = self.indexes.open_hashes(name, files, schema).await?;
+        let index = self.open_indexes().open_hashes(name, files, schema).await?;
         // The first query indexes the existing hashes.
         index.len().await?;
         Ok(index)
@@ -195,7 +200,7 @@ impl Kvs {
     #[doc(hidden)]
     pub async fn answer_search(&self, name: &str, request: Request) -> Answer {
         let files = self.index_files(name);
-        self.indexes.carry_out(name, files, request).await
+        self.open_indexes().carry_out(name, files, request).await
     }
 
     /// Opens the existing full-text index `name`, whatever its fields are.
@@ -204,10 +209,10 @@ impl Kvs {
     /// Fails with [`SearchError::NoIndex`] if it doesn't exist.
     pub async fn existing_index<T>(&self, name: &str) -> Result<Index<T>> {
         let files = self.index_files(name);
-        Ok(self.indexes.open(name, files, None).await?)
+        Ok(self.open_indexes().open(name, files, None).await?)
     }
 
-    /// Returns the names of all full-text indexes, in order.
+    /// Returns the names of the database's full-text indexes, in order.
     ///
     /// ```
     /// use kvs::Kvs;
@@ -228,10 +233,10 @@ impl Kvs {
         // Only a node can detach an index from the hashes that it follows.
         #[cfg(feature = "client")]
         if let crate::kvs::Mode::Client(servers) = &self.mode {
-            return Ok(servers::remove(servers, name).await?);
+            return Ok(servers::remove(servers, self.selected_database(), name).await?);
         }
         let files = self.index_files(name);
-        Ok(self.indexes.remove(name, &files).await?)
+        Ok(self.open_indexes().remove(name, &files).await?)
     }
 
     /// Rebuilds all indexes that follow a table or hashes, and those that some nodes can't read, after an archive was
@@ -240,8 +245,8 @@ impl Kvs {
         let mut emptied = Vec::new();
         for name in self.indexes().await? {
             let reset = async {
-                let is_emptied = self.indexes.reset(&name, self.index_files(&name)).await?;
-                self.indexes.downgrade(&name, self.index_files(&name)).await?;
+                let is_emptied = self.open_indexes().reset(&name, self.index_files(&name)).await?;
+                self.open_indexes().downgrade(&name, self.index_files(&name)).await?;
                 Ok::<_, SearchError>(is_emptied)
             };
             match reset.await {

@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 
 use super::hashes::Hashes;
 
-/// All tables and hashes of a store.
+/// All tables and hashes of a database.
 pub(crate) struct Tables(pub(crate) Executor);
 
 impl Tables {
@@ -101,14 +101,14 @@ impl Source for Tables {
         index: &str,
         number: u32,
     ) -> Result<(), SearchError> {
-        let hashes = Hashes(&self.0);
+        let hashes = Hashes::of(&self.0);
         // Remove any subscription left by a failed creation.
         hashes.end(index).await?;
         hashes.begin(schema, index, number).await
     }
 
     async fn end_hashes(&self, index: &str) -> Result<(), SearchError> {
-        Hashes(&self.0).end(index).await
+        Hashes::of(&self.0).end(index).await
     }
 
     async fn news_of_hashes(
@@ -116,11 +116,11 @@ impl Source for Tables {
         schema: &HashSchema,
         number: u32,
     ) -> Result<Option<News>, SearchError> {
-        Hashes(&self.0).news(schema, number).await
+        Hashes::of(&self.0).news(schema, number).await
     }
 
     async fn seen_of_hashes(&self, number: u32, news: News) -> Result<(), SearchError> {
-        Hashes(&self.0).seen(number, &news.last).await
+        Hashes::of(&self.0).seen(number, &news.last).await
     }
 
     async fn is_upgraded(&self, index: &str) -> Result<bool, SearchError> {

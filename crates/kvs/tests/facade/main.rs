@@ -10,6 +10,7 @@ mod boards;
 mod clocks;
 #[cfg(feature = "cluster")]
 mod cluster;
+mod databases;
 mod entities;
 #[cfg(feature = "cluster")]
 mod files;

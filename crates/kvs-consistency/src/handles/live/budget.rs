@@ -14,7 +14,7 @@ const CATCH_UP_BYTES_MAX: usize = BYTES_MAX / 2;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Counts the bytes of all events that a buffer or a reader still holds.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Budget(Arc<AtomicUsize>);
 
 /// A part of the budget, which is returned on drop.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use kvs_core::codec::Raw;
 use kvs_core::entity::Changes;
-use kvs_core::{DbaError, Outcome, Result, Value};
+use kvs_core::{Database, DbaError, Outcome, Result, Value};
 use kvs_feed::{ChangePage, FeedEvent, FeedPosition, FeedStart};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -107,13 +107,30 @@ impl<E: Encoder> Clone for Hub<E> {
 impl<E: Encoder> Hub<E> {
     /// Creates a hub whose readers get the output of `encoder`.
     pub fn new(executor: Executor, encoder: E) -> Self {
+        Self::with_limits(executor, encoder, Budget::default(), Arc::new(Semaphore::new(CAPACITY)))
+    }
+
+    /// Creates a hub for the feeds of another [database](Executor::database). It shares the memory budget and the capacity
+    /// of this one.
+    #[must_use]
+    pub fn in_database(&self, database: Database, encoder: E) -> Self {
+        let Shared { executor, budget, capacity, .. } = &*self.0;
+        Self::with_limits(executor.database(database), encoder, budget.clone(), capacity.clone())
+    }
+
+    fn with_limits(
+        executor: Executor,
+        encoder: E,
+        budget: Budget,
+        capacity: Arc<Semaphore>,
+    ) -> Self {
         Self(Arc::new(Shared {
             executor,
             encoder,
             topics: Mutex::default(),
             published: Arc::default(),
-            budget: Budget::default(),
-            capacity: Arc::new(Semaphore::new(CAPACITY)),
+            budget,
+            capacity,
             reads: ReadThrottle::new(READS_MAX),
         }))
     }

@@ -6,7 +6,7 @@ use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DumpCommand {
-    /// Back up the whole store to the zip file PATH
+    /// Back up the whole store, with all databases, to the zip file PATH
     ///
     /// The backup is a point-in-time snapshot, and writes continue. A cluster that cannot take snapshots (it has older
     /// nodes, or uses the fs or leveldb backend) refuses writes until the backup is done.

@@ -24,6 +24,7 @@ mod token;
 
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
+use kvs::Database;
 
 use super::connect::ConnectArgs;
 use crate::common::period::Period;
@@ -64,6 +65,10 @@ pub(crate) struct Cli {
 
     #[command(flatten)]
     pub(crate) connect: ConnectArgs,
+
+    /// Use this database, from 0 to 15, like Redis' SELECT [default: 0]
+    #[arg(long = "db", global = true, value_name = "N")]
+    pub(crate) database: Option<Database>,
 
     /// Print results and errors as JSON, one value per line
     #[arg(long, global = true)]
@@ -284,6 +289,22 @@ impl Command {
             Self::Demo(_) => "demo",
             Self::Completions { .. } => "completions",
             Self::Man { .. } => "man",
+        }
+    }
+
+    /// Returns why the command can't run with `--db database`, if it can't.
+    pub(crate) fn rejects(&self, database: Database) -> Option<&'static str> {
+        let whole_store = Some("it applies to all databases");
+        match self {
+            Self::Dump(_) | Self::Compact => whole_store,
+            #[cfg(feature = "server")]
+            Self::Ring(_) | Self::Serve(_) => whole_store,
+            _ if database.is_zero() => None,
+            Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } | Self::Load(_) => {
+                Some("records exist only in database 0")
+            }
+            Self::Demo(_) => Some("it uses database 0"),
+            _ => None,
         }
     }
 

@@ -34,7 +34,7 @@ use crate::serve;
 
 /// Runs the parsed command line.
 pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
-    let target = Target { store: cli.store, connect: cli.connect };
+    let target = Target { store: cli.store, connect: cli.connect, database: cli.database };
     target.check(&cli.command)?;
     let connect = &target.connect;
     match cli.command {
@@ -71,7 +71,7 @@ pub(crate) async fn run(cli: Cli, out: &mut Output) -> Result {
         #[cfg(feature = "server")]
         Command::Serve(options) => serve::run(*options, target.store, out).await,
         #[cfg(feature = "server")]
-        Command::Token(args) => token::run(args, out),
+        Command::Token(args) => token::run(args, target.database.unwrap_or_default(), out),
         Command::Completions { shell } => manual::completions(shell, out),
         Command::Man { command } => manual::page(&command, out),
         Command::Demo(args) => demo::run(args, target, out).await,

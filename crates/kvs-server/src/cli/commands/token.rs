@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kvs::Database;
 use kvs::env::{Clock, SystemClock};
 use serde_json::json;
 
@@ -11,10 +12,14 @@ use crate::common::output::Output;
 use crate::frontend::token::TokenKeys;
 
 /// Prints a token. It needs neither a store nor a server.
-pub(crate) fn run(TokenArgs { key_file, prefixes, ttl }: TokenArgs, out: &mut Output) -> Result {
+pub(crate) fn run(
+    TokenArgs { key_file, prefixes, ttl }: TokenArgs,
+    database: Database,
+    out: &mut Output,
+) -> Result {
     let now = Duration::from_millis(SystemClock::default().now_ms());
     let expires_s = (now + ttl.0).as_millis().div_ceil(1_000) as u64;
-    let token = TokenKeys::read(&key_file, "--key-file")?.issue(prefixes, expires_s);
+    let token = TokenKeys::read(&key_file, "--key-file")?.issue(database, prefixes, expires_s);
     let token =
         token.map_err(|error| Failure::Refused(format!("cannot sign the token: {error}")))?;
     out.line(&token, &json!({ "token": token, "exp": expires_s }))

@@ -3,6 +3,15 @@
 /** The request timeout in ms. A hung node still accepts connections but never responds. */
 const TIMEOUT = 30_000;
 
+/** The selected database, from the page's `db` parameter. */
+export const DATABASE = Number(new URLSearchParams(location.search).get("db") ?? 0);
+
+/** Adds the selected database to the URL of a route that takes one. */
+export function inDatabase(url) {
+  if (DATABASE === 0 || !/^\/v1\/(?!(archives|jobs|records|ring)\b)/.test(url)) return url;
+  return `${url}${url.includes("?") ? "&" : "?"}db=${DATABASE}`;
+}
+
 /** A failed request. Status 0 means that there was no response. */
 export class ApiError extends Error {
   constructor(status, message, { changed, retry = false } = {}) {
@@ -35,7 +44,7 @@ async function send(method, path, read, { body, timeout = TIMEOUT } = {}) {
   check(path);
   let response, text;
   try {
-    response = await fetch(path, { method, body, signal: AbortSignal.timeout(timeout) });
+    response = await fetch(inDatabase(path), { method, body, signal: AbortSignal.timeout(timeout) });
     if (response.ok) return await read(response);
     text = await response.text();
   } catch (error) {
@@ -66,7 +75,7 @@ export function upload(path, file, onProgress) {
   check(path);
   return new Promise((done, fail) => {
     const request = new XMLHttpRequest();
-    request.open("PUT", path);
+    request.open("PUT", inDatabase(path));
     request.upload.onprogress = ({ loaded }) => onProgress(loaded);
     request.onload = () => request.status < 300 ? done() : fail(responseError(request.status, request.responseText));
     request.onerror = () => fail(networkError("PUT"));

@@ -1,6 +1,6 @@
 // The Data view: looks up a key and shows the entity or record with that name.
 
-import { get, orNull, path } from "./api.js";
+import { DATABASE, get, orNull, path } from "./api.js";
 import { declaration } from "./board.js";
 import { LISTS } from "./lists.js";
 import { button, field, form, make, panel, table } from "./dom.js";
@@ -20,7 +20,7 @@ export function show(view) {
 
   const names = loader("The list of names", async (prefix, limit) => {
     const { names: found, more } = await get(`/v1/names?limit=${limit}&prefix=${encodeURIComponent(prefix)}`);
-    if (!found.length) return make("p", { class: "quiet" }, prefix ? "No name has this prefix." : "The store has no entities yet.");
+    if (!found.length) return make("p", { class: "quiet" }, prefix ? "No name has this prefix." : DATABASE ? `Database ${DATABASE} has no entities yet.` : "The store has no entities yet.");
     found.sort((a, b) => a.name.localeCompare(b.name));
     return [
       more ? make("p", { class: "quiet" }, `Showing ${found.length.toLocaleString()} of the matching names, not necessarily the first in alphabetical order. Type a longer prefix to narrow the list.`) : null,
@@ -36,7 +36,7 @@ export function show(view) {
     const [label, draw] = LISTS[type] ?? [`type ${type}`];
     return panel(`${name}: ${label}`, draw ? await draw(name) : make("p", {}, "Use a Redis client to view this type."));
   });
-  const record = loader("The record", (name) => name && value("record", name, reload(record)));
+  const record = loader("The record", (name) => name && (DATABASE ? null : value("record", name, reload(record))));
   const fresh = make("div", {});
 
   const open = async (wanted) => {
@@ -58,8 +58,9 @@ export function show(view) {
     if (record.element.textContent === entity.element.textContent) record.element.replaceChildren();
     if (!opened || fresh.hasChildNodes() || !entity.is_empty || !record.is_empty) return;
     fresh.append(panel("This key does not exist",
-      make("p", { class: "quiet" }, "Create it as a record, which accepts writes while any W replicas are up, or as a register, which is a Redis string (SET and GET)."),
-      editor("record", opened, null, reload(record)), editor("register", opened, null, reload(entity)),
+      make("p", { class: "quiet" }, DATABASE ? "Create it as a register, which is a Redis string (SET and GET)."
+        : "Create it as a record, which accepts writes while any W replicas are up, or as a register, which is a Redis string (SET and GET)."),
+      DATABASE ? null : editor("record", opened, null, reload(record)), editor("register", opened, null, reload(entity)),
       make("p", { class: "quiet" }, "Or declare it as a board, which ranks members by 1 to 8 columns."), declaration(opened, reload(entity))));
   };
 
@@ -70,7 +71,7 @@ export function show(view) {
   };
   view.replaceChildren(
     panel("Find a key", form(find, field("Key or name prefix", key), make("button", { class: "main" }, "Find")),
-      make("p", { class: "quiet" }, "Records are not listed. To open one, type its full key.")),
+      make("p", { class: "quiet" }, DATABASE ? "Records exist only in database 0." : "Records are not listed. To open one, type its full key.")),
     entity.element, record.element, fresh, panel("Names", names.element));
   const refresh = async () => {
     await Promise.all([names, entity, record].map((it) => it.refresh()));

@@ -1,8 +1,10 @@
 // DOM helpers. Strings are always inserted as text, so stored values can never become markup.
 
+import { inDatabase } from "./api.js";
+
 const SVG = "http://www.w3.org/2000/svg";
 
-/** Creates an element. Properties named `on…` are event listeners, and the others are attributes. */
+/** Creates an element. Properties named `on…` are event listeners, and the others are attributes. A link stays in the selected database. */
 export function make(tag, properties = {}, ...children) {
   return fill(document.createElement(tag), properties, children);
 }
@@ -14,6 +16,7 @@ export function draw(tag, properties = {}, ...children) {
 function fill(element, properties, children) {
   for (const [name, value] of Object.entries(properties)) {
     if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
+    else if (name === "href") element.setAttribute(name, inDatabase(value));
     else if (value !== false && value !== undefined) element.setAttribute(name, value === true ? "" : value);
   }
   element.append(...children.flat(Infinity).filter((child) => child !== null && child !== undefined));

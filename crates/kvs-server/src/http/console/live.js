@@ -1,5 +1,6 @@
 // Keeps a view up to date through server-sent events.
 
+import { inDatabase } from "./api.js";
 import { make } from "./dom.js";
 
 const EVENTS = ["ready", "reset", "add", "edit", "remove", "trim", "top"];
@@ -41,7 +42,7 @@ class LiveBadge extends HTMLElement {
     this.#source?.close();
     this.#show(false);
     if (!this.isConnected || document.hidden) return;
-    this.#source = new EventSource(`/v1/events?${this.#query}`);
+    this.#source = new EventSource(inDatabase(`/v1/events?${this.#query}`));
     this.#source.onopen = () => this.#show(true);
     this.#source.onerror = this.#fail;
     for (const name of EVENTS) this.#source.addEventListener(name, this.#changed);

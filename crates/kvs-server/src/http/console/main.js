@@ -1,6 +1,6 @@
 // The entry point: selects the view from the URL and refreshes it periodically.
 
-import { get, getText } from "./api.js";
+import { DATABASE, get, getText } from "./api.js";
 import * as health from "./health.js";
 import { make } from "./dom.js";
 import * as data from "./data.js";
@@ -89,6 +89,11 @@ document.querySelector(".skip").onclick = (event) => {
   event.preventDefault();
   view.focus();
 };
+const database = document.getElementById("database");
+database.append(...Array.from({ length: 16 }, (_, number) => make("option", { selected: number === DATABASE }, String(number))));
+// The database is part of the page's URL, so a change reloads the current view.
+database.onchange = () => { location.search = `db=${database.value}`; };
+addEventListener("pageshow", () => { database.value = DATABASE; });
 addEventListener("hashchange", open);
 open();
 repeat(checkHealth);

@@ -17,8 +17,8 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
-use kvs::Kvs;
 use kvs::live::{Hub, Source, Start};
+use kvs::{Database, Kvs};
 use metrics::{counter, gauge};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -44,8 +44,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct Streams {
     limit: usize,
     permits: Arc<Semaphore>,
-    /// Created on first use, because the HTTP port opens before the store.
-    hub: OnceLock<Hub<FeedEncoder>>,
+    /// The hub of each database. They share one budget. Created on first use, because the HTTP port opens before the store.
+    hubs: OnceLock<Vec<Hub<FeedEncoder>>>,
     tops: Tops,
     /// Started by the first stream.
     watchdog: OnceLock<Watchdog>,
@@ -57,7 +57,7 @@ impl Streams {
         Self {
             limit,
             permits,
-            hub: OnceLock::new(),
+            hubs: OnceLock::new(),
             tops: Tops::default(),
             watchdog: OnceLock::new(),
         }
@@ -65,11 +65,11 @@ impl Streams {
 
     /// Updates the gauges for a scrape.
     pub(super) fn record_metrics(&self) {
-        let hub = self.hub.get();
+        let hubs = self.hubs.get().map_or(&[][..], Vec::as_slice);
         gauge!("kvs_http_streams").set((self.limit - self.permits.available_permits()) as f64);
         gauge!("kvs_http_streams_limit").set(self.limit as f64);
-        gauge!("kvs_http_stream_feeds").set(hub.map_or(0, Hub::feed_count) as f64);
-        gauge!("kvs_http_stream_buffer_bytes").set(hub.map_or(0, Hub::event_bytes) as f64);
+        gauge!("kvs_http_stream_feeds").set(hubs.iter().map(Hub::feed_count).sum::<usize>() as f64);
+        gauge!("kvs_http_stream_buffer_bytes").set(hubs.first().map_or(0, Hub::event_bytes) as f64);
     }
 
     async fn open(&self, node: Arc<dyn Node>, kvs: Kvs, scope: Scope, query: Query) -> ApiResult {
@@ -80,9 +80,11 @@ impl Streams {
                 "the limit of {limit} streams is reached (--http-max-streams); retry at another node"
             )));
         };
-        let encoder = || FeedEncoder(Renderers::new(kvs.entities().clone()));
-        let hub = self.hub.get_or_init(|| Hub::new(kvs.entities().clone(), encoder())).clone();
-        let watchdog = self.watchdog.get_or_init(|| Watchdog::start(node, kvs.clone()));
+        let hubs = self.hubs.get_or_init(|| new_hubs(&kvs));
+        let hub = hubs.get(usize::from(kvs.selected_database().number())).cloned();
+        let hub = hub.ok_or_else(|| unavailable("the database has no hub"))?;
+        let watchdog =
+            self.watchdog.get_or_init(|| Watchdog::start(node, kvs.database(Database::ZERO)));
         let ttl = scope.0.as_ref().map_or(Duration::MAX, |grant| grant.ttl);
         let messages = async {
             Ok::<_, ApiError>(match query {
@@ -102,6 +104,12 @@ impl Streams {
     }
 }
 
+fn new_hubs(kvs: &Kvs) -> Vec<Hub<FeedEncoder>> {
+    let encoder = |database| FeedEncoder(Renderers::new(kvs.entities().database(database)));
+    let template = Hub::new(kvs.entities().clone(), encoder(kvs.selected_database()));
+    Database::all().map(|database| template.in_database(database, encoder(database))).collect()
+}
+
 fn unavailable(problem: impl Into<String>) -> ApiError {
     ApiError::new(StatusCode::SERVICE_UNAVAILABLE, problem)
 }
@@ -119,6 +127,7 @@ impl Query {
         id: Option<String>,
         scope: &Scope,
     ) -> Result<Self, ApiError> {
+        let database = parameters.database()?;
         let feeds: Vec<_> = std::iter::from_fn(|| parameters.take("feed")).collect();
         let (timeline, board) = (parameters.take("timeline"), parameters.take("board"));
         feeds.iter().chain(&timeline).chain(&board).try_for_each(|name| scope.require(name))?;
@@ -128,7 +137,7 @@ impl Query {
             (true, Some(name), None) => {
                 Self::Feeds(Source::timeline(name), start(&mut parameters, id)?)
             }
-            (true, None, Some(name)) => Self::Top(TopQuery::new(name, &mut parameters)?),
+            (true, None, Some(name)) => Self::Top(TopQuery::new(database, name, &mut parameters)?),
             _ => return Err(ApiError::bad_request("give exactly one of feed, timeline and board")),
         };
         match parameters.names().find(|name| *name != super::tokens::PARAMETER) {

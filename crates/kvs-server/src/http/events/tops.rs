@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use futures_util::stream::{self, Stream, StreamExt};
 use kvs::board::Period;
 use kvs::collections::zset::ZRange;
-use kvs::{Kvs, Order, env};
+use kvs::{Database, Kvs, Order, env};
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::sleep;
@@ -34,22 +34,29 @@ const ID: &str = "top";
 /// A board, and what to read of it.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct TopQuery {
+    database: Database,
     board: String,
     top: u32,
     period: Option<Period>,
 }
 
 impl TopQuery {
-    pub(super) fn new(board: String, parameters: &mut Parameters) -> Result<Self, ApiError> {
+    pub(super) fn new(
+        database: Database,
+        board: String,
+        parameters: &mut Parameters,
+    ) -> Result<Self, ApiError> {
         match parameters.parse("top")?.unwrap_or(TOP_DEFAULT) {
-            top @ 1..=TOP_MAX => Ok(Self { board, top, period: parameters.parse("period")? }),
+            top @ 1..=TOP_MAX => {
+                Ok(Self { database, board, top, period: parameters.parse("period")? })
+            }
             top => Err(ApiError::bad_request(format!("top={top}: must be from 1 to {TOP_MAX}"))),
         }
     }
 
     /// Reads the board, whatever its kind, and returns the lines of the event. A missing board is empty.
     async fn read(self, kvs: Kvs) -> Result<Bytes, kvs::Error> {
-        let Self { board, top, period } = self;
+        let Self { board, top, period, .. } = self;
         let entry = |rank: u64, member: Value, score: Value| json!({ "rank": rank, "member": member, "score": score });
         let entries: Value = match (kvs.type_of(&board).await?.as_deref(), period) {
             (None, _) => json!([]),

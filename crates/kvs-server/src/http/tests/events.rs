@@ -223,3 +223,23 @@ async fn streams_have_their_own_limit_and_end_at_shutdown() {
     at.stop().await;
     assert_eq!(readers[0].next().await, None);
 }
+
+#[tokio::test]
+async fn streams_stay_in_their_database() {
+    let kvs = Kvs::memory();
+    let (at, mut streams) = (serve(app(&kvs), None), Vec::new());
+    for number in ["1", "0"] {
+        let kvs = kvs.database(number.parse().unwrap());
+        kvs.zset::<String>("z").add(number, 1.5).await.unwrap();
+        let mut top = Reader::open(&at, &format!("board=z&db={number}"), "").await;
+        let entries = json!([{ "rank": 1, "member": number, "score": 1.5 }]);
+        top.expect("top", json!({ "entries": entries })).await;
+        let mut feed = Reader::open(&at, &format!("feed=f&db={number}"), "").await;
+        feed.expect("ready", json!({ "feeds": ["f"] })).await;
+        streams.push((kvs, number, feed, top));
+    }
+    for (kvs, number, feed, _) in &mut streams {
+        add(kvs, "f", number).await;
+        feed.expect("add", json!({ "feed": "f", "eid": 1, "value": number })).await;
+    }
+}

@@ -3,6 +3,7 @@
 mod api;
 mod boards;
 mod connections;
+mod databases;
 mod events;
 mod export;
 mod feed_entries;

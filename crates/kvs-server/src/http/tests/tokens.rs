@@ -1,5 +1,7 @@
 //! Read tokens and CORS.
 
+use kvs::Database;
+
 use super::api::{SingleNode, ask};
 use super::*;
 use crate::frontend::token::TokenKeys;
@@ -18,7 +20,7 @@ pub(super) fn app(kvs: &Kvs) -> App {
 
 pub(super) fn token(prefixes: &[&str], expires_s: u64) -> String {
     let prefixes = prefixes.iter().map(|prefix| (*prefix).to_owned()).collect();
-    TokenKeys::parse(KEY).unwrap().issue(prefixes, expires_s).unwrap()
+    TokenKeys::parse(KEY).unwrap().issue(Database::ZERO, prefixes, expires_s).unwrap()
 }
 
 pub(super) fn serve(app: App, password: Option<&str>) -> Listening {
@@ -73,5 +75,27 @@ async fn preflights_allow_only_reads() {
         let headers = format!("{ORIGIN}Access-Control-Request-Method: {method}\r\n");
         let (status, head, _) = ask(&at, "options", path, &headers, "").await;
         assert_eq!((status == 204, head.contains(ALLOWED)), (is_allowed, is_allowed), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn a_token_covers_only_its_own_database() {
+    let at = serve(app(&Kvs::memory()), Some("secret"));
+    let (keys, one) = (TokenKeys::parse(KEY).unwrap(), Database::new(1).unwrap());
+    let tokens = [token(&["a"], LATER_S), keys.issue(one, vec!["a".to_owned()], LATER_S).unwrap()];
+    for (url, statuses) in [
+        ("/v1/feeds/a?", [200, 403]),
+        ("/v1/feeds/a?db=1&", [403, 200]),
+        ("/v1/feeds/a?db=2&", [403, 403]),
+        ("/v1/feeds/a?db=0&db=1&", [400, 403]),
+        ("/v1/merge?feed=a&db=1&", [403, 200]),
+        ("/v1/events?feed=a&db=2&", [403, 403]),
+        ("/v1/records/a?", [404, 403]),
+        ("/v1/records/a?db=1&", [403, 400]),
+    ] {
+        for (token, status) in tokens.iter().zip(statuses) {
+            let (found, _, body) = ask(&at, "get", &format!("{url}token={token}"), "", "").await;
+            assert_eq!(found, status, "{url}: {body}");
+        }
     }
 }

@@ -7,9 +7,9 @@ use crate::frontend::RedisStrings;
 use crate::resp::request::decimal;
 use crate::resp::server::Server;
 
-/// The prefixes of the commands that belong to no numbered database: those on records, files and their indexes, and those of
+/// The prefixes of the commands that belong to no numbered database: those on records, and those of
 /// typed clients, which send stored names.
-const ONLY_IN_DATABASE_0: [&str; 4] = ["ENTITY.", "FILE.", "RING.", "SEARCH."];
+const ONLY_IN_DATABASE_0: [&str; 2] = ["ENTITY.", "RING."];
 
 /// Parses the number of a database that `server` can use.
 pub(super) fn parse(server: &Server, word: &[u8]) -> Result<Database, ErrorReply> {

@@ -28,7 +28,7 @@ impl From<FileError> for ErrorReply {
 }
 
 fn files(call: &Call, directory: Vec<u8>) -> Files {
-    call.server.kvs.files(directory)
+    call.kvs().files(directory)
 }
 
 fn name(word: Vec<u8>) -> Result<String, ErrorReply> {

@@ -2,8 +2,8 @@
 //!
 //! Documents are JSON objects, and are returned exactly as they were written.
 
-use kvs::Value as _;
 use kvs::search::{Found, Hit, Index, Request as Search, SearchError, Verified};
+use kvs::{Database, Kvs, Value as _};
 use serde_json::value::RawValue;
 
 use super::spec::Flag::*;
@@ -26,11 +26,18 @@ impl From<SearchError> for ErrorReply {
 }
 
 async fn index(call: &Call, name: Vec<u8>) -> Result<Index<Document>, ErrorReply> {
-    Ok(call.server.kvs.existing_index(&self::name(name)?).await?)
+    Ok(call.kvs().existing_index(&self::name(name)?).await?)
 }
 
 fn name(word: Vec<u8>) -> Result<String, ErrorReply> {
     text(word, "an index name")
+}
+
+/// Returns an index's database and name. A typed client sends the stored name instead of selecting a database.
+fn locate(call: &Call, word: &[u8]) -> Result<(Kvs, String), ErrorReply> {
+    let (database, word) = Database::split(word);
+    let database = if database.is_zero() { call.database } else { database };
+    Ok((call.server.kvs.database(database), name(word.to_vec())?))
 }
 
 /// `SEARCH.CREATE index [TEXT field] [KEYWORD field] [INTEGER field] [NUMBER field] … [TABLE table]`
@@ -53,7 +60,7 @@ async fn create(call: &mut Call, request: Request) -> CommandResult {
         declared.push((kind, text(options.value()?, "a field")?));
     }
     let fields = fields(declared).map_err(|problem| ErrorReply::new(format!("ERR {problem}")))?;
-    let (kvs, name) = (&call.server.kvs, self::name(name)?);
+    let (kvs, name) = (call.kvs(), self::name(name)?);
     match table {
         Some(table) => kvs.index_of_table::<Document>(&name, &fields, &table).await?,
         None => kvs.index(&name, &fields).await?,
@@ -190,7 +197,7 @@ async fn info(call: &mut Call, request: Request) -> CommandResult {
 
 /// `SEARCH.LIST`
 async fn list(call: &mut Call, _: Request) -> CommandResult {
-    let names = call.server.kvs.indexes().await?;
+    let names = call.kvs().indexes().await?;
     call.reply.array(names.len());
     names.iter().for_each(|name| call.reply.bulk(name));
     Ok(())
@@ -221,7 +228,8 @@ async fn rebuild(call: &mut Call, request: Request) -> CommandResult {
 /// `SEARCH.DROP index`
 async fn drop(call: &mut Call, request: Request) -> CommandResult {
     let [_, name] = args(request, "search.drop")?;
-    let existed = call.server.kvs.remove_index(&self::name(name)?).await?;
+    let (kvs, name) = locate(call, &name)?;
+    let existed = kvs.remove_index(&name).await?;
     call.reply.integer(existed.into());
     Ok(())
 }
@@ -230,7 +238,8 @@ async fn drop(call: &mut Call, request: Request) -> CommandResult {
 async fn exec(call: &mut Call, request: Request) -> CommandResult {
     let [_, name, request] = args(request, "search.exec")?;
     let request = Search::from_bytes(&request)?;
-    let response = call.server.kvs.answer_search(&self::name(name)?, request).await;
+    let (kvs, name) = locate(call, &name)?;
+    let response = kvs.answer_search(&name, request).await;
     match response.retryable() {
         // An error reply makes the client retry, possibly on another node.
         Some(error) => Err(error.into()),

@@ -22,7 +22,7 @@ fn request([kind, first, second, x, y, z]: [u8; 6]) -> String {
     let unit = pick(&["", "BIT", "byte", "BIT", "x", "BIT x"], z);
     let (bit, field) = (pick(&["0", "1", "0", "1", "2"], second), pick(&TYPES, y));
     let overflow = pick(&["WRAP", "SAT", "FAIL", "sat", "x"], second);
-    let number = pick(&NUMBERS, z);
+    let (number, index) = (pick(&NUMBERS, z), pick(&["0", "1", "3", "-1"], x));
     match kind % 14 {
         0 | 1 => format!("SETBIT {written} {start} {bit}"),
         2 => format!("GETBIT {key} {start}"),
@@ -35,7 +35,7 @@ fn request([kind, first, second, x, y, z]: [u8; 6]) -> String {
         9 => {
             format!("BITFIELD {written} OVERFLOW {overflow} SET {field} {start} {number} GET i8 1")
         }
-        10 => format!("BITFIELD {written} OVERFLOW {overflow} INCRBY {field} #{start} {number}"),
+        10 => format!("BITFIELD {written} OVERFLOW {overflow} INCRBY {field} #{index} {number}"),
         11 => format!("BITFIELD_RO {key} {}", pick(&["", "GET u4", "SET u1 0 1", "GET i9 3"], x)),
         12 => format!("BITFIELD {key} GET {field} {start}"),
         _ => format!("EXPIREAT {key} 4102444800"),

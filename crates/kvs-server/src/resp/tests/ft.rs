@@ -362,3 +362,29 @@ async fn corrupt_indexes_can_be_listed_and_dropped() {
     assert!(client.remove_index("good").await.unwrap());
     assert!(!client.remove_index("good").await.unwrap());
 }
+
+#[tokio::test]
+async fn an_index_follows_only_the_hashes_of_its_database() {
+    let directory = tempfile::tempdir().unwrap();
+    for kvs in [Kvs::memory(), node_in(directory.path()).await] {
+        let listening = start(server_of(kvs, RedisStrings::Entity, None)).await;
+        let mut raw = Raw::connect(&listening).await;
+        raw.replies_to(
+            "HSET zero t goal\r\nSELECT 1\r\nHSET one t goal\r\nFT.CREATE i SCHEMA t TEXT\r\n\
+             SELECT 0\r\nFT.CREATE i SCHEMA t TEXT\r\n",
+        )
+        .await;
+        for (requests, expected) in [
+            ("SELECT 0\r\nFT.SEARCH i goal NOCONTENT", "*2 :1 $4 zero"),
+            ("SELECT 1\r\nFT.SEARCH i goal", "*3 :1 $3 one *2 $1 t $4 goal"),
+            ("SELECT 1\r\nSEARCH.LIST", "*1 $1 i"),
+            ("SELECT 2\r\nFT._LIST", "*0"),
+            ("SELECT 1\r\nFLUSHDB\r\nFT._LIST", "+OK *0"),
+            ("SELECT 0\r\nFT._LIST", "*1 $1 i"),
+            ("SELECT 0\r\nFT.SEARCH i goal NOCONTENT", "*2 :1 $4 zero"),
+        ] {
+            let replies = raw.replies_to(&format!("{requests}\r\n")).await.replace("\r\n", " ");
+            assert_eq!(replies, format!("+OK {expected} "), "{requests}");
+        }
+    }
+}

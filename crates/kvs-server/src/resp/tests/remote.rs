@@ -250,3 +250,26 @@ async fn puts_fail_over_after_their_server_stops() {
     assert!(failed <= 1, "{failed} of 5 puts failed");
     assert_eq!(node.get("a").await.unwrap(), Some(5));
 }
+
+#[tokio::test]
+async fn a_client_reaches_a_database() {
+    let (kvs, one) = (Kvs::memory(), "1".parse().unwrap());
+    let listening = start(server_of(kvs.clone(), RedisStrings::Entity, None)).await;
+    let client = Kvs::connect([at(&listening)], None).await.unwrap().database(one);
+    let transaction = client.transaction(["a", "b"]).await.unwrap();
+    transaction.feed::<u8>("a").add(&7).await.unwrap();
+    transaction.commit().await.unwrap();
+    let names: Vec<_> = client.names("").map_ok(|found| found.name).try_collect().await.unwrap();
+    assert_eq!(names, [b"a"]);
+    assert_eq!(kvs.database(one).feed::<u8>("a").len().await.unwrap(), 1);
+    #[cfg(feature = "search")]
+    {
+        let fields = kvs::search::Fields::new().text("name");
+        let index = client.index::<Value>("i", &fields).await.unwrap();
+        index.put([("7", &json!({ "name": "Saka" }))]).await.unwrap();
+        assert_eq!(index.search("saka").await.unwrap().total, 1);
+        assert_eq!(kvs.database(one).indexes().await.unwrap(), ["i"]);
+        assert!(client.remove_index("i").await.unwrap());
+    }
+    assert!(kvs.names("").try_next().await.unwrap().is_none());
+}

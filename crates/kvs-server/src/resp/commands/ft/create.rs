@@ -16,7 +16,7 @@ pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
     let ([_, name], mut options) = args_and_options(request, "ft.create")?;
     let (name, schema) = (self::name(name)?, parse_schema(&mut options)?);
     let found = async {
-        let index = call.server.kvs.existing_index::<Value>(&name).await?;
+        let index = call.kvs().existing_index::<Value>(&name).await?;
         // This node's copy can briefly outlive a dropped index, so confirm that the index exists.
         Ok::<_, kvs::Error>(index.fields().await?)
     };
@@ -25,7 +25,7 @@ pub(super) async fn create(call: &mut Call, request: Request) -> CommandResult {
         Err(error) => return Err(error.into()),
         Ok(_) => return Err(ErrorReply::new("Index already exists")),
     }
-    call.server.kvs.index_of_hashes(&name, &schema).await?;
+    call.kvs().index_of_hashes(&name, &schema).await?;
     call.reply.simple("OK");
     Ok(())
 }

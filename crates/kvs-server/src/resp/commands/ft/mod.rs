@@ -31,7 +31,7 @@ const INDEX_LAG: Duration = Duration::from_millis(100);
 /// Opens an index of hashes and returns it with its schema, or `None` if it doesn't exist.
 async fn index(call: &Call, name: &str) -> Result<Option<(Index<Value>, HashSchema)>, SearchError> {
     let found = async {
-        let index = call.server.kvs.existing_index(name).await?;
+        let index = call.kvs().existing_index(name).await?;
         let schema = index.hashes().await?;
         Ok::<_, kvs::Error>(schema.map(|schema| (index, schema)))
     };
@@ -71,7 +71,7 @@ fn count(word: &[u8]) -> Result<usize, ErrorReply> {
 /// `FT._LIST`
 async fn list(call: &mut Call, _: Request) -> CommandResult {
     let mut found = Vec::new();
-    for name in call.server.kvs.indexes().await? {
+    for name in call.kvs().indexes().await? {
         match index(call, &name).await {
             Ok(None) => {}
             Err(error) if !is_corruption(&error) => return Err(error.into()),
@@ -105,7 +105,7 @@ async fn drop_index(call: &mut Call, request: Request) -> CommandResult {
         }
         Err(_) => {}
     }
-    call.server.kvs.remove_index(&name).await?;
+    call.kvs().remove_index(&name).await?;
     call.reply.simple("OK");
     Ok(())
 }

@@ -1,0 +1,100 @@
+//! Numbered databases, and their backups.
+
+use futures_util::TryStreamExt;
+use kvs::file::source;
+use kvs::{Database, Kvs, Raw};
+
+const NUMBERS: [u8; 3] = [0, 1, 15];
+
+fn database(kvs: &Kvs, number: u8) -> Kvs {
+    kvs.database(Database::new(number).unwrap())
+}
+
+#[cfg(feature = "search")]
+fn schema() -> kvs::search::HashSchema {
+    kvs::search::HashSchema::new([""]).with(kvs::search::Attribute::text("name"))
+}
+
+/// Returns a store that has different data under the same names in several databases.
+async fn filled() -> Kvs {
+    let store = Kvs::memory();
+    store.put("record", &7_u8).await.unwrap();
+    for number in NUMBERS {
+        let kvs = database(&store, number);
+        let transaction = kvs.transaction(["feed", "other"]).await.unwrap();
+        transaction.feed::<u8>("feed").add(&number).await.unwrap();
+        transaction.commit().await.unwrap();
+        kvs.files("files").put("file", source::bytes(&[number])).await.unwrap();
+        #[cfg(feature = "search")]
+        kvs.index_of_hashes("index", &schema()).await.unwrap();
+        kvs.hash(format!("player/{number}")).put("name", &Raw(b"Saka".to_vec())).await.unwrap();
+    }
+    store
+}
+
+async fn assert_filled(store: &Kvs) {
+    assert_eq!(store.get::<u8>("record").await.unwrap(), Some(7));
+    assert!(database(store, 2).names("").try_next().await.unwrap().is_none());
+    for number in NUMBERS {
+        let (kvs, player) = (database(store, number), format!("player/{number}"));
+        assert_eq!(kvs.feed::<u8>("feed").head().await.unwrap().unwrap().value, number);
+        let file = kvs.files("files").read("file").await.unwrap();
+        assert_eq!(file.try_concat().await.unwrap(), [number]);
+        let names: Vec<_> = kvs.names("p").map_ok(|found| found.name).try_collect().await.unwrap();
+        assert_eq!(names, [player.as_bytes()]);
+        #[cfg(feature = "search")]
+        {
+            let index = kvs.index_of_hashes("index", &schema()).await.unwrap();
+            let found = index.search_hashes(kvs::search::HashQuery::new("saka")).await.unwrap();
+            assert_eq!(found.hits.into_iter().map(|hit| hit.key).collect::<Vec<_>>(), [player]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn records_are_refused_outside_database_0() {
+    let store = Kvs::memory();
+    store.put("record", &7_u8).await.unwrap();
+    let kvs = database(&store, 1);
+    for error in [
+        kvs.get::<u8>("record").await.unwrap_err(),
+        kvs.put("record", &8_u8).await.unwrap_err(),
+        kvs.put_all([("record", &8_u8), ("other", &9)]).await.unwrap_err(),
+        kvs.delete("record").await.unwrap_err(),
+        kvs.delete_prefix("").await.unwrap_err(),
+        kvs.keys("").try_next().await.unwrap_err().into(),
+        kvs.records().delete(&"record".into()).await.unwrap_err().into(),
+    ] {
+        assert!(error.to_string().contains("in databases 1 to 15"), "{error}");
+    }
+    assert_eq!(database(&kvs, 0).get::<u8>("record").await.unwrap(), Some(7));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_keeps_all_databases() {
+    let directory = tempfile::tempdir().unwrap();
+    let (store, path) = (filled().await, directory.path().join("zip"));
+    assert_filled(&store).await;
+    database(&store, 1).save(&path, |_| {}).await.unwrap();
+    #[cfg(feature = "cluster")]
+    {
+        let address = "127.0.0.1:0".parse().unwrap();
+        let mut config = kvs::ClusterConfig::new(directory.path().join("old"), address);
+        config.node.level = kvs::cluster::Level::BASE;
+        let old = Kvs::cluster(config).await.unwrap();
+        let error = old.load(&path, |_| {}).await.unwrap_err().to_string();
+        assert!(error.contains("`kvs ring upgrade`; nothing was loaded"), "{error}");
+        assert_eq!(old.get::<u8>("record").await.unwrap(), None);
+        old.shutdown().await;
+
+        let config = kvs::ClusterConfig::new(directory.path().join("node"), address);
+        let node = Kvs::cluster(config).await.unwrap();
+        database(&node, 2).load(&path, |_| {}).await.unwrap();
+        assert_filled(&node).await;
+        database(&node, 2).save(&path, |_| {}).await.unwrap();
+        node.shutdown().await;
+    }
+    let copy = Kvs::memory();
+    copy.load(&path, |_| {}).await.unwrap();
+    assert_filled(&copy).await;
+}
